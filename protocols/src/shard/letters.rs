@@ -26,6 +26,8 @@ pub struct LetterId {
 impl LetterId {
     /// The answers to such senders are kept for as long as it takes.
     pub const KEEPING: u64 = 1 << 63;
+    /// Marks the names of clients, so that none can pass for a member.
+    pub const CLIENT: u64 = 1 << 62;
 }
 
 /// The answers to letters that changed something, as the shard's log has them: the same on every replica.
@@ -65,6 +67,12 @@ impl Receipts {
     #[must_use]
     pub fn find(&self, letter: LetterId) -> Option<&Bytes> {
         self.senders.get(&letter.sender)?.answers.get(&letter.number)
+    }
+
+    /// The last letter of a sender that changed something, or zero.
+    #[must_use]
+    pub fn last(&self, sender: u64) -> u64 {
+        self.senders.get(&sender).and_then(|kept| kept.answers.last_key_value()).map_or(0, |(last, _)| *last)
     }
 
     /// Whether the sender of a letter has had its answer.
@@ -126,6 +134,12 @@ impl<T> Counter<T> {
     /// The answer to a letter leaves later. Until then, the same letter is not handled again.
     pub fn hold(&mut self, letter: LetterId, ticket: T) {
         self.waiting.entry(letter).or_default().push(ticket);
+    }
+
+    /// How many senders it remembers.
+    #[must_use]
+    pub fn senders(&self) -> usize {
+        self.last.len()
     }
 
     /// A letter is not under way any more. Gives where its answer goes.

@@ -2,7 +2,7 @@
 # Removes one rule at a time from a copy of the tree and tells what notices: a seed of a sweep, counted from 0, or a test.
 # Usage: run.sh [NAME...]   SEEDS=2000 sets how many seeds a mutant may survive; all share one target directory.
 # A patch begins with two lines: "rule:" and, in words, the rule that it takes out; "by:" and what has to notice, which is
-# "sweep PROFILE", "registers sweep", "shards sweep", "tests" (those of the crate, and its scenarios) or "runtime TEST" (a test binary of the runtime, whose patches are in
+# "sweep PROFILE", "registers sweep", "shards sweep", "placement tests", "tests" (those of the crate, and its scenarios) or "runtime TEST" (a test binary of the runtime, whose patches are in
 # runtime/tests/mutants). A mutant that survives, or does not build, ends the script with 1.
 # Nothing in the tree itself is changed.
 set -eu
@@ -33,6 +33,10 @@ shards() {
     SYNOD_SEEDS=0..$((20 * seeds)) cargo test -q -p synod-protocols --test shards
 }
 
+placed() {
+    cargo test -q -p synod-protocols --test placement
+}
+
 unit() {
     cargo test -q -p synod-protocols --lib --test scenarios
 }
@@ -53,6 +57,7 @@ for name in "$@"; do
         sweep) build="-p synod-protocols --test simulation" run=sweep ;;
         registers) build='-p synod-protocols --test registers' run=registers ;;
         shards) build='-p synod-protocols --test shards' run=shards ;;
+        placement) build='-p synod-protocols --test placement' run=placed what=- ;;
         tests) build='-p synod-protocols --lib --test scenarios' run=unit what=- ;;
         runtime) build="-p synod --test $what" run=acted ;;
         *) echo "$name.patch does not say what has to notice" >&2; exit 2 ;;

@@ -1,0 +1,156 @@
+//! Which shards move next, so that the placement approaches the ring.
+//!
+//! A move adds at most one node to a shard. No move begins while a host is unreachable, so a restart moves nothing.
+
+use std::collections::BTreeSet;
+
+use crate::shard::placement::{MoveReason, Placement, ShardPlace, ShardReplica};
+use crate::types::NodeId;
+
+/// Maximum number of removed hosts that are told what to erase, should they come back.
+const REMEMBERED: usize = 64;
+
+/// One step of a shard towards the nodes that the ring gives it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Move {
+    /// Why.
+    pub reason: MoveReason,
+    /// The shard.
+    pub shard: u32,
+    /// The node that gives its replica up.
+    pub from: Option<NodeId>,
+    /// The node that gets one.
+    pub to: Option<NodeId>,
+}
+
+impl Placement {
+    /// Begins moves until `most` are under way, and redirects those that cannot end. `up` are the nodes that can be reached.
+    pub fn advance(&mut self, up: &BTreeSet<NodeId>, most: usize) {
+        self.forget_hosts();
+        let targets = self.targets(self.shards.len());
+        (0..targets.len()).for_each(|shard| self.redirect(shard, up));
+        if self.awaited(up).next().is_none() {
+            // A shard without a majority cannot move, and must not hold up the others.
+            let running = self.shards.iter().filter(|place| place.moving.is_some() && can_decide(place, up));
+            let room = most.saturating_sub(running.count());
+            let mut moves = self.next_moves(&targets, up);
+            moves.retain(|next| {
+                let is_erased = |node| !self.hosts[&node].leftovers.contains(&next.shard);
+                next.to.is_none_or(is_erased) && can_decide(&self.shards[next.shard as usize], up)
+            });
+            moves.into_iter().take(room).for_each(|next| self.begin(next));
+        }
+        self.rank(&targets);
+    }
+
+    /// The hosts for which moves wait.
+    pub fn awaited(&self, up: &BTreeSet<NodeId>) -> impl Iterator<Item = NodeId> {
+        let awaited = self.hosts.iter().filter(|(node, host)| host.is_wanted() && !up.contains(node));
+        awaited.map(|(node, _)| *node)
+    }
+
+    /// The moves that are under way.
+    #[must_use]
+    pub fn moves(&self) -> Vec<Move> {
+        let of = |(shard, place): (u32, &ShardPlace)| {
+            let from = place.replicas.iter().find(|it| it.leaves).map(|it| it.node);
+            let to = place.replicas.iter().find(|it| it.since == place.epoch).map(|it| it.node);
+            Some(Move { reason: place.moving?, shard, from, to })
+        };
+        (0..).zip(&self.shards).filter_map(of).collect()
+    }
+
+    /// The moves that have not begun yet, and the placement after the last one.
+    #[must_use]
+    pub fn forecast(&self, up: &BTreeSet<NodeId>) -> (Vec<Move>, Self) {
+        let (mut all, mut future, targets) = (Vec::new(), self.clone(), self.targets(self.shards.len()));
+        loop {
+            for Move { shard, .. } in future.moves() {
+                future.settle(shard, future.shards[shard as usize].epoch);
+            }
+            let moves = future.next_moves(&targets, up);
+            if moves.is_empty() {
+                future.rank(&targets);
+                return (all, future);
+            }
+            moves.iter().for_each(|next| future.begin(*next));
+            all.extend(moves);
+        }
+    }
+
+    /// Forgets hosts that have left and keep nothing.
+    fn forget_hosts(&mut self) {
+        let keeping: BTreeSet<NodeId> =
+            self.shards.iter().flat_map(|place| &place.replicas).map(|replica| replica.node).collect();
+        let idle = self.hosts.iter().filter(|(node, _)| !keeping.contains(node));
+        let left: BTreeSet<(u64, NodeId)> =
+            idle.filter_map(|(node, host)| Some((host.left?, *node))).collect();
+        for (age, (_, node)) in left.into_iter().rev().enumerate() {
+            if age >= REMEMBERED || self.hosts[&node].leftovers.is_empty() {
+                self.hosts.remove(&node);
+            }
+        }
+    }
+
+    /// A move that needs a node which may never answer takes that node out instead.
+    fn redirect(&mut self, shard: usize, up: &BTreeSet<NodeId>) {
+        let place = &self.shards[shard];
+        let is_lost =
+            |it: &ShardReplica| !self.wants(it.node) && (!up.contains(&it.node) || it.since == place.epoch);
+        let is_stuck = place.moving.is_some() && place.replicas.iter().any(|it| !it.leaves && is_lost(it));
+        if is_stuck && !place.replicas.iter().all(is_lost) {
+            let replicas =
+                place.replicas.iter().map(|it| ShardReplica { leaves: is_lost(it), ..*it }).collect();
+            self.shards[shard] =
+                ShardPlace { replicas, epoch: place.epoch + 1, moving: Some(MoveReason::Repair), ..*place };
+        }
+    }
+
+    /// The next move of each shard that rests in the wrong place, the most urgent ones first.
+    fn next_moves(&self, targets: &[Vec<NodeId>], up: &BTreeSet<NodeId>) -> Vec<Move> {
+        let reason_to_leave = |node| match (self.wants(node), up.contains(&node)) {
+            (true, _) => MoveReason::Balance,
+            (false, true) => MoveReason::Drain,
+            (false, false) => MoveReason::Repair,
+        };
+        let next = |(shard, (place, target)): (u32, (&ShardPlace, &Vec<NodeId>))| {
+            let to = target.iter().copied().find(|node| place.on(*node).is_none());
+            if place.replicas.len() < target.len() {
+                return Some(Move { reason: MoveReason::Repair, shard, from: None, to });
+            }
+            let surplus = place.voters().filter(|node| !target.contains(node));
+            let (reason, from) = surplus.map(|node| (reason_to_leave(node), node)).min()?;
+            Some(Move { reason, shard, from: Some(from), to })
+        };
+        let resting =
+            (0..).zip(self.shards.iter().zip(targets)).filter(|(_, (place, _))| place.moving.is_none());
+        let mut moves: Vec<Move> = resting.filter_map(next).collect();
+        moves.sort_unstable();
+        moves
+    }
+
+    fn begin(&mut self, Move { reason, shard, from, to }: Move) {
+        let place = &mut self.shards[shard as usize];
+        place.epoch += 1;
+        place.moving = Some(reason);
+        place.replicas.iter_mut().for_each(|replica| replica.leaves = Some(replica.node) == from);
+        place.replicas.extend(to.map(|node| ShardReplica { node, since: place.epoch, leaves: false }));
+    }
+
+    /// Puts the replicas of each shard into the order of the ring.
+    fn rank(&mut self, targets: &[Vec<NodeId>]) {
+        for (place, target) in self.shards.iter_mut().zip(targets) {
+            let rank = |node| target.iter().position(|it| *it == node).unwrap_or(target.len());
+            place.replicas.sort_by_key(|replica| (replica.leaves, rank(replica.node)));
+        }
+    }
+
+    fn wants(&self, node: NodeId) -> bool {
+        self.hosts.get(&node).is_some_and(|host| host.is_wanted())
+    }
+}
+
+/// Whether a majority of a shard's nodes can be reached.
+fn can_decide(place: &ShardPlace, up: &BTreeSet<NodeId>) -> bool {
+    2 * place.replicas.iter().filter(|replica| up.contains(&replica.node)).count() > place.replicas.len()
+}
