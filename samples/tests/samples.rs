@@ -159,8 +159,8 @@ fn the_jobs_go_on_elsewhere_in_virtual_time() {
 const SHOPPED: &str = "\
 20 customers have put an apple into their carts
 n2 is gone, and they have put in another one
-n2 is back, n3 is gone, and they have put in a third one
-each of them has bought three apples";
+n2 is back, and carts have moved to the new node n4 while they went on shopping
+n3 is gone, and each of them has bought all their apples";
 
 #[test]
 fn carts_stay_whole_while_nodes_come_and_go() {

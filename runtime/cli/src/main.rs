@@ -4,6 +4,7 @@ mod backup;
 mod bench;
 mod ca;
 mod cache;
+mod cells;
 mod chaos;
 mod check;
 mod client;

@@ -20,6 +20,7 @@ use synod::transport::PeerName;
 use synod_gateway::{Config, Gateway, Member, RedisListener};
 use tokio::time::Instant;
 
+use crate::cells;
 use crate::ends::{Ends, Input};
 use crate::failure::Failure;
 use crate::files;
@@ -48,6 +49,9 @@ pub(crate) struct NodeCommand {
     /// Also stop when standard input closes. For programs that start nodes and may be killed.
     #[arg(long)]
     exit_with_stdin: bool,
+    /// Host the entities of `synod chaos --entities`.
+    #[arg(long, hide = true)]
+    chaos_entities: bool,
 }
 
 /// How many HTTP connections may be open at a time unless the file says otherwise.
@@ -115,7 +119,7 @@ impl NodeCommand {
                 }
             };
             let mut doors = Doors::default();
-            let served = serve(&node, &config, http, end, &mut doors).await;
+            let served = serve(self, &node, &config, http, end, &mut doors).await;
             let close = async {
                 if let Some(redis) = doors.redis {
                     redis.stop().await;
@@ -174,6 +178,7 @@ async fn renew(node: Node, files: TlsConfig, mut signals: Renewals) {
 
 /// Serves the map to outsiders until the end. The caller closes the doors.
 async fn serve(
+    command: &NodeCommand,
     node: &Node,
     config: &NodeConfig,
     http: Option<Config>,
@@ -201,6 +206,9 @@ async fn serve(
     });
     let kv = cluster.map().clone();
     let registers = registers(node, &cluster).await?;
+    if command.chaos_entities {
+        cells::host(node, &cluster).await.map_err(sentence)?;
+    }
     let groups = Groups::start(node, kv.clone(), config.peers.keys().cloned(), limits);
     if let Some(redis) = &config.redis {
         let listener = RedisListener::start(redis, node, kv, groups.clone()).await;

@@ -142,7 +142,8 @@ fn told(member: &MemberNode, form: Form) -> Result<(), Failure> {
     }
 }
 
-fn read<T: DeserializeOwned>(answer: &Answer) -> Result<T, Failure> {
+/// The JSON of a good answer.
+pub(crate) fn read<T: DeserializeOwned>(answer: &Answer) -> Result<T, Failure> {
     if answer.status != 200 {
         return Err(Failure::new(answer.error()));
     }

@@ -1,24 +1,67 @@
-//! `synod shards`: where the cluster's entities are.
+//! `synod shards`: where the cluster's entities are, and what moves.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
-use clap::Args;
+use clap::{Args, Subcommand};
+use serde::de::DeserializeOwned;
+use synod::services::entities::{PlannedMove, ShardPlan};
 use synod_gateway::{Shard, Shards};
+use ureq::http::Method;
 
 use crate::client::{Client, Connection, Path, Patience, Request};
 use crate::failure::Failure;
-use crate::output::{Form, print, print_json};
+use crate::nodes::read;
+use crate::output::{Form, note, print, print_json};
 use crate::table::{Align, Table};
 
-/// Shows which nodes host the entities of the cluster.
+/// How long a drain is waited for while no shard leaves the node, unless --timeout says otherwise.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+/// Shows which nodes host the entities of the cluster, and moves shards off a node.
 ///
-/// Works with nodes of programs that host entities and serve HTTP. --json lists every shard.
+/// Works with nodes of programs that host entities and serve HTTP.
 ///
 /// Exits with 1 while a shard has no host.
 #[derive(Args, Debug)]
+#[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct ShardsCommand {
+    #[command(subcommand)]
+    action: Option<ShardsAction>,
+    /// List every shard with its nodes and load.
+    #[arg(long)]
+    each: bool,
     #[command(flatten)]
     connection: Connection,
+}
+
+#[derive(Subcommand, Debug)]
+enum ShardsAction {
+    /// Shows what moves and why, or what would move. Changes nothing.
+    Plan {
+        /// As if these nodes joined.
+        #[arg(long, value_name = "NODE", value_delimiter = ',')]
+        add: Vec<String>,
+        /// As if these nodes were drained.
+        #[arg(long, value_name = "NODE", value_delimiter = ',')]
+        drain: Vec<String>,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Moves all shards off a node, and waits for that. The node stays a member of the cluster.
+    Drain {
+        /// Name of the node.
+        node: String,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Lets a drained node have shards again.
+    Undrain {
+        /// Name of the node.
+        node: String,
+        #[command(flatten)]
+        connection: Connection,
+    },
 }
 
 /// What one node has to do.
@@ -36,15 +79,22 @@ impl ShardsCommand {
     /// # Errors
     /// One sentence on what was refused, that nobody answered in time, or that shards have no host.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        let client = Client::new(&self.connection)?;
-        let answer = client.call(&Request::read(Path::new("/shards")), Patience::of(&self.connection))?;
-        if answer.status != 200 {
-            return Err(Failure::new(answer.error()));
-        }
-        let shards: Shards = serde_json::from_slice(&answer.body)
-            .map_err(|error| Failure::new(format!("the node answered what cannot be read: {error}")))?;
+        let (plan, connection) = match self.action {
+            None => return self.list(form),
+            Some(ShardsAction::Drain { node, connection }) => return drain(&connection, &node, form),
+            Some(ShardsAction::Undrain { node, connection }) => (change(Method::DELETE, &node), connection),
+            Some(ShardsAction::Plan { add, drain, connection }) => (planning(&add, &drain), connection),
+        };
+        show(&ask(&connection, &plan)?, form)
+    }
+
+    fn list(&self, form: Form) -> Result<(), Failure> {
+        let shards: Shards = ask(&self.connection, &Request::read(Path::new("/shards")))?;
         match form {
-            Form::People => print(table(&shards.shards))?,
+            Form::People => {
+                print(if self.each { each(&shards.shards) } else { table(&shards.shards) })?;
+                print(moves(&ask(&self.connection, &planning(&[], &[]))?))?;
+            }
             Form::Programs => print_json(&shards)?,
         }
         match shards.shards.iter().filter(|shard| shard.host.is_none()).count() {
@@ -52,6 +102,91 @@ impl ShardsCommand {
             homeless => Err(Failure::new(format!("{homeless} shards have no host"))),
         }
     }
+}
+
+fn drain(connection: &Connection, node: &str, form: Form) -> Result<(), Failure> {
+    let mut plan: ShardPlan = ask(connection, &change(Method::PUT, node))?;
+    let (mut told, mut since) = (String::new(), Instant::now());
+    while let Some(left) = plan.nodes.iter().find(|it| it.name == node && it.keeps > 0) {
+        if !left.drained {
+            return Err(Failure::new(format!("the drain of {node} was taken back")));
+        }
+        let news = format!("shards left on {node}: {}. {}", left.keeps, waiting(&plan));
+        if news != told {
+            note(news.trim_end());
+            (told, since) = (news, Instant::now());
+        } else if since.elapsed() > connection.timeout.unwrap_or(PATIENCE) {
+            return Err(Failure::new(format!(
+                "{node} still has shards, and the drain goes on: see `synod shards plan`"
+            )));
+        }
+        std::thread::sleep(Duration::from_secs(1));
+        plan = ask(connection, &planning(&[], &[]))?;
+    }
+    show(&plan, form)
+}
+
+fn planning(add: &[String], drain: &[String]) -> Request {
+    Request::read(Path::new("/shards/plan").with("add", add.join(",")).with("drain", drain.join(",")))
+}
+
+fn change(method: Method, node: &str) -> Request {
+    Request::change(method, Path::of_drained(node), Vec::new())
+}
+
+fn ask<T: DeserializeOwned>(connection: &Connection, request: &Request) -> Result<T, Failure> {
+    read(&Client::new(connection)?.call(request, Patience::of(connection))?)
+}
+
+fn show(plan: &ShardPlan, form: Form) -> Result<(), Failure> {
+    if form == Form::Programs {
+        return print_json(plan);
+    }
+    let mut table = columns(&["node", "state"], &["keeps", "will keep", "will host"]);
+    for node in &plan.nodes {
+        let texts = [node.name.as_str(), if node.drained { "drained" } else { "active" }].map(str::to_owned);
+        let numbers = [node.keeps, node.will_keep, node.will_host].map(|number| number.to_string());
+        table.row(texts.into_iter().chain(numbers).collect());
+    }
+    print(format!("{}{}", table.render(), moves(plan)))
+}
+
+/// One line for all moves with the same nodes and reason.
+fn moves(plan: &ShardPlan) -> String {
+    if plan.moves.is_empty() {
+        return "Nothing moves.\n".to_owned();
+    }
+    let mut counts = BTreeMap::<[&str; 3], [u32; 2]>::new();
+    for PlannedMove { from, to, reason, begun, .. } in &plan.moves {
+        let [from, to] = [from, to].map(|node| node.as_deref().unwrap_or("-"));
+        counts.entry([from, to, reason.as_str()]).or_default()[usize::from(!begun)] += 1;
+    }
+    let mut table = columns(&["from", "to", "why"], &["moving", "waiting"]);
+    for (texts, numbers) in counts {
+        table.row(texts.map(str::to_owned).into_iter().chain(numbers.map(|it| it.to_string())).collect());
+    }
+    format!("\n{}{}", table.render(), waiting(plan))
+}
+
+fn waiting(plan: &ShardPlan) -> String {
+    let advice = |node| format!("No move begins while {node} is unreachable: start, drain or remove it.\n");
+    plan.waiting_for.iter().map(advice).collect()
+}
+
+fn each(shards: &[Shard]) -> String {
+    let mut table = columns(&["shard", "host", "nodes"], &["entities", "awake", "handled", "sending"]);
+    for shard in shards {
+        let texts =
+            [shard.shard.to_string(), shard.host.as_deref().unwrap_or("-").to_owned(), shard.nodes.join(",")];
+        let numbers = [shard.entities, shard.awake, shard.handled, shard.sending].map(|it| it.to_string());
+        table.row(texts.into_iter().chain(numbers).collect());
+    }
+    table.render()
+}
+
+fn columns(texts: &[&'static str], numbers: &[&'static str]) -> Table {
+    let numbers = numbers.iter().map(|name| (*name, Align::Right));
+    Table::new(&texts.iter().map(|name| (*name, Align::Left)).chain(numbers).collect::<Vec<_>>())
 }
 
 fn table(shards: &[Shard]) -> String {
@@ -67,10 +202,7 @@ fn table(shards: &[Shard]) -> String {
             load.entities += shard.entities;
         }
     }
-    let number = |name| (name, Align::Right);
-    let columns =
-        [("node", Align::Left), number("hosts"), number("keeps"), number("entities"), number("awake")];
-    let mut table = Table::new(&columns);
+    let mut table = columns(&["node"], &["hosts", "keeps", "entities", "awake"]);
     for (node, Load { hosts, keeps, awake, entities }) in loads {
         let numbers = [hosts, keeps, entities, awake].map(|number| number.to_string());
         table.row([node.to_owned()].into_iter().chain(numbers).collect());
@@ -99,6 +231,7 @@ mod tests {
             entities: 5,
             handled: 9,
             sending: 0,
+            moves: 0,
         };
         let shards =
             [shard(0, Some("a"), ["a", "b"]), shard(1, Some("b"), ["a", "b"]), shard(2, None, ["b", "c"])];

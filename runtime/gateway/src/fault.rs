@@ -11,6 +11,7 @@ use serde::Serialize;
 use synod::error::{AskError, Cause, outcome_text};
 use synod::node::GroupError;
 use synod::protocols::{LogIndex, Outcome};
+use synod::services::entities::PlacementError;
 use synod::services::kv::{KvCause, KvError};
 use synod::services::members::DepartureError;
 use synod::services::registers::{RegisterCause, RegisterError};
@@ -102,6 +103,9 @@ pub(crate) enum Fault {
     /// The node does not leave the cluster.
     #[error("{0}")]
     Departure(#[from] DepartureError),
+    /// The placement of shards was not read or changed.
+    #[error(transparent)]
+    Placement(#[from] PlacementError),
     /// The map did not do it.
     #[error("{0}")]
     Map(#[from] KvError),
@@ -124,7 +128,9 @@ impl Fault {
             Self::Map(error) => error.outcome,
             Self::Members(unchanged) => unchanged.error.outcome,
             Self::Group(error) => error.outcome(),
-            Self::Departure(DepartureError::Map(error)) => error.outcome,
+            Self::Departure(DepartureError::Map(error)) | Self::Placement(PlacementError::Map(error)) => {
+                error.outcome
+            }
             Self::Register(error) => error.outcome,
             Self::Entity(error) => error.outcome,
             Self::Malformed(_)
@@ -141,6 +147,7 @@ impl Fault {
             | Self::ManyWatches { .. }
             | Self::Replaced { .. }
             | Self::Departure(_)
+            | Self::Placement(_)
             | Self::NoGroup(_)
             | Self::NoStore(_) => Outcome::NotExecuted,
         }
@@ -188,6 +195,7 @@ impl ResponseError for Fault {
             Self::Group(GroupError::Taken(_)) => StatusCode::CONFLICT,
             Self::Group(GroupError::Silent(_) | GroupError::NotBegun(_)) => StatusCode::SERVICE_UNAVAILABLE,
             Self::Departure(DepartureError::Unknown(_)) => StatusCode::NOT_FOUND,
+            Self::Placement(error) => of_placement(error),
             Self::Departure(
                 DepartureError::Running(_) | DepartureError::Down(_) | DepartureError::Last(_),
             ) => StatusCode::CONFLICT,
@@ -231,6 +239,7 @@ impl ResponseError for Fault {
             | Self::Entity(_)
             | Self::Group(_)
             | Self::Departure(_)
+            | Self::Placement(_)
             | Self::Map(_) => {}
         }
         response.json(Body { error: self.to_string(), outcome: outcome_text(self.outcome()), oldest, last })
@@ -259,5 +268,17 @@ fn of_cause(cause: &KvCause) -> StatusCode {
         | KvCause::LeaseLimit
         | KvCause::LeaseFull => StatusCode::UNPROCESSABLE_ENTITY,
         KvCause::Unsupported => StatusCode::NOT_IMPLEMENTED,
+    }
+}
+
+fn of_placement(error: &PlacementError) -> StatusCode {
+    match error {
+        PlacementError::Name(_) => StatusCode::BAD_REQUEST,
+        PlacementError::Unknown(_) => StatusCode::NOT_FOUND,
+        PlacementError::Last(_)
+        | PlacementError::NoCluster
+        | PlacementError::OtherShards { .. }
+        | PlacementError::Unreadable => StatusCode::CONFLICT,
+        PlacementError::Map(error) => of_cause(&error.cause),
     }
 }

@@ -35,6 +35,7 @@ pub(crate) fn configure(app: &mut ServiceConfig, gate: Data<Gate>) {
     let register =
         web::resource(REGISTER).route(read(registers::get)).put(registers::put).delete(registers::delete);
     let store = web::resource(STORE).route(read(registers::status));
+    let drained = web::resource("/shards/drained/{node}").put(shards::drained).delete(shards::drained);
     // First, as a fixed beginning costs less to compare than the patterns of the others.
     let registers = web::scope(REGISTERS)
         .service(others(store, "GET, HEAD, OPTIONS"))
@@ -48,6 +49,8 @@ pub(crate) fn configure(app: &mut ServiceConfig, gate: Data<Gate>) {
         .service(others(web::resource(ENTITIES).post(entities::post), "POST, OPTIONS"))
         .service(others(web::resource("/nodes").route(read(nodes::list)), "GET, HEAD, OPTIONS"))
         .service(others(web::resource("/shards").route(read(shards::list)), "GET, HEAD, OPTIONS"))
+        .service(others(web::resource("/shards/plan").route(read(shards::plan)), "GET, HEAD, OPTIONS"))
+        .service(others(drained, "PUT, DELETE, OPTIONS"))
         .service(others(web::resource("/nodes/{node}").delete(nodes::remove), "DELETE, OPTIONS"))
         .service(others(web::resource("/nodes/{node}/drain").put(nodes::drain), "PUT, OPTIONS"))
         .service(others(web::resource("/healthz").route(read(health::healthz)), "GET, HEAD, OPTIONS"))

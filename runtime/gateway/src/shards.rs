@@ -1,10 +1,12 @@
-//! `/shards`: where the cluster's entities are.
+//! `/shards`: where the cluster's entities are, and what moves.
 
+use actix_web::http::Method;
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use serde::{Deserialize, Serialize};
 use synod::services::entities::ShardStatus;
 
+use crate::access::admit;
 use crate::entities::entities;
 use crate::fault::Fault;
 use crate::gate::Gate;
@@ -34,6 +36,9 @@ pub struct Shard {
     pub handled: u64,
     /// How many messages its entities have sent to others that are not handled yet.
     pub sending: u64,
+    /// How often it has begun to move.
+    #[serde(default)]
+    pub moves: u64,
 }
 
 /// `GET /shards`
@@ -43,9 +48,40 @@ pub(crate) async fn list(request: HttpRequest, gate: Data<Gate>) -> Result<HttpR
     Ok(HttpResponse::Ok().json(Shards { shards: shards.into_iter().map(Shard::from).collect() }))
 }
 
+/// `GET /shards/plan`
+pub(crate) async fn plan(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
+    let query = Query::of(&request, &["add", "drain", "timeout_ms"])?;
+    let (add, drain) = (query.text("add")?.unwrap_or_default(), query.text("drain")?.unwrap_or_default());
+    let (add, drain) = (names(&add)?, names(&drain)?);
+    let plan = query.patience(&request, &gate.config)?.wait(entities(&gate)?.plan(&add, &drain)).await??;
+    Ok(HttpResponse::Ok().json(plan))
+}
+
+/// `PUT` and `DELETE /shards/drained/{node}`
+pub(crate) async fn drained(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
+    admit(&request, &gate.config, gate.config.members, "http.members", "lets nodes be drained")?;
+    let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
+    let (entities, node) = (entities(&gate)?, request.match_info().query("node"));
+    let plan = if request.method() == Method::PUT {
+        patience.wait(entities.drain(node)).await??
+    } else {
+        patience.wait(entities.undrain(node)).await??
+    };
+    Ok(HttpResponse::Ok().json(plan))
+}
+
+fn names(list: &str) -> Result<Vec<&str>, Fault> {
+    const NAMES_MAX: usize = 100;
+    let names: Vec<&str> = list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
+    if names.len() > NAMES_MAX {
+        return Err(Fault::Malformed(format!("a plan adds or drains at most {NAMES_MAX} nodes")));
+    }
+    Ok(names)
+}
+
 impl From<ShardStatus> for Shard {
     fn from(status: ShardStatus) -> Self {
-        let ShardStatus { shard, host, nodes, awake, entities, handled, sending } = status;
-        Self { shard, host, nodes, awake, entities, handled, sending }
+        let ShardStatus { shard, host, nodes, awake, entities, handled, sending, moves, applied: _ } = status;
+        Self { shard, host, nodes, awake, entities, handled, sending, moves }
     }
 }

@@ -89,6 +89,14 @@ pub(crate) fn expand(interface: &Interface) -> TokenStream {
             }
         }
 
+        impl ::synod::services::transient::Relays for #ident {
+            // So that it is compiled only where it is used.
+            #[inline]
+            fn relays() -> ::std::vec::Vec<::synod::services::transient::Relay<Self>> {
+                ::std::vec![#(::synod::services::transient::Relay::of::<#messages>()),*]
+            }
+        }
+
         impl<E> ::synod::services::entities::Reaches<E> for #ident
         where
             E: ::synod::services::entities::Entity #(+ ::synod::services::entities::Receive<#messages>)*,

@@ -51,6 +51,8 @@ pub(crate) struct Core {
     pub(crate) turn: AtomicUsize,
     /// Who takes messages to entities, once this node knows where they are.
     pub(crate) post_office: PostOffice,
+    /// The same for transient entities.
+    pub(crate) transient_post: PostOffice,
     /// What the embedding program wants its actors to find. Not kept alive by them: it holds this system in its turn.
     pub(crate) attached: OnceLock<Weak<dyn Any + Send + Sync>>,
 }
@@ -143,6 +145,7 @@ impl Core {
             counters,
             turn: AtomicUsize::new(0),
             post_office: PostOffice::new(),
+            transient_post: PostOffice::new(),
             attached: OnceLock::new(),
         }
     }

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::core::Core;
-use super::postman::{Answering, EntityLetter, Postman, number_of};
+use super::postman::{Answering, EntityLetter, Postman, TRANSIENT, number_of};
 use super::remote_message::{RemoteMessage, RemoteValue};
 use crate::error::{AskError, Cause};
 use crate::wire::{Decoder, Form, encode};
@@ -78,7 +78,9 @@ impl EntityTarget {
     }
 
     fn postman(&self) -> Result<Arc<dyn Postman>, AskError> {
-        let postman = self.core()?.post_office.get().and_then(Weak::upgrade);
+        let core = self.core()?;
+        let office = if self.name.starts_with(TRANSIENT) { &core.transient_post } else { &core.post_office };
+        let postman = office.get().and_then(Weak::upgrade);
         postman.ok_or(AskError::not_executed(Cause::Unreachable))
     }
 

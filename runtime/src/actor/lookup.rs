@@ -74,6 +74,24 @@ impl ActorSystem {
         let target = ask_peers(core, question, I::NAME).await?;
         Ok(ActorRef::new(target, Some(core.clone())))
     }
+
+    /// The actor with this name on one node. `None` at once without a link to that node.
+    pub(crate) async fn lookup_on<I: Interface>(&self, node: &str, name: &str) -> Option<ActorRef<I>> {
+        let core = &self.core;
+        if node == self.name().as_str() {
+            return ActorRef::born(core, &core.registry.named(name)?);
+        }
+        let session =
+            core.links.members().into_iter().find(|session| session.peer().name.as_str() == node)?;
+        let question = Question { name: name.to_owned(), interface: I::NAME.to_owned() };
+        let (Some(Told::Found(actor)), session) = ask_peer(core, session, encode_body(&question)).await
+        else {
+            return None;
+        };
+        let target =
+            Target { node: session.peer().name.clone(), incarnation: session.peer().incarnation, actor };
+        Some(ActorRef::new(target, Some(core.clone())))
+    }
 }
 
 async fn ask_peers(

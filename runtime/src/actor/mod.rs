@@ -64,7 +64,7 @@ pub(crate) use ledger::{Closing, Word};
 pub(crate) use lookup::answer_lookup;
 #[cfg(test)]
 pub(crate) use parked::Parked;
-pub(crate) use postman::{EntityLetter, Postman, number_of};
+pub(crate) use postman::{EntityLetter, Postman, TRANSIENT, number_of};
 pub(crate) use registry::Watcher;
 pub(crate) use watch::{enter_watch, leave_watch};
 

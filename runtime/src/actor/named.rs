@@ -47,7 +47,7 @@ impl ActorSystem {
     }
 
     /// Whether the actor is on this node, or its node is linked and connected.
-    fn is_in_reach<I: Interface>(&self, reference: &ActorRef<I>) -> bool {
+    pub(crate) fn is_in_reach<I: Interface>(&self, reference: &ActorRef<I>) -> bool {
         let process = (reference.node(), reference.incarnation());
         let linked = || self.core.links.members();
         process == (self.name(), self.incarnation())

@@ -10,6 +10,9 @@ use tokio::time::Instant;
 use crate::address::stable_hash;
 use crate::error::AskError;
 
+/// The first character of the name of a transient entity. No kind has it.
+pub(crate) const TRANSIENT: char = '~';
+
 /// Takes messages to the entities of a cluster.
 pub(crate) trait Postman: Any + Send + Sync {
     /// Accepts a letter, or gives it back because too many wait.
@@ -42,5 +45,5 @@ pub(crate) fn number_of(id: &str) -> u32 {
 /// Where the answer to a letter goes.
 pub(crate) type Answering = oneshot::Sender<Result<Bytes, AskError>>;
 
-/// The one postman of a node. Not kept alive by it.
+/// A postman of a node. Not kept alive by it.
 pub(crate) type PostOffice = OnceLock<Weak<dyn Postman>>;

@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::join_all;
 use synod_transport::{Address, CloseReason, PeerName, Role, Transport};
 use tokio::sync::oneshot;
@@ -15,12 +16,15 @@ use tokio::time::{sleep, timeout};
 
 use super::core::Core;
 use super::interface::Interface;
+use super::letter::DeadLetter;
 use super::post::Post;
+use super::postman::EntityLetter;
 use super::reference::ActorRef;
 use super::registry::Watcher;
 use super::terminated::Reason;
 use crate::cluster::Courier;
 use crate::env::Env;
+use crate::error::AskError;
 use crate::telemetry::Metrics;
 
 /// How often a node that goes down looks whether all has left.
@@ -124,6 +128,19 @@ impl ActorSystem {
         match reference.entity_name() {
             Some(entity) => ActorRef::entity(entity.clone(), Some(self.core.clone())),
             None => ActorRef::new(reference.target(), Some(self.core.clone())),
+        }
+    }
+
+    /// Tells the sender of a letter to an entity what became of it. A failure that nobody waits for is a dead letter.
+    pub(crate) fn finish_letter(&self, letter: EntityLetter, answer: Result<Bytes, AskError>) {
+        match (letter.answer, answer) {
+            // The sender may have given up.
+            (Some(waiting), answer) => drop(waiting.send(answer)),
+            (None, Ok(_)) => {}
+            (None, Err(error)) => {
+                let (node, message) = (self.name().clone(), letter.id.to_owned());
+                self.core.dead_letter(DeadLetter { node, actor: 0, message, error, body: Some(letter.body) });
+            }
         }
     }
 

@@ -213,6 +213,15 @@ impl<P: Protocol> DriverHandle<P> {
         Ok(true)
     }
 
+    /// Hosts a machine no longer and deletes everything of it. Afterwards it can be created again, and knows nothing of what it promised.
+    pub(crate) async fn erase(&self, name: &str) -> Result<(), WriteFault> {
+        let machine = MachineId::of(P::NAME, name);
+        self.remove(machine).await;
+        self.inner.store.erase(machine).await?;
+        self.inner.claimed.lock().remove(&machine);
+        Ok(())
+    }
+
     /// Accepts nothing any more, lets the writes under way become durable, says what waited for them, and stops.
     pub async fn shutdown(&self) {
         let (done, stopped) = oneshot::channel();

@@ -174,6 +174,10 @@ impl Drivers {
         self.set_aside.iter().map(PathBuf::as_path)
     }
 
+    pub(crate) const fn store(&self) -> &Store {
+        &self.store
+    }
+
     /// The log that all machines share.
     pub(crate) fn log(&self) -> &Log {
         self.store.log()

@@ -112,7 +112,12 @@ impl Node {
     /// once the node is shut down.
     #[must_use]
     pub fn of(scope: &Scope) -> Option<Self> {
-        let attached = scope.attached::<Attached>()?;
+        Self::around(scope.system())
+    }
+
+    /// The node of an actor system, until it is shut down.
+    pub(crate) fn around(system: &ActorSystem) -> Option<Self> {
+        let attached = system.attached::<Attached>()?;
         let inner = attached.0.lock().clone();
         Some(Self { inner: inner? })
     }

@@ -19,6 +19,7 @@ mod singletons;
 mod standard;
 mod state_machine;
 pub mod topics;
+pub mod transient;
 
 pub use crate::driver::Frozen;
 pub use crate::node::Service;

@@ -6,6 +6,7 @@ use crate::node::Node;
 use crate::services::queues::Queues;
 use crate::services::replicated::Replicas;
 use crate::services::topics::Board;
+use crate::services::transient::Router;
 
 /// Starts them, and goes on with what they left on the disk.
 pub(crate) async fn start_all(node: &Node, open: BTreeSet<String>) {
@@ -13,5 +14,6 @@ pub(crate) async fn start_all(node: &Node, open: BTreeSet<String>) {
     node.add_service(Replicas::start(system, open));
     node.add_service(Queues::start(system));
     node.add_service(Board::start(system));
+    node.add_service(Router::start(system));
     node.resume_queues().await;
 }

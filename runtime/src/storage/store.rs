@@ -9,7 +9,7 @@ use synod_protocols::log::SnapshotMeta;
 use tokio::sync::watch;
 
 use crate::address::MachineId;
-use crate::storage::log::{Log, LogFailure, ReadFault, RecoveredLog, WriteFault};
+use crate::storage::log::{Log, LogFailure, ReadFault, RecoveredLog, Write, WriteFault};
 use crate::storage::removed::{Removal, Removed};
 use crate::storage::snapshot::{Snapshots, snapshot_path};
 
@@ -34,6 +34,12 @@ pub enum StoreFailure {
     Replica {
         /// Whose.
         name: String,
+        /// What was in the way.
+        reason: String,
+    },
+    /// A record of the keyed store cannot be read back. A restart makes it anew from logs and snapshots.
+    #[error("the state of an entity cannot be read back: {reason}")]
+    Record {
         /// What was in the way.
         reason: String,
     },
@@ -209,6 +215,25 @@ impl Store {
         done: impl FnOnce(Result<(), WriteFault>) + Send + 'static,
     ) {
         removal.carry_out(&self.log, &self.snapshots, name, done);
+    }
+
+    /// Deletes everything of a machine that writes nothing any more, and leaves no mark. After a crash its snapshot may be left: erase it again.
+    pub(crate) async fn erase(&self, machine: MachineId) -> Result<(), WriteFault> {
+        let (log, snapshots) = (self.log.clone(), self.snapshots.clone());
+        let (done, forgotten) = tokio::sync::oneshot::channel();
+        drop(log.recover(machine));
+        // Takes the way of a snapshot that is being installed, and so comes after that one's last word to the log.
+        self.log.write(Vec::new(), move |_| {
+            let forget = vec![(machine, vec![Write::Forget])];
+            snapshots.submit(move || log.write_patiently(forget, |result| drop(done.send(result))));
+        });
+        forgotten.await.unwrap_or(Err(WriteFault::Failed))?;
+        let (done, removed) = tokio::sync::oneshot::channel();
+        self.snapshots.remove(machine, |result| drop(done.send(result)));
+        removed.await.map_err(|_| WriteFault::Failed)?.map_err(|fault| {
+            tracing::warn!(?machine, %fault, "the snapshot of an erased machine is still there");
+            WriteFault::Failed
+        })
     }
 
     /// What a crash has left of removed machines.

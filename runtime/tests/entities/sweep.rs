@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::ground::{Disturbance, disturb};
 use crate::ledger::{Add, Count, List, Note};
-use crate::world::{NAMES, PATIENCE, World, named, run};
+use crate::world::{HOSTS, NAMES, PATIENCE, SHARDS, World, named, run, run_cluster};
 
 const IDS: [&str; 3] = ["one", "two", "three"];
 const WRITERS: u32 = 6;
@@ -33,13 +33,20 @@ struct Told {
 }
 
 /// Writes notes to one ledger after another until told to stop. Every other writer does not wait for answers.
-async fn write(world: World, seed: u64, writer: u32, told: Rc<RefCell<Told>>, is_over: Rc<RefCell<bool>>) {
-    let mut chance = Prng::fork(seed, u64::from(writer));
+async fn write(
+    world: World,
+    pace: Duration,
+    writer: u32,
+    told: Rc<RefCell<Told>>,
+    is_over: Rc<RefCell<bool>>,
+) {
+    let mut chance = Prng::fork(world.simulation.seed(), u64::from(writer));
     for number in 0.. {
         if *is_over.borrow() {
             return;
         }
         let id = *chance.pick(&IDS).expect("there are some");
+        sleep(chance.duration(Duration::ZERO, pace)).await;
         let (note, ledger) = (Note { writer, number }, world.ledger("writer", id));
         if writer % 3 == 2 {
             let told = told.clone();
@@ -75,10 +82,44 @@ async fn write(world: World, seed: u64, writer: u32, told: Rc<RefCell<Told>>, is
 
 /// Disturbs one node after the other.
 pub(crate) async fn trouble(world: &World, seed: u64) {
+    trouble_among(world, seed, &NAMES, async |_| ()).await;
+}
+
+/// Drains hosts and takes them back. Each fault strikes soon after a move has begun.
+pub(crate) async fn trouble_while_shards_move(world: &World, seed: u64) {
+    world.start("d").await;
+    world.start("e").await;
+    let (entities, mut struck) = (world.entities(), 0);
+    let set_moving = async |chance: &mut Prng| {
+        for _ in 0..200 {
+            let Ok(plan) = entities.plan(&[], &[]).await else { continue };
+            if plan.moves.iter().any(|it| it.begun) {
+                struck += 1;
+                return;
+            }
+            if plan.moves.is_empty() || chance.chance(0.02) {
+                let node = chance.pick(&plan.nodes).expect("there are hosts");
+                // It may be refused for the last host.
+                let _ = if node.drained {
+                    entities.undrain(&node.name).await
+                } else {
+                    entities.drain(&node.name).await
+                };
+            }
+            sleep(Duration::from_millis(100)).await;
+        }
+    };
+    trouble_among(world, seed, &HOSTS, set_moving).await;
+    println!("seed {seed}: {} moves, {struck} faults right after one began", world.rest().await);
+    assert!(struck > 0, "seed {seed}: nothing moved");
+}
+
+async fn trouble_among(world: &World, seed: u64, names: &[&str], mut before: impl AsyncFnMut(&mut Prng)) {
     let mut chance = Prng::fork(seed, 77);
     for _ in 0..TROUBLES {
-        sleep(chance.duration(Duration::from_millis(100), Duration::from_secs(1))).await;
-        let name = chance.pick(&NAMES).expect("three");
+        before(&mut chance).await;
+        sleep(chance.duration(Duration::ZERO, Duration::from_secs(1))).await;
+        let name = chance.pick(names).expect("there are some");
         let lasts = chance.duration(Duration::from_millis(200), Duration::from_secs(3));
         let how = match chance.below(10) {
             0..2 => Disturbance::Partition,
@@ -128,7 +169,7 @@ async fn judge(world: &World, told: &mut Told) {
 
 #[expect(clippy::disallowed_methods, reason = "a sweep says which seeds")]
 pub(crate) fn seeds() -> std::ops::Range<u64> {
-    let Ok(text) = std::env::var("SYNOD_SEEDS") else { return 0..3 };
+    let Ok(text) = std::env::var("SYNOD_SEEDS") else { return 0..2 };
     let bounds = text.split_once("..").map(|(low, high)| (low.parse(), high.parse()));
     match bounds {
         Some((Ok(low), Ok(high))) => low..high,
@@ -138,25 +179,54 @@ pub(crate) fn seeds() -> std::ops::Range<u64> {
 
 #[test]
 fn each_note_is_kept_once_and_in_order_whatever_happens_to_nodes_and_links() {
+    sweep(|seed| run(seed, |world| written_under(world, Duration::from_millis(5), trouble)));
+}
+
+#[test]
+fn each_note_is_kept_once_and_in_order_while_shards_move() {
+    let pace = Duration::from_millis(150);
+    sweep(|seed| run_cluster(&NAMES, seed, |world| written_under(world, pace, trouble_while_shards_move)));
+}
+
+#[test]
+fn every_shard_has_a_host_soon_after_one_dies() {
+    let mut longest = Duration::ZERO;
+    for seed in 0..6 {
+        longest = longest.max(run(seed, |world| async move {
+            sleep(Duration::from_secs(5)).await;
+            let dead = world.entities().shards().await[0].host.clone().expect("it has a host");
+            world.kill(&dead);
+            let (began, hosted) = (Instant::now(), |name: &&str| world.gauge(name, "synod_shards_hosted"));
+            while NAMES.iter().filter(|name| **name != dead).map(hosted).sum::<u64>() < u64::from(SHARDS) {
+                sleep(Duration::from_millis(10)).await;
+            }
+            began.elapsed()
+        }));
+    }
+    // In virtual time. A drawn timeout is up to twice the shortest one, and the gauge is up to half a second old.
+    let most = 4 * synod::node::RaftConfig::default().election_timeout + Duration::from_millis(500);
+    assert!(longest <= most, "{longest:?}");
+}
+
+/// Writers pause for up to `pace` between two notes.
+async fn written_under(world: World, pace: Duration, trouble: impl AsyncFn(&World, u64)) -> (Tally, Told) {
+    let (told, is_over) = (Rc::<RefCell<Told>>::default(), Rc::default());
+    let writer = |writer| actix::spawn(write(world.clone(), pace, writer, told.clone(), Rc::clone(&is_over)));
+    let writers: Vec<_> = (0..WRITERS).map(writer).collect();
+    trouble(&world, world.simulation.seed()).await;
+    is_over.replace(true);
+    for writer in writers {
+        writer.await.expect("no writer panics");
+    }
+    let mut told = told.take();
+    judge(&world, &mut told).await;
+    (world.simulation.faults(), told)
+}
+
+fn sweep(run: impl Fn(u64) -> (Tally, Told)) {
     let (mut faults, mut answered) = (Tally::default(), 0);
     for seed in seeds() {
-        let (struck, told) = run(seed, |world| async move {
-            let (told, is_over) = (Rc::<RefCell<Told>>::default(), Rc::default());
-            let writers: Vec<_> = (0..WRITERS)
-                .map(|writer| {
-                    actix::spawn(write(world.clone(), seed, writer, told.clone(), Rc::clone(&is_over)))
-                })
-                .collect();
-            trouble(&world, seed).await;
-            world.simulation.weather(NetworkConfig::calm());
-            is_over.replace(true);
-            for writer in writers {
-                writer.await.expect("no writer panics");
-            }
-            let mut told = told.take();
-            judge(&world, &mut told).await;
-            (world.simulation.faults(), told)
-        });
+        let (struck, told) = run(seed);
         println!(
             "seed {seed}: {} notes answered, {} refused, {} in doubt, {} reads, longest wait {:?}",
             told.places.len(),

@@ -11,8 +11,8 @@ use synod::protocols::sim::NetworkConfig;
 use synod::services::entities::{Entity, Live, Receive};
 use tokio::time::sleep;
 
-use crate::sweep::{seeds, trouble};
-use crate::world::{PATIENCE, World, run};
+use crate::sweep::{seeds, trouble, trouble_while_shards_move};
+use crate::world::{NAMES, PATIENCE, World, run, run_cluster};
 
 const PURSES: [&str; 4] = ["ann", "bob", "cid", "dot"];
 
@@ -111,7 +111,7 @@ async fn pay(world: World, seed: u64, payer: usize, is_over: Rc<RefCell<bool>>) 
         let to = (*chance.pick(&PURSES).expect("there are some")).to_owned();
         // Whether it was paid shows in the end.
         let _ = purse.ask(Pay { to }).await;
-        sleep(chance.duration(Duration::ZERO, Duration::from_millis(40))).await;
+        sleep(chance.duration(Duration::ZERO, Duration::from_millis(120))).await;
     }
 }
 
@@ -136,12 +136,17 @@ fn coins(purses: &BTreeMap<&str, Purse>, from: &str, to: &str) -> (Vec<u32>, Vec
 fn each_coin_arrives_once_and_in_order_and_each_reminder_too() {
     let mut paid = 0;
     for seed in seeds() {
-        let purses = run(seed, |world| async move {
+        let moves = seed % 2 == 1;
+        let story = |world: World| async move {
             let is_over = Rc::default();
             let payers: Vec<_> = (0..PURSES.len())
                 .map(|payer| actix::spawn(pay(world.clone(), seed, payer, Rc::clone(&is_over))))
                 .collect();
-            trouble(&world, seed).await;
+            if moves {
+                trouble_while_shards_move(&world, seed).await
+            } else {
+                trouble(&world, seed).await
+            }
             world.simulation.weather(NetworkConfig::calm());
             is_over.replace(true);
             for payer in payers {
@@ -150,7 +155,8 @@ fn each_coin_arrives_once_and_in_order_and_each_reminder_too() {
             // Longer than a reminder and a message may take.
             sleep(PATIENCE).await;
             open(&world).await
-        });
+        };
+        let purses = if moves { run_cluster(&NAMES, seed, story) } else { run(seed, story) };
         for from in PURSES {
             for to in PURSES {
                 let (sent, got) = coins(&purses, from, to);

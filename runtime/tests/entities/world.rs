@@ -1,16 +1,21 @@
-//! Three nodes that host ledgers, which come and go, and one that only writes to them.
+//! Nodes that host ledgers, which come and go, and one that only writes to them.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use synod::Node;
 use synod::actor::Interface;
+use synod::env::Env;
+use synod::node::RaftConfig;
 use synod::prelude::*;
-use synod::services::entities::{EntityOptions, Kinds};
+use synod::services::entities::{Entities, EntityOptions, Kinds};
+use synod::services::members::Cluster;
 use synod::sim::simulate;
 use synod::storage::LogOptions;
+use tokio::time::sleep;
 
 use crate::ground::{PORT, among};
 use crate::ledger::{Ledger, Ledgers};
@@ -18,6 +23,9 @@ use crate::transfers::{Purse, Purses};
 
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
 pub(crate) const ALL: [&str; 4] = ["a", "b", "c", "writer"];
+pub(crate) const HOSTS: [&str; 5] = ["a", "b", "c", "d", "e"];
+pub(crate) const SHARDS: u32 = 4;
+pub(crate) const AWAKE_MAX: usize = 120;
 /// How long a message may take when nothing fails any more.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -25,6 +33,8 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
 pub(crate) struct World {
     pub(crate) simulation: Simulation,
     hosts: &'static [&'static str],
+    /// The voters of the first map; none without a cluster.
+    core: &'static [&'static str],
     log: LogOptions,
     nodes: Rc<RefCell<BTreeMap<String, Node>>>,
 }
@@ -45,8 +55,25 @@ pub(crate) fn run_on<T, F: Future<Output = T>>(
     test: impl FnOnce(World) -> F,
 ) -> T {
     simulate(seed, &ALL, |simulation| async move {
-        let world = World { simulation, hosts, log, nodes: Rc::default() };
+        let world = World { simulation, hosts, core: &[], log, nodes: Rc::default() };
         for name in ALL {
+            world.start(name).await;
+        }
+        test(world).await
+    })
+    .value
+}
+
+/// The same in a cluster, where these nodes found the shards and further ones can join. The writer has no directory, unless it holds the first map.
+pub(crate) fn run_cluster<T, F: Future<Output = T>>(
+    hosts: &'static [&'static str],
+    seed: u64,
+    test: impl FnOnce(World) -> F,
+) -> T {
+    simulate(seed, &[&HOSTS[..], &["writer", "app"]].concat(), |simulation| async move {
+        let core = if hosts == NAMES { hosts } else { &["writer"] };
+        let world = World { simulation, hosts, core, log: LogOptions::sim(), nodes: Rc::default() };
+        for name in core.iter().chain(if core == hosts { &["writer"] } else { hosts }) {
             world.start(name).await;
         }
         test(world).await
@@ -57,19 +84,82 @@ pub(crate) fn run_on<T, F: Future<Output = T>>(
 impl World {
     /// Starts a node on the disk that it left.
     pub(crate) async fn start(&self, name: &str) {
-        let options = EntityOptions { shards: 4, idle: Duration::from_secs(2), ..EntityOptions::default() };
-        let peer = named(name);
-        let builder = Node::builder("test", name).env(self.simulation.boot(&peer)).log(self.log.clone());
-        let builder =
-            among(&self.simulation, &ALL.map(named), &peer, builder.bind(([0, 0, 0, 0], PORT).into()));
-        let node = builder.start().await.expect("the node starts");
-        if self.hosts.contains(&name) {
+        let (node, idle) = (self.boot(name).await, Duration::from_secs(2));
+        let options = EntityOptions {
+            shards: SHARDS,
+            idle,
+            awake_max: AWAKE_MAX,
+            memory_bytes: 0,
+            moves_max: 2,
+            weight: 100,
+        };
+        if self.core.contains(&name) {
+            Cluster::found(&node, self.core).await.expect("the cluster is founded");
+        } else if !self.core.is_empty() {
+            Cluster::join(&node).await.expect("the node joins");
+        }
+        if self.hosts.contains(&name) || HOSTS.contains(&name) {
             let kinds = Kinds::default().with::<Ledger, Ledgers>("ledger").with::<Purse, Purses>("purse");
-            node.host_entities(self.hosts, kinds, options).await.expect("entities are hosted");
+            node.host_entities(self.hosts, kinds.open_to_clients("ledger"), options)
+                .await
+                .expect("entities are hosted");
         } else {
             node.reach_entities(self.hosts, &options).expect("entities are reached");
         }
         self.nodes.borrow_mut().insert(name.to_owned(), node);
+    }
+
+    /// A node without services. It takes snapshots often.
+    pub(crate) async fn boot(&self, name: &str) -> Node {
+        let (peer, known) = (named(name), if self.core.is_empty() { &ALL } else { self.core });
+        let mut env = self.simulation.boot(&peer);
+        env.disk.take_if(|_| name == "writer" && self.core == NAMES);
+        let raft = RaftConfig { snapshot_entries: 50, keep_entries: 10, ..RaftConfig::default() };
+        let builder = Node::builder("test", name).env(env).log(self.log.clone()).raft(raft);
+        let known: Vec<PeerName> = known.iter().copied().map(named).collect();
+        let builder = among(&self.simulation, &known, &peer, builder.bind(([0, 0, 0, 0], PORT).into()));
+        builder.start().await.expect("the node starts")
+    }
+
+    /// Starts the client `app`, which knows one node.
+    pub(crate) async fn client(&self, shards: u32) -> Node {
+        let env = Env { disk: None, ..self.simulation.boot(&named("app")) };
+        let builder =
+            among(&self.simulation, &[named("a")], &named("app"), Node::client("test", "app").env(env));
+        let client = builder.start().await.expect("the client starts");
+        client.reach_entities(self.hosts, &EntityOptions { shards, ..EntityOptions::default() }).unwrap();
+        self.nodes.borrow_mut().insert("app".to_owned(), client.clone());
+        client
+    }
+
+    /// Waits until every shard has been in its place for a while. Gives the number of moves so far.
+    pub(crate) async fn rest(&self) -> u64 {
+        let (entities, mut calm) = (self.entities(), 0);
+        for _ in 0..120 {
+            sleep(Duration::from_secs(1)).await;
+            let (plan, shards) = (entities.plan(&[], &[]).await, entities.shards().await);
+            let rests = plan.is_ok_and(|plan| plan.moves.is_empty() && plan.waiting_for.is_empty())
+                && shards.iter().all(|shard| shard.host.as_ref() == shard.nodes.first());
+            calm = if rests { calm + 1 } else { 0 };
+            if calm == 4 {
+                return shards.iter().map(|shard| shard.moves).sum();
+            }
+        }
+        let (plan, shards) = (entities.plan(&[], &[]).await, entities.shards().await);
+        panic!("seed {}: the shards do not come to rest: {plan:?} {shards:?}", self.simulation.seed());
+    }
+
+    pub(crate) fn node(&self, name: &str) -> Node {
+        self.nodes.borrow()[name].clone()
+    }
+
+    pub(crate) fn entities(&self) -> Arc<Entities> {
+        self.node("writer").entities().expect("it reaches entities")
+    }
+
+    pub(crate) fn gauge(&self, node: &str, name: &str) -> u64 {
+        let metrics = self.node(node).metrics().render();
+        metrics.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).expect("a gauge")
     }
 
     pub(crate) fn kill(&self, name: &str) {

@@ -12,9 +12,10 @@ use std::time::Duration;
 
 use synod::prelude::*;
 use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
+use synod::services::members::Cluster;
 use synod_samples::{Ground, Stage, perform};
 
-const NODES: [&str; 3] = ["n1", "n2", "n3"];
+const FOUNDERS: [&str; 3] = ["n1", "n2", "n3"];
 const CUSTOMERS: u32 = 20;
 /// Long enough for another node to take over.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -83,13 +84,13 @@ impl Receive<Buy> for Cart {
 }
 
 fn main() -> ExitCode {
-    perform("carts", &NODES, shop)
+    perform("carts", &["n1", "n2", "n3", "n4"], shop)
 }
 
 async fn shop(stage: Stage) -> Result<(), Box<dyn Error>> {
     let ground = Ground::new("carts", stage)?;
     let mut nodes = BTreeMap::new();
-    for name in NODES {
+    for name in FOUNDERS {
         nodes.insert(name, host(&ground, name).await?);
     }
 
@@ -103,29 +104,46 @@ async fn shop(stage: Stage) -> Result<(), Box<dyn Error>> {
     println!("n2 is gone, and they have put in another one");
 
     nodes.insert("n2", host(&ground, "n2").await?);
+    nodes.insert("n4", host(&ground, "n4").await?);
+    let mut apples = 2;
+    while !has_its_share(&nodes["n4"]).await? {
+        apples += 1;
+        fill(&nodes["n2"], apples).await?;
+        actix::clock::sleep(Duration::from_millis(100)).await;
+    }
+    println!("n2 is back, and carts have moved to the new node n4 while they went on shopping");
+
     nodes.remove("n3");
     ground.end("n3").await?;
-    fill(&nodes["n2"], 3).await?;
-    println!("n2 is back, n3 is gone, and they have put in a third one");
-
     for customer in 0..CUSTOMERS {
         let cart = nodes["n1"].entity::<CartApi>("cart", &format!("customer-{customer}"))?;
         let bought = cart.ask(Buy).deadline(PATIENCE).await?;
-        if !matches!(bought, Ok(3)) {
-            return Err(format!("customer {customer} has bought {bought:?} apples, not 3").into());
+        if !matches!(bought, Ok(pieces) if pieces == apples) {
+            return Err(format!("customer {customer} has bought {bought:?} apples, not {apples}").into());
         }
     }
-    println!("each of them has bought three apples");
+    println!("n3 is gone, and each of them has bought all their apples");
     Ok(())
 }
 
-/// Starts a node that hosts carts. Every node names the same nodes and kinds.
+/// Starts a node that hosts carts. Every node names the same founders and kinds.
 async fn host(ground: &Ground, name: &str) -> Result<Node, Box<dyn Error>> {
     let node = ground.start(name).await?;
+    if FOUNDERS.contains(&name) {
+        Cluster::found(&node, FOUNDERS).await?;
+    } else {
+        Cluster::join(&node).await?;
+    }
     let kinds = Kinds::default().with::<Cart, CartApi>("cart");
     // A sample has few carts. A cluster does well with the default of 256 shards.
-    node.host_entities(NODES, kinds, EntityOptions { shards: 8, ..EntityOptions::default() }).await?;
+    node.host_entities(FOUNDERS, kinds, EntityOptions { shards: 8, ..EntityOptions::default() }).await?;
     Ok(node)
+}
+
+/// Whether all shards that belong on a node have arrived.
+async fn has_its_share(node: &Node) -> Result<bool, Box<dyn Error>> {
+    let plan = node.entities()?.plan(&[node.name().as_str()], &[]).await?;
+    Ok(plan.moves.is_empty())
 }
 
 /// Lets every customer put an apple into the cart, which holds so many then.

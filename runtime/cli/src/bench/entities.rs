@@ -11,6 +11,7 @@ use synod::actor::{Ask, RemoteMessage};
 use synod::node::{NodeBuilder, NodeConfig};
 use synod::prelude::*;
 use synod::services::entities::EntityOptions;
+use synod::services::members::Cluster;
 use tokio::time::{Instant, sleep};
 
 use crate::bench::at_once;
@@ -28,7 +29,7 @@ use crate::failure::Failure;
 use crate::output::{Form, note};
 use crate::processes::{Children, Place, choose_http, choose_quic, prepare};
 
-/// Nodes that host entities; one more sends messages.
+/// Nodes that host entities; one more joins them later, and another one sends messages.
 const HOSTS: u16 = 3;
 /// How long the nodes may take to find each other, and a message while they do.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -43,7 +44,7 @@ const ROUND: usize = 1_000;
 /// Measures entities on three processes, with messages of 64 bytes from a fourth one.
 ///
 /// The output has the rate at which entities wake up and the memory of each, messages and persisted events a second, and plain messages to actors of the
-/// same processes for comparison. In the end one of the hosts is killed and started again, and no event may be missing or there twice.
+/// same processes for comparison. In the end a host is killed and started again, and a fourth one is added. No event may be missing or there twice.
 #[derive(Args, Debug)]
 pub(crate) struct EntitiesCommand {
     /// Number of entities.
@@ -80,9 +81,9 @@ impl EntitiesCommand {
         };
         let root =
             root.map_err(|error| Failure::new(format!("cannot make a temporary directory: {error}")))?;
-        let places = Place::all(root.path(), &choose_http(HOSTS + 1)?, &choose_quic(HOSTS + 1)?);
+        let places = Place::all(root.path(), &choose_http(HOSTS + 2)?, &choose_quic(HOSTS + 2)?);
         prepare(root.path(), &places)?;
-        let (sender, hosts) = places.split_last().expect("there are four");
+        let [hosts @ .., newcomer, sender] = &places[..] else { unreachable!("there are five") };
         let binary = std::env::current_exe()
             .map_err(|error| Failure::new(format!("cannot find the path of this program: {error}")))?;
         let names: Vec<&str> = hosts.iter().map(|host| &*host.name).collect();
@@ -97,6 +98,7 @@ impl EntitiesCommand {
         let mut figures = Figures::new(form);
         actix_rt::System::new().block_on(async {
             let node = NodeBuilder::from_config(&config).map_err(failure)?.start().await.map_err(failure)?;
+            Cluster::join(&node).await.map_err(failure)?;
             let options = EntityOptions::default();
             node.reach_entities(&names, &options).map_err(failure)?;
             note("waiting for the nodes that host entities");
@@ -110,8 +112,11 @@ impl EntitiesCommand {
             sleep(CALM).await;
             children.restart(0, &hosts[0], command(&hosts[0]))?;
             sleep(CALM).await;
-            let longest = storm.end(&crowd.node).await?;
+            let longest = storm.lap().quantile_us(1.0) / 1_000.0;
             figures.add(Figure::of("entity_longest_wait_after_kill", "ms", vec![longest]))?;
+            let start = || Children::start(std::slice::from_ref(newcomer), GRACE, command);
+            let _added = crowd.grow(&storm, start, &mut figures).await?;
+            storm.end(&crowd.node).await?;
             crowd.node.shutdown(GRACE).await;
             Ok::<(), Failure>(())
         })?;
@@ -172,9 +177,47 @@ impl Crowd {
             reference.ask(Touch { payload: Bytes::new() }).deadline(PATIENCE)
         };
         self.asks(AT_ONCE[2], runs, ask).await?;
-        // Leadership moves to where it belongs.
-        sleep(Duration::from_secs(5)).await;
-        Ok(())
+        self.balance(HOSTS).await
+    }
+
+    /// Waits until the shards are spread over so many nodes, each led by the one that is to host it.
+    async fn balance(&self, hosts: u16) -> Result<(), Failure> {
+        let (entities, deadline) = (self.node.entities().map_err(failure)?, Instant::now() + 5 * PATIENCE);
+        while Instant::now() < deadline {
+            sleep(Duration::from_secs(1)).await;
+            let plan = entities.plan(&[], &[]).await;
+            if plan.is_ok_and(|plan| plan.nodes.len() == usize::from(hosts) && plan.moves.is_empty())
+                && entities.shards().await.iter().all(|shard| shard.host.as_ref() == shard.nodes.first())
+            {
+                return Ok(());
+            }
+        }
+        Err(Failure::new("the shards did not reach their nodes"))
+    }
+
+    /// Compares the events of a quiet cluster with those while a new host gets its shards.
+    async fn grow(
+        &self,
+        storm: &Storm,
+        start: impl FnOnce() -> Result<Children, Failure>,
+        figures: &mut Figures,
+    ) -> Result<Children, Failure> {
+        self.balance(HOSTS).await?;
+        storm.lap();
+        sleep(2 * CALM).await;
+        figures.add(Figure::of("entity_event_quiet_p99", "us", vec![storm.lap().quantile_us(0.99)]))?;
+        note("adding a host");
+        let (added, began) = (start()?, Instant::now());
+        self.balance(HOSTS + 1).await?;
+        let moving = storm.lap();
+        figures.add(Figure::of("entity_event_moving_p99", "us", vec![moving.quantile_us(0.99)]))?;
+        figures.add(Figure::of(
+            "entity_longest_wait_moving",
+            "ms",
+            vec![moving.quantile_us(1.0) / 1_000.0],
+        ))?;
+        figures.add(Figure::of("entity_host_added_in", "s", vec![began.elapsed().as_secs_f64()]))?;
+        Ok(added)
     }
 
     /// How many messages entities have handled.

@@ -7,6 +7,7 @@ use clap::Args;
 use synod::node::{NodeBuilder, NodeConfig};
 use synod::prelude::*;
 use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
+use synod::services::members::Cluster;
 
 use crate::bench::echo::failure;
 use crate::bench::messages::Drain;
@@ -24,7 +25,7 @@ pub(crate) struct EntityHostCommand {
     /// The node's file.
     #[arg(long)]
     config: PathBuf,
-    /// The nodes that host entities.
+    /// The nodes that found the cluster.
     #[arg(long, value_delimiter = ',')]
     hosts: Vec<String>,
 }
@@ -87,6 +88,11 @@ impl EntityHostCommand {
                 .map_err(|error| Failure::new(format!("cannot catch signals: {error}")))?;
             let node = NodeBuilder::from_config(&config).map_err(failure)?.start().await.map_err(failure)?;
             node.spawn(format!("sink/{}", node.name()), Drain::default).await.map_err(failure)?;
+            if self.hosts.iter().any(|host| host == node.name().as_str()) {
+                Cluster::found(&node, &self.hosts).await.map_err(failure)?;
+            } else {
+                Cluster::join(&node).await.map_err(failure)?;
+            }
             let kinds = Kinds::default().with::<Tally, TallyApi>(TALLY);
             node.host_entities(&self.hosts, kinds, EntityOptions::default()).await.map_err(failure)?;
             ends.next().await;

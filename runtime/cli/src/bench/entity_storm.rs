@@ -1,4 +1,4 @@
-//! Events of entities while a host is killed: none may be missing, and none there twice.
+//! Events of entities while a host is killed or added: none may be missing, and none there twice.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use crate::bench::echo::failure;
 use crate::bench::entity_host::{Raise, TALLY, TallyApi};
+use crate::bench::latency::Latencies;
 use crate::failure::Failure;
 
 const ENTITIES: usize = 500;
@@ -30,7 +31,7 @@ struct State {
     acknowledged: Cell<u64>,
     /// Of unknown outcome.
     doubtful: Cell<u64>,
-    longest: Cell<Duration>,
+    latencies: RefCell<Latencies>,
     /// An answer that came twice or not in order.
     fault: RefCell<Option<String>>,
 }
@@ -54,11 +55,16 @@ impl Storm {
         Ok(Self { state, askers })
     }
 
-    /// Waits for the last answers and counts what the entities have. Gives the longest wait in milliseconds.
+    /// How long the events took since the last call.
+    pub(crate) fn lap(&self) -> Latencies {
+        self.state.latencies.take()
+    }
+
+    /// Waits for the last answers and counts what the entities have.
     ///
     /// # Errors
     /// When an event is missing, or there twice.
-    pub(crate) async fn end(self, node: &Node) -> Result<f64, Failure> {
+    pub(crate) async fn end(self, node: &Node) -> Result<(), Failure> {
         self.state.is_over.set(true);
         for asker in self.askers {
             asker.await.map_err(failure)?;
@@ -70,13 +76,13 @@ impl Storm {
         for number in 0..ENTITIES {
             kept += entity(node, number)?.ask(Raise).deadline(PATIENCE).await.map_err(failure)? - 1;
         }
-        let State { acknowledged, doubtful, longest, .. } = &*self.state;
+        let State { acknowledged, doubtful, .. } = &*self.state;
         let least = acknowledged.get();
         if !(least..=least + doubtful.get()).contains(&kept) {
             let words = format!("{least} events were acknowledged, and entities have {kept}");
             return Err(Failure::new(words));
         }
-        Ok(longest.get().as_secs_f64() * 1_000.0)
+        Ok(())
     }
 }
 
@@ -100,6 +106,6 @@ async fn raise(own: Vec<ActorRef<TallyApi>>, state: Rc<State>) {
             Err(AskError { outcome: Outcome::Unknown, .. }) => state.doubtful.set(state.doubtful.get() + 1),
             Err(AskError { outcome: Outcome::NotExecuted, .. }) => {}
         }
-        state.longest.set(state.longest.get().max(asked.elapsed()));
+        state.latencies.borrow_mut().add(asked.elapsed());
     }
 }

@@ -11,6 +11,7 @@ use synod_gateway::{Role, Status};
 use ureq::Agent;
 
 use super::crash::Crash;
+use super::http::Service;
 use super::proxy::Proxy;
 use crate::client::{Endpoint, Path as HttpPath, Request, attempt, local_agent};
 use crate::failure::Failure;
@@ -32,6 +33,7 @@ pub(super) struct Cluster {
     crashes: Vec<Crash>,
     children: Children,
     binary: PathBuf,
+    service: Service,
     agent: Agent,
 }
 
@@ -48,7 +50,12 @@ impl Cluster {
     ///
     /// # Errors
     /// Names the file, socket or program that is in the way.
-    pub(super) fn start(root: &Path, places: Vec<Place>, seed: u64) -> Result<Self, Failure> {
+    pub(super) fn start(
+        root: &Path,
+        places: Vec<Place>,
+        seed: u64,
+        service: Service,
+    ) -> Result<Self, Failure> {
         let listen: Vec<_> = places.iter().map(|place| place.quic).collect();
         let proxy = Proxy::start(&listen, seed)?;
         let numbers: BTreeMap<&str, usize> =
@@ -58,8 +65,16 @@ impl Cluster {
         })?;
         let binary = std::env::current_exe()
             .map_err(|error| Failure::new(format!("cannot find the path of this program: {error}")))?;
-        let children = Children::start(&places, GRACE, |place| command(&binary, place))?;
-        Ok(Self { places, proxy, crashes: Vec::new(), children, binary, agent: local_agent(PATIENCE) })
+        let children = Children::start(&places, GRACE, |place| command(&binary, place, service))?;
+        Ok(Self {
+            places,
+            proxy,
+            crashes: Vec::new(),
+            children,
+            binary,
+            service,
+            agent: local_agent(PATIENCE),
+        })
     }
 
     /// How many nodes there are.
@@ -108,7 +123,7 @@ impl Cluster {
     /// When the program cannot be run.
     pub(super) fn restart(&mut self, node: usize) -> Result<(), Failure> {
         let place = &self.places[node];
-        self.children.restart(node, place, command(&self.binary, place))
+        self.children.restart(node, place, command(&self.binary, place, self.service))
     }
 
     /// Lets a node stand still.
@@ -177,8 +192,9 @@ impl Cluster {
     }
 }
 
-fn command(binary: &Path, place: &Place) -> Command {
+fn command(binary: &Path, place: &Place, service: Service) -> Command {
     let mut command = Command::new(binary);
     command.args(["node", "--exit-with-stdin", "--set", SNAPSHOT_ENTRIES, "--config"]).arg(place.config());
+    command.args((service == Service::Entities).then_some("--chaos-entities"));
     command
 }

@@ -20,6 +20,7 @@ use super::cluster::Cluster;
 use super::fault::Fault;
 use super::http::{Reads, Service};
 use super::nemesis::Nemesis;
+use super::operator::drain_in_turn;
 use super::recorder::Recorder;
 use super::schedule::Schedule;
 use super::small_disk::{SmallDisk, enter_namespace};
@@ -27,7 +28,7 @@ use crate::check::{Limits, judge};
 use crate::client::seconds;
 use crate::ends::stop_requests;
 use crate::failure::Failure;
-use crate::output::{Form, print, print_json};
+use crate::output::{Form, note, print, print_json};
 
 /// How long the cluster may take until it is well, at first and after the last fault.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -70,6 +71,9 @@ pub(crate) struct ChaosCommand {
     /// Clients use registers instead of the replicated map. The run also fails if a change does not give a key a greater version.
     #[arg(long, conflicts_with = "reads")]
     registers: bool,
+    /// Clients use entities instead of the replicated map. With four nodes or more, one after the other is drained, so that shards move.
+    #[arg(long, conflicts_with_all = ["reads", "registers"])]
+    entities: bool,
     /// Whether this process has a mount namespace of its own.
     #[arg(long, hide = true)]
     own_mounts: bool,
@@ -126,6 +130,14 @@ impl ChaosCommand {
         self.conclude(&card)
     }
 
+    const fn service(&self) -> Service {
+        match (self.registers, self.entities) {
+            (true, _) => Service::Registers,
+            (_, true) => Service::Entities,
+            (false, false) => Service::Map(self.reads),
+        }
+    }
+
     /// Starts again in a mount namespace of its own when a fault needs one; gives why there is none.
     fn own_mounts(&self) -> Result<(), String> {
         if self.own_mounts || !self.faults.contains(&Fault::DiskFull) {
@@ -155,7 +167,7 @@ impl ChaosCommand {
         });
         // Dropped in the opposite order: the processes end before their disk is taken away.
         let mut nemesis = Nemesis { recorder, prng, small_disk, entries: Vec::new() };
-        let mut cluster = Cluster::start(root.path(), places, seed)?;
+        let mut cluster = Cluster::start(root.path(), places, seed, self.service())?;
         if !cluster.settle(PATIENCE, || stop.asked()) {
             let otherwise = stop.reason(&format!("the cluster did not start within {PATIENCE:?}"));
             let crash = cluster.crashes().into_iter().next().filter(|_| !stop.asked());
@@ -185,13 +197,19 @@ impl ChaosCommand {
             endpoints: &endpoints,
             keys: &keys,
             clients: self.clients,
-            service: if self.registers { Service::Registers } else { Service::Map(self.reads) },
+            service: self.service(),
             recorder,
             stop: &over,
             written: &written,
             seed,
         };
+        let names: Vec<String> = cluster.places.iter().map(|place| place.name.clone()).collect();
         let settled = thread::scope(|scope| {
+            if self.entities {
+                scope.spawn(|| {
+                    note(format_args!("moves of shards: {}", drain_in_turn(&names, &endpoints, &over)))
+                });
+            }
             for number in 0..self.clients {
                 let work = &work;
                 scope.spawn(move || work.run(number));
@@ -312,6 +330,7 @@ mod tests {
             keys: 1,
             reads: Reads::Linearizable,
             registers: false,
+            entities: false,
             own_mounts: false,
         };
         let conclude = |settled, silent: &[&str]| {

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use ureq::Agent;
+use ureq::http::Method;
 
 use super::question::{Question, Told};
+use crate::cells::CellAccess;
 use crate::client::{Answer, Endpoint, NoAnswer, Path, Request, attempt, local_agent};
 
 /// How long one node may take, and how much longer the client waits for its answer.
@@ -27,6 +29,8 @@ pub(super) enum Service {
     Map(Reads),
     /// The registers of the store `default`.
     Registers,
+    /// Entities, one for each key.
+    Entities,
 }
 
 /// One client's connections.
@@ -61,7 +65,13 @@ impl Speaker {
             // Zero is the version of a register without a value.
             let version =
                 answer.as_ref().ok().and_then(|answer| answer.version).filter(|&version| version > 0);
-            match heard(question, answer) {
+            let told = match answer {
+                Ok(answer) if self.service == Service::Entities && answer.status == 200 => {
+                    found(question, &answer)
+                }
+                answer => heard(question, answer),
+            };
+            match told {
                 // The refusal of a later attempt says nothing of an earlier one.
                 Told::Nothing(why) => refusal = why,
                 Told::Unknown(why) => {
@@ -86,6 +96,7 @@ impl Speaker {
         match self.service {
             Service::Map(reads) => of_map(reads, key, question, mark.to_owned()),
             Service::Registers => of_register(key, question),
+            Service::Entities => of_entity(key, question),
         }
     }
 }
@@ -119,6 +130,30 @@ fn of_register(key: &str, question: Question) -> Request {
             Request { condition: Some(condition), ..Request::write(path, text(new)) }
         }
         Question::Delete => Request::erase(path),
+    }
+}
+
+fn of_entity(key: &str, question: Question) -> Request {
+    let access = match question {
+        Question::Read => CellAccess::Read,
+        Question::Write(value) => CellAccess::Write(Some(value)),
+        Question::CompareAndSet(seen, new) => {
+            CellAccess::CompareAndSet { expected: seen.map(|it| it.value), new }
+        }
+        Question::Delete => CellAccess::Write(None),
+    };
+    let body = serde_json::to_vec(&access).expect("numbers are JSON");
+    Request { method: Method::POST, ..Request::write(Path::of_entity("cell", key, "chaos.Access"), body) }
+}
+
+/// What the value means that an entity had before a question.
+fn found(question: Question, answer: &Answer) -> Told {
+    // Nobody wrote what cannot be read: let the judge find it.
+    let before = serde_json::from_slice(&answer.body).unwrap_or(Some(u64::MAX));
+    match question {
+        Question::Read => Told::Value(before),
+        Question::Write(_) | Question::Delete => Told::Done,
+        Question::CompareAndSet(seen, _) => Told::Swapped(seen.map(|it| it.value) == before),
     }
 }
 

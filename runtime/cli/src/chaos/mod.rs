@@ -12,6 +12,7 @@ mod damage;
 mod fault;
 mod http;
 mod nemesis;
+mod operator;
 mod proxy;
 mod question;
 mod recorder;

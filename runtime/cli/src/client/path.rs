@@ -51,6 +51,19 @@ impl Path {
         Self { text: format!("/nodes/{}", utf8_percent_encode(name, QUERY)), queried: false }
     }
 
+    /// The path that says whether a node is drained of shards.
+    pub(crate) fn of_drained(name: &str) -> Self {
+        Self { text: format!("/shards/drained/{}", utf8_percent_encode(name, QUERY)), queried: false }
+    }
+
+    /// The path of a message to an entity.
+    pub(crate) fn of_entity(kind: &'static str, id: &str, message: &'static str) -> Self {
+        Self {
+            text: format!("/entities/{kind}/{}/{message}", utf8_percent_encode(id, QUERY)),
+            queried: false,
+        }
+    }
+
     /// What stands below a path without a query.
     #[must_use]
     pub(crate) fn below(mut self, segment: &'static str) -> Self {

@@ -3,10 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_transport::Role;
 use tokio::time::{sleep, timeout};
 
 use crate::actor::{ActorRef, ActorSystem};
-use crate::services::entities::words::{AskStatus, ShardApi, name_on};
+use crate::error::AskError;
+use crate::services::entities::places::Places;
+use crate::services::entities::words::{
+    AskStatus, ClientShardApi, Deliver, DeliverForClient, Delivered, ShardApi, ShardStatus, name_on,
+};
 
 /// The first pause between two nodes, and the longest.
 const PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(100));
@@ -17,31 +22,32 @@ const PATIENCE: Duration = Duration::from_millis(500);
 pub(super) struct Compass {
     system: ActorSystem,
     shard: u32,
-    /// The nodes that keep the shard, the preferred owner first.
-    nodes: Arc<[String]>,
+    places: Arc<Places>,
     /// The node that is asked now.
     node: String,
-    region: Option<ActorRef<ShardApi>>,
+    region: Option<RegionRef>,
     pause: Duration,
 }
 
+/// A region, by the interface that this node may call.
+#[derive(Clone)]
+pub(super) enum RegionRef {
+    Member(ActorRef<ShardApi>),
+    Client(ActorRef<ClientShardApi>),
+}
+
 impl Compass {
-    pub(super) fn new(system: ActorSystem, shard: u32, nodes: Arc<[String]>) -> Self {
-        let node = nodes.first().cloned().unwrap_or_default();
-        Self { system, shard, nodes, node, region: None, pause: PAUSES.0 }
+    pub(super) fn new(system: ActorSystem, shard: u32, places: Arc<Places>) -> Self {
+        let node = places.nodes(shard).into_iter().next().unwrap_or_default();
+        Self { system, shard, places, node, region: None, pause: PAUSES.0 }
     }
 
     /// The region of the node that is asked now; `None` if that cannot be reached.
-    pub(super) async fn region(&mut self) -> Option<ActorRef<ShardApi>> {
+    pub(super) async fn region(&mut self) -> Option<RegionRef> {
         if self.region.is_none() {
-            self.region = self.region_on(&self.node).await;
+            self.region = RegionRef::on(&self.system, &self.node, self.shard).await;
         }
         self.region.clone()
-    }
-
-    async fn region_on(&self, node: &str) -> Option<ActorRef<ShardApi>> {
-        let name = name_on(node, self.shard);
-        timeout(PATIENCE, self.system.lookup(&name)).await.ok()?.ok()
     }
 
     /// The node that was asked owns the shard.
@@ -64,19 +70,46 @@ impl Compass {
     }
 
     fn next(&self) -> String {
-        let at = self.nodes.iter().position(|node| *node == self.node).map_or(0, |at| at + 1);
-        self.nodes[at % self.nodes.len()].clone()
+        let nodes = self.places.nodes(self.shard);
+        let after = nodes.iter().skip_while(|node| **node != self.node).nth(1);
+        after.or(nodes.first()).cloned().unwrap_or_default()
     }
 
     /// Another node that owns the shard by now, as it says itself.
     pub(super) async fn other_host(&self) -> Option<String> {
-        for node in self.nodes.iter().filter(|node| **node != self.node) {
-            let Some(region) = self.region_on(node).await else { continue };
-            let asked = region.ask(AskStatus).deadline(PATIENCE).await;
-            if asked.is_ok_and(|status| status.host.as_deref() == Some(node)) {
-                return Some(node.clone());
+        for node in self.places.nodes(self.shard).into_iter().filter(|node| *node != self.node) {
+            let status = status_on(&self.system, &node, self.shard).await;
+            if status.is_some_and(|status| status.host.as_ref() == Some(&node)) {
+                return Some(node);
             }
         }
         None
     }
+}
+
+impl RegionRef {
+    async fn on(system: &ActorSystem, node: &str, shard: u32) -> Option<Self> {
+        let name = name_on(node, shard);
+        if system.role() == Role::Client {
+            timeout(PATIENCE, system.lookup_on(node, &name)).await.ok()?.map(Self::Client)
+        } else {
+            timeout(PATIENCE, system.lookup_on(node, &name)).await.ok()?.map(Self::Member)
+        }
+    }
+
+    pub(super) async fn deliver(&self, deliver: Deliver, deadline: Duration) -> Result<Delivered, AskError> {
+        match self {
+            Self::Member(region) => region.ask(deliver).deadline(deadline).await,
+            Self::Client(region) => region.ask(DeliverForClient(deliver)).deadline(deadline).await,
+        }
+    }
+}
+
+/// How a shard stands on a node, if that answers soon.
+pub(super) async fn status_on(system: &ActorSystem, node: &str, shard: u32) -> Option<ShardStatus> {
+    let ask = match RegionRef::on(system, node, shard).await? {
+        RegionRef::Member(region) => region.ask(AskStatus),
+        RegionRef::Client(region) => region.ask(AskStatus),
+    };
+    ask.deadline(PATIENCE).await.ok()
 }

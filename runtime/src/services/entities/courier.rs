@@ -18,12 +18,10 @@ use crate::error::AskError;
 use crate::services::entities::compass::Compass;
 use crate::services::entities::lane::Lane;
 use crate::services::entities::outbox::Posted;
+use crate::services::entities::places::Places;
 
 /// Longer than any cluster waits.
 const EVER: Duration = Duration::from_secs(100 * 365 * 86_400);
-
-/// The nodes of each shard, the preferred owner first.
-pub(super) type Places = Arc<[Arc<[String]>]>;
 
 /// Completes when a message was answered, or fails when the tenure is over.
 pub(super) type Answer = oneshot::Receiver<Result<Bytes, AskError>>;
@@ -32,14 +30,14 @@ pub(super) type Answer = oneshot::Receiver<Result<Bytes, AskError>>;
 pub(super) struct Courier {
     system: ActorSystem,
     shard: u32,
-    places: Places,
+    places: Arc<Places>,
     /// The last message that was taken.
     last: u64,
     lanes: BTreeMap<u32, Arc<Lane>>,
 }
 
 impl Courier {
-    pub(super) const fn new(system: ActorSystem, shard: u32, places: Places) -> Self {
+    pub(super) const fn new(system: ActorSystem, shard: u32, places: Arc<Places>) -> Self {
         Self { system, shard, places, last: 0, lanes: BTreeMap::new() }
     }
 
@@ -61,11 +59,11 @@ impl Courier {
             until: Instant::now() + EVER,
             answer: Some(answered),
         };
-        let to = shard_of(letter.entity.as_bytes(), self.places.len() as u32);
+        let to = shard_of(letter.entity.as_bytes(), self.places.shards);
         let lane = self.lanes.entry(to).or_insert_with(|| Arc::new(Lane::keeping())).clone();
         if lane.push_numbered(letter, number) {
             let sender = stable_hash(format!("{} to {to}", self.shard).as_bytes()) | LetterId::KEEPING;
-            let compass = Compass::new(self.system.clone(), to, self.places[to as usize].clone());
+            let compass = Compass::new(self.system.clone(), to, self.places.clone());
             let system = self.system.clone();
             self.system
                 .core

@@ -17,6 +17,9 @@ use crate::wire::{Form, Unwritten, encode_within};
 /// Maximum size of an encoded event, and of the encoded state of an entity, in bytes. One message may change three times as much.
 pub const EVENT_BYTES_MAX: usize = 1 << 20;
 
+/// Maximum length of an entity's id in bytes.
+pub(super) const ID_BYTES_MAX: usize = 1024;
+
 /// A state with a name, of which the cluster keeps one.
 ///
 /// It is what its events made of `Default`. Events and snapshots of the state stand on disks, so later versions of the program have to read them:
@@ -87,7 +90,11 @@ impl<E: Entity> Live<'_, E> {
         I: Accepts<M>,
         M: RemoteMessage,
     {
-        if let Some(posted) = self.posted(format!("{kind}/{id}"), &message) {
+        let Some(to) = name_of(kind, id) else {
+            self.turn.fault = Some(Cause::TooLarge);
+            return;
+        };
+        if let Some(posted) = self.posted(to, &message) {
             self.turn.deeds.push(Deed::Send(posted));
         }
     }
@@ -139,6 +146,23 @@ impl<E> Deref for Live<'_, E> {
     fn deref(&self) -> &E {
         self.state
     }
+}
+
+/// The name of an entity, if it can have one.
+pub(super) fn name_of(kind: &str, id: &str) -> Option<String> {
+    (id.len() <= ID_BYTES_MAX && is_kind(kind)).then(|| format!("{kind}/{id}"))
+}
+
+/// The same, or the rule that it breaks.
+pub(crate) fn checked_name(kind: &str, id: &str) -> Result<String, String> {
+    name_of(kind, id).ok_or_else(|| format!("an id has at most {ID_BYTES_MAX} bytes, and {KIND_RULE}"))
+}
+
+pub(super) const KIND_RULE: &str = "a kind has 1 to 63 letters, digits, dots, hyphens and underscores";
+
+pub(super) fn is_kind(kind: &str) -> bool {
+    (1..=63).contains(&kind.len())
+        && kind.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it))
 }
 
 /// The id in a name.

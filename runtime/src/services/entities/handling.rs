@@ -6,7 +6,7 @@ use synod_protocols::shard::{Arrival, LetterId, Receipts};
 use crate::error::{AskError, Cause};
 use crate::services::entities::batch::Ticket;
 use crate::services::entities::change::{Change, Deed};
-use crate::services::entities::entity::{Name, Turn, kind_of};
+use crate::services::entities::entity::{ID_BYTES_MAX, Name, Turn, id_of, kind_of};
 use crate::services::entities::kinds::{Failed, Received};
 use crate::services::entities::parcel::{Answered, Call, put_answer, take_answer};
 use crate::services::entities::record::Record;
@@ -65,9 +65,9 @@ impl Region {
         }
         let now = self.host.system.core.now();
         if self.residents.find(name, now).is_none()
-            && let Err(cause) = self.wake(name)
+            && let Err(answered) = self.wake(name)
         {
-            self.answer(letter.id, ticket, &Answered::Bad(AskError::not_executed(cause)));
+            self.answer(letter.id, ticket, &answered);
             return 0;
         }
         let resident = self.residents.find(name, now).expect("it is awake");
@@ -119,14 +119,28 @@ impl Region {
         }
     }
 
-    /// Makes an entity from what is kept of it.
-    fn wake(&mut self, name: &str) -> Result<(), Cause> {
-        let Some(kind) = self.host.kinds.find(kind_of(name)) else { return Err(Cause::Unsupported) };
-        let record = self.journal.inspect(|journal| journal.find(name));
+    /// Makes an entity from what is kept of it, or gives the answer to its letter.
+    fn wake(&mut self, name: &str) -> Result<(), Answered> {
+        let (node, refused) = (self.host.system.name(), |cause| Answered::Bad(AskError::not_executed(cause)));
+        let Some(kind) = self.host.kinds.find(kind_of(name)) else { return Err(refused(Cause::Unsupported)) };
+        if id_of(name).len() > ID_BYTES_MAX {
+            return Err(refused(Cause::TooLarge));
+        }
+        let record = match self.fetched.get(name) {
+            Some(Ok(record)) => Some(record.clone()),
+            Some(Err(error)) => {
+                tracing::error!(%node, entity = name, %error, "an entity cannot be read from the disk: restart this node");
+                return Err(refused(Cause::Stopped));
+            }
+            None => self.journal.inspect(|journal| journal.find(name)),
+        };
+        if record.as_ref().is_some_and(|record| record.paged_bytes() > 0) {
+            // It is read when the letter comes again. Later letters of the bundle to this entity go back too.
+            return Err(Answered::Away);
+        }
         let entity = kind.wake(record.as_ref()).map_err(|reason| {
-            let node = self.host.system.name();
             tracing::error!(%node, entity = name, reason, "an entity cannot wake up with this version of the program");
-            Cause::Decode
+            refused(Cause::Decode)
         })?;
         let events = record.as_ref().map(Record::unsaved).unwrap_or_default();
         self.residents.add(name.into(), entity, events, self.host.system.core.now());

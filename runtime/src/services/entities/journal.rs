@@ -63,6 +63,11 @@ impl Journal {
         self.shelf.find(entity).cloned()
     }
 
+    /// The records, for paging. That changes where they are, and never what they say.
+    pub(super) const fn shelf(&mut self) -> &mut Shelf {
+        &mut self.shelf
+    }
+
     /// How many entities have something that is kept.
     pub(super) fn len(&self) -> usize {
         self.shelf.len()
@@ -92,8 +97,8 @@ impl Journal {
 
     fn happen(&mut self, at: Applied, entity: &str, deed: Deed) {
         match deed {
-            Deed::Event(event) => self.shelf.push(entity, &event),
-            Deed::State(state) => self.shelf.save(entity, &state),
+            Deed::Event(event) => self.shelf.change(entity, |record| record.push(&event)),
+            Deed::State(state) => self.shelf.change(entity, |record| record.save(&state)),
             Deed::Delete => {
                 self.shelf.remove(entity);
                 self.outbox.forget_all(entity);
@@ -121,7 +126,7 @@ impl Journal {
             let name = String::from_utf8(bytes(&mut reader, NAME_BYTES_MAX)?);
             let record = Record::from_bytes(bytes(&mut reader, RECORD_BYTES_MAX)?);
             let (Ok(name), Some(record)) = (name, record) else { return Err(bad("a record that is none")) };
-            shelf.put(&name, record);
+            shelf.change(&name, |empty| *empty = record);
         }
         Ok(Self { succession, shards, shelf, receipts, outbox, ..Self::default() })
     }
@@ -159,7 +164,7 @@ impl StateMachine for Journal {
     fn query(&self, (): ()) {}
 
     fn snapshot(&self) -> Frozen {
-        let (shards, shelf) = (self.shards, self.shelf.clone());
+        let (shards, shelf) = (self.shards, self.shelf.freeze());
         let head = (self.succession.clone(), self.receipts.clone(), self.outbox.clone());
         Frozen::new(move |writer| {
             let (mut writer, mut encoded) = (BufWriter::new(writer), BytesMut::new());
@@ -171,7 +176,7 @@ impl StateMachine for Journal {
             writer.write_all(&length.to_le_bytes())?;
             for (name, record) in shelf.iter() {
                 put(&mut writer, name.as_bytes())?;
-                put(&mut writer, record.bytes())?;
+                put(&mut writer, record.whole()?.bytes())?;
             }
             writer.flush()
         })

@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 
 use crate::actor::{Interface, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
-use crate::services::entities::entity::{Entity, Live, Receive, Turn, encoded};
+use crate::services::entities::entity::{Entity, KIND_RULE, Live, Receive, Turn, encoded, is_kind};
 use crate::services::entities::record::Record;
 use crate::wire::{Decoder, Form, decode, encode};
 
@@ -67,10 +67,8 @@ impl Kinds {
     /// With entities of type `E`, which receive the messages of the interface `I`. Every node that hosts entities names the same kinds.
     #[must_use]
     pub fn with<E: Entity, I: Reaches<E>>(mut self, kind: &str) -> Self {
-        let is_name = |letter: char| letter.is_ascii_alphanumeric() || matches!(letter, '-' | '_' | '.');
-        if kind.is_empty() || kind.len() > 63 || !kind.chars().all(is_name) {
-            let rule = "a kind has 1 to 63 letters, digits, dots, hyphens and underscores";
-            self.mistake.get_or_insert(format!("{kind:?} cannot name a kind of entities: {rule}"));
+        if !is_kind(kind) {
+            self.mistake.get_or_insert(format!("{kind:?} cannot name a kind of entities: {KIND_RULE}"));
         }
         let receivers = I::receivers();
         let by_number: BTreeMap<_, _> =
@@ -82,7 +80,7 @@ impl Kinds {
         self
     }
 
-    /// Lets clients outside the cluster send messages to the entities of a kind, over HTTP.
+    /// Lets clients outside the cluster send messages to the entities of a kind, over QUIC and HTTP.
     #[must_use]
     pub fn open_to_clients(mut self, kind: &str) -> Self {
         if !self.kinds.contains_key(kind) {

@@ -5,13 +5,13 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use parking_lot::{Mutex, MutexGuard};
 use synod_protocols::Outcome;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::actor::{ActorSystem, DeadLetter, EntityLetter};
+use crate::actor::{ActorSystem, EntityLetter};
 use crate::error::{AskError, Cause};
 use crate::services::entities::compass::Compass;
 use crate::services::entities::parcel::{Answered, Marks, call_bytes, put_call, take_answer};
@@ -137,7 +137,7 @@ impl Lane {
             let (bundle, late) = self.next();
             for queued in late {
                 let outcome = if queued.is_doubtful { Outcome::Unknown } else { Outcome::NotExecuted };
-                finish(system, queued.letter, Err(AskError { cause: Cause::Timeout, outcome }));
+                system.finish_letter(queued.letter, Err(AskError { cause: Cause::Timeout, outcome }));
             }
             if bundle.letters.is_empty() {
                 let more = timeout(IDLE, self.more.notified()).await;
@@ -229,7 +229,8 @@ impl Lane {
         }
         let last = letters.iter().map(|queued| queued.letter.until).max().unwrap_or_else(Instant::now);
         let patience = last.saturating_duration_since(Instant::now()).min(PATIENCE);
-        let mut asking = region.ask(Deliver { sender, first, calls: calls.freeze() }).deadline(patience);
+        let mut asking =
+            std::pin::pin!(region.deliver(Deliver { sender, first, calls: calls.freeze() }, patience));
         let delivered = loop {
             tokio::select! {
                 biased;
@@ -267,14 +268,18 @@ impl Lane {
                 return (letters, None);
             }
             Err(error) => {
-                letters.into_iter().for_each(|queued| self.fail(system, queued, error));
+                for queued in letters {
+                    // An earlier attempt may have taken effect.
+                    let error = if queued.is_doubtful { AskError::unknown(error.cause) } else { error };
+                    self.fail(system, queued, error);
+                }
                 return (Vec::new(), None);
             }
         };
         let mut back = Vec::new();
         for mut queued in letters {
             match take_answer(&mut answers) {
-                Some(Answered::Good(answer)) => finish(system, queued.letter, Ok(answer)),
+                Some(Answered::Good(answer)) => system.finish_letter(queued.letter, Ok(answer)),
                 Some(Answered::Bad(error)) => self.fail(system, queued, error),
                 Some(Answered::Away) => back.push(queued),
                 Some(Answered::Doubt) | None => {
@@ -289,7 +294,7 @@ impl Lane {
     /// A letter could not be handled. One that has to arrive is sent again later.
     fn fail(&self, system: &ActorSystem, queued: Queued, error: AskError) {
         if !self.keeps || error.outcome == Outcome::Unknown {
-            return finish(system, queued.letter, Err(error));
+            return system.finish_letter(queued.letter, Err(error));
         }
         let (node, entity) = (system.name(), &*queued.letter.entity);
         tracing::error!(%node, entity, %error, "a message of an entity cannot be handled, and is sent again later");
@@ -311,18 +316,5 @@ impl State {
 impl Queued {
     fn size(&self) -> usize {
         call_bytes(&self.letter.entity, &self.letter.body)
-    }
-}
-
-/// Tells the sender of a letter what became of it. A failure that nobody waits for is a dead letter.
-fn finish(system: &ActorSystem, letter: EntityLetter, answer: Result<Bytes, AskError>) {
-    match (letter.answer, answer) {
-        // The sender may have given up.
-        (Some(waiting), answer) => drop(waiting.send(answer)),
-        (None, Ok(_)) => {}
-        (None, Err(error)) => {
-            let (node, message) = (system.name().clone(), letter.id.to_owned());
-            system.core.dead_letter(DeadLetter { node, actor: 0, message, error, body: Some(letter.body) });
-        }
     }
 }

@@ -3,13 +3,18 @@
 //! Entities are spread over shards. A shard is a group that replicates a journal: what happened to its entities, and who owns it. The
 //! leader's region owns the shard, keeps entities in memory and handles their messages. Nodes send messages along a lane for each
 //! shard, so that they arrive in order wherever the shard is.
+//!
+//! The placement stands in the first map (`places`). On each host, `controller` starts and erases replicas and `steering` changes their voters.
 
 mod batch;
 mod change;
 mod compass;
+mod controller;
 mod courier;
+mod delivery;
 mod duties;
 mod entity;
+mod error;
 mod handling;
 mod journal;
 mod kinds;
@@ -17,16 +22,26 @@ mod lane;
 mod node;
 mod options;
 mod outbox;
+mod pages;
+mod paging;
 mod parcel;
+mod places;
+mod plan;
 mod record;
 mod region;
 mod residents;
 mod shelf;
+mod signpost;
+mod stays;
+mod steering;
 mod survey;
 mod words;
 
+pub(crate) use entity::checked_name;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
+pub use error::PlacementError;
 pub use kinds::{Kinds, Reaches, Receiver};
 pub use node::Entities;
 pub use options::EntityOptions;
+pub use plan::{PlannedMove, PlannedNode, ShardPlan};
 pub use words::ShardStatus;

@@ -1,88 +1,115 @@
 //! The entities of a cluster, as a node's programs host and reach them.
 
 use std::any::Any;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Weak};
 
-use futures_util::{StreamExt, TryStreamExt, stream};
+use futures_util::future::{AbortHandle, BoxFuture, abortable, join, ready};
 use synod_protocols::prng::Prng;
-use synod_protocols::raft::Config;
-use synod_protocols::shard::{LetterId, RECEIPTS_KEPT, Ring, RingNode, shard_of};
-use synod_transport::PeerName;
+use synod_protocols::shard::{LetterId, Placement, RECEIPTS_KEPT, ShardHost, shard_of};
 use tokio::time::Instant;
 
-use crate::actor::{ActorRef, ActorSystem, EntityLetter, Interface, Postman, Scope};
-use crate::node::{Group, Node, Service};
+use crate::actor::{ActorRef, ActorSystem, EntityLetter, Interface, Postman};
+use crate::node::{Node, Service};
 use crate::services::entities::compass::Compass;
-use crate::services::entities::courier::Places;
-use crate::services::entities::journal::Journal;
+use crate::services::entities::controller::control;
+use crate::services::entities::entity::checked_name;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::lane::Lane;
 use crate::services::entities::options::EntityOptions;
-use crate::services::entities::region::{Host, Region};
-use crate::services::entities::words::name_on;
+use crate::services::entities::pages::Pages;
+use crate::services::entities::places::Places;
+use crate::services::entities::region::Host;
+use crate::services::entities::signpost::{SIGNPOST, Signpost, follow};
+use crate::services::entities::stays::Stays;
+use crate::services::entities::steering::steer;
 use crate::services::error::ServiceError;
+use crate::services::hosting::members_by_id;
 use crate::services::members::Cluster;
 
-/// Maximum length of an entity's id in bytes.
-const ID_BYTES_MAX: usize = 1024;
-/// How many nodes keep a shard.
-const REPLICAS: usize = 3;
-/// How many shards are opened at a time.
-const AT_ONCE: usize = 64;
-/// Bytes of entries that a replica keeps in memory for members that are a little behind.
-const CACHE_BYTES: usize = 256 << 10;
+const TWICE: &str = "this node has its entities already";
 
 /// The way to the entities of a cluster.
 pub struct Entities {
     system: ActorSystem,
     lanes: Arc<[Lane]>,
-    places: Places,
+    places: Arc<Places>,
     /// Draws the name by which owners know each lane.
     seed: u64,
+    /// Ends the task that follows the placement.
+    following: AbortHandle,
 }
 
-impl Service for Entities {}
+impl Service for Entities {
+    fn hand_over(&self) -> BoxFuture<'_, ()> {
+        self.following.abort();
+        Box::pin(ready(()))
+    }
+
+    fn end(&self) {
+        self.following.abort();
+    }
+}
 
 impl Node {
-    /// Hosts entities of these kinds, together with the other `nodes`. Every node of them calls this with the same nodes, kinds and number of shards.
+    /// Hosts entities of these kinds. Every host calls this after each start, with the same founders, kinds and number of shards.
+    ///
+    /// The shards begin on the `founders`. In a [`Cluster`], which the node has to enter first, they follow the members that host entities from
+    /// then on, and start in the background. Without one they stay on the founders.
     ///
     /// # Errors
     /// [`ServiceError`]; some shards may run on this node then.
     pub async fn host_entities(
         &self,
-        nodes: impl IntoIterator<Item = impl AsRef<str>>,
+        founders: impl IntoIterator<Item = impl AsRef<str>>,
         kinds: Kinds,
         options: EntityOptions,
     ) -> Result<(), ServiceError> {
         if let Some(mistake) = &kinds.mistake {
             return Err(ServiceError::Settings(mistake.clone()));
         }
-        let places = places(nodes, &options)?;
-        let host = Host { system: self.system().clone(), kinds, options, places: places.clone() };
-        let host = Arc::new(host);
-        let own = self.name().as_str();
-        let kept = places.iter().enumerate().filter(|(_, nodes)| nodes.iter().any(|node| node == own));
-        if kept.clone().next().is_none() {
-            return Err(ServiceError::NotMember(own.to_owned()));
+        let places = self.places(founders, &options)?;
+        let store = self.drivers().ok_or(ServiceError::NoDirectory)?.store().clone();
+        let (cluster, founding) = (places.cluster.clone(), places.known().1);
+        // It would found shards again that have moved away.
+        if cluster.is_none() && Cluster::is_remembered_by(self).await {
+            let rule =
+                "this node belongs to a cluster: call Cluster::found or Cluster::join before host_entities";
+            return Err(ServiceError::Settings(rule.to_owned()));
         }
-        stream::iter(kept)
-            .map(|(shard, nodes)| self.open_shard(shard as u32, nodes, &host))
-            .buffer_unordered(AT_ONCE)
-            .try_collect::<()>()
-            .await?;
-        self.begin_entities(places)
+        if cluster.is_none() && !founding.hosts.contains_key(&self.id()) {
+            return Err(ServiceError::NotMember(self.name().to_string()));
+        }
+        let (system, told) = (self.system().clone(), places.clone());
+        self.spawn(SIGNPOST, move || Signpost(told.clone())).await?;
+        let (pages, hosted) =
+            (Pages::new(self.keys().await?.clone(), store, self.metrics()), AtomicUsize::new(0));
+        let host = Host { system, kinds, options, places: places.clone(), pages, hosted };
+        let stays = Stays::new(self.clone(), Arc::new(host));
+        if cluster.is_none() {
+            stays.open_missing(&founding).await?;
+        }
+        self.begin_entities(places, async move {
+            match cluster {
+                Some(cluster) => join(control(&stays, &cluster), steer(&stays)).await.0,
+                None => steer(&stays).await,
+            }
+        })
     }
 
-    /// Reaches the entities that these `nodes` host, without hosting any.
+    /// Reaches entities without hosting any, with the same founders and number of shards as the hosts.
+    ///
+    /// A client needs the address of one host, and reaches the kinds that are [open to clients](Kinds::open_to_clients).
     ///
     /// # Errors
     /// [`ServiceError`].
     pub fn reach_entities(
         &self,
-        nodes: impl IntoIterator<Item = impl AsRef<str>>,
+        founders: impl IntoIterator<Item = impl AsRef<str>>,
         options: &EntityOptions,
     ) -> Result<(), ServiceError> {
-        self.begin_entities(places(nodes, options)?)
+        let (system, places) = (self.system().clone(), self.places(founders, options)?);
+        self.begin_entities(places.clone(), async move { follow(&system, &places).await })
     }
 
     /// The entity with this id, wherever it is, awake or not. There is always one: without events it is as new.
@@ -94,10 +121,7 @@ impl Node {
     /// [`ServiceError::Settings`]: the node neither hosts nor reaches entities, or the id is longer than 1,024 bytes.
     pub fn entity<I: Interface>(&self, kind: &str, id: &str) -> Result<ActorRef<I>, ServiceError> {
         self.entities()?;
-        let name = name_of(kind, id).ok_or_else(|| {
-            let rule = format!("an id has at most {ID_BYTES_MAX} bytes, and the name of a kind no slash");
-            ServiceError::Settings(rule)
-        })?;
+        let name = checked_name(kind, id).map_err(ServiceError::Settings)?;
         Ok(ActorRef::entity(name.into(), Some(self.system().core.clone())))
     }
 
@@ -110,57 +134,50 @@ impl Node {
         self.service::<Entities>().ok_or_else(|| ServiceError::Settings(missing.to_owned()))
     }
 
-    async fn open_shard(
+    fn places(
         &self,
-        shard: u32,
-        nodes: &Arc<[String]>,
-        host: &Arc<Host>,
-    ) -> Result<(), ServiceError> {
-        let own = self.name().as_str();
-        let rank = nodes.iter().rev().position(|node| node == own).unwrap_or_default();
-        let shards = u64::from(host.options.shards);
-        let adjust = move |config: &mut Config| {
-            // The first node of a shard takes its leadership when it can.
-            config.priority = rank as u32;
-            config.cache_bytes = CACHE_BYTES;
-            // Each answer that only reads needs a proof.
-            config.lease_reads = true;
-            config.hibernate_after.get_or_insert(config.heartbeat_interval * 20);
-            config.snapshot_bytes = (config.snapshot_bytes / shards).max(4 << 20);
-            config.keep_bytes = (config.keep_bytes / shards).max(1 << 20);
-        };
-        let group = Group::of(nodes.iter());
-        let name = format!("synod/entities/{shard}");
-        let journal = self.replicated_with(&name, &group, Journal::default(), adjust).await?;
-        let (host, seed) = (host.clone(), Prng::fork(self.env().seed, u64::from(shard)).next_u64());
-        let mut seeds = Prng::new(seed);
-        // Each start of the actor makes claims of other names.
-        let region =
-            move |scope: &Scope| Region::new(scope, shard, host.clone(), journal.clone(), seeds.next_u64());
-        self.spawn(name_on(own, shard), region).await?;
-        Ok(())
+        founders: impl IntoIterator<Item = impl AsRef<str>>,
+        options: &EntityOptions,
+    ) -> Result<Arc<Places>, ServiceError> {
+        let founders = members_by_id(founders)?;
+        let rules = [
+            (self.service::<Entities>().is_none(), TWICE),
+            (!founders.is_empty(), "entities need a node that hosts them"),
+            ((1..=4096).contains(&options.shards), "EntityOptions::shards has to be 1 to 4,096"),
+            (
+                (1..=ShardHost::WEIGHT_MAX).contains(&options.weight),
+                "EntityOptions::weight has to be 1 to 1,000",
+            ),
+            (options.moves_max > 0, "EntityOptions::moves_max has to be 1 or more"),
+        ];
+        if let Some((_, rule)) = rules.into_iter().find(|(holds, _)| !holds) {
+            return Err(ServiceError::Settings(rule.to_owned()));
+        }
+        let founders = founders.into_iter().map(|(node, name)| (node, name.to_string()));
+        Ok(Places::new(Placement::founding(founders, options.shards), self.cluster().ok()))
     }
 
-    fn begin_entities(&self, places: Places) -> Result<(), ServiceError> {
-        let system = self.system().clone();
-        let lanes = places.iter().map(|_| Lane::default()).collect();
-        let entities = Arc::new(Entities {
-            seed: system.env().seed ^ self.id().0,
-            system: system.clone(),
-            lanes,
-            places,
-        });
+    fn begin_entities(
+        &self,
+        places: Arc<Places>,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> Result<(), ServiceError> {
+        let (system, (task, following)) = (self.system(), abortable(task));
+        let lanes = (0..places.shards).map(|_| Lane::default()).collect();
+        let seed = system.env().seed ^ self.id().0;
+        let entities = Arc::new(Entities { system: system.clone(), lanes, places, seed, following });
         let postman: Weak<dyn Postman> = Arc::downgrade(&(entities.clone() as Arc<dyn Postman>));
         if system.core.post_office.set(postman).is_err() {
-            return Err(ServiceError::Settings("this node has its entities already".to_owned()));
+            return Err(ServiceError::Settings(TWICE.to_owned()));
         }
+        system.core.run(0, async move { task.await.unwrap_or_default() });
         self.add_service(entities);
         Ok(())
     }
 }
 
 impl Entities {
-    pub(super) const fn places(&self) -> &Places {
+    pub(super) fn places(&self) -> &Places {
         &self.places
     }
 
@@ -185,40 +202,12 @@ impl Postman for Entities {
         let shard = shard_of(letter.entity.as_bytes(), self.lanes.len() as u32);
         let place = shard as usize;
         if self.lanes[place].push(letter)? {
-            let compass = Compass::new(self.system.clone(), shard, self.places[place].clone());
+            let compass = Compass::new(self.system.clone(), shard, self.places.clone());
             let (lanes, system) = (self.lanes.clone(), self.system.clone());
-            // The other half of the names is for senders whose receipts never expire.
-            let sender = Prng::fork(self.seed, u64::from(shard)).next_u64() & !LetterId::KEEPING;
+            // The other names are for clients, and for senders whose receipts never expire.
+            let sender = Prng::fork(self.seed, u64::from(shard)).next_u64() % LetterId::CLIENT;
             self.system.core.run(place, async move { lanes[place].run(&system, sender, compass).await });
         }
         Ok(())
     }
-}
-
-/// The name of an entity, if it can have one.
-pub(super) fn name_of(kind: &str, id: &str) -> Option<String> {
-    (id.len() <= ID_BYTES_MAX && !kind.contains('/')).then(|| format!("{kind}/{id}"))
-}
-
-/// The nodes of each shard.
-fn places(
-    nodes: impl IntoIterator<Item = impl AsRef<str>>,
-    options: &EntityOptions,
-) -> Result<Places, ServiceError> {
-    let mut ring = Vec::new();
-    for node in nodes {
-        let node = node.as_ref();
-        PeerName::new(node).ok_or_else(|| ServiceError::Name(node.to_owned()))?;
-        ring.push(RingNode::new(node));
-    }
-    if ring.is_empty() || !(1..=4096).contains(&options.shards) {
-        let rule = "entities need a node that hosts them, and 1 to 4,096 shards";
-        return Err(ServiceError::Settings(rule.to_owned()));
-    }
-    let ring = Ring::new(ring, Ring::POINTS).map_err(|error| ServiceError::Settings(error.to_string()))?;
-    let of = |shard: u32| {
-        let owners = ring.owners(format!("shard {shard}").as_bytes(), REPLICAS);
-        owners.into_iter().map(|node| node.name.clone()).collect()
-    };
-    Ok((0..options.shards).map(of).collect())
 }

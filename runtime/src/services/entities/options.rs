@@ -11,10 +11,23 @@ pub struct EntityOptions {
     pub awake_max: usize,
     /// How long an entity is awake without a message. Default 10 minutes.
     pub idle: Duration,
+    /// Bytes of encoded states and events that a node keeps in memory. Older ones are read from the disk when their entities wake up. Default 64 MiB.
+    pub memory_bytes: usize,
+    /// This node's share of the shards, in percent of a usual node's. Minimum 1, maximum 1,000, default 100.
+    pub weight: u16,
+    /// Maximum number of shards that move at a time. The same on all nodes. Default 4.
+    pub moves_max: usize,
 }
 
 impl Default for EntityOptions {
     fn default() -> Self {
-        Self { shards: 256, awake_max: 1_000_000, idle: Duration::from_secs(600) }
+        Self {
+            shards: 256,
+            awake_max: 1_000_000,
+            idle: Duration::from_secs(600),
+            memory_bytes: 64 << 20,
+            weight: 100,
+            moves_max: 4,
+        }
     }
 }

@@ -1,20 +1,31 @@
-//! What is kept of one entity: its last state that was saved, and the events since then, in one piece of memory.
+//! What is kept of one entity: its last state that was saved, and the events since then. The older part may be on the disk.
 
+use std::io;
 use std::sync::Arc;
+
+use crate::services::entities::pages::Page;
 
 /// The length that stands for no state.
 const NONE: u32 = u32::MAX;
 
 /// A state and the events after it. Clones share the memory until one of them changes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone)]
 pub(super) struct Record {
     /// Parts, each behind its length as a `u32`: first the state, then the events.
     parts: Arc<Vec<u8>>,
+    /// The parts before those in memory.
+    paged: Option<Arc<Paged>>,
+}
+
+/// A page, and those before it. There is at most one for each event since the state.
+struct Paged {
+    page: Page,
+    before: Option<Arc<Self>>,
 }
 
 impl Default for Record {
     fn default() -> Self {
-        Self { parts: Arc::new(NONE.to_le_bytes().to_vec()) }
+        Self { parts: Arc::new(NONE.to_le_bytes().to_vec()), paged: None }
     }
 }
 
@@ -30,9 +41,40 @@ impl Record {
         while !rest.is_empty() {
             take_part(&mut rest)?;
         }
-        Some(Self { parts: Arc::new(parts) })
+        Some(Self { parts: Arc::new(parts), paged: None })
     }
 
+    /// Whether this is a clone of `other`, and neither has changed since.
+    pub(super) fn is(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.parts, &other.parts)
+    }
+
+    /// Puts a page with [`Record::bytes`] in their place.
+    pub(super) fn page_out(&mut self, page: Page) {
+        let paged = Some(Arc::new(Paged { page, before: self.paged.take() }));
+        *self = Self { parts: Arc::default(), paged };
+    }
+
+    pub(super) fn paged_bytes(&self) -> usize {
+        self.pages().map(|page| page.length).sum()
+    }
+
+    /// The same with all its parts in memory. Blocks.
+    pub(super) fn whole(&self) -> io::Result<Self> {
+        if self.paged.is_none() {
+            return Ok(self.clone());
+        }
+        let pages = self.pages().map(Page::read).collect::<io::Result<Vec<_>>>()?;
+        let parts: Vec<&[u8]> = pages.iter().rev().map(|page| &page[..]).chain([self.bytes()]).collect();
+        Ok(Self { parts: Arc::new(parts.concat()), paged: None })
+    }
+
+    /// The newest first.
+    fn pages(&self) -> impl Iterator<Item = &Page> {
+        std::iter::successors(self.paged.as_deref(), |it| it.before.as_deref()).map(|it| &it.page)
+    }
+
+    /// The parts that are in memory.
     pub(super) fn bytes(&self) -> &[u8] {
         &self.parts
     }
@@ -46,7 +88,7 @@ impl Record {
     pub(super) fn save(&mut self, state: &[u8]) {
         let mut parts = Vec::with_capacity(4 + state.len());
         put_part(&mut parts, state);
-        self.parts = Arc::new(parts);
+        *self = Self { parts: Arc::new(parts), paged: None };
     }
 
     /// How many events there are since the state, and their bytes.
@@ -56,6 +98,7 @@ impl Record {
 
     /// The state that was saved, if there is one, and the events since then.
     pub(super) fn read(&self) -> (Option<&[u8]>, impl Iterator<Item = &[u8]>) {
+        debug_assert!(self.paged.is_none(), "only a whole record is read");
         let mut rest = &self.parts[..];
         let state = if rest.first_chunk() == Some(&NONE.to_le_bytes()) {
             rest = &rest[4..];
@@ -101,9 +144,9 @@ mod tests {
         assert_eq!(read(&record), (Some(b"state".to_vec()), vec![b"two".to_vec()]));
         assert_eq!(read(&before).1.len(), 2, "a clone stays as it was");
         for record in [before, record] {
-            assert_eq!(Record::from_bytes(record.bytes().to_vec()), Some(record.clone()));
-            assert_eq!(Record::from_bytes(record.bytes()[..record.bytes().len() - 1].to_vec()), None);
+            assert_eq!(read(&Record::from_bytes(record.bytes().to_vec()).unwrap()), read(&record));
+            assert!(Record::from_bytes(record.bytes()[..record.bytes().len() - 1].to_vec()).is_none());
         }
-        assert_eq!(Record::from_bytes(vec![]), None);
+        assert!(Record::from_bytes(vec![]).is_none());
     }
 }

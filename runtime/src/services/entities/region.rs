@@ -3,28 +3,33 @@
 //! [`Owner`] decides what may be said, and when. Each node that keeps the shard has a region, and only that of the group's leader owns the shard.
 
 use std::collections::BTreeMap;
-use std::future::ready;
+use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use actix::fut::WrapFuture;
-use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, MessageResult, ResponseFuture};
+use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, MessageResult};
 use bytes::Bytes;
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::Role;
 use synod_protocols::shard::{Counter, LetterId, Owner, TenureId};
 
 use crate::actor::{ActorSystem, Backoff, Restarts, Scope};
-use crate::services::entities::batch::{Batch, Ticket};
+use crate::services::entities::batch::Ticket;
 use crate::services::entities::change::Change;
-use crate::services::entities::courier::{Courier, Places};
+use crate::services::entities::courier::Courier;
 use crate::services::entities::entity::Name;
 use crate::services::entities::journal::Journal;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::options::EntityOptions;
-use crate::services::entities::parcel::{Answered, Call, take_call};
+use crate::services::entities::pages::Pages;
+use crate::services::entities::paging::page_out;
+use crate::services::entities::parcel::Call;
+use crate::services::entities::places::Places;
+use crate::services::entities::record::Record;
 use crate::services::entities::residents::Residents;
-use crate::services::entities::words::{AskStatus, Deliver, Delivered, ShardApi, ShardStatus};
+use crate::services::entities::words::{AskStatus, ClientShardApi, ShardApi, ShardStatus};
 use crate::services::replicated::Replicated;
 use crate::wire::Decoder;
 
@@ -39,18 +44,35 @@ pub(super) const PAUSE: Duration = Duration::from_millis(20);
 const TICK: Duration = Duration::from_secs(1);
 /// How many ticks a node that does not lead keeps what it cannot settle.
 const PATIENCE: u32 = 10;
+/// After so many senders a new tenure begins, which remembers none.
+const SENDERS_MAX: usize = 1 << 16;
 
 /// What all regions of a node share.
 pub(super) struct Host {
     pub(super) system: ActorSystem,
     pub(super) kinds: Kinds,
     pub(super) options: EntityOptions,
-    pub(super) places: Places,
+    pub(super) places: Arc<Places>,
+    pub(super) pages: Arc<Pages>,
+    /// How many shards this node leads.
+    pub(super) hosted: AtomicUsize,
+}
+
+impl Host {
+    /// How many entities of one shard may be awake.
+    pub(super) fn awake_share(&self) -> usize {
+        self.options.awake_max.div_ceil(self.hosted.load(Ordering::Relaxed).max(1))
+    }
+
+    /// How many bytes of one shard's records stay in memory.
+    pub(super) const fn memory_share(&self) -> usize {
+        self.options.memory_bytes / self.options.shards as usize
+    }
 }
 
 /// The region.
 #[derive(crate::Remote)]
-#[remote(ShardApi, mailbox = 16384, restarts = RESTARTS)]
+#[remote(ShardApi, ClientShardApi, clients(ClientShardApi), mailbox = 16384, restarts = RESTARTS)]
 pub(super) struct Region {
     pub(super) shard: u32,
     pub(super) host: Arc<Host>,
@@ -63,6 +85,8 @@ pub(super) struct Region {
     pub(super) residents: Residents,
     /// Messages to entities that have to be made anew, once their last round stands in the log.
     pub(super) parked: BTreeMap<Name, (u64, Vec<(Letter, Call)>)>,
+    /// Records that were read from the disk for the bundle that is being handled.
+    pub(super) fetched: BTreeMap<Name, io::Result<Record>>,
     /// Who waits for which answer.
     pub(super) counter: Counter<Ticket>,
     /// Takes the messages of entities to others.
@@ -111,6 +135,7 @@ impl Region {
             tenure: None,
             residents: Residents::default(),
             parked: BTreeMap::new(),
+            fetched: BTreeMap::new(),
             counter: Counter::default(),
             courier: Courier::new(host.system.clone(), shard, host.places.clone()),
             arrived: Vec::new(),
@@ -155,20 +180,26 @@ impl Region {
             self.owner.change(self.arrived.drain(..).map(Change::Arrived));
             self.work(ctx);
         }
-        let (owner, options) = (&self.owner, &self.host.options);
-        let most = options.awake_max.div_ceil(options.shards as usize);
-        let is_settled = |round| owner.is_settled(round);
-        self.residents.sweep(self.host.system.core.now(), options.idle, most, is_settled);
+        self.lull();
+        let owner = &self.owner;
         self.deposed = if owner.id().is_some() && owner.tenure().is_none() { self.deposed + 1 } else { 0 };
-        if self.deposed >= PATIENCE {
+        if self.deposed >= PATIENCE || self.counter.senders() > SENDERS_MAX {
             let name = self.names.next_u64();
             let verdicts = self.owner.resign(name);
             self.go_on(verdicts, ctx);
         }
     }
 
+    /// Lets entities sleep that are idle, or too many.
+    pub(super) fn lull(&mut self) {
+        let Self { residents, owner, host, .. } = self;
+        residents.sweep(host.system.core.now(), host.options.idle, host.awake_share(), |round| {
+            owner.is_settled(round)
+        });
+    }
+
     /// The other node that leads the shard's group, if this one knows.
-    fn host_elsewhere(&self) -> Option<String> {
+    pub(super) fn host_elsewhere(&self) -> Option<String> {
         let replica = self.journal.replica();
         let leader = replica.shared.standing().get().leader;
         if leader.is_none() {
@@ -187,40 +218,14 @@ impl Actor for Region {
         self.watch(ctx);
         self.observe(ctx);
         ctx.run_interval(TICK, Self::tick);
-    }
-}
-
-impl Handler<Deliver> for Region {
-    type Result = ResponseFuture<Delivered>;
-
-    fn handle(
-        &mut self,
-        Deliver { sender, first, mut calls }: Deliver,
-        ctx: &mut Context<Self>,
-    ) -> Self::Result {
-        if self.owner.tenure().is_none() || self.gathered > HELD_BYTES_MAX {
-            return Box::pin(ready(Delivered::Elsewhere { host: self.host_elsewhere() }));
-        }
-        let calls: Vec<Call> = std::iter::from_fn(|| take_call(&mut calls)).collect();
-        let (tickets, answers) = Batch::of(calls.len());
-        let mut bytes = 0;
-        for (ticket, call) in tickets.into_iter().zip(calls) {
-            if bytes > HELD_BYTES_MAX || self.gathered > HELD_BYTES_MAX {
-                ticket.answer(Answered::Away);
-            } else {
-                let letter = Letter { id: LetterId { sender, number: call.number }, first };
-                bytes += self.receive(letter, ticket, call);
+        let (host, journal) = (self.host.clone(), self.journal.clone());
+        let paging = async move {
+            loop {
+                tokio::time::sleep(TICK).await;
+                page_out(&host.pages, &journal, host.memory_share()).await;
             }
-        }
-        let options = &self.host.options;
-        let most = options.awake_max.div_ceil(options.shards as usize);
-        if self.residents.len() > most {
-            let owner = &self.owner;
-            let now = self.host.system.core.now();
-            self.residents.sweep(now, options.idle, most, |round| owner.is_settled(round));
-        }
-        self.work(ctx);
-        Box::pin(async move { Delivered::Here { answers: answers.await.unwrap_or_default() } })
+        };
+        ctx.spawn(paging.into_actor(self));
     }
 }
 
@@ -235,11 +240,13 @@ impl Handler<AskStatus> for Region {
         MessageResult(ShardStatus {
             shard: self.shard,
             host,
-            nodes: self.host.places[self.shard as usize].to_vec(),
+            nodes: self.host.places.nodes(self.shard),
             awake: self.residents.len() as u64,
             entities: entities as u64,
             handled: self.handled,
             sending: sending as u64,
+            moves: self.host.places.known().1.shards[self.shard as usize].epoch,
+            applied: self.journal.query_stale(()).1.0,
         })
     }
 }

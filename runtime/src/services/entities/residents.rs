@@ -45,6 +45,10 @@ impl Residents {
         Some(resident)
     }
 
+    pub(super) fn contains(&self, name: &str) -> bool {
+        self.by_name.contains_key(name)
+    }
+
     pub(super) fn add(&mut self, name: Name, entity: Box<dyn Awake>, events: (u32, usize), now: Timestamp) {
         self.count += 1;
         let number = self.count;
@@ -75,7 +79,8 @@ impl Residents {
         most: usize,
         is_settled: impl Fn(u64) -> bool,
     ) {
-        const LOOKS: usize = 64;
+        // More than a bundle can wake up.
+        const LOOKS: usize = 4_096;
         for _ in 0..LOOKS.min(self.queue.len()) {
             let is_due = |place: &Place| now.since(place.seen) >= idle;
             if self.by_name.len() <= most && !self.queue.front().is_some_and(is_due) {

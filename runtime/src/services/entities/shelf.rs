@@ -1,56 +1,104 @@
 //! The records of a shard's entities, in buckets that a snapshot shares until they change.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::address::stable_hash;
+use crate::services::entities::pages::Page;
 use crate::services::entities::record::Record;
 
 /// The first write to a bucket after a snapshot copies the bucket.
 const BUCKETS: usize = 64;
+/// Fewer bytes stay in memory: what leads to them on the disk would take as much.
+const PAGE_BYTES_MIN: usize = 128;
+/// Maximum number of records that are paged out together, and of their bytes.
+const BATCH_MAX: (usize, usize) = (1_024, 1 << 20);
 
-/// The records of a shard, by the names of its entities. A clone shares them and changes apart.
-#[derive(Clone, Debug)]
+/// Records by the names of their entities, each with whether it stands in the queue.
+type Bucket = Arc<BTreeMap<Box<str>, (Record, bool)>>;
+
+/// The records of a shard.
 pub(super) struct Shelf {
-    buckets: Vec<Arc<BTreeMap<Box<str>, Record>>>,
+    buckets: Vec<Bucket>,
+    /// Entities whose records could be paged out, the oldest first. Some may be deleted or short by now.
+    queue: VecDeque<Box<str>>,
+    /// The bytes in memory that could be paged out.
+    bytes: usize,
+    has_pages: bool,
 }
 
 impl Default for Shelf {
     fn default() -> Self {
-        Self { buckets: vec![Arc::default(); BUCKETS] }
+        Self { buckets: vec![Arc::default(); BUCKETS], queue: VecDeque::new(), bytes: 0, has_pages: false }
     }
 }
 
 impl Shelf {
     /// What is kept of an entity.
     pub(super) fn find(&self, entity: &str) -> Option<&Record> {
-        self.buckets[bucket_of(entity)].get(entity)
+        self.buckets[bucket_of(entity)].get(entity).map(|(record, _)| record)
     }
 
-    pub(super) fn put(&mut self, entity: &str, record: Record) {
-        Arc::make_mut(&mut self.buckets[bucket_of(entity)]).insert(entity.into(), record);
-    }
-
-    /// Keeps an event of an entity.
-    pub(super) fn push(&mut self, entity: &str, event: &[u8]) {
-        self.record(entity, |record| record.push(event));
-    }
-
-    /// Keeps an entity's state in place of its events.
-    pub(super) fn save(&mut self, entity: &str, state: &[u8]) {
-        self.record(entity, |record| record.save(state));
+    /// Changes the record of an entity, which is empty at first.
+    pub(super) fn change(&mut self, entity: &str, change: impl FnOnce(&mut Record)) {
+        let bucket = Arc::make_mut(&mut self.buckets[bucket_of(entity)]);
+        let (record, is_queued) = match bucket.get_mut(entity) {
+            Some(found) => found,
+            None => bucket.entry(entity.into()).or_default(),
+        };
+        self.bytes -= weight(record);
+        change(record);
+        self.bytes += weight(record);
+        if weight(record) > 0 && !std::mem::replace(is_queued, true) {
+            self.queue.push_back(entity.into());
+        }
     }
 
     pub(super) fn remove(&mut self, entity: &str) {
-        Arc::make_mut(&mut self.buckets[bucket_of(entity)]).remove(entity);
+        if let Some((record, _)) = Arc::make_mut(&mut self.buckets[bucket_of(entity)]).remove(entity) {
+            self.bytes -= weight(&record);
+        }
+        // The names of deleted entities must not add up.
+        if self.queue.len() > BATCH_MAX.0 + 2 * self.len() {
+            let queued = self.buckets.iter().flat_map(|bucket| bucket.iter()).filter(|(_, it)| it.1);
+            self.queue = queued.map(|(entity, _)| entity.clone()).collect();
+        }
     }
 
-    fn record(&mut self, entity: &str, change: impl FnOnce(&mut Record)) {
-        let bucket = Arc::make_mut(&mut self.buckets[bucket_of(entity)]);
-        match bucket.get_mut(entity) {
-            Some(record) => change(record),
-            None => change(bucket.entry(entity.into()).or_default()),
+    /// The next records to page out while more than `most` bytes are in memory. They go to the end of the queue, in case that fails.
+    pub(super) fn oldest(&mut self, most: usize) -> Vec<(Box<str>, Record)> {
+        let (mut due, mut bytes) = (Vec::new(), 0);
+        for _ in 0..self.queue.len() {
+            if self.bytes.saturating_sub(bytes) <= most || due.len() == BATCH_MAX.0 || bytes >= BATCH_MAX.1 {
+                break;
+            }
+            let Some(entity) = self.queue.pop_front() else { break };
+            match Arc::make_mut(&mut self.buckets[bucket_of(&entity)]).get_mut(&entity) {
+                Some((record, _)) if weight(record) > 0 => {
+                    bytes += weight(record);
+                    due.push((entity.clone(), record.clone()));
+                    self.queue.push_back(entity);
+                }
+                Some((_, is_queued)) => *is_queued = false,
+                None => {}
+            }
         }
+        due
+    }
+
+    /// Puts a page in the place of what a record has in memory, unless it is no longer as it `was`. Says whether it did.
+    pub(super) fn paged(&mut self, entity: &str, was: &Record, page: Page) -> bool {
+        let is_same = self.find(entity).is_some_and(|record| record.is(was));
+        if is_same {
+            self.has_pages = true;
+            self.change(entity, |record| record.page_out(page));
+        }
+        is_same
+    }
+
+    /// Whether any record may be on the disk.
+    pub(super) const fn has_pages(&self) -> bool {
+        self.has_pages
     }
 
     /// How many entities have something that is kept.
@@ -58,10 +106,20 @@ impl Shelf {
         self.buckets.iter().map(|bucket| bucket.len()).sum()
     }
 
+    /// The records as they are now, to be read while this shelf changes.
+    pub(super) fn freeze(&self) -> Self {
+        Self { buckets: self.buckets.clone(), queue: VecDeque::new(), ..*self }
+    }
+
     /// All records, in no order that means anything.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &Record)> {
-        self.buckets.iter().flat_map(|bucket| bucket.iter()).map(|(entity, record)| (&**entity, record))
+        self.buckets.iter().flat_map(|bucket| bucket.iter()).map(|(entity, (record, _))| (&**entity, record))
     }
+}
+
+/// The bytes that paging a record out would free.
+fn weight(record: &Record) -> usize {
+    Some(record.bytes().len()).filter(|bytes| *bytes >= PAGE_BYTES_MIN).unwrap_or_default()
 }
 
 fn bucket_of(entity: &str) -> usize {

@@ -5,22 +5,22 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use crate::actor::{EntityLetter, Postman, number_of};
 use crate::error::{AskError, Cause};
-use crate::services::entities::node::{Entities, name_of};
-use crate::services::entities::words::{AskStatus, ShardApi, ShardStatus, name_on};
+use crate::services::entities::compass::status_on;
+use crate::services::entities::entity::{is_kind, name_of};
+use crate::services::entities::node::Entities;
+use crate::services::entities::words::ShardStatus;
 
 /// How many shards are asked at a time.
 const AT_ONCE: usize = 64;
-/// How long a node may take to answer.
-const PATIENCE: Duration = Duration::from_secs(1);
 
 impl Entities {
     /// How each shard stands on the node that hosts it. A shard without a host is told as one of the nodes that keep it sees it.
     pub async fn shards(&self) -> Vec<ShardStatus> {
-        let shards = 0..self.places().len() as u32;
+        let shards = 0..self.places().shards;
         stream::iter(shards).map(|shard| self.shard(shard)).buffered(AT_ONCE).collect().await
     }
 
@@ -37,6 +37,9 @@ impl Entities {
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, AskError> {
+        if !is_kind(kind) {
+            return Err(AskError::not_executed(Cause::Denied));
+        }
         let until = Instant::now() + limit;
         let (sender, answer) = oneshot::channel();
         let letter = EntityLetter {
@@ -54,21 +57,15 @@ impl Entities {
     }
 
     async fn shard(&self, shard: u32) -> ShardStatus {
-        let nodes = self.places()[shard as usize].to_vec();
-        let mut seen = ShardStatus { shard, nodes, ..ShardStatus::default() };
-        for node in self.places()[shard as usize].iter() {
-            let Some(status) = self.ask_status(node, shard).await else { continue };
-            if status.host.as_ref() == Some(node) {
+        let nodes = self.places().nodes(shard);
+        let mut seen = ShardStatus { shard, nodes: nodes.clone(), ..ShardStatus::default() };
+        for node in nodes {
+            let Some(status) = status_on(self.system(), &node, shard).await else { continue };
+            if status.host == Some(node) {
                 return status;
             }
             seen = status;
         }
         seen
-    }
-
-    async fn ask_status(&self, node: &str, shard: u32) -> Option<ShardStatus> {
-        let name = name_on(node, shard);
-        let region = timeout(PATIENCE, self.system().lookup::<ShardApi>(&name)).await.ok()?.ok()?;
-        region.ask(AskStatus).deadline(PATIENCE).await.ok()
     }
 }

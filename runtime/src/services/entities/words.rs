@@ -19,6 +19,12 @@ pub(super) struct Deliver {
     pub(super) calls: Bytes,
 }
 
+/// The same from a client, which reaches only the kinds that are open to it.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Delivered")]
+#[wire(id = "synod.entities.DeliverForClient")]
+pub(super) struct DeliverForClient(pub(super) Deliver);
+
 /// What became of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
 pub(super) enum Delivered {
@@ -59,7 +65,43 @@ pub struct ShardStatus {
     pub handled: u64,
     /// How many messages its entities have sent to others and that are not handled yet.
     pub sending: u64,
+    /// The last entry of the shard's log that has taken effect on this node.
+    #[serde(default)]
+    pub applied: u64,
+    /// How often the shard has begun to move.
+    #[serde(default)]
+    pub moves: u64,
 }
+
+/// Asks where the shards are.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Directions")]
+#[wire(id = "synod.entities.Placement")]
+pub(super) struct AskPlacement {
+    /// The index of the placement that the sender has.
+    pub(super) after: u64,
+}
+
+/// Where the shards are.
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(super) struct Directions {
+    pub(super) index: u64,
+    /// Encoded. Empty unless it is newer than the sender's.
+    #[serde(with = "synod::wire::slice")]
+    pub(super) placement: Bytes,
+    /// Name and address of each host that runs.
+    pub(super) endpoints: Vec<(String, String)>,
+}
+
+interface!(
+    #[in_quarantine]
+    pub(super) SignpostApi = "synod.entities.signpost" { AskPlacement }
+);
+
+interface!(
+    #[in_quarantine]
+    pub(super) ClientShardApi = "synod.entities.clients" { DeliverForClient, AskStatus }
+);
 
 interface!(
     // Consensus may let a node host entities that this one took for dead.

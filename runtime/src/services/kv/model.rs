@@ -17,7 +17,8 @@ pub const VALUE_LIMIT: usize = 1 << 20;
 /// What the keys begin with in which the nodes keep the list of groups: neither clients of the cluster nor HTTP write them.
 pub const GROUP_KEYS: &str = "synod/groups/";
 /// What the keys begin with in which the nodes keep what the cluster has agreed on: neither clients of the cluster nor HTTP write them.
-const SYSTEM_KEYS: [&str; 5] = [GROUP_KEYS, MEMBER_KEYS, "synod/locks/", "synod/singletons/", "synod/names/"];
+const SYSTEM_KEYS: [&str; 6] =
+    [GROUP_KEYS, MEMBER_KEYS, "synod/locks/", "synod/singletons/", "synod/names/", "synod/entities/"];
 /// What all of them begin with.
 pub(crate) const SYSTEM: &str = "synod/";
 /// What the keys begin with in which the nodes keep who the cluster's members are.

@@ -50,6 +50,10 @@ impl Cluster {
         profile: Profile,
     ) -> Result<Self, ServiceError> {
         let system = node.system();
+        if system.core.post_office.get().is_some() {
+            let rule = "call Cluster::found or Cluster::join before host_entities and reach_entities";
+            return Err(ServiceError::Settings(rule.to_owned()));
+        }
         let known = Arc::new(Known::new(system.clone(), map, founders));
         let (detector, registrar) = (host(node).await?, known.clone());
         node.spawn(name_on(node.name()), move || Registrar(registrar.clone())).await?;

@@ -63,6 +63,11 @@ impl Cluster {
         Self::enter(node, Entry::default()).await
     }
 
+    /// Whether the node's directory says that it was a member before.
+    pub(crate) async fn is_remembered_by(node: &Node) -> bool {
+        recall(node).await.is_some()
+    }
+
     /// Makes `node` a member: a founder, or one that joins. One that joins waits until a member answers.
     ///
     /// # Errors

@@ -54,7 +54,7 @@ pub use overview::Overview;
 pub(crate) use payload::{pack, reply_in};
 pub use proof::Proof;
 pub use replica::Replica;
-pub(crate) use replicas::Replicas;
+pub(crate) use replicas::{Replicas, SHARD_GROUPS};
 pub use request::{Ask, Execute, Executed, LeaderReply, LeaderRequest, Queried};
 pub(crate) use shared::Shared;
 pub use unfit::Unfit;

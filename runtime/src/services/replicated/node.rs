@@ -176,6 +176,13 @@ impl Node {
             .map_err(|source| ServiceError::NotRemoved { name: name.into(), source })
     }
 
+    /// Ends this node's replica and deletes its data. It may start again, empty: the caller then gives it another `Config::store`.
+    pub(crate) async fn erase_replicated(&self, name: &str) -> Result<(), ServiceError> {
+        let erased = self.driver::<Raft>()?.erase(name).await;
+        self.replicas().close(name);
+        erased.map_err(|source| ServiceError::NotRemoved { name: name.into(), source })
+    }
+
     /// A replicated state machine that other nodes run: for clients, and for nodes that are no members of it. The members have to
     /// be peers of this node, and have opened the service if this is a client.
     ///

@@ -35,6 +35,8 @@ use crate::services::replicated::request::{Executed, LeaderReply, LeaderRequest,
 use crate::services::state_machine::StateMachine;
 use crate::wire::{Form, encode};
 
+/// How the names of the groups of shards begin.
+pub(crate) const SHARD_GROUPS: &str = "synod/entities/";
 /// Maximum number of services that hand leadership over at the same time.
 const HANDOVERS: usize = 256;
 /// Maximum number of services with gauges, the first by name. A scrape of all would take long where there are thousands.
@@ -160,6 +162,11 @@ impl Replicas {
     pub(crate) async fn relieve(&self, going: &BTreeSet<NodeId>, free: &BTreeSet<NodeId>) -> usize {
         let mut places = 0;
         for service in self.services() {
+            // Their placement moves shards, and ends a replica when its group can do without it.
+            if service.starts_with(SHARD_GROUPS) {
+                places += 1;
+                continue;
+            }
             let found = self.services.0.lock().get(&*service).cloned();
             let Some(replica) = found.map(|found| found.replica) else { continue };
             let Ok(status) = replica.status().await else { continue };

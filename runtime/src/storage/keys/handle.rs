@@ -82,21 +82,7 @@ impl Keys {
             let source = io::Error::other("the store has failed or was closed");
             return done(Err(ReadFault::Io { path: directory().into(), offset: 0, source }));
         }
-        let stored = {
-            let view = self.0.view.lock();
-            match view.pending.find(machine, key) {
-                Awaited::Value(value) => Err(Some(value)),
-                Awaited::Absent => Err(None),
-                Awaited::Unchanged => view.index.find(machine, key).ok_or(None).map(|value| {
-                    let segment = view.index.segments.get(&value.record.segment);
-                    (
-                        value,
-                        Arc::clone(&segment.expect("a segment stays as long as the index leads to it").file),
-                    )
-                }),
-            }
-        };
-        match stored {
+        match self.locate(machine, key) {
             Err(known) => done(Ok(known)),
             Ok((value, file)) => {
                 let (store, key) = (self.store(), Bytes::copy_from_slice(key));
@@ -104,6 +90,36 @@ impl Keys {
                     .reader
                     .submit(Box::new(move || done(load(&*file, store, machine, &key, value).map(Some))));
             }
+        }
+    }
+
+    /// Reads the value of a key on this thread, which has to be a worker's.
+    pub(crate) fn read_blocking(&self, machine: MachineId, key: &[u8]) -> Result<Option<Bytes>, ReadFault> {
+        match self.locate(machine, key) {
+            Err(known) => Ok(known),
+            Ok((value, file)) => load(&*file, self.store(), machine, key, value).map(Some),
+        }
+    }
+
+    /// Runs a job on the worker that reads.
+    pub(crate) fn on_reader(&self, job: impl FnOnce() + Send + 'static) {
+        self.0.reader.submit(Box::new(job));
+    }
+
+    /// Where a value is on the disk, or what memory knows of it.
+    fn locate(
+        &self,
+        machine: MachineId,
+        key: &[u8],
+    ) -> Result<(ValuePlace, Arc<dyn DiskFile>), Option<Bytes>> {
+        let view = self.0.view.lock();
+        match view.pending.find(machine, key) {
+            Awaited::Value(value) => Err(Some(value)),
+            Awaited::Absent => Err(None),
+            Awaited::Unchanged => view.index.find(machine, key).ok_or(None).map(|value| {
+                let segment = view.index.segments.get(&value.record.segment);
+                (value, Arc::clone(&segment.expect("a segment stays as long as the index leads to it").file))
+            }),
         }
     }
 

@@ -1,0 +1,143 @@
+//! Takes this node's letters to transient entities, in order for each kind.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::task::Poll;
+
+use futures_util::FutureExt;
+use futures_util::future::poll_fn;
+use parking_lot::Mutex;
+use synod_protocols::Outcome;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::actor::{ActorRef, ActorSystem, EntityLetter, Postman, TRANSIENT};
+use crate::address::stable_hash;
+use crate::error::{AskError, Cause, outcome_of};
+use crate::node::{Node, Service};
+use crate::services::transient::hosts::{FRESH, Hosts};
+use crate::services::transient::words::{LobbyApi, Visit, Visited, group_of};
+
+/// Maximum number of bytes that are on their way to one kind.
+const WAITING_BYTES_MAX: usize = 32 << 20;
+/// What a letter takes besides its message.
+const LETTER_BYTES: usize = 512;
+/// Maximum number of kinds. References that arrive in messages may name any.
+const KINDS_MAX: usize = 1_024;
+
+/// The ways to all kinds.
+pub(crate) struct Router {
+    system: ActorSystem,
+    routes: Mutex<BTreeMap<String, KindRoute>>,
+}
+
+struct KindRoute {
+    letters: mpsc::UnboundedSender<(EntityLetter, OwnedSemaphorePermit)>,
+    room: Arc<Semaphore>,
+}
+
+impl Router {
+    pub(crate) fn start(system: &ActorSystem) -> Arc<Self> {
+        let router = Arc::new(Self { system: system.clone(), routes: Mutex::default() });
+        system.core.transient_post.get_or_init(|| Arc::downgrade(&router) as Weak<dyn Postman>);
+        router
+    }
+
+    fn open(&self, kind: &str) -> KindRoute {
+        let ((letters, mut queue), group) = (mpsc::unbounded_channel::<(EntityLetter, _)>(), group_of(kind));
+        let (system, mut known) = (self.system.clone(), None);
+        self.system.core.run(stable_hash(kind.as_bytes()) as usize, async move {
+            while let Some((letter, room)) = queue.recv().await {
+                if known.is_none() {
+                    known = timeout_at(letter.until, find(&system, &group)).await.ok().flatten();
+                }
+                match &known {
+                    Some(hosts) => send(&system, hosts, letter, room).await,
+                    None => system.finish_letter(letter, Err(AskError::not_executed(Cause::Unreachable))),
+                }
+            }
+        });
+        KindRoute { letters, room: Arc::new(Semaphore::new(WAITING_BYTES_MAX)) }
+    }
+}
+
+impl Service for Router {
+    fn end(&self) {
+        self.routes.lock().clear();
+    }
+}
+
+impl Postman for Router {
+    fn accept(&self, letter: EntityLetter) -> Result<(), EntityLetter> {
+        let (kind, mut routes) = (parts(&letter).0, self.routes.lock());
+        if !routes.contains_key(kind) && routes.len() < KINDS_MAX {
+            routes.insert(kind.to_owned(), self.open(kind));
+        }
+        let Some(route) = routes.get(kind) else { return Err(letter) };
+        let bytes = WAITING_BYTES_MAX.min(LETTER_BYTES + letter.body.len());
+        let Ok(room) = route.room.clone().try_acquire_many_owned(bytes as u32) else { return Err(letter) };
+        route.letters.send((letter, room)).map_err(|refused| refused.0.0)
+    }
+}
+
+/// `None` without a cluster, or while its first map does not answer.
+async fn find(system: &ActorSystem, group: &str) -> Option<Arc<Mutex<Hosts>>> {
+    let names = Node::around(system)?.names().ok()?;
+    Some(Arc::new(Mutex::new(Hosts::new(system.clone(), names.group(group).await.ok()?))))
+}
+
+/// Completes when the next letter may go.
+async fn send(
+    system: &ActorSystem,
+    hosts: &Arc<Mutex<Hosts>>,
+    letter: EntityLetter,
+    room: OwnedSemaphorePermit,
+) {
+    let (system, hosts, is_ask) = (system.clone(), hosts.clone(), letter.answer.is_some());
+    let mut sending = Box::pin(async move {
+        let answer = loop {
+            let owner = hosts.lock().owner(parts(&letter).1);
+            let error = match attempt(owner, &letter).await {
+                Ok(Visited::Answered { answer }) => break Ok(answer),
+                Ok(Visited::Failed { cause, outcome }) => {
+                    break Err(AskError { cause: Cause::from_code(cause), outcome: outcome_of(outcome) });
+                }
+                Err(error) => error,
+            };
+            let may_repeat = error.outcome == Outcome::NotExecuted && error.cause.is_passing();
+            if !may_repeat || Instant::now() + 2 * FRESH >= letter.until {
+                break Err(error);
+            }
+            sleep(FRESH).await;
+        };
+        system.finish_letter(letter, answer);
+        drop(room);
+    });
+    if !is_ask {
+        sending.await;
+    } else if poll_fn(|task| Poll::Ready(sending.poll_unpin(task))).await.is_pending() {
+        actix_rt::spawn(sending);
+    }
+}
+
+async fn attempt(owner: Option<ActorRef<LobbyApi>>, letter: &EntityLetter) -> Result<Visited, AskError> {
+    let lobby = owner.ok_or(AskError::not_executed(Cause::NoSuchActor))?;
+    let left =
+        letter.until.checked_duration_since(Instant::now()).ok_or(AskError::not_executed(Cause::Timeout))?;
+    let patience_ms = letter.answer.as_ref().map(|_| left.as_millis() as u64);
+    let visit = Visit {
+        id: parts(letter).1.to_owned(),
+        message: letter.message,
+        body: letter.body.clone(),
+        patience_ms,
+    };
+    match patience_ms {
+        Some(_) => lobby.ask(visit).deadline(left).await,
+        None => lobby.tell(visit).await.map(|()| Visited::Answered { answer: Default::default() }),
+    }
+}
+
+/// Kind and id.
+fn parts(letter: &EntityLetter) -> (&str, &str) {
+    letter.entity.trim_start_matches(TRANSIENT).split_once('/').unwrap_or_default()
+}
