@@ -23,15 +23,21 @@ const NAMES: [&str; 3] = ["node-1", "node-2", "node-3"];
 struct Cluster {
     root: TempDir,
     port: u16,
+    flags: &'static [&'static str],
     running: [Option<Child>; 3],
 }
 
 impl Cluster {
     /// All three, with these settings of Raft.
     fn start(raft: &str) -> Self {
+        Self::start_with(raft, &[])
+    }
+
+    fn start_with(raft: &str, flags: &'static [&'static str]) -> Self {
         // Below the ports that outgoing connections get.
         let port = 10_000 + (RandomState::new().build_hasher().finish() % 9_000) as u16;
-        let mut cluster = Self { root: tempfile::tempdir().unwrap(), port, running: [const { None }; 3] };
+        let mut cluster =
+            Self { root: tempfile::tempdir().unwrap(), port, flags, running: [const { None }; 3] };
         let root = cluster.root.path();
         synod(&["ca", "init", "--cluster", "three", "--dir", root.to_str().unwrap()]);
         for (place, name) in NAMES.into_iter().enumerate() {
@@ -57,7 +63,13 @@ impl Cluster {
         let file = self.root.path().join(format!("{}.toml", NAMES[place]));
         let log = File::create(self.root.path().join(format!("{}.log", NAMES[place]))).unwrap();
         let mut command = Command::new(BINARY);
-        command.args(["node", "--config"]).arg(file).stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
+        command
+            .args(["node", "--config"])
+            .arg(file)
+            .args(self.flags)
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
+            .stderr(log);
         self.running[place] = Some(command.spawn().unwrap());
     }
 
@@ -379,4 +391,34 @@ fn a_node_that_outlives_the_majority_goes_on_alone_and_others_join_it_again() {
     let members: Value = serde_json::from_str(&members).unwrap();
     assert_eq!(members["members"]["voters"], serde_json::json!(["node-1", "node-3"]), "{members}");
     cluster.put(&[0], "through the new member");
+}
+
+#[test]
+fn an_operator_plans_and_drains_shards() {
+    let cluster = Cluster::start_with("", &["--chaos-entities"]);
+    let access = |body: &str| {
+        let ask = || cluster.request(2, "POST", "/entities/cell/one/chaos.Access", body);
+        until("the entity answers", || ask().filter(|(status, _)| *status == 200)).1
+    };
+    let shards = |arguments: &[&str]| {
+        let mut command = Command::new(BINARY);
+        command.arg("shards").args(arguments).args(["--timeout", "120", "--addr"]);
+        let output = command.arg(format!("127.0.0.1:{}", cluster.http(2))).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        (output.status.success(), text.split_whitespace().collect::<Vec<_>>().join(" "))
+    };
+    access(r#"{"Write":7}"#);
+    for (arguments, succeeds, words) in [
+        (&["plan", "--drain", "node-3"][..], true, "node-3 drained 8 0 0"),
+        (&["plan"], true, "Nothing moves."),
+        (&["drain", "node-3"], true, "node-3 drained 0 0 0"),
+        (&["drain", "node-9"], false, "no node called node-9 hosts entities"),
+        (&["plan", "--drain", "node-1,node-2"], false, "node-2 is the last node"),
+        (&["undrain", "node-3"], true, "- node-3 repair"),
+    ] {
+        let (succeeded, text) = shards(arguments);
+        assert!(succeeded == succeeds && text.contains(words), "{arguments:?}: {text}");
+    }
+    assert_eq!(access(r#""Read""#), "7");
+    assert_eq!(cluster.request(0, "DELETE", "/kv/synod/entities/placement", "").unwrap().0, 403);
 }

@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use clap::Args;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use synod::actor::{Ask, RemoteMessage};
 use synod::node::{NodeBuilder, NodeConfig};
 use synod::prelude::*;
@@ -16,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::bench::at_once;
 use crate::bench::echo::failure;
-use crate::bench::entity_host::{Raise, TALLY, TallyApi, Touch};
+use crate::bench::entity_host::{Fill, Raise, TALLY, TallyApi, Touch};
 use crate::bench::entity_storm::Storm;
 use crate::bench::figure::{Figure, Figures};
 use crate::bench::latency::Latencies;
@@ -50,6 +51,9 @@ pub(crate) struct EntitiesCommand {
     /// Number of entities.
     #[arg(long, value_name = "N", default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1..))]
     entities: u32,
+    /// Bytes that each entity persists before a host is killed and another one added.
+    #[arg(long, value_name = "BYTES", default_value_t = 256)]
+    stored: u16,
     /// Duration of each measurement, in seconds.
     #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = seconds)]
     seconds: Duration,
@@ -159,7 +163,12 @@ impl EntitiesCommand {
                 crowd.asks(at_once, runs, |reference| reference.ask(Raise).deadline(PATIENCE)).await?;
             add_asks(&format!("entity_event_{at_once}"), &results, figures)?;
         }
-        Ok(())
+        note("letting every entity persist an event");
+        let fills = stream::iter(&crowd.references).map(|it| it.ask(Fill(self.stored)).deadline(PATIENCE));
+        fills.buffer_unordered(4 * AT_ONCE[2]).try_collect::<()>().await.map_err(failure)?;
+        sleep(CALM).await;
+        let bytes = (resident()? - before) / crowd.references.len() as f64;
+        figures.add(Figure::of("entity_memory_with_events", "bytes", vec![bytes]))
     }
 }
 

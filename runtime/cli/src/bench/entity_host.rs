@@ -45,7 +45,13 @@ pub(crate) struct Touch {
 #[wire(id = "bench.tally.Raise")]
 pub(crate) struct Raise;
 
-interface!(pub(crate) TallyApi = "bench.tally" { Touch, Raise });
+/// Persists an event with so many bytes, which the state does not hold.
+#[derive(Message, Wire, Serialize, Deserialize)]
+#[rtype(result = "()")]
+#[wire(id = "bench.tally.Fill")]
+pub(crate) struct Fill(pub(crate) u16);
+
+interface!(pub(crate) TallyApi = "bench.tally" { Touch, Raise, Fill });
 
 #[derive(Default, Serialize, Deserialize)]
 struct Tally {
@@ -53,12 +59,12 @@ struct Tally {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Raised;
+struct Raised(Bytes);
 
 impl Entity for Tally {
     type Event = Raised;
 
-    fn apply(&mut self, Raised: Raised) {
+    fn apply(&mut self, _: Raised) {
         self.count += 1;
     }
 }
@@ -71,8 +77,14 @@ impl Receive<Touch> for Tally {
 
 impl Receive<Raise> for Tally {
     fn receive(tally: &mut Live<'_, Self>, Raise: Raise) -> u64 {
-        tally.persist(Raised);
+        tally.persist(Raised(Bytes::new()));
         tally.count
+    }
+}
+
+impl Receive<Fill> for Tally {
+    fn receive(tally: &mut Live<'_, Self>, Fill(bytes): Fill) {
+        tally.persist(Raised(vec![7; usize::from(bytes)].into()));
     }
 }
 
