@@ -1,9 +1,10 @@
 //! W-TinyLFU whose window adapts to the traffic, as in Einziger, Eytan, Friedman and Manes, *Adaptive software cache management*
 //! (Middleware 2018). It does not climb hills, which takes many samples and stops at a local best: small simulations compare settings.
 
+use super::policy::NoneDeferred;
 use super::rehearsal::Rehearsal;
-use super::tiny_lfu::{Setting, TinyLfu};
-use super::{EntryId, Evicted, Policy};
+use super::tiny_lfu::TinyLfu;
+use super::{DeferredHits, EntryId, Evicted, Policy, Reporting, Setting};
 
 /// The default policy.
 #[derive(Clone, Debug)]
@@ -14,6 +15,8 @@ pub(super) struct Adaptive {
     rehearsal: Option<Box<Rehearsal>>,
     /// The number of entries that the rehearsal was made for.
     expected: u64,
+    /// The latest setting, until the cache takes it.
+    changed: Option<Setting>,
 }
 
 /// From so many entries on their mean weight tells how many there will be.
@@ -23,7 +26,13 @@ const ERROR_MAX: u64 = 4;
 
 impl Adaptive {
     pub(super) fn new(capacity: u64) -> Self {
-        Self { capacity, policy: TinyLfu::new(capacity, Setting::FIRST), rehearsal: None, expected: 0 }
+        Self {
+            capacity,
+            policy: TinyLfu::new(capacity, Setting::FIRST),
+            rehearsal: None,
+            expected: 0,
+            changed: None,
+        }
     }
 
     /// Starts the rehearsal for the number of entries that fill the cache if they weigh as much as those that are there.
@@ -46,14 +55,27 @@ impl Adaptive {
         let setting = self.rehearsal.as_mut().and_then(|rehearsal| rehearsal.access(hash, weight));
         if let Some(setting) = setting {
             self.policy.set(setting);
+            self.changed = Some(setting);
         }
     }
 }
 
 impl Policy for Adaptive {
     fn hit(&mut self, id: EntryId) {
-        self.rehearse(self.policy.hash(id), self.policy.weight_of(id));
-        self.policy.hit(id);
+        self.hit_or_defer(id, &NoneDeferred);
+    }
+
+    fn hit_or_defer(&mut self, id: EntryId, deferred: &dyn DeferredHits) -> Reporting {
+        let hash = self.policy.hash(id);
+        self.rehearse(hash, self.policy.weight_of(id));
+        let reporting = self.policy.hit_or_defer(id, deferred);
+        // The rehearsal needs every read of its sample.
+        let is_sampled = self.rehearsal.as_ref().is_none_or(|rehearsal| rehearsal.samples(hash));
+        if is_sampled { Reporting::Immediate } else { reporting }
+    }
+
+    fn take_setting(&mut self) -> Option<Setting> {
+        self.changed.take()
     }
 
     fn insert(&mut self, hash: u64, weight: u32, evicted: &mut Vec<Evicted>) -> Option<EntryId> {
@@ -64,6 +86,10 @@ impl Policy for Adaptive {
 
     fn remove(&mut self, id: EntryId) {
         self.policy.remove(id);
+    }
+
+    fn weight_of(&self, id: EntryId) -> u32 {
+        self.policy.weight_of(id)
     }
 
     fn weight(&self) -> u64 {

@@ -3,13 +3,13 @@
 use std::fmt;
 use std::str::FromStr;
 
-use super::Policy;
 use super::adaptive::Adaptive;
 use super::fifo::InsertionOrder;
 use super::lru::Lru;
 use super::s3_fifo::S3Fifo;
 use super::sieve::Sieve;
-use super::tiny_lfu::{Setting, TinyLfu};
+use super::tiny_lfu::TinyLfu;
+use super::{Policy, Setting};
 
 /// Which entries a full cache gives up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -45,6 +45,12 @@ impl Eviction {
             Self::Lru => Box::new(Lru::new(capacity)),
             Self::Fifo => Box::new(InsertionOrder::new(capacity)),
         }
+    }
+
+    /// The policy for all parts of a divided cache but the first. They [follow](Policy::follow) the setting that the first part finds.
+    #[must_use]
+    pub fn follower(self) -> Self {
+        if self == Self::Adaptive { Self::TinyLfu } else { self }
     }
 
     /// Its name on the command line and in reports.

@@ -40,6 +40,10 @@ impl Policy for Lru {
         self.nodes.drop_from(&mut self.queue, id);
     }
 
+    fn weight_of(&self, id: EntryId) -> u32 {
+        self.nodes.get(id).weight
+    }
+
     fn weight(&self) -> u64 {
         self.queue.weight
     }

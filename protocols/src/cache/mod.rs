@@ -18,4 +18,4 @@ mod tiny_lfu;
 
 pub use eviction::{Eviction, UnknownEviction};
 pub use nodes::{EntryId, Evicted};
-pub use policy::Policy;
+pub use policy::{DeferredHits, Policy, Reporting, Setting};

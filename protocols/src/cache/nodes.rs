@@ -60,15 +60,18 @@ impl Default for Chain {
 }
 
 impl Nodes {
+    #[inline]
     pub(super) fn get(&self, id: EntryId) -> &Node {
         &self.nodes[id.0 as usize]
     }
 
+    #[inline]
     pub(super) fn get_mut(&mut self, id: EntryId) -> &mut Node {
         &mut self.nodes[id.0 as usize]
     }
 
     /// Appends a new entry to a queue, as its newest.
+    #[inline]
     pub(super) fn add(&mut self, chain: &mut Chain, hash: u64, weight: u32, place: u8) -> EntryId {
         let node = Node { hash, weight, older: NONE, newer: NONE, place, uses: 0 };
         let id = if self.free == NONE {
@@ -86,6 +89,7 @@ impl Nodes {
     }
 
     /// Takes an entry out of its queue and gives its number back.
+    #[inline]
     pub(super) fn drop_from(&mut self, chain: &mut Chain, id: EntryId) -> Evicted {
         self.unlink(chain, id);
         let free = self.free;
@@ -96,6 +100,7 @@ impl Nodes {
     }
 
     /// Appends an entry that is in no queue, as the newest.
+    #[inline]
     pub(super) fn append(&mut self, chain: &mut Chain, id: EntryId) {
         let newest = chain.newest;
         let node = self.get_mut(id);
@@ -110,6 +115,7 @@ impl Nodes {
     }
 
     /// Takes an entry out of its queue.
+    #[inline]
     pub(super) fn unlink(&mut self, chain: &mut Chain, id: EntryId) {
         let Node { older, newer, weight, .. } = *self.get(id);
         match older {
@@ -125,6 +131,7 @@ impl Nodes {
     }
 
     /// Makes an entry the newest of its queue.
+    #[inline]
     pub(super) fn renew(&mut self, chain: &mut Chain, id: EntryId) {
         if chain.newest != id.0 {
             self.unlink(chain, id);
@@ -133,17 +140,20 @@ impl Nodes {
     }
 
     /// The entry that follows in its queue, towards the newest.
+    #[inline]
     pub(super) fn newer(&self, id: EntryId) -> Option<EntryId> {
         some(self.get(id).newer)
     }
 }
 
 impl Chain {
+    #[inline]
     pub(super) fn oldest(&self) -> Option<EntryId> {
         some(self.oldest)
     }
 }
 
+#[inline]
 fn some(id: u32) -> Option<EntryId> {
     (id != NONE).then_some(EntryId(id))
 }

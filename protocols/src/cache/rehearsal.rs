@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::tiny_lfu::{Setting, TinyLfu};
-use super::{EntryId, Evicted, Policy};
+use super::tiny_lfu::TinyLfu;
+use super::{EntryId, Evicted, Policy, Setting};
 
 /// The settings that compete, the first one in force at the start.
 const SETTINGS: [Setting; 5] = [
@@ -61,10 +61,15 @@ impl Rehearsal {
         }
     }
 
+    /// Whether a key is in the sample.
+    pub(super) fn samples(&self, hash: u64) -> bool {
+        // The high bits of the hash itself may already have chosen the part of a cache that this is for.
+        (hash.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as u32 <= self.sampled_max
+    }
+
     /// Counts an access. Gives a setting when another one than before has proved better.
     pub(super) fn access(&mut self, hash: u64, weight: u32) -> Option<Setting> {
-        // The high bits of the hash itself may already have chosen the part of a cache that this is for.
-        if (hash.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32) as u32 > self.sampled_max {
+        if !self.samples(hash) {
             return None;
         }
         for trial in &mut self.trials {

@@ -103,6 +103,10 @@ impl Policy for S3Fifo {
         nodes.drop_from(chain, id);
     }
 
+    fn weight_of(&self, id: EntryId) -> u32 {
+        self.nodes.get(id).weight
+    }
+
     fn weight(&self) -> u64 {
         self.small.weight + self.main.weight
     }

@@ -4,7 +4,7 @@
 /// The highest count.
 const COUNT_MAX: u64 = 15;
 /// Counters are halved after so many counts for each entry of the cache.
-const SAMPLE_FACTOR: u64 = 10;
+const SAMPLE_FACTOR: u64 = 12;
 /// What stays of the counters of a word when they are halved.
 const HALVES: u64 = 0x7777_7777_7777_7777;
 /// Words in a block: a cache line, so that a key costs one access to memory.
@@ -29,34 +29,38 @@ impl Sketch {
     }
 
     /// Makes room for a cache of so many entries. Both halves of a table that grows start with the counts of the whole.
+    #[inline]
     pub(super) fn grow(&mut self, entries: usize) {
         while self.blocks.len() * BLOCK < entries {
             self.blocks.extend_from_within(..);
         }
     }
 
-    /// Counts a key.
-    pub(super) fn count(&mut self, hash: u64) {
+    /// Counts a key so many times. Raises only the counters that are below its new estimate (conservative update), which disturbs other keys less.
+    #[inline]
+    pub(super) fn count(&mut self, hash: u64, times: u8) {
         let (block, places) = self.places(hash);
         let words = &mut self.blocks[block].0;
-        let mut is_counted = false;
-        for (word, shift) in places {
-            let is_low = words[word] >> shift & COUNT_MAX < COUNT_MAX;
-            words[word] += u64::from(is_low) << shift;
-            is_counted |= is_low;
+        let count = |row: usize| words[places[row].0] >> places[row].1 & COUNT_MAX;
+        let counts = [count(0), count(1), count(2), count(3)];
+        let old = counts[0].min(counts[1]).min(counts[2]).min(counts[3]);
+        let new = (old + u64::from(times)).min(COUNT_MAX);
+        for row in 0..places.len() {
+            words[places[row].0] += new.saturating_sub(counts[row]) << places[row].1;
         }
-        self.counted += u64::from(is_counted);
+        self.counted += new - old;
         if self.counted >= SAMPLE_FACTOR * (self.blocks.len() * BLOCK) as u64 {
             self.halve();
         }
     }
 
     /// How often a key was counted, or more.
+    #[inline]
     pub(super) fn frequency(&self, hash: u64) -> u8 {
         let (block, places) = self.places(hash);
         let words = &self.blocks[block].0;
-        let counts = places.map(|(word, shift)| (words[word] >> shift & COUNT_MAX) as u8);
-        counts.into_iter().min().unwrap_or_default()
+        let count = |row: usize| (words[places[row].0] >> places[row].1 & COUNT_MAX) as u8;
+        count(0).min(count(1)).min(count(2)).min(count(3))
     }
 
     fn halve(&mut self) {
@@ -67,6 +71,7 @@ impl Sketch {
     }
 
     /// The block of a key, and the word and the shift of its counter in each row.
+    #[inline]
     fn places(&self, hash: u64) -> (usize, [(usize, u32); 4]) {
         // Multiplications and shifts spread the hash, whose bits may already have chosen the part of a cache that this is for.
         let bits = (hash ^ hash >> 32).wrapping_mul(0xD6E8_FEB8_6659_FD93);

@@ -1,9 +1,12 @@
 //! W-TinyLFU: new entries pass a window in LRU order. At its end, an entry stays only if it was read more often than the next victim of
 //! the main region (Einziger, Friedman and Manes, *TinyLFU: a highly efficient cache admission policy*, ACM ToS 2017, §4).
+//!
+//! A cache may defer the reads of protected entries. That region then works like CLOCK: an entry that was read gets a second chance.
 
 use super::nodes::{Chain, Nodes};
+use super::policy::NoneDeferred;
 use super::sketch::Sketch;
-use super::{EntryId, Evicted, Policy};
+use super::{DeferredHits, EntryId, Evicted, Policy, Reporting, Setting};
 
 const WINDOW: u8 = 0;
 const PROBATION: u8 = 1;
@@ -11,16 +14,8 @@ const PROTECTED: u8 = 2;
 
 /// Maximum number of entries that one call moves between regions after a new setting.
 const MOVES_MAX: usize = 4;
-
-/// What can be tuned.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Setting {
-    /// The window's share of the capacity, in percent.
-    pub(super) window: u8,
-    /// Whether a victim that was read more often than the newcomer moves to the end of its queue. Otherwise it faces the next one too,
-    /// which is better for loops and worse when popularity shifts.
-    pub(super) renews: bool,
-}
+/// Maximum number of second chances that one demotion gives.
+const CHANCES_MAX: usize = 8;
 
 /// A window, and a main region whose entries are protected after a read.
 #[derive(Clone, Debug)]
@@ -32,11 +27,6 @@ pub(super) struct TinyLfu {
     nodes: Nodes,
     chains: [Chain; 3],
     sketch: Sketch,
-}
-
-impl Setting {
-    /// What the paper recommends.
-    pub(super) const FIRST: Self = Self { window: 1, renews: false };
 }
 
 impl TinyLfu {
@@ -74,11 +64,6 @@ impl TinyLfu {
         self.nodes.get(id).hash
     }
 
-    /// The weight of an entry.
-    pub(super) fn weight_of(&self, id: EntryId) -> u32 {
-        self.nodes.get(id).weight
-    }
-
     fn oldest(&self, place: u8) -> Option<EntryId> {
         self.chains[usize::from(place)].oldest()
     }
@@ -96,13 +81,23 @@ impl TinyLfu {
     }
 
     /// Moves what was not read for longest back to probation, where victims come from.
-    fn demote(&mut self) {
-        for _ in 0..MOVES_MAX {
-            match self.oldest(PROTECTED) {
-                Some(oldest) if self.chains[usize::from(PROTECTED)].weight > self.protected_max => {
-                    self.move_to(oldest, PROBATION);
-                }
-                _ => return,
+    fn demote(&mut self, deferred: &dyn DeferredHits) {
+        let (mut moves, mut chances) = (0, 0);
+        while moves < MOVES_MAX
+            && self.chains[usize::from(PROTECTED)].weight > self.protected_max
+            && let Some(oldest) = self.oldest(PROTECTED)
+        {
+            let then = if chances < CHANCES_MAX { Reporting::Deferred } else { Reporting::Immediate };
+            let hits = deferred.take(oldest, self.hash(oldest), then);
+            if hits > 0 {
+                self.sketch.count(self.hash(oldest), hits);
+            }
+            if hits > 0 && then == Reporting::Deferred {
+                self.nodes.renew(&mut self.chains[usize::from(PROTECTED)], oldest);
+                chances += 1;
+            } else {
+                self.move_to(oldest, PROBATION);
+                moves += 1;
             }
         }
     }
@@ -112,7 +107,6 @@ impl TinyLfu {
         for _ in 0..MOVES_MAX {
             match self.oldest(WINDOW) {
                 Some(candidate) if self.chains[usize::from(WINDOW)].weight > self.window_max => {
-                    self.move_to(candidate, PROBATION);
                     self.compete(candidate, evicted);
                 }
                 _ => break,
@@ -125,11 +119,11 @@ impl TinyLfu {
     }
 
     /// Evicts victims of the main region that were read less often than the candidate, or else the candidate, if room is needed.
+    /// A candidate that stays moves from the window to probation.
     fn compete(&mut self, candidate: EntryId, evicted: &mut Vec<Evicted>) {
         let frequency = self.sketch.frequency(self.hash(candidate));
         while self.weight() > self.capacity {
-            let victim = self.oldest(PROBATION).filter(|victim| *victim != candidate);
-            let Some(victim) = victim.or(self.oldest(PROTECTED)) else { break };
+            let Some(victim) = self.oldest(PROBATION).or(self.oldest(PROTECTED)) else { break };
             let other = self.sketch.frequency(self.hash(victim));
             if frequency > other {
                 evicted.push(self.drop_entry(victim));
@@ -142,20 +136,30 @@ impl TinyLfu {
             evicted.push(self.drop_entry(candidate));
             return;
         }
+        self.move_to(candidate, PROBATION);
     }
 }
 
 impl Policy for TinyLfu {
     fn hit(&mut self, id: EntryId) {
+        self.hit_or_defer(id, &NoneDeferred);
+    }
+
+    fn hit_or_defer(&mut self, id: EntryId, deferred: &dyn DeferredHits) -> Reporting {
         let node = self.nodes.get(id);
         let place = node.place;
-        self.sketch.count(node.hash);
+        self.sketch.count(node.hash, 1);
         if place == PROBATION {
             self.move_to(id, PROTECTED);
         } else {
             self.nodes.renew(&mut self.chains[usize::from(place)], id);
         }
-        self.demote();
+        self.demote(deferred);
+        if self.nodes.get(id).place == PROTECTED { Reporting::Deferred } else { Reporting::Immediate }
+    }
+
+    fn follow(&mut self, setting: Setting) {
+        self.set(setting);
     }
 
     fn insert(&mut self, hash: u64, weight: u32, evicted: &mut Vec<Evicted>) -> Option<EntryId> {
@@ -163,7 +167,7 @@ impl Policy for TinyLfu {
             return None;
         }
         self.sketch.grow(self.len() + 1);
-        self.sketch.count(hash);
+        self.sketch.count(hash, 1);
         let id = self.nodes.add(&mut self.chains[usize::from(WINDOW)], hash, weight, WINDOW);
         let known = evicted.len();
         self.make_room(evicted);
@@ -174,6 +178,10 @@ impl Policy for TinyLfu {
 
     fn remove(&mut self, id: EntryId) {
         self.drop_entry(id);
+    }
+
+    fn weight_of(&self, id: EntryId) -> u32 {
+        self.nodes.get(id).weight
     }
 
     fn weight(&self) -> u64 {

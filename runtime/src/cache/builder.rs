@@ -44,6 +44,10 @@ impl<K, V> CacheBuilder<K, V> {
             lifetime: None,
             jitter: 0.0,
             error_time: Duration::ZERO,
+            refresh_after: None,
+            refresh_timeout: Duration::from_secs(30),
+            stale_while_revalidate: Duration::ZERO,
+            stale_if_error: Duration::ZERO,
             tags: None,
             listener: None,
             time: Time::Tokio(Instant::now()),
@@ -83,7 +87,7 @@ impl<K, V> CacheBuilder<K, V> {
         self
     }
 
-    /// Shortens each time to live by a random share of up to `share`, so that entries stored together do not expire together. From 0 to 1.
+    /// Shortens each time to live and to refresh by a random share of up to `share`, so that entries stored together do not expire together. From 0 to 1.
     /// Default 0.
     pub fn jitter(mut self, share: f64) -> Self {
         self.options.jitter = if share.is_nan() { 0.0 } else { share.clamp(0.0, 1.0) };
@@ -93,6 +97,30 @@ impl<K, V> CacheBuilder<K, V> {
     /// How long the error of a load is the answer for its key. Default zero: the next caller loads again.
     pub fn remember_errors(mut self, time: Duration) -> Self {
         self.options.error_time = time;
+        self
+    }
+
+    /// [`Cache::get_or_refresh`] loads an entry again in the background when it reads one of this age. Default never.
+    pub fn refresh_after(mut self, age: Duration) -> Self {
+        self.options.refresh_after = Some(age);
+        self
+    }
+
+    /// Maximum time of a load in the background. A longer one is cancelled and counts as failed. Default 30 s.
+    pub fn refresh_timeout(mut self, time: Duration) -> Self {
+        self.options.refresh_timeout = time;
+        self
+    }
+
+    /// For so long after its time to live, [`Cache::get_or_refresh`] returns an entry and loads it again in the background. Default zero.
+    pub fn stale_while_revalidate(mut self, time: Duration) -> Self {
+        self.options.stale_while_revalidate = time;
+        self
+    }
+
+    /// For so long after its time to live, an entry is returned in place of the error of a load. Default zero.
+    pub fn stale_if_error(mut self, time: Duration) -> Self {
+        self.options.stale_if_error = time;
         self
     }
 
@@ -146,6 +174,6 @@ where
         let whole = usize::try_from(self.options.capacity / PART_MIN).unwrap_or(usize::MAX).clamp(1, most);
         // The power of two below, or the number itself.
         let parts = 1 << whole.ilog2();
-        Cache::of(Store::new(self.options, parts))
+        Cache::of(Store::new(self.options, parts, cores))
     }
 }

@@ -8,21 +8,22 @@ use std::sync::atomic::Ordering;
 use synod_protocols::Timestamp;
 
 use super::LoadError;
+use super::lifespan::Freshness;
 use super::loading::Seat;
 use super::statistics::count;
 use super::store::{Spot, Store};
 
 /// What a caller finds that asks for a key.
-pub(super) enum Turn<'a, K: Hash + Eq, V> {
+pub(super) enum Turn<K: Hash + Eq, V> {
     /// The value, which has come meanwhile.
     Found(V),
     /// A load, which this caller may have to do.
-    Load(Call<'a, K, V>),
+    Load(Call<K, V>),
 }
 
 /// A caller that loads or waits.
-pub(super) struct Call<'a, K: Hash + Eq, V> {
-    store: &'a Store<K, V>,
+pub(super) struct Call<K: Hash + Eq, V> {
+    store: Arc<Store<K, V>>,
     spot: Spot,
     key: K,
     pub(super) seat: Arc<Seat<V>>,
@@ -30,7 +31,7 @@ pub(super) struct Call<'a, K: Hash + Eq, V> {
     pub(super) gone_tags: usize,
 }
 
-impl<K: Hash + Eq, V> Drop for Call<'_, K, V> {
+impl<K: Hash + Eq, V> Drop for Call<K, V> {
     fn drop(&mut self) {
         self.store.parts[self.spot.part].segment.lock().loads.leave(&self.key, &self.seat);
     }
@@ -38,7 +39,7 @@ impl<K: Hash + Eq, V> Drop for Call<'_, K, V> {
 
 impl<K: Hash + Eq + Clone, V: Clone> Store<K, V> {
     /// Takes part in the load of a key that is absent.
-    pub(super) fn join<Q>(&self, key: &Q) -> Turn<'_, K, V>
+    pub(super) fn join<Q>(self: &Arc<Self>, key: &Q) -> Turn<K, V>
     where
         K: Borrow<Q>,
         Q: Hash + Eq + ToOwned<Owned = K> + ?Sized,
@@ -46,20 +47,38 @@ impl<K: Hash + Eq + Clone, V: Clone> Store<K, V> {
         let (spot, now) = (self.spot(key), self.options.time.now());
         let rows = self.rows.shards()[spot.part].read();
         let held = rows.get(spot.hash, |(other, _)| other.borrow() == key).map(|(_, held)| held.get());
-        if let Some(held) = held.filter(|held| !held.is_expired(now)) {
+        let mut segment = self.parts[spot.part].segment.lock();
+        if let Some(held) = held.filter(|held| !segment.expiry.is_expired(held.id, now)) {
             return Turn::Found(held.value.clone());
         }
         let key = key.to_owned();
-        let (seat, gone_tags) = self.parts[spot.part].segment.lock().loads.join(key.clone(), now);
-        Turn::Load(Call { store: self, spot, key, seat, gone_tags })
+        let (seat, gone_tags) = segment.loads.join(key.clone(), now);
+        Turn::Load(Call { store: self.clone(), spot, key, seat, gone_tags })
+    }
+
+    /// Registers the load of an entry that is due for a refresh. `None` if the key has a load already.
+    pub(super) fn join_refresh<Q: Hash + Eq + ?Sized>(self: &Arc<Self>, key: &Q) -> Option<Call<K, V>>
+    where
+        K: Borrow<Q>,
+    {
+        let (spot, now) = (self.spot(key), self.now());
+        let rows = self.rows.shards()[spot.part].read();
+        let (key, held) = rows.get(spot.hash, |(other, _)| other.borrow() == key)?;
+        let mut segment = self.parts[spot.part].segment.lock();
+        let freshness = segment.expiry.lifespan(held.get().id).freshness(now, self.options.grace())?;
+        if freshness == Freshness::Fresh || segment.loads.is_open(key, now) {
+            return None;
+        }
+        let (seat, gone_tags) = segment.loads.join(key.clone(), now);
+        Some(Call { store: self.clone(), spot, key: key.clone(), seat, gone_tags })
     }
 }
 
-impl<K: Hash + Eq + Clone, V: Clone> Call<'_, K, V> {
+impl<K: Hash + Eq + Clone, V: Clone> Call<K, V> {
     /// Ends the load that began at this time. Gives up to how many invalidated tags other callers may have missed and still use the result.
     pub(super) fn finish(&self, result: &Result<V, LoadError>, begun: Timestamp) -> usize {
-        let (store, now) = (self.store, self.store.options.time.now());
-        let counters = &store.parts[self.spot.part].counters;
+        let (store, now) = (&self.store, self.store.options.time.now());
+        let counters = store.counters.local();
         let nanos = u64::try_from(now.since(begun).as_nanos()).unwrap_or(u64::MAX);
         counters.load_nanos.fetch_add(nanos, Ordering::Relaxed);
         match result {

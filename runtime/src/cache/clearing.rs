@@ -4,6 +4,7 @@ use std::borrow::Borrow;
 use std::hash::Hash;
 
 use super::RemovalCause;
+use super::segment::Segment;
 use super::store::{Spot, Store};
 
 /// Maximum number of deadlines that are looked at under one lock.
@@ -24,15 +25,16 @@ impl<K: Hash + Eq + Clone, V: Clone> Store<K, V> {
             row.inspect(|(_, held)| segment.forget(held.get().id, hash))
         };
         let removed = row.map(|(key, held)| (key, held.into_inner().value, RemovalCause::Invalidated));
-        self.tell(removed.into_iter().collect());
+        self.tell(removed);
     }
 
     /// Removes all entries. Only a swap happens under the lock of a part.
     pub(super) fn clear(&self) {
-        for (part, shard) in self.parts.iter().zip(self.rows.shards()) {
+        for (number, (part, shard)) in self.parts.iter().zip(self.rows.shards()).enumerate() {
             let (mut rows, mut segment) = (shard.write(), part.segment.lock());
             let seed = segment.chance.next_u64();
-            let mut fresh = self.segment(seed);
+            let mut fresh = Segment::new(&self.options, number, self.parts.len(), seed);
+            fresh.evictions = segment.evictions;
             if let (Some(new), Some(old)) = (&mut fresh.shadow, &segment.shadow) {
                 new.hits = old.hits;
             }
@@ -42,7 +44,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Store<K, V> {
                 .0
                 .into_iter()
                 .map(|(key, held)| (key, held.into_inner().value, RemovalCause::Invalidated));
-            self.tell(removed.collect());
+            self.tell(removed);
         }
     }
 
@@ -56,6 +58,8 @@ impl<K: Hash + Eq + Clone, V: Clone> Store<K, V> {
                 for (id, hash) in segment.tags.of(tag) {
                     segment.forget(id, hash);
                     let row = rows.remove_entry(hash, |(_, held)| held.get().id == id);
+                    // A refresh began from this version, whatever tags its value will have.
+                    row.iter().for_each(|(key, _)| segment.loads.cancel(key));
                     removed.extend(
                         row.map(|(key, held)| (key, held.into_inner().value, RemovalCause::Invalidated)),
                     );
@@ -88,14 +92,12 @@ impl<K: Hash + Eq + Clone, V: Clone> Store<K, V> {
             let mut rows = self.rows.shards()[part].write();
             let mut segment = self.parts[part].segment.lock();
             for _ in 0..EXPIRED_MAX {
-                let Some((id, hash)) = segment.expiry.pop(now) else {
+                let Some((id, hash, lifespan)) = segment.expiry.pop(now) else {
                     is_done = true;
                     break;
                 };
-                let row = rows.get(hash, |(_, held)| held.get().id == id);
-                let deadline = row.map(|(_, held)| held.get().current_deadline());
-                if let Some(later) = deadline.filter(|deadline| *deadline > now) {
-                    segment.expiry.insert(id, hash, later);
+                if lifespan.end(self.options.grace()) > now {
+                    segment.expiry.insert(id, hash, lifespan);
                     continue;
                 }
                 segment.forget(id, hash);

@@ -62,6 +62,11 @@ impl<K: Hash + Eq, V> Loads<K, V> {
         (load.seat.clone(), load.gone_tags.len())
     }
 
+    /// Whether a load of the key is under way, or its error is still remembered.
+    pub(super) fn is_open(&self, key: &K, now: Timestamp) -> bool {
+        self.open.get(key).is_some_and(|load| load.remembered.is_none_or(|until| until > now))
+    }
+
     /// A caller is gone. The last one takes the registration of a load with it that did not end.
     pub(super) fn leave(&mut self, key: &K, seat: &Arc<Seat<V>>) {
         let Some(load) = self.open.get_mut(key).filter(|load| Arc::ptr_eq(&load.seat, seat)) else { return };
@@ -96,6 +101,7 @@ impl<K: Hash + Eq, V> Loads<K, V> {
     }
 
     /// The value that a load of this key gives is outdated, and so is its error.
+    #[inline]
     pub(super) fn cancel<Q: Hash + Eq + ?Sized>(&mut self, key: &Q)
     where
         K: Borrow<Q>,

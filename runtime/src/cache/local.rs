@@ -5,11 +5,13 @@ use std::error::Error;
 use std::fmt;
 use std::hash::Hash;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::call::Turn;
+use super::lifespan::Freshness;
 use super::loading::Outcome;
 use super::store::Store;
-use super::{CacheStatistics, LoadError, sweeper};
+use super::{CacheStatistics, LoadError, refresh, sweeper};
 
 /// A bounded cache in the memory of this process, for any number of threads. Clones share the entries.
 ///
@@ -47,7 +49,7 @@ where
         K: Borrow<Q>,
         Q: Hash + Eq + ?Sized,
     {
-        self.store.get(key)
+        self.store.get(key, Duration::ZERO).map(|(value, _)| value)
     }
 
     /// The value of a key, loaded if it is absent. However many callers ask for a key at a time, one of them loads and the others wait.
@@ -57,7 +59,7 @@ where
     /// own key waits for ever.
     ///
     /// # Errors
-    /// The error of the loader, for all that waited for it.
+    /// The error of the loader, for all that waited for it, unless a [stale value](super::CacheBuilder::stale_if_error) stands in.
     pub async fn get_with<Q, E>(
         &self,
         key: &Q,
@@ -71,6 +73,44 @@ where
         if let Some(value) = self.get(key) {
             return Ok(value);
         }
+        self.load(key, loader).await.or_else(|error| self.store.fallback(key).ok_or(error))
+    }
+
+    /// Like [`get_with`](Self::get_with), but returns an ageing value at once and loads the next one in a task.
+    ///
+    /// That happens from [`refresh_after`](super::CacheBuilder::refresh_after) on, and during
+    /// [`stale_while_revalidate`](super::CacheBuilder::stale_while_revalidate). A key has one refresh at a time. Its value is discarded if
+    /// the key was inserted or invalidated meanwhile. A failed refresh leaves the entry as it is.
+    ///
+    /// # Errors
+    /// As for `get_with`.
+    ///
+    /// # Panics
+    /// When a refresh is due outside a tokio runtime.
+    pub async fn get_or_refresh<Q, F, E>(&self, key: &Q, loader: impl FnOnce() -> F) -> Result<V, LoadError>
+    where
+        K: Borrow<Q>,
+        Q: Hash + Eq + ToOwned<Owned = K> + ?Sized,
+        F: Future<Output = Result<V, E>> + Send + 'static,
+        E: Into<Box<dyn Error + Send + Sync>>,
+    {
+        if let Some((value, freshness)) = self.store.get(key, self.store.options.stale_while_revalidate) {
+            if freshness != Freshness::Fresh {
+                refresh::start(&self.store, key, loader);
+            }
+            return Ok(value);
+        }
+        let loaded = self.load(key, async { loader().await }).await;
+        loaded.or_else(|error| self.store.fallback(key).ok_or(error))
+    }
+
+    /// Runs the loader, or waits for the one that runs.
+    async fn load<Q, E>(&self, key: &Q, loader: impl Future<Output = Result<V, E>>) -> Result<V, LoadError>
+    where
+        K: Borrow<Q>,
+        Q: Hash + Eq + ToOwned<Owned = K> + ?Sized,
+        E: Into<Box<dyn Error + Send + Sync>>,
+    {
         loop {
             let call = match self.store.join(key) {
                 Turn::Found(value) => return Ok(value),
@@ -153,10 +193,11 @@ where
     /// What the cache has done since it was made.
     #[must_use]
     pub fn statistics(&self) -> CacheStatistics {
-        let mut sum = CacheStatistics::default();
+        let mut sum = self.store.counters.sum();
         for part in &self.store.parts {
-            part.counters.add_to(&mut sum);
-            sum.shadow_hits += part.segment.lock().shadow.as_ref().map_or(0, |shadow| shadow.hits);
+            let segment = part.segment.lock();
+            sum.evictions += segment.evictions;
+            sum.shadow_hits += segment.shadow.as_ref().map_or(0, |shadow| shadow.hits);
         }
         sum
     }

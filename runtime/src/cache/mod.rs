@@ -1,15 +1,20 @@
 //! A local cache: bounded, concurrent, with expiry and one load for all that ask. It needs no node; the page `cache.md` describes it.
 #![cfg_attr(doctest, doc = include_str!("../../docs/cache.md"))]
 
+mod backed;
 mod builder;
 mod call;
 mod clearing;
 mod error;
 mod expiry;
+mod lifespan;
 mod loading;
 mod local;
 mod options;
+mod reading;
+mod refresh;
 mod removal;
+mod row;
 mod segment;
 mod shadow;
 mod statistics;
@@ -21,6 +26,7 @@ mod time;
 #[cfg(test)]
 mod tests;
 
+pub use backed::{BackedCache, BackingStore, CacheWriteError, WriteBehind, WriteMode};
 pub use builder::CacheBuilder;
 pub use error::LoadError;
 pub use local::Cache;

@@ -24,6 +24,10 @@ pub(super) struct Options<K, V> {
     /// From 0 to 1.
     pub(super) jitter: f64,
     pub(super) error_time: Duration,
+    pub(super) refresh_after: Option<Duration>,
+    pub(super) refresh_timeout: Duration,
+    pub(super) stale_while_revalidate: Duration,
+    pub(super) stale_if_error: Duration,
     pub(super) tags: Option<Tagger<K, V>>,
     pub(super) listener: Option<Listener<K, V>>,
     pub(super) time: Time,
@@ -31,11 +35,17 @@ pub(super) struct Options<K, V> {
 }
 
 impl<K, V> Options<K, V> {
-    /// Whether anything in the cache can expire.
+    /// Whether anything in the cache can expire or become due for a refresh.
     pub(super) fn expires(&self) -> bool {
         self.time_to_live.is_some()
             || self.time_to_idle.is_some()
+            || self.refresh_after.is_some()
             || self.lifetime.is_some()
             || self.error_time > Duration::ZERO
+    }
+
+    /// How long an entry is kept after its expiry.
+    pub(super) fn grace(&self) -> Duration {
+        self.stale_while_revalidate.max(self.stale_if_error)
     }
 }

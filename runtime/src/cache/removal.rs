@@ -15,3 +15,20 @@ pub enum RemovalCause {
 
 /// An entry that has left.
 pub(super) type Removed<K, V> = (K, V, RemovalCause);
+
+/// The entries that one insert removes. Usually that is one, which needs no allocation.
+pub(super) struct Removals<K, V> {
+    pub(super) first: Option<Removed<K, V>>,
+    pub(super) others: Vec<Removed<K, V>>,
+}
+
+impl<K, V> Removals<K, V> {
+    #[inline]
+    pub(super) fn push(&mut self, removed: Removed<K, V>) {
+        if self.first.is_none() {
+            self.first = Some(removed);
+        } else {
+            self.others.push(removed);
+        }
+    }
+}

@@ -1,4 +1,4 @@
-//! What a cache counts. Counters of one segment stand together, so that threads with other keys do not share a line of memory.
+//! What a cache counts. Threads count in different stripes, so that they do not share a cache line.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -15,6 +15,10 @@ pub struct CacheStatistics {
     pub loads: u64,
     /// Loads that failed. Cancelled ones are not counted.
     pub failed_loads: u64,
+    /// Loads that were started in the background. They also count as loads or failed loads when they end.
+    pub refreshes: u64,
+    /// Reads that returned an expired value, during a refresh or in place of an error.
+    pub stale_reads: u64,
     /// The sum of the times that loads took, failed ones included.
     pub load_time: Duration,
     /// Entries removed for want of room, and new ones that were not admitted.
@@ -41,31 +45,64 @@ impl CacheStatistics {
     }
 }
 
-/// The counters of one segment.
+/// Stripes for each core: two running threads seldom use the same one.
+const STRIPES_PER_CORE: usize = 16;
+const STRIPES_MAX: usize = 256;
+
+/// Several sets of counters, a power of two.
+pub(super) struct Stripes(Box<[Counters]>);
+
+impl Stripes {
+    pub(super) fn new(cores: usize) -> Self {
+        let stripes = (cores * STRIPES_PER_CORE).next_power_of_two().min(STRIPES_MAX);
+        Self((0..stripes).map(|_| Counters::default()).collect())
+    }
+
+    /// The stripe for the calling thread. Any one is correct; the address of the stack tells threads apart without a thread-local.
+    #[inline]
+    pub(super) fn local(&self) -> &Counters {
+        let marker = 0_u8;
+        let mebibyte = (&raw const marker).addr() as u64 >> 20;
+        let mixed = mebibyte.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 56;
+        &self.0[mixed as usize & (self.0.len() - 1)]
+    }
+
+    pub(super) fn sum(&self) -> CacheStatistics {
+        let mut sum = CacheStatistics::default();
+        self.0.iter().for_each(|counters| counters.add_to(&mut sum));
+        sum
+    }
+}
+
+/// One stripe.
 #[derive(Default)]
+#[repr(align(128))]
 pub(super) struct Counters {
     pub(super) hits: AtomicU64,
     pub(super) misses: AtomicU64,
     pub(super) loads: AtomicU64,
     pub(super) failed_loads: AtomicU64,
+    pub(super) refreshes: AtomicU64,
+    pub(super) stale_reads: AtomicU64,
     pub(super) load_nanos: AtomicU64,
-    pub(super) evictions: AtomicU64,
 }
 
 /// Counts one more.
+#[inline]
 pub(super) fn count(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }
 
 impl Counters {
     /// Adds these counts to a sum.
-    pub(super) fn add_to(&self, sum: &mut CacheStatistics) {
+    fn add_to(&self, sum: &mut CacheStatistics) {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
         sum.hits += read(&self.hits);
         sum.misses += read(&self.misses);
         sum.loads += read(&self.loads);
         sum.failed_loads += read(&self.failed_loads);
+        sum.refreshes += read(&self.refreshes);
+        sum.stale_reads += read(&self.stale_reads);
         sum.load_time += Duration::from_nanos(read(&self.load_nanos));
-        sum.evictions += read(&self.evictions);
     }
 }

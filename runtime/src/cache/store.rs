@@ -1,31 +1,35 @@
 //! Keys and values in the shards of a dashmap, each with its [`Segment`]. Takes locks in one order, rows before segment, and calls no code of
 //! the program under them but `Hash`, `Eq` and `Clone`.
 
-use std::borrow::Borrow;
 use std::hash::{BuildHasher, Hash};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use dashmap::{DashMap, SharedValue};
 use foldhash::quality::FixedState;
 use parking_lot::Mutex;
 use synod_protocols::Timestamp;
+use synod_protocols::cache::Reporting;
 use synod_protocols::prng::Prng;
 
 use super::RemovalCause;
+use super::lifespan::Lifespan;
 use super::loading::Seat;
 use super::options::Options;
-use super::removal::Removed;
-use super::segment::{Held, Segment};
-use super::shadow::Shadow;
-use super::statistics::{Counters, count};
+use super::removal::{Removals, Removed};
+use super::row::{Held, RowFinder};
+use super::segment::Segment;
+use super::statistics::Stripes;
 
 /// The content of a cache.
 pub(super) struct Store<K, V> {
     pub(super) options: Options<K, V>,
     pub(super) rows: DashMap<K, Held<V>, FixedState>,
     pub(super) parts: Box<[Part<K, V>]>,
+    pub(super) counters: Stripes,
+    /// Whether entries have times. If not, reads and inserts do not look at the clock.
+    pub(super) is_timed: bool,
     /// Whether a task removes what has expired.
     pub(super) is_swept: AtomicBool,
 }
@@ -33,7 +37,6 @@ pub(super) struct Store<K, V> {
 /// As wide as two cache lines, which processors fetch together.
 #[repr(align(128))]
 pub(super) struct Part<K, V> {
-    pub(super) counters: Counters,
     pub(super) segment: Mutex<Segment<K, V>>,
 }
 
@@ -54,33 +57,25 @@ struct Arrival<K, V> {
     span: Option<Duration>,
 }
 
-fn segment<K, V>(options: &Options<K, V>, capacity: u64, seed: u64) -> Segment<K, V> {
-    let shadow = options.shadow.map(|eviction| Shadow::new(eviction, capacity));
-    Segment::new(options.eviction.policy(capacity), shadow, seed)
-}
-
 impl<K: Hash + Eq + Clone, V: Clone> Store<K, V> {
-    pub(super) fn new(options: Options<K, V>, parts: usize) -> Self {
+    pub(super) fn new(options: Options<K, V>, parts: usize, cores: usize) -> Self {
         let hasher = FixedState::with_seed(options.seed);
-        let capacity = options.capacity / parts as u64;
         let part = |number| {
-            let segment = segment(&options, capacity, Prng::fork(options.seed, number as u64).next_u64());
-            Part { counters: Counters::default(), segment: Mutex::new(segment) }
+            let seed = Prng::fork(options.seed, number as u64).next_u64();
+            Part { segment: Mutex::new(Segment::new(&options, number, parts, seed)) }
         };
         // A dashmap has two shards or more; a small cache uses one of them.
         Self {
             rows: DashMap::with_hasher_and_shard_amount(hasher, parts.max(2)),
             parts: (0..parts).map(part).collect(),
+            counters: Stripes::new(cores),
+            is_timed: options.expires(),
             is_swept: AtomicBool::new(false),
             options,
         }
     }
 
-    /// An empty segment in the place of another one.
-    pub(super) fn segment(&self, seed: u64) -> Segment<K, V> {
-        segment(&self.options, self.options.capacity / self.parts.len() as u64, seed)
-    }
-
+    #[inline]
     pub(super) fn spot<Q: Hash + ?Sized>(&self, key: &Q) -> Spot {
         let hash = self.rows.hasher().hash_one(key);
         // The rows use the lowest and the highest bits.
@@ -88,49 +83,23 @@ impl<K: Hash + Eq + Clone, V: Clone> Store<K, V> {
     }
 
     /// The time, if entries expire at all.
+    #[inline]
     pub(super) fn now(&self) -> Timestamp {
-        if self.options.expires() { self.options.time.now() } else { Timestamp::default() }
-    }
-
-    /// The value of a key that has not expired. Counts the read.
-    pub(super) fn get<Q: Hash + Eq + ?Sized>(&self, key: &Q) -> Option<V>
-    where
-        K: Borrow<Q>,
-    {
-        let (Spot { hash, part }, now) = (self.spot(key), self.now());
-        let Part { counters, segment } = &self.parts[part];
-        let rows = self.rows.shards()[part].read();
-        let held = rows.get(hash, |(other, _)| other.borrow() == key).map(|(_, held)| held.get());
-        let Some(held) = held.filter(|held| !held.is_expired(now)) else {
-            count(&counters.misses);
-            if self.options.shadow.is_some() {
-                segment.lock().shadow.iter_mut().for_each(|shadow| shadow.read(hash));
-            }
-            return None;
-        };
-        if let Some(idle) = self.options.time_to_idle {
-            held.deadline.fetch_max(now.after(idle).min(held.last).0, Ordering::Relaxed);
-        }
-        count(&counters.hits);
-        // A read that meets another one may go uncounted: the policy needs a sample, the shadow all.
-        let segment = if self.options.shadow.is_some() { Some(segment.lock()) } else { segment.try_lock() };
-        if let Some(mut segment) = segment {
-            segment.hit(held.id, hash, held.weight);
-        }
-        Some(held.value.clone())
+        if self.is_timed { self.options.time.now() } else { Timestamp::default() }
     }
 
     /// Stores a value. With a seat, only if that load is still the newest of what concerns its key; gives what callers may not use it,
     /// as [`Loads::end`](super::loading::Loads::end).
     pub(super) fn put(&self, key: K, value: V, load: Option<&Arc<Seat<V>>>) -> Option<usize> {
         let spot = self.spot(&key);
-        if self.options.expires() {
+        if self.is_timed {
             self.expire(spot.part);
         }
         let arrival = self.arrival(key, value);
-        let mut removed = Vec::new();
+        let mut removed = Removals { first: None, others: Vec::new() };
         let outdated = self.put_at(spot, arrival, load, &mut removed);
-        self.tell(removed);
+        self.tell(removed.first);
+        self.tell(removed.others);
         outdated
     }
 
@@ -147,12 +116,11 @@ impl<K: Hash + Eq + Clone, V: Clone> Store<K, V> {
         Spot { hash, part }: Spot,
         Arrival { key, value, weight, tags, span }: Arrival<K, V>,
         load: Option<&Arc<Seat<V>>>,
-        removed: &mut Vec<Removed<K, V>>,
+        removed: &mut Removals<K, V>,
     ) -> Option<usize> {
         let now = self.now();
-        let Part { counters, segment } = &self.parts[part];
         let mut rows = self.rows.shards()[part].write();
-        let segment = &mut *segment.lock();
+        let segment = &mut *self.parts[part].segment.lock();
         match load {
             None => segment.loads.cancel(&key),
             Some(seat) => {
@@ -162,47 +130,71 @@ impl<K: Hash + Eq + Clone, V: Clone> Store<K, V> {
                 }
             }
         }
-        let (last, deadline) = self.deadlines(span, now, &mut segment.chance);
+        let lifespan = if self.is_timed {
+            Lifespan::new(&self.options, span, now, &mut segment.chance)
+        } else {
+            Lifespan::ENDLESS
+        };
         if let Some((_, held)) = rows.get_mut(hash, |(other, _)| *other == key) {
-            let held = held.get_mut();
-            let cause = if held.is_expired(now) { RemovalCause::Expired } else { RemovalCause::Replaced };
-            if held.weight == weight {
-                segment.renew(held.id, hash, deadline, tags);
-                (held.last, held.deadline) = (last, AtomicU64::new(deadline.0));
+            let (id, held) = (held.get().id, held.get_mut());
+            let cause = if segment.expiry.is_expired(id, now) {
+                RemovalCause::Expired
+            } else {
+                RemovalCause::Replaced
+            };
+            if segment.policy.weight_of(id) == weight {
+                segment.renew(id, hash, lifespan, tags);
+                held.checked_from = lifespan.checked_from();
                 removed.push((key, std::mem::replace(&mut held.value, value), cause));
+                let find = |id, hash| Some(rows.get(hash, |(_, held)| held.get().id == id)?.1.get());
+                if let Some(held) = find(id, hash).filter(|held| held.count_hit() == Reporting::Immediate) {
+                    segment.hit(held, &RowFinder(find));
+                }
                 return None;
             }
-            segment.forget(held.id, hash);
-            let old = rows.remove_entry(hash, |(other, _)| *other == key);
-            removed.extend(old.map(|(key, held)| (key, held.into_inner().value, cause)));
+            segment.forget(id, hash);
+            if let Some((key, held)) = rows.remove_entry(hash, |(other, _)| *other == key) {
+                removed.push((key, held.into_inner().value, cause));
+            }
         }
         let id = segment.admit(hash, weight);
-        for victim in segment.evicted.drain(..) {
-            let row = rows.remove_entry(victim.hash, |(_, held)| held.get().id == victim.id);
-            removed.extend(row.map(|(key, held)| (key, held.into_inner().value, RemovalCause::Size)));
-            count(&counters.evictions);
+        if part == 0 {
+            self.share_setting(segment);
         }
+        for victim in &segment.evicted {
+            if let Some((key, held)) = rows.remove_entry(victim.hash, |(_, held)| held.get().id == victim.id)
+            {
+                removed.push((key, held.into_inner().value, RemovalCause::Size));
+            }
+        }
+        segment.evicted.clear();
         let Some(id) = id else {
-            count(&counters.evictions);
             removed.push((key, value, RemovalCause::Size));
             return None;
         };
-        segment.note(id, hash, deadline, tags);
-        let held = Held { value, id, weight, last, deadline: AtomicU64::new(deadline.0) };
-        rows.insert(hash, (key, SharedValue::new(held)), |(key, _)| self.rows.hasher().hash_one(key));
+        segment.note(id, hash, lifespan, tags);
+        let held = Held::new(value, id, lifespan.checked_from());
+        let rehash = |(key, _): &(K, _)| self.rows.hasher().hash_one(key);
+        // Evictions leave tombstones. A table that they have filled would double although it has room, so rebuild it.
+        if rows.len() == rows.capacity() && rows.len() < rows.buckets() / 5 * 4 {
+            for row in rows.drain().collect::<Vec<_>>() {
+                rows.insert(rehash(&row), row, rehash);
+            }
+        }
+        rows.insert(hash, (key, SharedValue::new(held)), rehash);
         None
     }
 
-    /// When a new entry expires however often it is read, and when unless it is read before.
-    fn deadlines(&self, span: Option<Duration>, now: Timestamp, chance: &mut Prng) -> (Timestamp, Timestamp) {
-        let Options { jitter, time_to_idle, .. } = &self.options;
-        let last =
-            span.map_or(Timestamp::NEVER, |span| now.after(span.mul_f64(1.0 - jitter * chance.unit())));
-        (last, time_to_idle.map_or(last, |idle| now.after(idle).min(last)))
+    /// Passes a new setting of the first part's policy to the others. Only the holder of the first segment ever locks a second one.
+    fn share_setting(&self, first: &mut Segment<K, V>) {
+        if let Some(setting) = first.policy.take_setting() {
+            self.parts[1..].iter().for_each(|part| part.segment.lock().policy.follow(setting));
+        }
     }
 
     /// Hands removed entries to the listener. No lock is held.
-    pub(super) fn tell(&self, removed: Vec<Removed<K, V>>) {
+    #[inline]
+    pub(super) fn tell(&self, removed: impl IntoIterator<Item = Removed<K, V>>) {
         let Some(listener) = &self.options.listener else { return };
         for (key, value, cause) in removed {
             listener(key, value, cause);

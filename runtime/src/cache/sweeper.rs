@@ -29,7 +29,7 @@ where
     K: Hash + Eq + Clone + Send + Sync + 'static,
     V: Clone + Send + Sync + 'static,
 {
-    if !store.options.expires() || store.is_swept.load(Ordering::Acquire) {
+    if !store.is_timed || store.is_swept.load(Ordering::Acquire) {
         return;
     }
     let Ok(runtime) = Handle::try_current() else { return };

@@ -13,6 +13,7 @@ pub(super) struct Tags {
 }
 
 impl Tags {
+    #[inline]
     pub(super) fn insert(&mut self, id: EntryId, hash: u64, tags: Vec<String>) {
         if tags.is_empty() {
             return;
@@ -24,6 +25,7 @@ impl Tags {
     }
 
     /// Forgets an entry.
+    #[inline]
     pub(super) fn remove(&mut self, id: EntryId) {
         if self.tags.is_empty() {
             return;
