@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
 
+use crate::cache::CacheCommand;
 use crate::cell::Cell;
 use crate::figures::{Figures, Form};
 use crate::messaging::Contestant;
@@ -26,6 +27,7 @@ enum What {
     Raft(RaftCommand),
     Messaging(MessagingCommand),
     Registers(RegistersCommand),
+    Cache(CacheCommand),
 }
 
 /// Consensus: openraft, raft-rs, OmniPaxos and etcd.
@@ -110,6 +112,7 @@ impl VersusCommand {
             What::Raft(raft) => raft.run(),
             What::Messaging(messaging) => messaging.run(),
             What::Registers(registers) => registers.run(),
+            What::Cache(cache) => cache.run(),
         }
     }
 }

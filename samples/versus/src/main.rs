@@ -2,6 +2,7 @@
 
 mod actors;
 mod bare;
+mod cache;
 mod cell;
 mod command;
 mod cpu;
