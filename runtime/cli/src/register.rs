@@ -21,42 +21,42 @@ pub(crate) struct RegisterCommand {
     deed: Deed,
     #[command(flatten)]
     connection: Connection,
-    /// The store of the register. Every cluster has `default`.
+    /// Name of the store. Every cluster has `default`.
     #[arg(long, global = true, default_value = "default")]
     store: String,
 }
 
 #[derive(Subcommand, Debug)]
 enum Deed {
-    /// Prints the value, byte for byte; on a terminal with a line feed after it.
+    /// Prints the value of a register, byte for byte. Only on a terminal, a line feed follows.
     Get {
-        /// The key: 1 to 1,024 bytes.
+        /// Key: 1 to 1,024 bytes.
         #[arg(allow_negative_numbers = true)]
         key: String,
     },
-    /// Sets the value, whatever is there.
+    /// Writes a register unconditionally.
     Put {
-        /// The key: 1 to 1,024 bytes.
+        /// Key: 1 to 1,024 bytes.
         #[arg(allow_negative_numbers = true)]
         key: String,
-        /// The value; `-` reads it from standard input.
+        /// Value. `-` reads it from standard input.
         #[arg(allow_hyphen_values = true)]
         value: String,
     },
-    /// Sets the value if the register is as expected.
+    /// Writes a register only if it has the expected version, or is absent.
     Cas {
-        /// The key: 1 to 1,024 bytes.
+        /// Key: 1 to 1,024 bytes.
         #[arg(allow_negative_numbers = true)]
         key: String,
-        /// The new value; `-` reads it from standard input.
+        /// New value. `-` reads it from standard input.
         #[arg(allow_hyphen_values = true)]
         value: String,
         #[command(flatten)]
         expected: Expected,
     },
-    /// Deletes the value. Fails when there is none.
+    /// Deletes the value of a register. Exits with 1 if there is none.
     Delete {
-        /// The key: 1 to 1,024 bytes.
+        /// Key: 1 to 1,024 bytes.
         #[arg(allow_negative_numbers = true)]
         key: String,
     },
@@ -67,10 +67,10 @@ enum Deed {
 #[derive(Args, Debug)]
 #[group(required = true, multiple = false)]
 struct Expected {
-    /// The version that the register must have, as `get --json`, `put` and `cas` tell it.
+    /// Write only if the register has this version. `get --json`, `put` and `cas` print it.
     #[arg(long)]
     version: Option<u64>,
-    /// Only if there is no value.
+    /// Write only if the register has no value.
     #[arg(long)]
     absent: bool,
 }
