@@ -130,11 +130,7 @@ impl<K: Hash + Eq + Clone, V: Clone> Store<K, V> {
                 }
             }
         }
-        let lifespan = if self.is_timed {
-            Lifespan::new(&self.options, span, now, &mut segment.chance)
-        } else {
-            Lifespan::ENDLESS
-        };
+        let lifespan = self.lifespan(span, now, &mut segment.chance);
         if let Some((_, held)) = rows.get_mut(hash, |(other, _)| *other == key) {
             let (id, held) = (held.get().id, held.get_mut());
             let cause = if segment.expiry.is_expired(id, now) {
@@ -183,6 +179,11 @@ impl<K: Hash + Eq + Clone, V: Clone> Store<K, V> {
         }
         rows.insert(hash, (key, SharedValue::new(held)), rehash);
         None
+    }
+
+    #[inline]
+    fn lifespan(&self, span: Option<Duration>, now: Timestamp, chance: &mut Prng) -> Lifespan {
+        if self.is_timed { Lifespan::new(&self.options, span, now, chance) } else { Lifespan::ENDLESS }
     }
 
     /// Passes a new setting of the first part's policy to the others. Only the holder of the first segment ever locks a second one.
