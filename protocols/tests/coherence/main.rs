@@ -1,0 +1,42 @@
+//! Hosts of a cache under losses, partitions, pauses, restarts and changing owners. `SYNOD_SEEDS=A..B` chooses the seeds.
+
+mod history;
+mod store;
+mod world;
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use world::World;
+
+const QUICK: Range<u64> = 0..100;
+
+fn seeds() -> Range<u64> {
+    let Ok(text) = std::env::var("SYNOD_SEEDS") else { return QUICK };
+    match text.split_once("..").map(|(low, high)| (low.parse(), high.parse())) {
+        Some((Ok(low), Ok(high))) => low..high,
+        _ => panic!("SYNOD_SEEDS reads A..B, not {text:?}"),
+    }
+}
+
+#[test]
+fn no_seed_reads_a_value_that_it_must_not() {
+    let mut reached = BTreeMap::<&str, u64>::new();
+    for seed in seeds() {
+        println!("SYNOD_SEEDS={seed}..{} replays this", seed + 1);
+        for (path, count) in World::new(seed).run() {
+            *reached.entry(path).or_default() += count;
+        }
+    }
+    println!("{reached:?}");
+    if seeds().count() >= QUICK.count() {
+        for path in ["copy", "stale copy", "gap", "filled", "fill refused", "swapped", "cleared", "unknown"] {
+            assert!(reached.get(path).is_some_and(|count| *count > 20), "{path} is rare: {reached:?}");
+        }
+    }
+}
+
+#[test]
+fn a_seed_is_one_run() {
+    assert_eq!(World::new(7).run(), World::new(7).run());
+}
