@@ -30,6 +30,9 @@ pub use crate::services::queues::{
 // Messages for whoever listens.
 pub use crate::services::topics::{Subscription, Topic};
 
+// A cache that the nodes share.
+pub use crate::services::caches::{CacheOptions, ClusterCache};
+
 // A protocol of one's own, and what it is made of.
 pub use crate::driver::{CommandError, PlainHost};
 pub use synod_protocols::protocol::{Input, NoRecord, Outbox, Place, Placed, Protocol, Recovered};

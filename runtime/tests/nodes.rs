@@ -2,6 +2,8 @@
 
 #[path = "nodes/bonds.rs"]
 mod bonds;
+#[path = "nodes/caches.rs"]
+mod caches;
 #[path = "nodes/cluster.rs"]
 mod cluster;
 #[path = "nodes/editions.rs"]

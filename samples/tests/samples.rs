@@ -12,6 +12,7 @@ const FAMILY: &str = env!("CARGO_BIN_EXE_family");
 const HELLO: &str = env!("CARGO_BIN_EXE_hello");
 const COUNTER: &str = env!("CARGO_BIN_EXE_counter");
 const LOCK: &str = env!("CARGO_BIN_EXE_lock");
+const NEAR_CACHE: &str = env!("CARGO_BIN_EXE_near_cache");
 const ORDERS: &str = env!("CARGO_BIN_EXE_orders");
 const OWN_PROTOCOL: &str = env!("CARGO_BIN_EXE_own_protocol");
 const SCHEDULER: &str = env!("CARGO_BIN_EXE_scheduler");
@@ -192,6 +193,22 @@ fn a_paused_holder_of_a_lock_can_do_nothing_any_more() {
 #[test]
 fn a_paused_holder_of_a_lock_can_do_nothing_any_more_in_virtual_time() {
     assert_eq!(simulated(LOCK), LOCKED);
+}
+
+const CACHED: &str = "\
+300 visitors see: lamp for 40; queries so far: 1
+300 visitors see: lamp for 40; queries so far: 1
+n1 lowers the price and sees at once: lamp for 35
+300 visitors see: lamp for 35; queries so far: 2";
+
+#[test]
+fn the_cache_loads_each_price_once() {
+    assert_eq!(Run::of(NEAR_CACHE, &[]).lines().join("\n"), CACHED);
+}
+
+#[test]
+fn the_cache_loads_each_price_once_in_virtual_time() {
+    assert_eq!(simulated(NEAR_CACHE), CACHED);
 }
 
 const REGISTERED: &str = "\

@@ -3,6 +3,7 @@
 //! Each stands in a folder of its own, with its part of [`Node`](crate::Node), its errors, settings and metrics. A new service needs that folder and a `mod` line
 //! here. It gives itself to the node with [`Node::add_service`](crate::Node::add_service).
 
+pub mod caches;
 pub mod entities;
 mod error;
 pub mod groups;

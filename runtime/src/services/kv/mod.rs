@@ -25,7 +25,7 @@ pub use handle::Kv;
 pub(crate) use handle::is_told;
 pub use limits::KvLimits;
 pub use map::{Map, RANGE_BYTES, TXN_READ_BYTES};
-pub(crate) use model::MEMBER_KEYS;
+pub(crate) use model::{CACHE_KEYS, MEMBER_KEYS};
 pub use model::{
     Call, Compare, Consistency, DeleteOutcome, Event, EventKind, Expect, GROUP_KEYS, KEY_LIMIT, KeyValue,
     LeaseId, LeaseState, Leased, Operation, OperationResult, Put, PutOutcome, Range, Read, Txn, TxnOutcome,

@@ -17,12 +17,21 @@ pub const VALUE_LIMIT: usize = 1 << 20;
 /// What the keys begin with in which the nodes keep the list of groups: neither clients of the cluster nor HTTP write them.
 pub const GROUP_KEYS: &str = "synod/groups/";
 /// What the keys begin with in which the nodes keep what the cluster has agreed on: neither clients of the cluster nor HTTP write them.
-const SYSTEM_KEYS: [&str; 6] =
-    [GROUP_KEYS, MEMBER_KEYS, "synod/locks/", "synod/singletons/", "synod/names/", "synod/entities/"];
+const SYSTEM_KEYS: [&str; 7] = [
+    GROUP_KEYS,
+    MEMBER_KEYS,
+    CACHE_KEYS,
+    "synod/locks/",
+    "synod/singletons/",
+    "synod/names/",
+    "synod/entities/",
+];
 /// What all of them begin with.
 pub(crate) const SYSTEM: &str = "synod/";
 /// What the keys begin with in which the nodes keep who the cluster's members are.
 pub(crate) const MEMBER_KEYS: &str = "synod/members/";
+/// The prefix of the keys that list the hosts of each cache.
+pub(crate) const CACHE_KEYS: &str = "synod/caches/";
 
 /// What a key begins with if only nodes write such keys.
 #[must_use]

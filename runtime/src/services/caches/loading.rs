@@ -1,0 +1,125 @@
+//! Loads of absent values. The callers on one node take turns, and the nodes ask the key's owner for a ticket.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use synod_protocols::coherence::{Mutation, Request, Response, Route, Stamp, VALUE_BYTES_MAX};
+use tokio::time::{sleep, timeout};
+
+use crate::services::caches::engine::CacheEngine;
+use crate::services::caches::error::CacheError;
+
+/// Bounds of the time between two questions while another node loads.
+const PAUSE_MIN: Duration = Duration::from_millis(1);
+const PAUSE_MAX: Duration = Duration::from_millis(50);
+
+type Loaded = Result<Bytes, CacheError>;
+
+/// The keys that callers on this node wait for, each with the number of its callers.
+#[derive(Default)]
+pub(super) struct LoadQueues(Mutex<BTreeMap<Bytes, (usize, Arc<LoadQueue>)>>);
+
+#[derive(Default)]
+struct LoadQueue {
+    arrivals: AtomicU64,
+    /// The last result, and how many arrivals may take it.
+    last: tokio::sync::Mutex<Option<(u64, Loaded)>>,
+}
+
+/// Takes a caller out of its queue.
+struct QueuePlace<'a>(&'a LoadQueues, &'a Bytes);
+
+/// Returns an unused ticket, so that other nodes need not wait for its end.
+struct LoadTicket<'a> {
+    engine: &'a CacheEngine,
+    key: &'a Bytes,
+    stamp: Option<Stamp>,
+}
+
+impl LoadQueues {
+    /// The value of a key, from its owner or from a loader.
+    pub(super) async fn fetch(
+        &self,
+        engine: &CacheEngine,
+        key: &Bytes,
+        loader: impl Future<Output = Loaded>,
+    ) -> Loaded {
+        let (queue, _place) = (self.join(key), QueuePlace(self, key));
+        let arrival = queue.arrivals.fetch_add(1, Ordering::SeqCst);
+        let mut last = queue.last.lock().await;
+        if let Some((_, result)) = last.as_ref().filter(|(covered, _)| arrival < *covered) {
+            return result.clone();
+        }
+        // A later caller may have invalidated the key first. It asks the owner again.
+        let earlier = queue.arrivals.load(Ordering::SeqCst);
+        let result = acquire(engine, key, loader).await;
+        let covered = if result.is_ok() { earlier } else { queue.arrivals.load(Ordering::SeqCst) };
+        *last = Some((covered, result.clone()));
+        result
+    }
+
+    fn join(&self, key: &Bytes) -> Arc<LoadQueue> {
+        let mut queues = self.0.lock();
+        let (callers, queue) = queues.entry(key.clone()).or_default();
+        *callers += 1;
+        queue.clone()
+    }
+}
+
+async fn acquire(engine: &CacheEngine, key: &Bytes, loader: impl Future<Output = Loaded>) -> Loaded {
+    let patience = engine.options.load_timeout;
+    let (until, mut pause) = (engine.clock.now().after(patience), PAUSE_MIN);
+    let stamp = loop {
+        match engine.call(Route::Owner, Request::Acquire(key.clone(), patience)).await {
+            Ok(Response::Found(hit)) => return Ok(hit.value),
+            Ok(Response::Granted(stamp)) => break Some(stamp),
+            Ok(Response::Absent) if engine.clock.now() < until => sleep(pause).await,
+            Err(CacheError::TooLarge) => return Err(CacheError::TooLarge),
+            // The caller gets its value without the cache.
+            Ok(_) | Err(_) => break None,
+        }
+        pause = (pause * 3 / 2).min(PAUSE_MAX);
+    };
+    let mut ticket = LoadTicket { engine, key, stamp };
+    let result = timeout(patience, loader).await.unwrap_or(Err(CacheError::LoadTimeout));
+    let value = result.as_ref().ok().filter(|value| value.len() <= VALUE_BYTES_MAX);
+    let is_stored = match value.and_then(|value| ticket.fill(Some(value.clone()))) {
+        Some(fill) => matches!(engine.call(Route::Owner, fill).await, Ok(Response::Done)),
+        None => false,
+    };
+    match result {
+        Ok(_) if is_stored => engine.meters.loads_stored.inc(),
+        Ok(_) => engine.meters.loads_discarded.inc(),
+        Err(_) => engine.meters.loads_failed.inc(),
+    };
+    result
+}
+
+impl LoadTicket<'_> {
+    fn fill(&mut self, value: Option<Bytes>) -> Option<Request> {
+        let (key, time_to_live) = (self.key.clone(), self.engine.options.time_to_live);
+        Some(Request::Fill(self.stamp.take()?, Mutation { key, value, life: time_to_live.into() }))
+    }
+}
+
+impl Drop for LoadTicket<'_> {
+    fn drop(&mut self) {
+        if let Some(release) = self.fill(None) {
+            drop(self.engine.call(Route::Owner, release));
+        }
+    }
+}
+
+impl Drop for QueuePlace<'_> {
+    fn drop(&mut self) {
+        let mut queues = self.0.0.lock();
+        match queues.get_mut(self.1) {
+            Some((callers @ 2.., _)) => *callers -= 1,
+            _ => drop(queues.remove(self.1)),
+        }
+    }
+}

@@ -1,0 +1,25 @@
+//! Caches that the nodes of a cluster share. `runtime/docs/cluster-cache.md` says what they promise.
+//!
+//! [`synod_protocols::coherence`] decides. `engine` holds that machine, `traffic` carries its messages, and `enrolment` keeps its roster
+//! in the first map. [`ByteCache`] and [`ClusterCache`] are the handles.
+
+mod engine;
+mod enrolment;
+mod error;
+mod loading;
+mod meters;
+mod node;
+mod options;
+mod raw;
+mod table;
+mod traffic;
+mod typed;
+
+pub use engine::LocalEntries;
+pub use error::CacheError;
+pub use options::CacheOptions;
+pub use raw::{ByteCache, KeyCursor};
+pub use synod_protocols::coherence::{
+    Hit, KEY_BYTES_MAX, Life, Lookup, Mutation, Precondition, Stamp, VALUE_BYTES_MAX,
+};
+pub use typed::ClusterCache;

@@ -1,0 +1,149 @@
+//! [`ClusterCache`]: a cluster's cache with the program's types, which it stores as MessagePack.
+
+use std::borrow::Borrow;
+use std::error::Error;
+use std::fmt;
+use std::marker::PhantomData;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use synod_protocols::coherence::Mutation;
+
+use crate::services::caches::error::CacheError;
+use crate::services::caches::raw::ByteCache;
+use crate::wire::{Form, decode, encode};
+
+/// A cache that the nodes of a cluster share. [`Node::cache`](crate::Node::cache) opens it. Clones are the same.
+///
+/// Equal keys have to serialize alike, also in their borrowed forms.
+pub struct ClusterCache<K, V> {
+    bytes: ByteCache,
+    types: PhantomData<fn(K) -> V>,
+}
+
+impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
+    pub(super) const fn new(bytes: ByteCache) -> Self {
+        Self { bytes, types: PhantomData }
+    }
+
+    /// Waits until this node serves its share of the keys. That needs a majority of the cluster's voters.
+    ///
+    /// # Errors
+    /// [`CacheError::Unavailable`] when the node has ended.
+    pub async fn ready(&self) -> Result<(), CacheError> {
+        self.bytes.ready().await
+    }
+
+    /// The value of a key, from this node or from the key's owner.
+    ///
+    /// # Errors
+    /// [`CacheError`].
+    pub async fn get<Q: Serialize + ?Sized>(&self, key: &Q) -> Result<Option<V>, CacheError>
+    where
+        K: Borrow<Q>,
+    {
+        let hit = self.bytes.get(&encoded(key, Form::Compact)?).await?;
+        hit.map(|hit| decoded(&hit.value)).transpose()
+    }
+
+    /// The value of a key. If it is absent, one caller in the cluster runs its loader and the others wait.
+    ///
+    /// While the owner is not available, each node loads for itself and stores nothing. `loader` must not read before it is polled.
+    ///
+    /// # Errors
+    /// [`CacheError::Load`], [`CacheError::LoadTimeout`], [`CacheError::Encoding`], or [`CacheError::TooLarge`] for the key.
+    pub async fn get_with<Q, E>(
+        &self,
+        key: &Q,
+        loader: impl Future<Output = Result<V, E>>,
+    ) -> Result<V, CacheError>
+    where
+        K: Borrow<Q>,
+        Q: Serialize + ?Sized,
+        E: Into<Box<dyn Error + Send + Sync>>,
+    {
+        let loader = async {
+            let value = loader.await.map_err(|error| CacheError::Load(error.into().into()))?;
+            encoded(&value, Form::Named)
+        };
+        decoded(&self.bytes.get_with(&encoded(key, Form::Compact)?, loader).await?)
+    }
+
+    /// Stores a value at the key's owner, with the time to live of the options.
+    ///
+    /// # Errors
+    /// [`CacheError`]; the earlier value may still be read then.
+    pub async fn insert(&self, key: K, value: V) -> Result<(), CacheError> {
+        let (key, value) = (encoded(&key, Form::Compact)?, encoded(&value, Form::Named)?);
+        self.set(key, Some(value), self.bytes.engine.options.time_to_live).await
+    }
+
+    /// Stores a value with a time to live of its own.
+    ///
+    /// # Errors
+    /// As [`ClusterCache::insert`].
+    pub async fn insert_for(&self, key: K, value: V, time_to_live: Duration) -> Result<(), CacheError> {
+        let (key, value) = (encoded(&key, Form::Compact)?, encoded(&value, Form::Named)?);
+        self.set(key, Some(value), Some(time_to_live)).await
+    }
+
+    /// Removes a key and its copies. A load that is under way stores nothing.
+    ///
+    /// # Errors
+    /// [`CacheError`]; the value may still be read then, so try again.
+    pub async fn invalidate<Q: Serialize + ?Sized>(&self, key: &Q) -> Result<(), CacheError>
+    where
+        K: Borrow<Q>,
+    {
+        self.set(encoded(key, Form::Compact)?, None, None).await
+    }
+
+    /// Invalidates all keys.
+    ///
+    /// # Errors
+    /// [`CacheError::Unknown`]: some values may still be read, so try again.
+    pub async fn invalidate_all(&self) -> Result<(), CacheError> {
+        self.bytes.clear().await
+    }
+
+    /// The number of entries on all nodes, without copies.
+    ///
+    /// # Errors
+    /// [`CacheError`].
+    pub async fn count(&self) -> Result<u64, CacheError> {
+        self.bytes.count().await
+    }
+
+    async fn set(
+        &self,
+        key: Bytes,
+        value: Option<Bytes>,
+        time_to_live: Option<Duration>,
+    ) -> Result<(), CacheError> {
+        self.bytes.write(Vec::new(), vec![Mutation { key, value, life: time_to_live.into() }]).await.map(drop)
+    }
+}
+
+impl<K, V> Clone for ClusterCache<K, V> {
+    fn clone(&self) -> Self {
+        Self { bytes: self.bytes.clone(), types: PhantomData }
+    }
+}
+
+impl<K, V> fmt::Debug for ClusterCache<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ClusterCache").field(&self.bytes.engine.name).finish()
+    }
+}
+
+fn encoded<T: Serialize + ?Sized>(value: &T, form: Form) -> Result<Bytes, CacheError> {
+    let mut bytes = BytesMut::new();
+    encode(value, form, &mut bytes).map_err(|error| CacheError::Encoding(error.to_string()))?;
+    Ok(bytes.freeze())
+}
+
+fn decoded<V: DeserializeOwned>(bytes: &[u8]) -> Result<V, CacheError> {
+    decode(bytes, bytes.len()).map_err(|error| CacheError::Encoding(error.to_string()))
+}
