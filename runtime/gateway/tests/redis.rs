@@ -4,7 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use synod::node::{Groups, Node, NodeBuilder, RedisConfig};
+use synod::services::caches::CacheOptions;
 use synod::services::kv::{Call, Consistency, Kv, KvLimits, Put};
+use synod::services::members::Cluster;
 use synod::transport::{Authority, Identity, PeerName, Role, Validity};
 use synod_gateway::{RedisError, RedisListener, token_hash};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -26,6 +28,9 @@ fn config() -> RedisConfig {
         tls: None,
         tokens: None,
         groups: vec!["orders".to_owned()],
+        caches: [].into(),
+        cache_bytes: 64 << 20,
+        cache_staleness: Duration::ZERO,
         connections_max: 100,
     }
 }
@@ -41,6 +46,11 @@ impl Served {
         let builder = others.fold(builder, |builder, other| builder.peer(other, "127.0.0.1:9").unwrap());
         let node = builder.start().await.unwrap();
         let kv = node.kv("kv", members).await.unwrap();
+        if let Some(name) = config.caches.values().next() {
+            Cluster::start(&node, kv.clone()).await.unwrap();
+            let options = CacheOptions { staleness: Duration::ZERO, ..CacheOptions::default() };
+            node.byte_cache(name, options).unwrap().ready().await.unwrap();
+        }
         let groups = Groups::start(&node, kv.clone(), [], KvLimits::default());
         let redis = RedisListener::start(config, &node, kv.clone(), groups.clone()).await.unwrap();
         Self { node, kv, groups, redis }
@@ -318,4 +328,52 @@ fn beyond_loopback_a_port_is_protected() {
     let half = RedisConfig { tokens: Some("clients.toml".into()), ..open };
     assert!(matches!(RedisListener::check(&half), Err(RedisError::Unprotected(_))));
     assert!(RedisListener::check(&config()).is_ok());
+}
+
+fn with_cache(number: usize) -> RedisConfig {
+    RedisConfig { caches: [(number, "pages".to_owned())].into(), ..config() }
+}
+
+#[actix_web::test]
+async fn a_cache_answers_commands_as_a_map_does() {
+    let directory = tempfile::tempdir().unwrap();
+    let served = Served::start(directory.path(), &["only"], &with_cache(0)).await;
+    let mut client = served.connect().await;
+    // Here the seconds that are left depend on the speed of the machine.
+    for (lines, expected) in TABLE.iter().filter(|(lines, _)| !lines.contains("TTL")) {
+        if lines.starts_with("EXPIRE") {
+            client.ask("SET t 1 EX 1000\r\nINCR t\r\nPERSIST t\r\nTTL t", "+OK\r\n:2\r\n:1\r\n:-1\r\n").await;
+        }
+        client.ask(lines, expected).await;
+    }
+    assert_eq!(served.kv.get("x", Consistency::Linearizable).await.unwrap().value, None);
+    let mut client = served.connect().await;
+    client.ask("FLUSHDB\r\nRANDOMKEY\r\nHSET h f 1\r\nRANDOMKEY", "+OK\r\n$-1\r\n:1\r\n$1\r\nh\r\n").await;
+    client
+        .ask("SET s 1\r\nDBSIZE\r\nSCAN 0 TYPE hash", "+OK\r\n:2\r\n*2\r\n$1\r\n0\r\n*1\r\n$1\r\nh\r\n")
+        .await;
+    let large = format!("*3\r\n$3\r\nSET\r\n$1\r\ns\r\n$1000001\r\n{}\r\nGET s", "x".repeat(1_000_001));
+    client.ask(&large, "-ERR 1000001 bytes exceed the limit of 1000000\r\n$1\r\n1\r\n").await;
+    client.ask("MSET a 1 b\r\nEXISTS a", "-ERR wrong number of arguments for 'mset' command\r\n:0\r\n").await;
+    served.stop().await;
+}
+
+#[actix_web::test]
+async fn rights_for_the_first_map_do_not_open_a_cache() {
+    let directory = tempfile::tempdir().unwrap();
+    let (tokens, hash) = (directory.path().join("clients.toml"), token_hash("secret"));
+    let text =
+        format!("[[client]]\nname = \"shop\"\ntoken_sha256 = \"{hash}\"\nread = [\"\"]\nwrite = [\"\"]\n");
+    std::fs::write(&tokens, text).unwrap();
+    let config = RedisConfig { tokens: Some(tokens), ..with_cache(5) };
+    let served = Served::start(&directory.path().join("data"), &["only"], &config).await;
+    let mut client = served.connect().await;
+    client.ask("AUTH secret\r\nSET a 1\r\nSELECT 5", "+OK\r\n+OK\r\n+OK\r\n").await;
+    for command in
+        ["GET a", "SET a 1", "MSET a 1 b 2", "DEL a b", "WATCH a", "KEYS *", "SCAN 0", "DBSIZE", "FLUSHDB"]
+    {
+        let line = client.line(command).await;
+        assert!(line.starts_with("-NOPERM"), "{command}: {line}");
+    }
+    served.stop().await;
 }

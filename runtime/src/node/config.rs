@@ -86,6 +86,12 @@ pub struct RedisConfig {
     pub tokens: Option<PathBuf>,
     /// The groups that are the databases from 1 on.
     pub groups: Vec<String>,
+    /// The databases that are caches of the cluster, with the names of those.
+    pub caches: BTreeMap<usize, String>,
+    /// Maximum memory for the entries of each cache that this node owns.
+    pub cache_bytes: u64,
+    /// Maximum staleness of near copies. Zero for none.
+    pub cache_staleness: Duration,
     /// How many clients may be connected.
     pub connections_max: usize,
 }

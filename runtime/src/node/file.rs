@@ -474,6 +474,28 @@ mod tests {
     }
 
     #[test]
+    fn a_database_number_names_one_cache_or_group() {
+        let with = |key, value| {
+            parse(
+                TEXT,
+                &[change("listen.redis", "127.0.0.1:1"), change("redis.groups", "a,b"), change(key, value)],
+            )
+        };
+        let caches = with("redis.caches", "0=pages,3=carts").expect("good").redis.expect("it listens").caches;
+        assert_eq!(caches, [(0, "pages".to_owned()), (3, "carts".to_owned())].into());
+        for (key, value, reason) in [
+            ("redis.caches", "2=pages", "one of redis.groups"),
+            ("redis.caches", "pages=3", "no database number"),
+            ("redis.caches", "3=a,03=b", "given twice"),
+            ("redis.caches", "3=Pages", "is no name"),
+            ("redis.cache_bytes", "64", "between 1 MiB"),
+        ] {
+            let error = with(key, value).expect_err(value);
+            assert!(error.contains(key) && error.contains(reason), "{error}");
+        }
+    }
+
+    #[test]
     fn how_links_outlive_connections_may_be_said() {
         assert_eq!(parse(TEXT, &[]).expect("good").link, LinkConfig::default());
         let set = [

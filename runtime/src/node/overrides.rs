@@ -9,7 +9,7 @@ use crate::node::config::{ConfigError, Override};
 use crate::node::kind::Kind;
 
 /// Every key there is, but for those that name peers.
-pub(super) const KEYS: [&str; 53] = [
+pub(super) const KEYS: [&str; 56] = [
     "cluster",
     "node",
     "directory",
@@ -32,6 +32,9 @@ pub(super) const KEYS: [&str; 53] = [
     "redis.key",
     "redis.tokens",
     "redis.groups",
+    "redis.caches",
+    "redis.cache_bytes",
+    "redis.cache_staleness_ms",
     "redis.connections_max",
     "members.voters",
     "members.witnesses",

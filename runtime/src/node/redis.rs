@@ -1,7 +1,9 @@
 //! The part of the configuration file about Redis clients.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use serde::Deserialize;
 
@@ -16,12 +18,24 @@ pub(super) struct Redis {
     key: Option<PathBuf>,
     tokens: Option<PathBuf>,
     groups: Vec<String>,
+    caches: BTreeMap<String, String>,
+    cache_bytes: u64,
+    cache_staleness_ms: u64,
     connections_max: usize,
 }
 
 impl Default for Redis {
     fn default() -> Self {
-        Self { certificate: None, key: None, tokens: None, groups: Vec::new(), connections_max: 1_000 }
+        Self {
+            certificate: None,
+            key: None,
+            tokens: None,
+            groups: Vec::new(),
+            caches: BTreeMap::new(),
+            cache_bytes: 64 << 20,
+            cache_staleness_ms: 0,
+            connections_max: 1_000,
+        }
     }
 }
 
@@ -34,6 +48,7 @@ impl Redis {
         base: &Path,
         complaint: &Complaint<'_>,
     ) -> Result<RedisConfig, ConfigError> {
+        let caches = self.caches(complaint)?;
         let tls = match (self.certificate, self.key) {
             (Some(certificate), Some(key)) => Some((base.join(certificate), base.join(key))),
             (None, None) => None,
@@ -55,7 +70,31 @@ impl Redis {
             tls,
             tokens: self.tokens.as_deref().or(tokens).map(|file| base.join(file)),
             groups: self.groups,
+            caches,
+            cache_bytes: self.cache_bytes,
+            cache_staleness: Duration::from_millis(self.cache_staleness_ms),
             connections_max: self.connections_max,
         })
+    }
+
+    fn caches(&self, complaint: &Complaint<'_>) -> Result<BTreeMap<usize, String>, ConfigError> {
+        if !(1 << 20..=256 << 30).contains(&self.cache_bytes) {
+            return Err(complaint.about("redis.cache_bytes", "has to be between 1 MiB and 256 GiB"));
+        }
+        let (mut caches, wrong) = (BTreeMap::new(), |reason: String| complaint.about("redis.caches", reason));
+        for (number, name) in &self.caches {
+            let number: usize = number
+                .parse::<u8>()
+                .map_err(|_| wrong(format!("{number:?} is no database number from 0 to 255")))?
+                .into();
+            complaint.name("redis.caches", name)?;
+            if (1..=self.groups.len()).contains(&number) {
+                return Err(wrong(format!("database {number} is one of redis.groups")));
+            }
+            if caches.insert(number, name.clone()).is_some() {
+                return Err(wrong(format!("database {number} is given twice")));
+            }
+        }
+        Ok(caches)
     }
 }

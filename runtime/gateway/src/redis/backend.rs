@@ -6,11 +6,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use synod::node::{Groups, Node};
+use synod::services::caches::KeyCursor;
 use synod::services::kv::Kv;
 use tokio::time::Instant;
 
 use crate::guard::Guard;
 use crate::redis::audience::Audience;
+use crate::redis::cached::CacheDatabase;
 use crate::redis::database::Database;
 use crate::redis::lanes::Lanes;
 use crate::redis::refusal::Refusal;
@@ -29,7 +31,9 @@ pub(crate) struct Backend {
     /// Of each database.
     pub(crate) lanes: Vec<Arc<Lanes>>,
     pub(crate) guard: Guard,
-    pub(crate) cursors: Cursors,
+    pub(crate) cursors: Cursors<String>,
+    pub(crate) caches: Vec<CacheDatabase>,
+    pub(crate) cache_cursors: Cursors<KeyCursor>,
     pub(crate) audience: Audience,
     pub(crate) started: Instant,
     /// How many clients have come so far.
@@ -38,45 +42,69 @@ pub(crate) struct Backend {
     pub(crate) connected: AtomicUsize,
 }
 
+/// What a database number names.
+pub(crate) enum Selected {
+    Map(Database),
+    Cache(CacheDatabase),
+}
+
+impl Selected {
+    pub(crate) const fn number(&self) -> usize {
+        match self {
+            Self::Map(database) => database.number,
+            Self::Cache(database) => database.number,
+        }
+    }
+}
+
 impl Backend {
-    /// Database 0.
-    pub(crate) fn first(&self) -> Database {
-        Database { number: 0, kv: self.first.clone(), lanes: self.lanes[0].clone() }
+    /// Database 0, and its name if it is a cache.
+    pub(crate) fn first(&self) -> (Selected, Option<String>) {
+        let map = || Database { number: 0, kv: self.first.clone(), lanes: self.lanes[0].clone() };
+        self.cache(0).unwrap_or_else(|| (Selected::Map(map()), None))
     }
 
-    /// The database of a number, and the name of its group.
+    fn cache(&self, number: i64) -> Option<(Selected, Option<String>)> {
+        let cache = self.caches.iter().find(|cache| Ok(cache.number) == usize::try_from(number))?;
+        Some((Selected::Cache(cache.clone()), Some(cache.name.clone())))
+    }
+
+    /// The database of a number, and the name of its group or cache.
     pub(crate) async fn database(
         &self,
         number: i64,
         deadline: Duration,
-    ) -> Result<(Database, Option<String>), Refusal> {
+    ) -> Result<(Selected, Option<String>), Refusal> {
+        if let Some(cache) = self.cache(number) {
+            return Ok(cache);
+        }
         let number = usize::try_from(number).ok().filter(|&number| number <= self.names.len());
         let number = number.ok_or(Refusal::of("ERR DB index is out of range"))?;
         let Some(name) = number.checked_sub(1).map(|at| &self.names[at]) else {
-            return Ok((self.first(), None));
+            return Ok(self.first());
         };
         let kv = self.groups.find(name, deadline).await?;
         let kv = kv.ok_or_else(|| {
             Refusal::new(format!("ERR database {number} is the group {name}, which does not exist"))
         })?;
-        Ok((Database { number, kv, lanes: self.lanes[number].clone() }, Some(name.clone())))
+        Ok((Selected::Map(Database { number, kv, lanes: self.lanes[number].clone() }), Some(name.clone())))
     }
 }
 
 /// Where scans go on. Redis clients take a cursor for a number, so the key behind it is remembered here.
 #[derive(Debug, Default)]
-pub(crate) struct Cursors(Mutex<Places>);
+pub(crate) struct Cursors<P>(Mutex<Places<P>>);
 
 #[derive(Debug, Default)]
-struct Places {
+struct Places<P> {
     last: u64,
-    keys: BTreeMap<u64, String>,
+    keys: BTreeMap<u64, P>,
     order: VecDeque<u64>,
 }
 
-impl Cursors {
+impl<P: Clone> Cursors<P> {
     /// A cursor behind a key.
-    pub(crate) fn behind(&self, key: String) -> u64 {
+    pub(crate) fn behind(&self, key: P) -> u64 {
         let mut places = self.places();
         places.last += 1;
         let cursor = places.last;
@@ -90,12 +118,16 @@ impl Cursors {
         cursor
     }
 
-    /// The key behind which a cursor is. It stays, for a client that asks again.
-    pub(crate) fn find(&self, cursor: u64) -> Option<String> {
-        self.places().keys.get(&cursor).cloned()
+    /// The place of a client's cursor; `None` for the beginning. It stays, for a client that asks again.
+    pub(crate) fn read(&self, word: &[u8]) -> Result<Option<P>, Refusal> {
+        const INVALID: Refusal = Refusal::of("ERR invalid cursor");
+        match std::str::from_utf8(word).ok().and_then(|cursor| cursor.parse().ok()).ok_or(INVALID)? {
+            0 => Ok(None),
+            cursor => self.places().keys.get(&cursor).cloned().map(Some).ok_or(INVALID),
+        }
     }
 
-    fn places(&self) -> MutexGuard<'_, Places> {
+    fn places(&self) -> MutexGuard<'_, Places<P>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

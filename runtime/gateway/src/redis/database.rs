@@ -194,6 +194,6 @@ fn is_too_much(error: &KvError) -> bool {
 }
 
 /// What dates are compared with.
-fn since_1970() -> Duration {
+pub(crate) fn since_1970() -> Duration {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }

@@ -11,6 +11,8 @@ use actix_tls::accept::rustls_0_23::Acceptor;
 use actix_web::dev::{Service as _, ServiceFactory};
 use actix_web::rt;
 use synod::node::{Groups, Node, RedisConfig};
+use synod::services::ServiceError;
+use synod::services::caches::CacheOptions;
 use synod::services::kv::Kv;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -22,6 +24,7 @@ use crate::config::Credential;
 use crate::guard::{self, Guard, TokensError};
 use crate::redis::audience::Audience;
 use crate::redis::backend::{Backend, Cursors};
+use crate::redis::cached::CacheDatabase;
 use crate::redis::connection::serve;
 use crate::redis::frame::RequestLimits;
 use crate::redis::introduction::Introduction;
@@ -71,6 +74,9 @@ pub enum RedisError {
     /// The certificate or its key cannot be used.
     #[error("redis.certificate: {0}")]
     Tls(#[from] TlsError),
+    /// A cache cannot be opened.
+    #[error("redis.caches: {0}")]
+    Cache(#[source] Box<ServiceError>),
 }
 
 impl RedisListener {
@@ -111,6 +117,8 @@ impl RedisListener {
             lanes: (0..=config.groups.len()).map(|_| Arc::default()).collect(),
             guard,
             cursors: Cursors::default(),
+            caches: caches(config, node)?,
+            cache_cursors: Cursors::default(),
             audience: Audience::default(),
             started: Instant::now(),
             clients: AtomicU64::new(0),
@@ -208,6 +216,22 @@ impl Door {
         let sealed = service.call(stream).await.map_err(|error| io::Error::other(format!("{error:?}")))?;
         serve(sealed, session, limits, stopping).await
     }
+}
+
+/// Opens the caches that are databases.
+fn caches(config: &RedisConfig, node: &Node) -> Result<Vec<CacheDatabase>, RedisError> {
+    let options = CacheOptions {
+        capacity_bytes: config.cache_bytes,
+        near_bytes: config.cache_bytes / 4,
+        staleness: config.cache_staleness,
+        ..CacheOptions::default()
+    };
+    let open = |(number, name): (&usize, &String)| {
+        let cache =
+            node.byte_cache(name, options.clone()).map_err(|error| RedisError::Cache(error.into()))?;
+        Ok(CacheDatabase::new(*number, name.clone(), cache))
+    };
+    config.caches.iter().map(open).collect()
 }
 
 /// Says in clear text why there is no place. A client that expects TLS sees a failed handshake.

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use crate::redis::reply::{Reply, Version};
 
 /// So many bytes are put together.
-const BUFFER_BYTES: usize = 64 << 10;
+pub(crate) const BUFFER_BYTES: usize = 64 << 10;
 /// So long a client may take none of them.
 const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -28,6 +28,16 @@ impl<W: AsyncWrite + Unpin> Outlet<W> {
     /// Adds an answer. Waits for the client if it has many to take.
     pub(crate) async fn send(&mut self, reply: &Reply, version: Version) -> io::Result<()> {
         reply.write(version, &mut self.buffer);
+        self.make_room().await
+    }
+
+    /// The answers that are not sent yet. Call [`Outlet::make_room`] after adding some.
+    pub(crate) const fn buffer(&mut self) -> &mut BytesMut {
+        &mut self.buffer
+    }
+
+    /// Sends the answers if they fill the buffer.
+    pub(crate) async fn make_room(&mut self) -> io::Result<()> {
         if self.buffer.len() >= BUFFER_BYTES { self.flush().await } else { Ok(()) }
     }
 

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use synod::node::GroupError;
 use synod::protocols::Outcome;
+use synod::services::caches::CacheError;
 use synod::services::kv::{KvCause, KvError};
 
 use crate::fault::Fault;
@@ -63,6 +64,17 @@ impl From<KvError> for Refusal {
             ) => Self::new(format!("TRYAGAIN nothing changed: {cause}")),
             (Outcome::NotExecuted, _) => Self::new(format!("ERR {cause}")),
         }
+    }
+}
+
+impl From<CacheError> for Refusal {
+    fn from(error: CacheError) -> Self {
+        Self::new(match error {
+            CacheError::Unknown => format!("UNKNOWN the write may have taken effect: {error}"),
+            CacheError::Unavailable | CacheError::Busy => format!("TRYAGAIN nothing changed: {error}"),
+            CacheError::SeveralOwners => format!("CROSSSLOT {error}"),
+            _ => format!("ERR {error}"),
+        })
     }
 }
 

@@ -95,6 +95,11 @@ impl Reply {
     }
 }
 
+/// Writes a value that is only borrowed.
+pub(crate) fn write_bulk(value: &[u8], out: &mut BytesMut) {
+    bulk(out, b'$', b"", value);
+}
+
 fn list(out: &mut BytesMut, mark: u8, items: &[Reply], version: Version) {
     length(out, mark, items.len() as i64);
     for item in items {

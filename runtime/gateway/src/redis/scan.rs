@@ -21,7 +21,7 @@ use crate::rights::Need;
 /// So many keys are one page.
 const PAGE_KEYS: usize = 1_000;
 /// `KEYS` gives so many keys at most.
-const KEYS_MAX: usize = 100_000;
+pub(crate) const KEYS_MAX: usize = 100_000;
 /// `FLUSHDB` deletes so many keys: what one transaction can.
 const FLUSHED_MAX: usize = 1_000;
 
@@ -29,6 +29,13 @@ const FLUSHED_MAX: usize = 1_000;
 pub(crate) struct Scan<'a> {
     pub(crate) scope: &'a Scope,
     pub(crate) database: &'a Database,
+}
+
+/// What may follow the cursor of `SCAN`.
+pub(crate) struct ScanOptions {
+    pub(crate) pattern: Pattern,
+    pub(crate) count: usize,
+    pub(crate) kind: Option<Vec<u8>>,
 }
 
 impl Scan<'_> {
@@ -49,29 +56,9 @@ impl Scan<'_> {
     }
 
     /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`
-    pub(crate) async fn scan(&self, words: &[Bytes], cursors: &Cursors) -> Answered {
-        let invalid = Refusal::of("ERR invalid cursor");
-        let cursor = std::str::from_utf8(&words[0]).ok().and_then(|cursor| cursor.parse::<u64>().ok());
-        let after = match cursor.ok_or(invalid.clone())? {
-            0 => None,
-            cursor => Some(cursors.find(cursor).ok_or(invalid)?),
-        };
-        let (mut pattern, mut count, mut kind) = (Pattern::new(&Bytes::from_static(b"*")), 10, None);
-        let options = words[1..].chunks_exact(2);
-        if !options.remainder().is_empty() {
-            return Err(Refusal::SYNTAX);
-        }
-        for option in options {
-            match &option[0].to_ascii_uppercase()[..] {
-                b"MATCH" => pattern = Pattern::new(&option[1]),
-                b"COUNT" => {
-                    let wanted = integer(&option[1])?;
-                    count = usize::try_from(wanted).ok().filter(|&count| count > 0).ok_or(Refusal::SYNTAX)?;
-                }
-                b"TYPE" => kind = Some(option[1].to_ascii_lowercase()),
-                _ => return Err(Refusal::SYNTAX),
-            }
-        }
+    pub(crate) async fn scan(&self, words: &[Bytes], cursors: &Cursors<String>) -> Answered {
+        let after = cursors.read(&words[0])?;
+        let ScanOptions { pattern, count, kind } = ScanOptions::read(&words[1..])?;
         let until = Instant::now() + DEADLINE;
         let page = self.page(pattern.prefix(), after, count.min(PAGE_KEYS), until).await?;
         let bytes: usize = page.iter().map(|row| row.key.len() + row.value.len()).sum();
@@ -106,9 +93,7 @@ impl Scan<'_> {
 
     /// `FLUSHDB [ASYNC | SYNC]`: all keys in one step, or none.
     pub(crate) async fn flush(&self, words: &[Bytes]) -> Answered {
-        if !matches!(words, [] | [_]) || words.iter().any(|word| !is_any_of(word, ["ASYNC", "SYNC"])) {
-            return Err(Refusal::SYNTAX);
-        }
+        check_flush(words)?;
         let (until, group) = (Instant::now() + DEADLINE, self.scope.group.as_deref());
         self.scope.caller.check(group, Need::Write(""))?;
         let (mut deleted, mut after) = (Vec::new(), None);
@@ -151,6 +136,36 @@ impl Scan<'_> {
     fn check(&self, prefix: &str) -> Result<(), Refusal> {
         Ok(self.scope.caller.check(self.scope.group.as_deref(), Need::Read(prefix))?)
     }
+}
+
+impl ScanOptions {
+    pub(crate) fn read(words: &[Bytes]) -> Result<Self, Refusal> {
+        let (mut pattern, mut count, mut kind) = (Pattern::new(&Bytes::from_static(b"*")), 10, None);
+        let options = words.chunks_exact(2);
+        if !options.remainder().is_empty() {
+            return Err(Refusal::SYNTAX);
+        }
+        for option in options {
+            match &option[0].to_ascii_uppercase()[..] {
+                b"MATCH" => pattern = Pattern::new(&option[1]),
+                b"COUNT" => {
+                    let wanted = integer(&option[1])?;
+                    count = usize::try_from(wanted).ok().filter(|&count| count > 0).ok_or(Refusal::SYNTAX)?;
+                }
+                b"TYPE" => kind = Some(option[1].to_ascii_lowercase()),
+                _ => return Err(Refusal::SYNTAX),
+            }
+        }
+        Ok(Self { pattern, count, kind })
+    }
+}
+
+/// Checks the arguments of `FLUSHDB`.
+pub(crate) fn check_flush(words: &[Bytes]) -> Result<(), Refusal> {
+    if !matches!(words, [] | [_]) || words.iter().any(|word| !is_any_of(word, ["ASYNC", "SYNC"])) {
+        return Err(Refusal::SYNTAX);
+    }
+    Ok(())
 }
 
 fn is_any_of(word: &Bytes, names: [&str; 2]) -> bool {

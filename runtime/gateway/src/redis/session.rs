@@ -5,21 +5,22 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
 use tokio::io::AsyncWrite;
 use tokio::time::Instant;
 
-use crate::redis::backend::Backend;
-use crate::redis::batch;
+use crate::redis::backend::{Backend, Selected};
+use crate::redis::cache_scan::CacheScan;
+use crate::redis::cached::Freshness;
 use crate::redis::catalogue::{self, REDIS_VERSION};
 use crate::redis::channels::{self, Subscriptions};
 use crate::redis::command::{Act, Command, Does, Invocation};
-use crate::redis::database::{DEADLINE, Database};
+use crate::redis::database::DEADLINE;
 use crate::redis::frame::Request;
 use crate::redis::introduction::Introduction;
 use crate::redis::job::{Executed, Job, Watched};
 use crate::redis::number::integer;
 use crate::redis::outlet::Outlet;
+use crate::redis::pipeline;
 use crate::redis::queue::{QUEUED_MAX, Queue};
 use crate::redis::refusal::{Answered, Refusal};
 use crate::redis::reply::{Reply, Version};
@@ -41,7 +42,7 @@ pub(crate) enum Next {
 pub(crate) struct Session {
     backend: Arc<Backend>,
     pub(crate) client: Introduction,
-    database: Database,
+    database: Selected,
     group: Option<String>,
     transaction: Option<Queue>,
     watched: Watched,
@@ -50,8 +51,8 @@ pub(crate) struct Session {
 
 impl Session {
     pub(crate) fn new(backend: Arc<Backend>, client: Introduction) -> Self {
-        let (database, subscriptions) = (backend.first(), Subscriptions::new(backend.clone()));
-        let (group, transaction, watched) = (None, None, Watched::new());
+        let ((database, group), subscriptions) = (backend.first(), Subscriptions::new(backend.clone()));
+        let (transaction, watched) = (None, Watched::new());
         Self { backend, client, database, group, transaction, watched, subscriptions }
     }
 
@@ -63,7 +64,7 @@ impl Session {
     ) -> io::Result<Next> {
         self.client.renew();
         // Neighbours that go together.
-        let mut work = Vec::new();
+        let mut work = Vec::with_capacity(requests.len());
         for request in requests {
             let invocation = match self.understand(request) {
                 Ok(invocation) => invocation,
@@ -111,8 +112,8 @@ impl Session {
                 )));
             }
         };
-        let arguments = words.split_off(1);
-        let Some(command) = table::find(&words[0]) else { return Err(unknown(&words[0], &arguments)) };
+        let (name, arguments) = (words.remove(0), words);
+        let Some(command) = table::find(&name) else { return Err(unknown(&name, &arguments)) };
         if !command.takes(arguments.len() + 1) {
             return Err(Refusal::arity(command.name));
         }
@@ -155,29 +156,10 @@ impl Session {
                 return Ok(());
             }
         };
-        let rounds = batch::rounds(&work);
-        let mut replies: Vec<Reply> = vec![Reply::Null; work.len()];
-        let mut work: Vec<Option<Invocation>> = work.into_iter().map(Some).collect();
-        let mut sent = 0;
-        for round in rounds {
-            let jobs = round.iter().map(|positions| Job {
-                scope: scope.clone(),
-                work: positions.iter().filter_map(|&position| work[position].take()).collect(),
-                watched: None,
-            });
-            let jobs: Vec<Job> = jobs.collect();
-            let done = join_all(jobs.into_iter().map(|job| self.database.run(job))).await;
-            for (position, reply) in round.iter().flatten().zip(done.into_iter().flatten()) {
-                replies[*position] = reply;
-            }
-            // Rounds are neighbours, so what has come so far is complete.
-            let until = sent + round.iter().map(Vec::len).sum::<usize>();
-            for reply in &mut replies[sent..until] {
-                out.send(&std::mem::replace(reply, Reply::Null), version).await?;
-            }
-            sent = until;
+        match &self.database {
+            Selected::Map(database) => pipeline::on_map(database, &scope, work, version, out).await,
+            Selected::Cache(database) => pipeline::on_cache(database, &scope, &work, version, out).await,
         }
-        Ok(())
     }
 
     /// On whose behalf commands run, and where.
@@ -214,7 +196,7 @@ impl Session {
         match act {
             Act::Hello => self.client.hello(words),
             Act::Auth => self.client.auth(words),
-            Act::Client => self.client.client(words, self.database.number),
+            Act::Client => self.client.client(words, self.database.number()),
             Act::Reset => {
                 self.reset();
                 Ok(Reply::Word("RESET"))
@@ -227,7 +209,7 @@ impl Session {
                     Ok(Reply::Integer(keys)) => Some(keys),
                     _ => None,
                 };
-                Ok(Reply::Text(info(&self.backend, self.database.number, keys)))
+                Ok(Reply::Text(info(&self.backend, self.database.number(), keys)))
             }
             Act::Multi => self.multi(),
             Act::Exec => self.exec().await,
@@ -249,7 +231,19 @@ impl Session {
 
     async fn scan(&self, act: Act, words: &[Bytes]) -> Answered {
         let scope = self.scope()?;
-        let scan = Scan { scope: &scope, database: &self.database };
+        let scan = match &self.database {
+            Selected::Map(database) => Scan { scope: &scope, database },
+            Selected::Cache(database) => {
+                let scan = CacheScan { scope: &scope, cache: &database.cache };
+                return match act {
+                    Act::Count => scan.count().await,
+                    Act::Keys => scan.keys(words).await,
+                    Act::Scan => scan.scan(words, &self.backend.cache_cursors).await,
+                    Act::RandomKey => scan.random().await,
+                    _ => scan.flush(words).await,
+                };
+            }
+        };
         match act {
             Act::Count => scan.count().await,
             Act::Keys => scan.keys(words).await,
@@ -263,7 +257,7 @@ impl Session {
         self.client.reset();
         self.subscriptions.clear();
         self.watched.clear();
-        (self.database, self.group, self.transaction) = (self.backend.first(), None, None);
+        ((self.database, self.group), self.transaction) = (self.backend.first(), None);
     }
 
     async fn select(&mut self, words: &[Bytes]) -> Answered {
@@ -293,7 +287,11 @@ impl Session {
         let transaction = self.transaction.take().ok_or(Refusal::of("ERR EXEC without MULTI"))?;
         let watched = std::mem::take(&mut self.watched);
         let job = Job { scope: self.scope()?, work: transaction.finish()?, watched: Some(watched) };
-        Ok(match self.database.transact(job).await? {
+        let executed = match &self.database {
+            Selected::Map(database) => database.transact(job).await?,
+            Selected::Cache(database) => database.transact(&job).await?,
+        };
+        Ok(match executed {
             Executed::Done(replies) => Reply::Array(replies),
             Executed::Touched => Reply::NullArray,
         })
@@ -315,7 +313,10 @@ impl Session {
         if self.watched.len() + keys.len() > QUEUED_MAX {
             return Err(Refusal::new(format!("ERR more than {QUEUED_MAX} keys would be watched")));
         }
-        let rows = self.database.read(&keys, Instant::now() + DEADLINE).await.map_err(Refusal::from)?;
+        let rows = match &self.database {
+            Selected::Map(database) => database.read(&keys, Instant::now() + DEADLINE).await?,
+            Selected::Cache(database) => database.read(&keys, Freshness::Owner).await?,
+        };
         self.watched.extend(rows.into_iter().map(|(key, row)| (key, row.map(|row| row.index))));
         Ok(Reply::OK)
     }

@@ -1,0 +1,199 @@
+//! A database that is a cluster's cache. Commands run on a view, as on a map, and the keys' owner checks what they have read.
+
+use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::{join_all, try_join_all};
+use synod::protocols::LogIndex;
+use synod::services::caches::{
+    ByteCache, CacheError, Hit, Life, Mutation, Precondition, Stamp, VALUE_BYTES_MAX,
+};
+use synod::services::kv::{LeaseId, LeaseState, Leased};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+use crate::redis::command::Invocation;
+use crate::redis::database::{DEADLINE, since_1970};
+use crate::redis::job::{Executed, Job};
+use crate::redis::refusal::{Answered, Refusal};
+use crate::redis::reply::Reply;
+use crate::redis::view::{Change, Known, Rows, Scope, Stay, View};
+
+/// Maximum number of requests that one client has at owners.
+pub(crate) const AT_ONCE: usize = 32;
+/// Maximum size of the values that one command or transaction reads.
+const READ_BYTES_MAX: usize = 32 << 20;
+/// Keys share so many locks.
+const TURNS: usize = 4_096;
+
+/// A cluster's cache as a database.
+#[derive(Clone)]
+pub(crate) struct CacheDatabase {
+    pub(crate) number: usize,
+    pub(crate) name: String,
+    pub(crate) cache: ByteCache,
+    /// Clients of this node that read and then write one key take turns. Otherwise all but one would have to begin again.
+    turns: Arc<[Mutex<()>]>,
+    hasher: RandomState,
+}
+
+/// Where a read may come from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Freshness {
+    Near,
+    Owner,
+}
+
+impl CacheDatabase {
+    pub(crate) fn new(number: usize, name: String, cache: ByteCache) -> Self {
+        let turns = (0..TURNS).map(|_| Mutex::default()).collect();
+        Self { number, name, cache, turns, hasher: RandomState::new() }
+    }
+
+    /// Carries out the first commands of a pipeline, at least one, and returns a reply for each of them.
+    pub(crate) async fn run(&self, scope: &Scope, work: &[Invocation]) -> Vec<Reply> {
+        match work.iter().take(AT_ONCE).take_while(|invocation| invocation.keys().count() <= 1).count() {
+            0 => vec![self.several(scope, &work[0]).await.unwrap_or_else(Reply::from)],
+            count => self.by_key(scope, &work[..count]).await,
+        }
+    }
+
+    /// Carries out commands as one step, if the watched keys are as they were.
+    pub(crate) async fn transact(&self, job: &Job) -> Result<Executed, Refusal> {
+        let (mut view, mut executed) = look(job, Rows::new());
+        let (until, mut keys) = (Instant::now() + DEADLINE, Vec::new());
+        let turn = match view.depends.first() {
+            Some(key) => Some(self.turns[self.hasher.hash_one(key) as usize % TURNS].lock().await),
+            None => None,
+        };
+        let freshness = if turn.is_some() { Freshness::Owner } else { Freshness::Near };
+        while Instant::now() < until {
+            if view.is_complete() && self.commit(&mut view).await? {
+                return Ok(executed);
+            }
+            keys.extend(view.missing);
+            (view, executed) = look(job, self.read(&keys, freshness).await?);
+        }
+        Err(Refusal::of("TRYAGAIN nothing changed: other clients keep the key busy"))
+    }
+
+    /// Reads keys, each at a moment of its own.
+    pub(crate) async fn read(&self, keys: &[String], freshness: Freshness) -> Result<Rows, Refusal> {
+        let (mut rows, mut bytes) = (Rows::new(), 0);
+        for keys in keys.chunks(AT_ONCE) {
+            let hits = try_join_all(keys.iter().map(|key| self.read_one(key, freshness))).await?;
+            bytes += hits.iter().flatten().map(|hit| hit.value.len()).sum::<usize>();
+            if bytes > READ_BYTES_MAX {
+                return Err(Refusal::new(format!("ERR the values have more than {READ_BYTES_MAX} bytes")));
+            }
+            rows.extend(keys.iter().cloned().zip(hits.into_iter().map(|hit| hit.map(row))));
+        }
+        Ok(rows)
+    }
+
+    async fn read_one(&self, key: &str, freshness: Freshness) -> Result<Option<Hit>, CacheError> {
+        let key = Bytes::copy_from_slice(key.as_bytes());
+        match freshness {
+            Freshness::Near => self.cache.get(&key).await,
+            Freshness::Owner => self.cache.latest(&key).await,
+        }
+    }
+
+    /// Carries out commands that have one key at most. Those of each key are one step, and the steps run at the same time.
+    async fn by_key(&self, scope: &Scope, work: &[Invocation]) -> Vec<Reply> {
+        let mut steps = HashMap::<_, Vec<usize>>::new();
+        for (position, invocation) in work.iter().enumerate() {
+            steps.entry(invocation.keys().next()).or_default().push(position);
+        }
+        let of = |positions: &Vec<usize>| positions.iter().map(|position| work[*position].clone()).collect();
+        let done = join_all(steps.values().map(|positions| self.step(scope, of(positions)))).await;
+        let mut replies = vec![Reply::Null; work.len()];
+        for (position, reply) in steps.values().flatten().zip(done.into_iter().flatten()) {
+            replies[*position] = reply;
+        }
+        replies
+    }
+
+    async fn step(&self, scope: &Scope, work: Vec<Invocation>) -> Vec<Reply> {
+        let job = Job { scope: scope.clone(), work, watched: None };
+        match self.transact(&job).await {
+            Ok(Executed::Done(replies)) => replies,
+            Ok(Executed::Touched) => vec![Reply::NullArray; job.work.len()],
+            Err(refusal) => vec![refusal.into(); job.work.len()],
+        }
+    }
+
+    /// Carries out a command on several keys. `MSET`, `DEL` and `UNLINK` go key by key, so their keys may have different owners.
+    async fn several(&self, scope: &Scope, invocation: &Invocation) -> Answered {
+        let Invocation { command, arguments } = invocation;
+        let work = vec![invocation.clone()];
+        let width = match command.name {
+            "mset" => 2,
+            "del" | "unlink" => 1,
+            _ => return Ok(self.step(scope, work).await.remove(0)),
+        };
+        // A bad key or a missing right refuses the whole command.
+        if let (_, Executed::Done(replies)) =
+            look(&Job { scope: scope.clone(), work, watched: None }, Rows::new())
+            && let [Reply::Error(words)] = &replies[..]
+        {
+            return Err(Refusal(words.clone()));
+        }
+        let mut deleted = 0;
+        for words in arguments.chunks(width * AT_ONCE) {
+            let parts: Vec<_> =
+                words.chunks(width).map(|words| Invocation { command, arguments: words.to_vec() }).collect();
+            for reply in self.by_key(scope, &parts).await {
+                if let Reply::Error(words) = reply {
+                    return Err(Refusal::new(format!(
+                        "UNKNOWN some keys may have changed, and one failed: {words}"
+                    )));
+                }
+                deleted += i64::from(reply == Reply::Integer(1));
+            }
+        }
+        Ok(if width == 1 { Reply::Integer(deleted) } else { Reply::OK })
+    }
+
+    /// Makes all changes of a view, or none. Returns whether the keys that they depend on were unchanged.
+    async fn commit(&self, view: &mut View<'_>) -> Result<bool, CacheError> {
+        // Several reads are of one moment only if the owner confirms them.
+        if view.changes.is_empty() && view.depends.len() <= 1 {
+            return Ok(true);
+        }
+        view.finish();
+        let before = |key: &String| view.rows().get(key).and_then(Option::as_ref);
+        let conditions = view.depends.iter().map(|key| Precondition {
+            key: key.clone().into(),
+            stamp: before(key).map(|row| Stamp(row.index.0)),
+        });
+        let mutations = view.changes.iter().map(|(key, change)| {
+            let (value, life) = match change {
+                Change::Put(value, Stay::Ever) => (Some(value), Life::Unlimited),
+                Change::Put(value, Stay::For(time) | Stay::Extended(time)) => (Some(value), Life::For(*time)),
+                Change::Put(value, Stay::AsBefore) => (Some(value), Life::AsBefore),
+                Change::Hash(_) => unreachable!("a finished view has values only"),
+                Change::Delete => (None, Life::Unlimited),
+            };
+            Mutation { key: key.clone().into(), value: value.cloned(), life }
+        });
+        let (conditions, mutations) = (conditions.collect(), mutations.collect());
+        self.cache.write(conditions, mutations).await
+    }
+}
+
+/// Runs a job on the rows that are known.
+fn look(job: &Job, rows: Rows) -> (View<'_>, Executed) {
+    let known = Known { rows, has_clock: true, value_bytes: VALUE_BYTES_MAX, now: since_1970() };
+    let mut view = View::new(&job.scope, known);
+    let executed = job.run(&mut view, false);
+    (view, executed)
+}
+
+/// An entry as the row of a map, which is what commands read.
+fn row(Hit { value, stamp, left }: Hit) -> Leased {
+    let lease = left.map(|left| LeaseState { id: LeaseId(0), is_granted: false, keys: 1, ttl: left, left });
+    Leased { value, index: LogIndex(stamp.0), lease }
+}

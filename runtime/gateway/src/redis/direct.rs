@@ -1,0 +1,75 @@
+//! `GET` and `SET` on the keys of a cache that this node has itself: no view, no request, and one lock for a whole pipeline.
+//!
+//! Everything else, every error included, is left to `cached`.
+
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use synod::services::caches::{ByteCache, LocalEntries, Lookup};
+
+use crate::key;
+use crate::redis::command::Invocation;
+use crate::redis::expiry::Unit;
+use crate::redis::hash::is_hash;
+use crate::redis::outlet::BUFFER_BYTES;
+use crate::redis::reply::{Reply, Version, write_bulk};
+use crate::redis::view::{Scope, text};
+use crate::rights::Need;
+
+/// Answers commands until one needs more, or `out` is full. Returns how many it has answered.
+pub(crate) fn answer(
+    cache: &ByteCache,
+    scope: &Scope,
+    work: &[Invocation],
+    version: Version,
+    out: &mut BytesMut,
+) -> usize {
+    cache.locally(|entries| {
+        let is_answered = |invocation: &&Invocation| {
+            out.len() < BUFFER_BYTES && one(entries, scope, invocation, version, out).is_some()
+        };
+        work.iter().take_while(is_answered).count()
+    })
+}
+
+fn one(
+    entries: &mut LocalEntries<'_>,
+    scope: &Scope,
+    invocation: &Invocation,
+    version: Version,
+    out: &mut BytesMut,
+) -> Option<()> {
+    let (key, value, time_to_live) = match (invocation.command.name, &invocation.arguments[..]) {
+        ("get", [key]) => return get(entries, scope, key, version, out),
+        ("set", [key, value]) => (key, value, None),
+        ("set", [key, value, unit, time]) => (key, value, Some(span(Unit::of_option(unit)?, time)?)),
+        ("setex", [key, time, value]) => (key, value, Some(span(Unit::SECONDS, time)?)),
+        _ => return None,
+    };
+    let name = text(key).ok()?;
+    key::check_writable(name).ok()?;
+    scope.caller.check(scope.group.as_deref(), Need::Write(name)).ok()?;
+    (!is_hash(value) && entries.try_set(key, value, time_to_live)).then(|| Reply::OK.write(version, out))
+}
+
+fn get(
+    entries: &mut LocalEntries<'_>,
+    scope: &Scope,
+    key: &Bytes,
+    version: Version,
+    out: &mut BytesMut,
+) -> Option<()> {
+    scope.caller.check(scope.group.as_deref(), Need::Read(text(key).ok()?)).ok()?;
+    match entries.lookup(key) {
+        Lookup::Owned(Some(item)) | Lookup::Copied(item) if is_hash(&item.value) => return None,
+        Lookup::Owned(Some(item)) | Lookup::Copied(item) => write_bulk(&item.value, out),
+        Lookup::Owned(None) => Reply::Null.write(version, out),
+        Lookup::Elsewhere => return None,
+    }
+    Some(())
+}
+
+/// A time to live that needs no date: it counts from now, and is too short to overflow one.
+fn span(unit: Unit, time: &Bytes) -> Option<Duration> {
+    if unit.date || time.len() > 12 { None } else { unit.left(time, "set", Duration::ZERO).ok()? }
+}
