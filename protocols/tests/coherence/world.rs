@@ -51,6 +51,8 @@ struct Host {
     staleness: u64,
     paused_until: u64,
     timer: u64,
+    /// Until when it waits for its load of each key. Then it may begin another one.
+    loading: [u64; KEYS as usize],
     open: BTreeMap<Token, (Deed, Purpose)>,
 }
 
@@ -161,6 +163,7 @@ impl World {
             staleness,
             paused_until: 0,
             timer: 0,
+            loading: [0; KEYS as usize],
             open: BTreeMap::new(),
         }
     }
@@ -275,7 +278,9 @@ impl World {
                     self.history.reach("copy");
                     return self.history.read(deed, &item.hit(now), host.staleness);
                 }
-                _ if self.chance.chance(0.5) => (Purpose::Read, Request::Get(key)),
+                _ if self.now < host.loading[usize::from(deed.key)] || self.chance.chance(0.5) => {
+                    (Purpose::Read, Request::Get(key))
+                }
                 _ => (Purpose::Read, Request::Acquire(key, Duration::from_secs(5))),
             }
         } else {
@@ -323,6 +328,7 @@ impl World {
             (Purpose::Read, Ok(Response::Granted(ticket))) => {
                 let longest = *self.chance.pick(&[20, 300, 5_000]).unwrap();
                 let takes = self.chance.below(longest * MS);
+                self.hosts[node].loading[usize::from(deed.key)] = self.now + self.chance.below(3 * takes);
                 self.schedule(takes, node, Event::Loaded(self.deed(node, deed.key), ticket));
             }
             (Purpose::ReadToSwap, Ok(Response::Found(hit))) => {

@@ -2,7 +2,7 @@
 # Removes one rule at a time from a copy of the tree and tells what notices: a seed of a sweep, counted from 0, or a test.
 # Usage: run.sh [NAME...]   SEEDS=2000 sets how many seeds a mutant may survive; all share one target directory.
 # A patch begins with two lines: "rule:" and, in words, the rule that it takes out; "by:" and what has to notice, which is
-# "sweep PROFILE", "registers sweep", "shards sweep", "placement tests", "tests" (those of the crate, and its scenarios) or "runtime TEST" (a test binary of the runtime, whose patches are in
+# "sweep PROFILE", "registers sweep", "shards sweep", "placement tests", "coherence sweep", "tests" (those of the crate, and its scenarios) or "runtime TEST" (a test binary of the runtime, whose patches are in
 # runtime/tests/mutants). A mutant that survives, or does not build, ends the script with 1.
 # Nothing in the tree itself is changed.
 set -eu
@@ -37,6 +37,10 @@ placed() {
     cargo test -q -p synod-protocols --test placement
 }
 
+coherence() {
+    SYNOD_SEEDS=0..$seeds cargo test -q -p synod-protocols --test coherence no_seed
+}
+
 unit() {
     cargo test -q -p synod-protocols --lib --test scenarios
 }
@@ -58,6 +62,7 @@ for name in "$@"; do
         registers) build='-p synod-protocols --test registers' run=registers ;;
         shards) build='-p synod-protocols --test shards' run=shards ;;
         placement) build='-p synod-protocols --test placement' run=placed what=- ;;
+        coherence) build='-p synod-protocols --test coherence' run=coherence ;;
         tests) build='-p synod-protocols --lib --test scenarios' run=unit what=- ;;
         runtime) build="-p synod --test $what" run=acted ;;
         *) echo "$name.patch does not say what has to notice" >&2; exit 2 ;;
@@ -70,7 +75,7 @@ for name in "$@"; do
     elif (cd "$copy" && $run "$what") >"$log" 2>&1; then
         printf '%-36s %-10s %-8s %s\n' "$name" "$what" - 'survived'
         survivors=1
-    elif [ "$kind" != sweep ] && [ "$kind" != registers ] && [ "$kind" != shards ]; then
+    elif [ "$kind" != sweep ] && [ "$kind" != registers ] && [ "$kind" != shards ] && [ "$kind" != coherence ]; then
         printf '%-36s %-10s %-8s %s\n' "$name" "$what" - "$(sed -n 's/^test \(.*\) ... FAILED$/\1/p; s/^---- \(.*\) stdout ----$/\1/p' "$log" | head -n 1)"
     else
         seed=$(sed -n 's/.*SYNOD_SEEDS=\([0-9]*\)\.\..*/\1/p' "$log" | tail -n 1)
