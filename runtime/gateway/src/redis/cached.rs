@@ -1,7 +1,7 @@
 //! A database that is a cluster's cache. Commands run on a view, as on a map, and the keys' owner checks what they have read.
 
 use std::collections::HashMap;
-use std::hash::{BuildHasher, RandomState};
+use std::slice;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,7 +11,6 @@ use synod::services::caches::{
     ByteCache, CacheError, Hit, Life, Mutation, Precondition, Stamp, VALUE_BYTES_MAX,
 };
 use synod::services::kv::{LeaseId, LeaseState, Leased};
-use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::redis::command::Invocation;
@@ -19,14 +18,13 @@ use crate::redis::database::{DEADLINE, since_1970};
 use crate::redis::job::{Executed, Job};
 use crate::redis::refusal::{Answered, Refusal};
 use crate::redis::reply::Reply;
+use crate::redis::turns::Turns;
 use crate::redis::view::{Change, Known, Rows, Scope, Stay, View};
 
 /// Maximum number of requests that one client has at owners.
 pub(crate) const AT_ONCE: usize = 32;
 /// Maximum size of the values that one command or transaction reads.
 const READ_BYTES_MAX: usize = 32 << 20;
-/// Keys share so many locks.
-const TURNS: usize = 4_096;
 
 /// A cluster's cache as a database.
 #[derive(Clone)]
@@ -34,9 +32,7 @@ pub(crate) struct CacheDatabase {
     pub(crate) number: usize,
     pub(crate) name: String,
     pub(crate) cache: ByteCache,
-    /// Clients of this node that read and then write one key take turns. Otherwise all but one would have to begin again.
-    turns: Arc<[Mutex<()>]>,
-    hasher: RandomState,
+    turns: Arc<Turns>,
 }
 
 /// Where a read may come from.
@@ -48,8 +44,7 @@ pub(crate) enum Freshness {
 
 impl CacheDatabase {
     pub(crate) fn new(number: usize, name: String, cache: ByteCache) -> Self {
-        let turns = (0..TURNS).map(|_| Mutex::default()).collect();
-        Self { number, name, cache, turns, hasher: RandomState::new() }
+        Self { number, name, cache, turns: Arc::default() }
     }
 
     /// Carries out the first commands of a pipeline, at least one, and returns a reply for each of them.
@@ -61,20 +56,39 @@ impl CacheDatabase {
     }
 
     /// Carries out commands as one step, if the watched keys are as they were.
-    pub(crate) async fn transact(&self, job: &Job) -> Result<Executed, Refusal> {
-        let (mut view, mut executed) = look(job, Rows::new());
-        let (until, mut keys) = (Instant::now() + DEADLINE, Vec::new());
-        let turn = match view.depends.first() {
-            Some(key) => Some(self.turns[self.hasher.hash_one(key) as usize % TURNS].lock().await),
-            None => None,
+    pub(crate) async fn transact(&self, job: Job) -> Result<Executed, Refusal> {
+        let until = Instant::now() + DEADLINE;
+        let (mut view, mut executed) = look(slice::from_ref(&job), Rows::new());
+        if view.is_complete() {
+            // It reads nothing, so no condition can fail.
+            self.commit(&mut view).await?;
+            return Ok(executed.remove(0));
+        }
+        let freshness = if view.depends.is_empty() { Freshness::Near } else { Freshness::Owner };
+        let carry_out = |jobs: Vec<Job>| async move { self.carry_out(&jobs, freshness, until).await };
+        let is_only = |key: &String| {
+            view.depends.len() == 1 && job.work.iter().flat_map(Invocation::keys).all(|other| other == key)
         };
-        let freshness = if turn.is_some() { Freshness::Owner } else { Freshness::Near };
+        match view.depends.first().cloned().filter(is_only) {
+            Some(key) => self.turns.join(key, job, carry_out).await,
+            None => Ok(carry_out(vec![job]).await?.remove(0)),
+        }
+    }
+
+    /// Reads, runs and commits jobs as one step, again and again while other writers are first.
+    async fn carry_out(
+        &self,
+        jobs: &[Job],
+        freshness: Freshness,
+        until: Instant,
+    ) -> Result<Vec<Executed>, Refusal> {
+        let ((mut view, mut executed), mut keys) = (look(jobs, Rows::new()), Vec::new());
         while Instant::now() < until {
             if view.is_complete() && self.commit(&mut view).await? {
                 return Ok(executed);
             }
             keys.extend(view.missing);
-            (view, executed) = look(job, self.read(&keys, freshness).await?);
+            (view, executed) = look(jobs, self.read(&keys, freshness).await?);
         }
         Err(Refusal::of("TRYAGAIN nothing changed: other clients keep the key busy"))
     }
@@ -118,10 +132,11 @@ impl CacheDatabase {
 
     async fn step(&self, scope: &Scope, work: Vec<Invocation>) -> Vec<Reply> {
         let job = Job { scope: scope.clone(), work, watched: None };
-        match self.transact(&job).await {
+        let count = job.work.len();
+        match self.transact(job).await {
             Ok(Executed::Done(replies)) => replies,
-            Ok(Executed::Touched) => vec![Reply::NullArray; job.work.len()],
-            Err(refusal) => vec![refusal.into(); job.work.len()],
+            Ok(Executed::Touched) => vec![Reply::NullArray; count],
+            Err(refusal) => vec![refusal.into(); count],
         }
     }
 
@@ -135,8 +150,8 @@ impl CacheDatabase {
             _ => return Ok(self.step(scope, work).await.remove(0)),
         };
         // A bad key or a missing right refuses the whole command.
-        if let (_, Executed::Done(replies)) =
-            look(&Job { scope: scope.clone(), work, watched: None }, Rows::new())
+        let job = Job { scope: scope.clone(), work, watched: None };
+        if let [Executed::Done(replies)] = &look(&[job], Rows::new()).1[..]
             && let [Reply::Error(words)] = &replies[..]
         {
             return Err(Refusal(words.clone()));
@@ -184,11 +199,11 @@ impl CacheDatabase {
     }
 }
 
-/// Runs a job on the rows that are known.
-fn look(job: &Job, rows: Rows) -> (View<'_>, Executed) {
+/// Runs jobs on the rows that are known.
+fn look(jobs: &[Job], rows: Rows) -> (View<'_>, Vec<Executed>) {
     let known = Known { rows, has_clock: true, value_bytes: VALUE_BYTES_MAX, now: since_1970() };
-    let mut view = View::new(&job.scope, known);
-    let executed = job.run(&mut view, false);
+    let mut view = View::new(&jobs[0].scope, known);
+    let executed = jobs.iter().map(|job| job.run(&mut view, false)).collect();
     (view, executed)
 }
 

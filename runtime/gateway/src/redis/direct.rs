@@ -1,4 +1,4 @@
-//! `GET` and `SET` on the keys of a cache that this node has itself: no view, no request, and one lock for a whole pipeline.
+//! `GET` and `SET` on the keys of a cache that this node has itself: no view, no request, and one lock for many commands.
 //!
 //! Everything else, every error included, is left to `cached`.
 
@@ -16,6 +16,9 @@ use crate::redis::reply::{Reply, Version, write_bulk};
 use crate::redis::view::{Scope, text};
 use crate::rights::Need;
 
+/// Maximum number of commands under one lock.
+const COMMANDS_MAX: usize = 32;
+
 /// Answers commands until one needs more, or `out` is full. Returns how many it has answered.
 pub(crate) fn answer(
     cache: &ByteCache,
@@ -24,7 +27,9 @@ pub(crate) fn answer(
     version: Version,
     out: &mut BytesMut,
 ) -> usize {
+    let work = &work[..work.len().min(COMMANDS_MAX)];
     cache.locally(|entries| {
+        entries.prefetch(work.iter().filter_map(|invocation| Some(&invocation.arguments.first()?[..])));
         let is_answered = |invocation: &&Invocation| {
             out.len() < BUFFER_BYTES && one(entries, scope, invocation, version, out).is_some()
         };

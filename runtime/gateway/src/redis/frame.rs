@@ -193,6 +193,12 @@ const fn unescaped(byte: u8) -> u8 {
 
 /// A whole number as Redis reads one: no sign but `-`, no zeros in front, no spaces.
 pub(crate) fn number(text: &[u8]) -> Option<i64> {
+    // Most lengths are this short.
+    match *text {
+        [ones @ b'0'..=b'9'] => return Some((ones - b'0').into()),
+        [tens @ b'1'..=b'9', ones @ b'0'..=b'9'] => return Some((10 * (tens - b'0') + (ones - b'0')).into()),
+        _ => {}
+    }
     let digits = text.strip_prefix(b"-").unwrap_or(text);
     let is_plain = digits.first().is_some_and(|&first| first != b'0' && first.is_ascii_digit());
     if !is_plain && text != b"0" {

@@ -35,6 +35,7 @@ mod scan;
 mod session;
 mod strings;
 mod table;
+mod turns;
 mod view;
 
 pub use listener::{RedisError, RedisListener};

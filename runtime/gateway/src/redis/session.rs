@@ -289,7 +289,7 @@ impl Session {
         let job = Job { scope: self.scope()?, work: transaction.finish()?, watched: Some(watched) };
         let executed = match &self.database {
             Selected::Map(database) => database.transact(job).await?,
-            Selected::Cache(database) => database.transact(&job).await?,
+            Selected::Cache(database) => database.transact(job).await?,
         };
         Ok(match executed {
             Executed::Done(replies) => Reply::Array(replies),

@@ -179,6 +179,12 @@ impl CacheEngine {
 }
 
 impl LocalEntries<'_> {
+    /// Speeds up the next accesses to a few keys. In this short loop the processor waits for the memory of several at once.
+    pub fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
+        let (owned, _) = self.machine.stores();
+        keys.for_each(|key| owned.prefetch(key));
+    }
+
     /// Reads a key that this node owns or has a fresh copy of.
     pub fn lookup(&mut self, key: &[u8]) -> Lookup<'_> {
         let found = self.machine.lookup(self.now, key);

@@ -54,6 +54,12 @@ impl ItemTable {
         self.policy.weight()
     }
 
+    /// Brings an entry into the processor's cache. It does not count as a use.
+    #[inline]
+    pub(super) fn prefetch(&self, key: &[u8]) {
+        std::hint::black_box(self.entries.get(key).and_then(|entry| entry.item.value.first().copied()));
+    }
+
     /// Stores an absent key at the position that was freed last.
     fn admit(&mut self, key: &[u8], item: Item, mut gone: impl FnMut(&[u8], Item)) {
         let position = self.free.pop().unwrap_or_else(|| {
