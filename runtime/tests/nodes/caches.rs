@@ -367,6 +367,7 @@ async fn trouble(world: &World, mut chance: Prng) {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "a sweep chooses its seeds")]
 fn no_seed_reads_a_price_that_is_too_old() {
     let seeds = std::env::var("SYNOD_SEEDS").unwrap_or_else(|_| "0..2".to_owned());
     let (low, high) = seeds.split_once("..").expect("SYNOD_SEEDS reads A..B");

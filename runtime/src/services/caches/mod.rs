@@ -6,6 +6,7 @@
 mod engine;
 mod enrolment;
 mod error;
+mod key;
 mod loading;
 mod meters;
 mod node;

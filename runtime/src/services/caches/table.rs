@@ -4,7 +4,6 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::hash::BuildHasher;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use foldhash::quality::FixedState;
@@ -12,15 +11,17 @@ use synod_protocols::Timestamp;
 use synod_protocols::cache::{EntryId, Evicted, Eviction, Policy};
 use synod_protocols::coherence::{Item, ItemStore};
 
+use crate::services::caches::key::StoredKey;
+
 /// What an entry is charged beside its key and value.
 const OVERHEAD_BYTES: usize = 256;
 /// Maximum number of entries that one call expires, and of positions that one page of a scan visits.
 const STEPS_MAX: usize = 16_384;
 
 pub(super) struct ItemTable {
-    entries: HashMap<Arc<[u8]>, Tabled, FixedState>,
+    entries: HashMap<StoredKey, Tabled, FixedState>,
     /// By position.
-    keys: Vec<Option<Arc<[u8]>>>,
+    keys: Vec<Option<StoredKey>>,
     free: Vec<u32>,
     /// By the policy's number.
     positions: Vec<u32>,
@@ -79,21 +80,21 @@ impl ItemTable {
         if item.expires != Timestamp::NEVER {
             self.expiries.insert((item.expires, position));
         }
-        let key: Arc<[u8]> = key.into();
+        let key: StoredKey = key.into();
         self.keys[position as usize] = Some(key.clone());
         self.entries.insert(key, Tabled { item, id, position });
     }
 
-    fn discard(&mut self, position: u32) -> (Arc<[u8]>, Item) {
+    fn discard(&mut self, position: u32) -> (StoredKey, Item) {
         let (key, entry) = self.vacate(position);
         self.policy.remove(entry.id);
         (key, entry.item)
     }
 
     /// Removes an entry from everything but the policy.
-    fn vacate(&mut self, position: u32) -> (Arc<[u8]>, Tabled) {
+    fn vacate(&mut self, position: u32) -> (StoredKey, Tabled) {
         let key = self.keys[position as usize].take().expect("the position is in use");
-        let entry = self.entries.remove(&key).expect("each position has an entry");
+        let entry = self.entries.remove(&*key).expect("each position has an entry");
         self.expiries.remove(&(entry.item.expires, position));
         self.free.push(position);
         (key, entry)
