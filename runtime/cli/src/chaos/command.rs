@@ -44,10 +44,10 @@ const UNKNOWN: u8 = 2;
 /// history.
 #[derive(Args, Debug)]
 pub(crate) struct ChaosCommand {
-    /// How many nodes.
+    /// Number of nodes.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
-    /// For how many seconds clients ask and faults strike.
+    /// Duration of the run, in seconds.
     #[arg(long = "for", value_name = "SECS", default_value = "60", value_parser = seconds)]
     duration: Duration,
     /// The kinds of faults.
@@ -56,16 +56,16 @@ pub(crate) struct ChaosCommand {
     /// Where the history goes, in JSON lines as `synod check --model cas-register` reads it.
     #[arg(long, value_name = "FILE")]
     history: PathBuf,
-    /// What targets, moments and questions are drawn from; without it, one that nobody has seen.
+    /// Seed for faults and requests. Default: a random one.
     #[arg(long)]
     seed: Option<u64>,
-    /// How many clients ask at once.
+    /// Number of concurrent clients.
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=256))]
     clients: u64,
-    /// How many keys they ask about.
+    /// Number of keys.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=1000))]
     keys: u16,
-    /// What reads are asked for; with stale ones a run should be judged not linearizable, which shows that it would find such reads.
+    /// Consistency of reads. With `stale` the run should fail, which tests the checker.
     #[arg(long, value_enum, default_value = "linearizable")]
     reads: Reads,
     /// Clients use registers instead of the replicated map. The run also fails if a change does not give a key a greater version.
