@@ -104,7 +104,12 @@ fn a_host_that_lost_its_disk_founds_nothing_and_is_filled_again() {
         for (number, name) in (2..).zip(["d", "b", "c"]) {
             world.kill(name);
             assert!(world.simulation.replace_disk(&named(name)));
+            let others = || ["d", "b", "c"].into_iter().filter(|other| *other != name).map(named);
+            others().for_each(|other| world.simulation.pause(&other));
             world.start(name).await;
+            let alone = world.ledger(name, "0").ask(Count).deadline(PATIENCE).await;
+            assert!(alone.is_err(), "{name} answers {alone:?} from an empty disk");
+            others().for_each(|other| world.simulation.resume(&other));
             add_to_all(&world, name, number).await;
             world.rest().await;
         }
