@@ -46,7 +46,9 @@ async fn write(
             return;
         }
         let id = *chance.pick(&IDS).expect("there are some");
-        sleep(chance.duration(Duration::ZERO, pace)).await;
+        if !pace.is_zero() {
+            sleep(chance.duration(Duration::ZERO, pace)).await;
+        }
         let (note, ledger) = (Note { writer, number }, world.ledger("writer", id));
         if writer % 3 == 2 {
             let told = told.clone();
@@ -169,7 +171,7 @@ async fn judge(world: &World, told: &mut Told) {
 
 #[expect(clippy::disallowed_methods, reason = "a sweep says which seeds")]
 pub(crate) fn seeds() -> std::ops::Range<u64> {
-    let Ok(text) = std::env::var("SYNOD_SEEDS") else { return 0..2 };
+    let Ok(text) = std::env::var("SYNOD_SEEDS") else { return 0..3 };
     let bounds = text.split_once("..").map(|(low, high)| (low.parse(), high.parse()));
     match bounds {
         Some((Ok(low), Ok(high))) => low..high,
@@ -179,7 +181,7 @@ pub(crate) fn seeds() -> std::ops::Range<u64> {
 
 #[test]
 fn each_note_is_kept_once_and_in_order_whatever_happens_to_nodes_and_links() {
-    sweep(|seed| run(seed, |world| written_under(world, Duration::from_millis(5), trouble)));
+    sweep(|seed| run(seed, |world| written_under(world, Duration::ZERO, trouble)));
 }
 
 #[test]

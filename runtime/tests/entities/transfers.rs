@@ -104,14 +104,14 @@ impl Receive<Open> for Purse {
     }
 }
 
-async fn pay(world: World, seed: u64, payer: usize, is_over: Rc<RefCell<bool>>) {
+async fn pay(world: World, seed: u64, payer: usize, pace: Duration, is_over: Rc<RefCell<bool>>) {
     let mut chance = Prng::fork(seed, 100 + payer as u64);
     let purse = world.entity::<Purses>("writer", "purse", PURSES[payer]);
     while !*is_over.borrow() {
         let to = (*chance.pick(&PURSES).expect("there are some")).to_owned();
         // Whether it was paid shows in the end.
         let _ = purse.ask(Pay { to }).await;
-        sleep(chance.duration(Duration::ZERO, Duration::from_millis(120))).await;
+        sleep(chance.duration(Duration::ZERO, pace)).await;
     }
 }
 
@@ -135,12 +135,13 @@ fn coins(purses: &BTreeMap<&str, Purse>, from: &str, to: &str) -> (Vec<u32>, Vec
 #[test]
 fn each_coin_arrives_once_and_in_order_and_each_reminder_too() {
     let mut paid = 0;
-    for seed in seeds() {
-        let moves = seed % 2 == 1;
+    // The first seed also runs with shards that move, which takes longer.
+    for (seed, moves) in seeds().map(|seed| (seed, false)).chain([(seeds().start, true)]) {
+        let pace = Duration::from_millis(if moves { 120 } else { 40 });
         let story = |world: World| async move {
             let is_over = Rc::default();
             let payers: Vec<_> = (0..PURSES.len())
-                .map(|payer| actix::spawn(pay(world.clone(), seed, payer, Rc::clone(&is_over))))
+                .map(|payer| actix::spawn(pay(world.clone(), seed, payer, pace, Rc::clone(&is_over))))
                 .collect();
             if moves {
                 trouble_while_shards_move(&world, seed).await
