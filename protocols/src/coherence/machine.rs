@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::calls::{CallFailure, OpenCall, OpenCalls, Route, Transmission};
 use super::home::Home;
-use super::mandate::{Mandate, Placement};
+use super::mandate::{Mandate, OwnerOfKey};
 use super::message::{KEY_BYTES_MAX, Message, Request, Response, Stamp, VALUE_BYTES_MAX};
 use super::near::Near;
 use super::roster::{Roster, RosterEpoch};
@@ -96,7 +96,7 @@ impl<S: ItemStore> Coherence<S> {
         asked: Timestamp,
         incarnation: Incarnation,
         roster: &Roster,
-        place: impl FnOnce(&Roster) -> Placement,
+        place: impl FnOnce(&Roster) -> OwnerOfKey,
     ) {
         if self.is_stopped || roster.epoch < self.mandate.roster.epoch {
             return;
@@ -250,7 +250,7 @@ impl<S: ItemStore> Coherence<S> {
         self.calls.next_deadline().min(self.next_ping)
     }
 
-    /// Takes what is to be done. Call it after each input, so that messages leave in the order of their numbers.
+    /// Returns the pending effects. Call it after each input, so that messages leave in the order of their numbers.
     pub fn outputs(&mut self) -> impl Iterator<Item = Output> {
         let invalidations = self.home.readers.unsent.drain(..);
         invalidations.map(|(to, message)| Output::Send(to, message)).chain(self.outputs.drain(..))

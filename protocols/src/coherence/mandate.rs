@@ -18,20 +18,20 @@ const LEASE_WAIT: Duration = Duration::from_millis(3_300);
 const PLACEMENTS_MAX: usize = 16;
 
 /// The owner of each key among some hosts. It has to be a consistent hash: each key ranks all nodes in a fixed order.
-pub type Placement = Arc<dyn Fn(&[u8]) -> NodeId + Send + Sync>;
+pub type OwnerOfKey = Arc<dyn Fn(&[u8]) -> NodeId + Send + Sync>;
 
 pub(super) struct Mandate {
     id: NodeId,
     pub(super) incarnation: Incarnation,
     pub(super) roster: Roster,
     /// `None` while this process is no host.
-    placement: Option<Placement>,
+    placement: Option<OwnerOfKey>,
     lease_ends: Timestamp,
     settles: Timestamp,
     /// Hosts that may still serve under an earlier roster.
     behind: BTreeSet<NodeId>,
     /// The placements since the last settled roster, by their hosts. Empty if they are not known.
-    earlier: BTreeMap<Vec<NodeId>, Placement>,
+    earlier: BTreeMap<Vec<NodeId>, OwnerOfKey>,
 }
 
 impl Mandate {
@@ -53,7 +53,7 @@ impl Mandate {
         &mut self,
         now: Timestamp,
         roster: Roster,
-        place: impl FnOnce(&Roster) -> Placement,
+        place: impl FnOnce(&Roster) -> OwnerOfKey,
     ) -> bool {
         let is_unbroken = roster.horizon <= self.roster.epoch && roster.has_since(self.id, self.roster.epoch);
         let was_settled = self.is_settled(now);

@@ -16,7 +16,7 @@ mod store;
 
 pub use calls::{CallFailure, Route};
 pub use machine::{Coherence, Config, Lookup, Output};
-pub use mandate::{OWNER_LEASE, Placement};
+pub use mandate::{OWNER_LEASE, OwnerOfKey};
 pub use message::{
     Hit, KEY_BYTES_MAX, Life, Message, Mutation, Precondition, Request, Response, Stamp, VALUE_BYTES_MAX,
 };

@@ -1,6 +1,6 @@
 //! Which nodes keep each shard, and which shards move: the value that a cluster agrees on.
 //!
-//! Not who has a vote right now. That is in the log of each shard, whose leader follows this value. `rebalancing` decides what moves next.
+//! The current voters are in the log of each shard. Its leader changes them to match this value. `rebalancing` decides what moves next.
 //!
 //! A move has three steps. The new node is listed and starts an empty replica. The shard's leader changes the members and reports that. The
 //! old node erases its replica and reports that too. Only then may the shard come back to it.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_protocols::coherence::{
-    CallFailure, Coherence, Config, Life, Lookup, Message, Mutation, Output, Placement, Precondition,
+    CallFailure, Coherence, Config, Life, Lookup, Message, Mutation, Output, OwnerOfKey, Precondition,
     Request, Response, Roster, RosterEpoch, Route, Stamp,
 };
 use synod_protocols::prng::Prng;
@@ -437,7 +437,7 @@ const fn id(node: usize) -> NodeId {
 }
 
 /// Rendezvous hashing.
-fn placement(roster: &Roster) -> Placement {
+fn placement(roster: &Roster) -> OwnerOfKey {
     let hosts: Vec<NodeId> = roster.hosts.keys().copied().collect();
     Arc::new(move |key| {
         *hosts.iter().max_by_key(|host| Prng::fork(key[0].into(), host.0).next_u64()).unwrap()

@@ -222,7 +222,7 @@ impl Store {
         let (log, snapshots) = (self.log.clone(), self.snapshots.clone());
         let (done, forgotten) = tokio::sync::oneshot::channel();
         drop(log.recover(machine));
-        // Takes the way of a snapshot that is being installed, and so comes after that one's last word to the log.
+        // Passes through the same queues as a snapshot installation, so `Forget` follows its last write.
         self.log.write(Vec::new(), move |_| {
             let forget = vec![(machine, vec![Write::Forget])];
             snapshots.submit(move || log.write_patiently(forget, |result| drop(done.send(result))));

@@ -36,7 +36,7 @@ pub(crate) async fn on_map<W: AsyncWrite + Unpin>(
         for (position, reply) in round.iter().flatten().zip(done.into_iter().flatten()) {
             replies[*position] = reply;
         }
-        // Rounds are neighbours, so what has come so far is complete.
+        // Each round covers consecutive commands, so its replies can leave now.
         let until = sent + round.iter().map(Vec::len).sum::<usize>();
         for reply in &mut replies[sent..until] {
             out.send(&std::mem::replace(reply, Reply::Null), version).await?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use synod_protocols::coherence::{Placement, Roster, RosterEpoch};
+use synod_protocols::coherence::{OwnerOfKey, Roster, RosterEpoch};
 use synod_protocols::shard::{Ring, RingNode};
 use synod_protocols::{Incarnation, NodeId};
 use tokio::time::sleep;
@@ -84,7 +84,7 @@ async fn renew(engine: &CacheEngine, cluster: &Cluster) -> Result<bool, KvError>
 }
 
 /// The ring of the hosts, each named by its number in hexadecimal.
-fn placement(roster: &Roster) -> Placement {
+fn placement(roster: &Roster) -> OwnerOfKey {
     let hosts: Vec<NodeId> = roster.hosts.keys().copied().collect();
     if let [only] = hosts[..] {
         return Arc::new(move |_| only);
