@@ -3,11 +3,13 @@
 //! A directory is made beside its place and put there when it is whole and durable, so that an interruption leaves either nothing or all
 //! of it. Where the place is there already, it may be a volume: the directory is made inside, and its parts are moved up.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use synod_protocols::NodeId;
 use synod_transport::PeerName;
 
 use crate::address::node_id;
@@ -15,7 +17,9 @@ use crate::node::{KV, NodeConfig};
 use crate::services::StateMachine;
 use crate::services::groups::Listed;
 use crate::services::kv::{Answer, Map, Query};
+use crate::services::members::remembered_members;
 use crate::services::offline::{self, AtRest, OfflineFault, query_at_rest, state_at_rest};
+use crate::services::replicated::member_names;
 use crate::start::production::entropy;
 use crate::storage::{
     BackupFault, BackupHeader, BackupReader, DamagedLog, Disk, OpenError, OpenStore, RESTORING, RealDisk,
@@ -115,12 +119,13 @@ impl NodeConfig {
         let written = at_rest.map_err(|source| self.state(source)).and_then(|at_rest| {
             let may_lack_the_end = at_rest.may_lack_the_end(&store, node_id(&self.node));
             let AtRest { machine, meta, state } = at_rest;
+            let names = self.known_names()?;
             let header = BackupHeader {
                 cluster: self.cluster.clone(),
                 service: service.to_owned(),
                 node: self.node.to_string(),
                 program: env!("CARGO_PKG_VERSION").to_owned(),
-                members: self.peers.keys().chain([&self.node]).map(PeerName::to_string).collect(),
+                members: member_names(&meta.configuration, |member| names.get(&member).cloned()),
                 machine,
                 index: meta.index,
                 term: meta.term,
@@ -189,6 +194,14 @@ impl NodeConfig {
         put.and(closed)?;
         restored.claim = Some(claim(&restored.beside)?);
         Ok(restored)
+    }
+
+    /// The nodes that this node's file or directory names.
+    fn known_names(&self) -> Result<BTreeMap<NodeId, PeerName>, RestingFault> {
+        let disk = RealDisk::new(&self.directory).map_err(refused("use", &self.directory))?;
+        let founders = self.founders.voters.iter().chain(&self.founders.witnesses);
+        let told = self.peers.keys().chain(founders).chain([&self.node]).cloned();
+        Ok(told.chain(remembered_members(&disk)).map(|name| (node_id(&name), name)).collect())
     }
 
     /// What the node has in its directory, as long as it does not run.
@@ -361,7 +374,7 @@ fn sync(directory: &Path) -> Result<(), RestingFault> {
     File::open(directory).and_then(|opened| opened.sync_all()).map_err(refused("sync", directory))
 }
 
-fn refused(deed: &'static str, path: &Path) -> impl FnOnce(io::Error) -> RestingFault {
+pub(super) fn refused(deed: &'static str, path: &Path) -> impl FnOnce(io::Error) -> RestingFault {
     let path = path.to_owned();
     move |source| RestingFault::Io { deed, path, source }
 }

@@ -9,13 +9,14 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use serde::{Deserialize, Serialize};
+use synod_transport::PeerName;
 use tokio::sync::oneshot;
 
 use crate::node::Node;
 use crate::services::members::known::Known;
 use crate::services::members::view::MemberState;
 use crate::services::members::words::Core;
-use crate::storage::{Worker, read_page, write_page};
+use crate::storage::{Disk, Worker, read_page, write_page};
 use crate::wire::{Form, decode, encode};
 
 const FILE: &str = "members";
@@ -47,6 +48,13 @@ pub(super) async fn recall(node: &Node) -> Option<Memory> {
             None
         }
     }
+}
+
+/// The members that a stopped node knew last. Empty if its disk does not tell.
+pub(crate) fn remembered_members(disk: &dyn Disk) -> Vec<PeerName> {
+    let page = read_page(disk, Path::new(FILE), LIMIT).ok().flatten();
+    let memory: Memory = page.and_then(|page| decode(&page, LIMIT).ok()).unwrap_or_default();
+    memory.endpoints.keys().filter_map(|name| PeerName::new(name)).collect()
 }
 
 /// Keeps what is known on the disk, with each change, until the node ends.

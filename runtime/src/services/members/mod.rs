@@ -3,6 +3,7 @@
 //! All of it is agreed on in rows of the cluster's first map. There is no second quorum. Each node follows the views (`follower`), keeps its own
 //! row (`announcer`) and probes others (`watchman`). The leader of the map lets nodes in and ends those that others do not reach
 //! (`steward`).
+#![cfg_attr(doctest, doc = include_str!("../../../docs/cluster.md"))]
 
 mod announcer;
 mod chronicle;
@@ -25,5 +26,6 @@ mod words;
 pub use departure::DepartureError;
 pub use handle::Cluster;
 pub use joining::Entry;
+pub(crate) use memory::remembered_members;
 pub use status::ClusterStatus;
 pub use view::{ClusterMember, MemberState, View};

@@ -11,7 +11,7 @@ use synod_protocols::log::SnapshotMeta;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
-use crate::services::replicated::names::Names;
+use crate::services::replicated::names::{Names, member_names};
 use crate::services::replicated::replica::Replica;
 use crate::services::state_machine::StateMachine;
 use crate::storage::{BackupHeader, SnapshotFault, SnapshotReader};
@@ -53,7 +53,7 @@ impl Backup {
             service: names.service.to_string(),
             node: names.node.to_string(),
             program: env!("CARGO_PKG_VERSION").to_owned(),
-            members: names.members.values().map(ToString::to_string).collect(),
+            members: member_names(&reader.meta().configuration, |member| names.find(member)),
             machine: reader.machine(),
             index,
             term,

@@ -49,6 +49,7 @@ pub use group::Group;
 pub use handle::{DEADLINE, Replicated, Start};
 pub(crate) use host::ReplicaHost;
 pub use names::Names;
+pub(crate) use names::member_names;
 pub use no_successor::NoSuccessor;
 pub use overview::Overview;
 pub(crate) use payload::{pack, reply_in};

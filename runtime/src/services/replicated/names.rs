@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use synod_protocols::NodeId;
+use synod_protocols::raft::Membership;
 use synod_transport::PeerName;
 
 use crate::cluster::Links;
@@ -33,6 +34,15 @@ impl Names {
     pub(crate) fn find(&self, node: NodeId) -> Option<PeerName> {
         self.members.get(&node).cloned().or_else(|| self.links.name_of(node))
     }
+}
+
+/// The sorted names of the members in an encoded configuration. A member whose name is unknown appears by its number.
+pub(crate) fn member_names(configuration: &[u8], find: impl Fn(NodeId) -> Option<PeerName>) -> Vec<String> {
+    let membership = Membership::decode(configuration);
+    let name = |member: &NodeId| find(*member).map_or_else(|| member.to_string(), |name| name.to_string());
+    let mut names: Vec<String> = membership.iter().flat_map(|it| it.members().keys()).map(name).collect();
+    names.sort();
+    names
 }
 
 impl fmt::Debug for Names {

@@ -31,7 +31,7 @@ pub struct BackupHeader {
     pub node: String,
     /// The version of the program that wrote it.
     pub program: String,
-    /// The members of the group, as the node that gave it knew them.
+    /// The members of the group at `index`.
     pub members: Vec<String>,
     /// The machine whose state it holds.
     pub machine: MachineId,
