@@ -58,7 +58,7 @@ pub(crate) struct NodeCommand {
 const CONNECTIONS_MAX: usize = 10_000;
 
 /// The store of registers that every cluster has.
-const STORE: &str = "default";
+pub(crate) const STORE: &str = "default";
 
 impl NodeCommand {
     /// Runs the node to its end.

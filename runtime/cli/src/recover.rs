@@ -13,6 +13,7 @@ use synod::storage::OpenError;
 use synod::transport::PeerName;
 
 use crate::failure::Failure;
+use crate::node::STORE;
 use crate::output::{Form, print, print_json};
 use crate::table::{Align, Table};
 
@@ -80,6 +81,10 @@ impl RecoverCommand {
         }
         if !self.yes {
             confirm(&node.node, form)?;
+        }
+        // The voters of the first map keep the registers. Those come first, because a recovered map leaves a second run nothing to do.
+        if maps.first().is_some_and(|first| first.fate == MapFate::Recovered) {
+            runtime.block_on(node.recover_registers(STORE)).map_err(explained)?;
         }
         runtime.block_on(node.recover(&remains)).map_err(explained)?;
         match form {

@@ -351,6 +351,20 @@ fn a_node_that_outlives_the_majority_goes_on_alone_and_others_join_it_again() {
         });
     }
     until("the survivor has all of it", || has(&cluster, 2, "?consistency=stale"));
+    let register = "/registers/default/limit";
+    let write = |cluster: &Cluster, place: usize, value: &str| {
+        until("the register is written", || {
+            cluster.request(place, "PUT", register, value).filter(|it| it.0 < 300)
+        })
+    };
+    let holds = |cluster: &Cluster, place: usize, value: &str| {
+        until("the register is read", || cluster.request(place, "GET", register, "").filter(|it| it.0 == 200))
+            .1
+            == value
+    };
+    // Without node-1, every majority includes the survivor.
+    cluster.kill(0);
+    write(&cluster, 2, "500");
 
     let config = cluster.root.path().join("node-3.toml");
     let recover = |more: &[&str]| {
@@ -360,7 +374,7 @@ fn a_node_that_outlives_the_majority_goes_on_alone_and_others_join_it_again() {
         let output = output.unwrap();
         (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
     };
-    (0..2).for_each(|place| cluster.kill(place));
+    cluster.kill(1);
     let (done, said) = recover(&["--yes"]);
     assert!(!done && said.contains("stop the node first"), "{said}");
     cluster.kill(2);
@@ -375,6 +389,7 @@ fn a_node_that_outlives_the_majority_goes_on_alone_and_others_join_it_again() {
     fs::write(&config, format!("{text}[members]\nvoters = [\"node-3\"]\n")).unwrap();
     cluster.begin(2);
     until("it serves what it had", || has(&cluster, 2, ""));
+    assert!(holds(&cluster, 2, "500"));
     // One of the lost nodes comes back with its old disk, the other one with an empty one.
     cluster.begin(1);
     cluster.put(&[2], "alone");
@@ -391,6 +406,25 @@ fn a_node_that_outlives_the_majority_goes_on_alone_and_others_join_it_again() {
     let members: Value = serde_json::from_str(&members).unwrap();
     assert_eq!(members["members"]["voters"], serde_json::json!(["node-1", "node-3"]), "{members}");
     cluster.put(&[0], "through the new member");
+    until("the new voter keeps the registers too", || {
+        let store: Value =
+            serde_json::from_str(&cluster.request(0, "GET", "/registers/default", "")?.1).ok()?;
+        (store["votes"] == true && store["changing"] == false).then_some(())
+    });
+    write(&cluster, 0, "600");
+    assert!(holds(&cluster, 2, "600"));
+
+    // The members come from the log. Neither file lists them: that of node-3 has node-2, that of node-1 no other node.
+    let members_in_backup = |file: &Path, source: [&str; 2]| {
+        let output = Command::new(BINARY).args(["backup", "--json"]).arg(file).args(source).output().unwrap();
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        serde_json::from_slice::<Value>(&output.stdout).unwrap()["members"].clone()
+    };
+    let running = members_in_backup(&cluster.root.path().join("running.backup"), ["--addr", &last]);
+    cluster.kill(0);
+    let file = cluster.root.path().join("stopped.backup");
+    let stopped = members_in_backup(&file, ["--config", config.to_str().unwrap()]);
+    assert_eq!([&running, &stopped], [&members["members"]["voters"]; 2]);
 }
 
 #[test]

@@ -1,15 +1,19 @@
 //! A node that outlived the majority of its cluster's core, made the only voter while it does not run.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use synod_transport::PeerName;
+use tokio::sync::oneshot;
 
 use crate::address::node_id;
 use crate::env::Clock;
 use crate::node::NodeConfig;
-use crate::services::offline::{self, Remains};
-use crate::start::production::SystemClock;
-use crate::start::resting::RestingFault;
+use crate::services::offline::{self, OfflineFault, Remains};
+use crate::start::production::{SystemClock, entropy};
+use crate::start::resting::{RestingFault, refused};
+use crate::storage::{Keys, KeysOptions, OpenKeys, RealDisk, ThreadWorker};
+use crate::telemetry::Metrics;
 
 impl NodeConfig {
     /// What this node, which does not run, has of the cluster's maps, and what [`NodeConfig::recover`] makes of them. Without names in `lost`, all
@@ -38,5 +42,42 @@ impl NodeConfig {
         let recovered = offline::recover(&store, &self.node, remains, now_ms).await;
         let closed = store.close().await.map_err(|fault| self.state(fault.into()));
         recovered.map_err(|source| self.state(source)).and(closed)
+    }
+
+    /// Makes this node, which does not run, the only member of a store of registers that lost its majority. Changes that this node never
+    /// received are gone, and their versions may be given out again.
+    ///
+    /// # Errors
+    /// [`RestingFault`]; call it again to go on.
+    pub async fn recover_registers(&self, name: &str) -> Result<(), RestingFault> {
+        // The open log holds the lock of the directory.
+        let store = self.resting_store().await?;
+        let recovered = async {
+            let keys = self.resting_keys()?;
+            let recovered = offline::recover_registers(&keys, name, node_id(&self.node)).await;
+            let (sender, closed) = oneshot::channel();
+            keys.close(move |result| drop(sender.send(result)));
+            let closed = closed.await.map_or(Err(OfflineFault::Stopped), |closed| Ok(closed?));
+            recovered.and(closed).map_err(|source| self.state(source))
+        };
+        let recovered = recovered.await;
+        recovered.and(store.close().await.map_err(|fault| self.state(fault.into())))
+    }
+
+    /// The keyed store of this node, whose directory the caller has locked. Damage is treated as at a start.
+    fn resting_keys(&self) -> Result<Keys, RestingFault> {
+        let directory = &self.directory;
+        let worker = Arc::new(ThreadWorker::start("keys").map_err(refused("start a thread for", directory))?);
+        let request = OpenKeys {
+            disk: Arc::new(RealDisk::new(directory).map_err(refused("use", directory))?),
+            writer: worker.clone(),
+            reader: worker,
+            options: KeysOptions::default(),
+            damaged: self.damaged_log,
+            seed: entropy().map_err(refused("name the keyed store of", directory))?,
+            metrics: Metrics::default(),
+        };
+        let opened = Keys::open(request);
+        Ok(opened.map_err(|source| RestingFault::Open { directory: directory.clone(), source })?.0)
     }
 }

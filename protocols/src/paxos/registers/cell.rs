@@ -63,6 +63,11 @@ pub(super) enum Fate {
 }
 
 impl Cell {
+    /// A value with this version, written by no proposer.
+    pub(super) const fn holding(version: u64, value: Bytes) -> Self {
+        Self { version, value: Some(value), writers: Vec::new() }
+    }
+
     /// The same with at least this version if there is no value: the key may have had one whose mark is gone, with a version up to it.
     pub(super) fn at_least(self, floor: u64) -> Self {
         let version = if self.is_mark() { self.version.max(floor) } else { self.version };

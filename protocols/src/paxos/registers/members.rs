@@ -15,6 +15,8 @@ use crate::types::{NodeId, StoreId};
 
 /// The bits of a ballot's round that count the rounds of one epoch. Those above are the epoch.
 const ROUND_BITS: u32 = 40;
+/// How many epochs a survivor skips, so that a lost member that returns is behind it.
+const SKIPPED_EPOCHS: u64 = 1 << 16;
 
 /// The members of one epoch.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +53,16 @@ impl Members {
     /// The members once the new ones have every register.
     pub(super) fn settled(&self) -> Self {
         Self { epoch: self.epoch + 1, before: BTreeMap::new(), ..self.clone() }
+    }
+
+    /// The members of a much later epoch, in which one node decides alone. No quorum has chosen them.
+    pub(super) fn alone(&self, node: NodeId, store: StoreId) -> Self {
+        Self {
+            epoch: self.epoch + SKIPPED_EPOCHS,
+            now: [(node, store)].into(),
+            before: BTreeMap::new(),
+            ..*self
+        }
     }
 
     /// How often members have changed, or marks of deleted keys were given up.

@@ -25,6 +25,7 @@ mod shelf;
 mod standing;
 mod state;
 mod status;
+mod survivor;
 mod transition;
 mod unwritten;
 mod upkeep;
@@ -34,7 +35,7 @@ pub mod simulation;
 #[cfg(test)]
 mod tests;
 
-pub use acquaintances::Standing;
+pub use acquaintances::{Acquaintances, Standing};
 pub use cell::{Cell, Change, Condition, Register};
 pub use config::Config;
 pub use members::Members;

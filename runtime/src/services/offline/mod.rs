@@ -5,6 +5,7 @@
 
 mod fault;
 mod recover;
+mod registers;
 mod rest;
 mod restore;
 #[cfg(test)]
@@ -13,6 +14,7 @@ mod tests;
 pub use fault::OfflineFault;
 pub use recover::{MapFate, MapRemains, Remains};
 pub(crate) use recover::{recover, survey};
+pub(crate) use registers::recover_registers;
 pub(crate) use rest::query_at_rest;
 pub use rest::{AtRest, state_at_rest};
 pub use restore::restore;
