@@ -84,6 +84,11 @@ impl RestoreCommand {
         for path in &self.config {
             let wrong = |what: String| Failure::new(format!("{}: {what}", path.display()));
             let node = NodeConfig::from_file(path, &[]).map_err(|error| Failure::new(error.to_string()))?;
+            // Such a node would be restored as the only voter of a cluster of its own.
+            if !node.join.is_empty() && node.founders.voters.is_empty() {
+                let rule = "it has join and no members.voters: name the voters of the new cluster";
+                return Err(wrong(rule.to_owned()));
+            }
             if let Some(before) = told.insert(node.node.to_string(), path) {
                 return Err(wrong(format!("{} is the node {}, too", before.display(), node.node)));
             }

@@ -193,6 +193,9 @@ fn refusals(directory: &Path, running: &Path, alive: usize, file: &str) {
     let running = &configs(running);
     let some = refused(&strings(&restore(file, &running[..2])));
     assert!(some.contains("the members node-3 are missing"), "{some}");
+    let joiner = format!("join = \"127.0.0.1:1\"\n{}", fs::read_to_string(&running[0]).unwrap());
+    let alone = refused(&["restore", file, "--partly", "--config", &put("joiner.toml", joiner.as_bytes())]);
+    assert!(alone.contains("it has join and no members.voters"), "{alone}");
     let founded = |(config, node): (&String, u32)| {
         let members = "\n[members]\nvoters = [\"node-1\", \"node-2\"]\n";
         let text = fs::read_to_string(config).unwrap().replace("= \"data\"", "= \".\"") + members;
