@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use synod::prelude::*;
 use synod::services::entities::{EntityOptions, Kinds, PlacementError};
+use synod::services::members::Cluster;
 use tokio::time::sleep;
 
 use crate::ledger::{Add, Count, Ledgers, Note};
@@ -145,6 +146,21 @@ fn a_sender_with_another_number_of_shards_makes_no_second_entity() {
             assert_ne!(count, Ok(0));
         }
         assert!(refused > 0);
+    });
+}
+
+#[test]
+fn a_host_with_another_number_of_shards_is_refused_and_can_call_again() {
+    run_cluster(&NAMES, 8, |world| async move {
+        world.rest().await;
+        let node = world.boot("d").await;
+        Cluster::join(&node).await.unwrap();
+        let host = |shards| {
+            node.host_entities(NAMES, Kinds::default(), EntityOptions { shards, ..EntityOptions::default() })
+        };
+        let refusal = host(SHARDS + 1).await.unwrap_err().to_string();
+        assert!(refusal.contains("the cluster has 4 shards and this program says 5"), "{refusal}");
+        host(SHARDS).await.unwrap();
     });
 }
 

@@ -84,7 +84,7 @@ impl<E: Entity> Live<'_, E> {
     /// Sends another entity a message, together with the events of this one: it takes effect there once, whatever fails, if they are kept here. Its answer
     /// is dropped. Messages from one entity to another arrive in order.
     ///
-    /// Where the other one cannot handle it, as after a panic, the message is sent again every few seconds.
+    /// Where the other one cannot handle it, as after a panic, the message is sent again every few seconds, and later ones overtake it.
     pub fn send<I, M>(&mut self, kind: &str, id: &str, message: M)
     where
         I: Accepts<M>,

@@ -3,17 +3,19 @@
 use std::any::Any;
 use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use futures_util::future::{AbortHandle, BoxFuture, abortable, join, ready};
 use synod_protocols::prng::Prng;
 use synod_protocols::shard::{LetterId, Placement, RECEIPTS_KEPT, ShardHost, shard_of};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::actor::{ActorRef, ActorSystem, EntityLetter, Interface, Postman};
 use crate::node::{Node, Service};
 use crate::services::entities::compass::Compass;
 use crate::services::entities::controller::control;
 use crate::services::entities::entity::checked_name;
+use crate::services::entities::error::PlacementError;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::lane::Lane;
 use crate::services::entities::options::EntityOptions;
@@ -28,6 +30,8 @@ use crate::services::hosting::members_by_id;
 use crate::services::members::Cluster;
 
 const TWICE: &str = "this node has its entities already";
+/// Maximum time for which a host that starts waits for the placement.
+const FIRST_READ: Duration = Duration::from_secs(1);
 
 /// The way to the entities of a cluster.
 pub struct Entities {
@@ -58,7 +62,8 @@ impl Node {
     /// then on, and start in the background. Without one they stay on the founders.
     ///
     /// # Errors
-    /// [`ServiceError`]; some shards may run on this node then.
+    /// [`ServiceError`]; some shards may run on this node then. A wrong number of shards is [`ServiceError::Settings`] if the cluster answers
+    /// within a second. If it answers later, the node logs the error and hosts nothing.
     pub async fn host_entities(
         &self,
         founders: impl IntoIterator<Item = impl AsRef<str>>,
@@ -79,6 +84,12 @@ impl Node {
         }
         if cluster.is_none() && !founding.hosts.contains_key(&self.id()) {
             return Err(ServiceError::NotMember(self.name().to_string()));
+        }
+        // Founders start before the first map has a majority. Without an answer, the controller makes this check later.
+        if let Ok(Err(error @ (PlacementError::OtherShards { .. } | PlacementError::Unreadable))) =
+            timeout(FIRST_READ, places.read()).await
+        {
+            return Err(ServiceError::Settings(error.to_string()));
         }
         let (system, told) = (self.system().clone(), places.clone());
         self.spawn(SIGNPOST, move || Signpost(told.clone())).await?;
