@@ -18,7 +18,7 @@ use crate::gate::Gate;
 use crate::guard;
 use crate::key;
 use crate::page;
-use crate::query::Query;
+use crate::query::{Query, refuse_idempotency_key};
 use crate::rights::Need;
 
 /// The route, and what each of its paths begins with.
@@ -36,6 +36,7 @@ pub(crate) async fn post(
     let entities = entities(&gate)?;
     let (kind, id, message) = parts(request.uri().path())?;
     guard::check(&request, [Need::Write(&format!("entities/{kind}/{id}"))])?;
+    refuse_idempotency_key(&request)?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let body = body::read(&request, payload, gate.config.body_limit, patience).await?;
     // A message without fields needs no body.

@@ -175,6 +175,17 @@ pub(crate) fn idempotency_key(request: &HttpRequest) -> Result<Option<String>, F
     key.transpose()
 }
 
+/// Refuses the header on a route that cannot recognise a retry: its sender would take a retry for safe.
+pub(crate) fn refuse_idempotency_key(request: &HttpRequest) -> Result<(), Fault> {
+    if request.headers().contains_key("Idempotency-Key") {
+        return Err(malformed(
+            "Idempotency-Key",
+            "only maps recognise a retry, here it would take effect again",
+        ));
+    }
+    Ok(())
+}
+
 fn spaced(value: &str) -> Cow<'_, str> {
     if value.contains('+') { Cow::Owned(value.replace('+', " ")) } else { Cow::Borrowed(value) }
 }

@@ -15,7 +15,7 @@ use crate::guard;
 use crate::key;
 use crate::page;
 use crate::precondition::{Plan, Preconditions, Verdict, entity_tag};
-use crate::query::Query;
+use crate::query::{Query, refuse_idempotency_key};
 use crate::rights::Need;
 
 /// Where the routes of registers begin.
@@ -77,6 +77,7 @@ pub(crate) async fn put(
     page::check_origin(&request)?;
     let (store, key) = (store(&request, &gate)?, key::of_register(&request)?);
     guard::check(&request, [Need::Write(&right(&request, &key))])?;
+    refuse_idempotency_key(&request)?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let conditions = conditions(&request)?;
     let value = body::read(&request, payload, gate.config.body_limit, patience).await?;
@@ -100,6 +101,7 @@ pub(crate) async fn delete(request: HttpRequest, gate: Data<Gate>) -> Result<Htt
     page::check_origin(&request)?;
     let (store, key) = (store(&request, &gate)?, key::of_register(&request)?);
     guard::check(&request, [Need::Write(&right(&request, &key))])?;
+    refuse_idempotency_key(&request)?;
     Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let mut last = Register::default();
     for condition in conditions(&request)? {

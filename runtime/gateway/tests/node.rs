@@ -42,14 +42,14 @@ impl Served {
         let node = builder.start().await.unwrap();
         let kv = node.kv("kv", members).await.unwrap();
         let groups = Groups::start(&node, kv.clone(), [], KvLimits::default());
-        let members = Cluster::start(&node, kv.clone()).await.unwrap();
+        let cluster = Cluster::start(&node, kv.clone()).await.unwrap();
         let member = Member {
             node: name,
             cluster: "test".to_owned(),
             peers: BTreeMap::new(),
             kv,
-            members,
-            registers: BTreeMap::new(),
+            members: cluster,
+            registers: [("default".to_owned(), node.registers("default", members).await.unwrap())].into(),
             groups,
             metrics: node.metrics().clone(),
             transport: node.system().transport().clone(),
@@ -267,6 +267,20 @@ async fn groups_are_refused_within_the_time_given_when_nobody_leads() {
     served.stop().await;
 }
 
+#[actix_web::test]
+async fn a_register_refuses_an_idempotency_key_and_stays_as_it_is() {
+    let directory = tempfile::tempdir().unwrap();
+    let (served, path) = (Served::start(directory.path()).await, "/registers/default/a");
+    assert_eq!(served.ask("PUT", path, None, "one").await.status(), 201);
+    for (method, body) in [("PUT", "two"), ("DELETE", "")] {
+        let mut answer = served.ask(method, path, Some("k"), body).await;
+        assert_eq!(answer.status(), 400, "{method}");
+        assert!(answer.body_mut().read_to_string().unwrap().contains("only maps recognise a retry"));
+    }
+    assert_eq!(served.ask("GET", path, None, "").await.body_mut().read_to_string().unwrap(), "one");
+    served.stop().await;
+}
+
 /// Every name in the text that a metric of synod may have.
 fn metrics_in(text: &str) -> BTreeSet<&str> {
     let words = text.split(|letter: char| !letter.is_ascii_lowercase() && letter != '_');
@@ -364,6 +378,8 @@ async fn entities_are_reached_in_json_where_their_kind_is_open() {
         assert_eq!(answer.status(), status, "{path}: {text}");
         assert!(text.contains(expected), "{path}: {text}");
     }
+    let keyed = served.ask("POST", "/entities/open/keyed/test.Add", Some("k"), r#"{"amount":1}"#).await;
+    assert_eq!(keyed.status(), 400);
     let shards = served.ask("GET", "/shards", None, "").await.body_mut().read_to_string().unwrap();
     let shards: Shards = serde_json::from_str(&shards).unwrap();
     assert_eq!(shards.shards.len(), 4);
