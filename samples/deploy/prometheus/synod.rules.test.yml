@@ -16,7 +16,24 @@ tests:
       - { series: 'synod_certificate_left_seconds{instance="c:8080", purpose="node"}', values: "3000000x20" }
       - { series: 'synod_cluster_members{job="synod", instance="b:8080", state="down"}', values: "0x8 2x80" }
       - { series: 'synod_cluster_members{job="synod", instance="c:8080", state="down"}', values: "0x8 2x80" }
+      - { series: 'synod_log_corruptions_total{instance="b:8080"}', values: "0x20" }
+      - { series: 'synod_keys_corruptions_total{instance="b:8080"}', values: "1x20" }
+      - { series: 'synod_keys_space_refusals_total{instance="c:8080"}', values: "0+1x20" }
     alert_rule_test:
+      - eval_time: 4m
+        alertname: SynodDiskFails
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: "b:8080" }
+            exp_annotations:
+              summary: "b:8080 found damaged data, or could not write"
+              action: "The log of the node names the file. Check the disk, and run synod status."
+      - eval_time: 4m
+        alertname: SynodDiskFull
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: "c:8080" }
+            exp_annotations:
+              summary: "The disk of c:8080 refuses writes"
+              action: "Make room. The node goes on by itself."
       - eval_time: 15m
         alertname: SynodMemberDown
         exp_alerts:
@@ -59,4 +76,4 @@ tests:
           - exp_labels: { severity: warning, instance: "b:8080", purpose: node }
             exp_annotations:
               summary: "A certificate of b:8080 (node) ends in 11d 13h 46m 40s"
-              action: "Issue another one with synod ca issue, and send the node SIGUSR1."
+              action: "Replace the files. Then send the node SIGUSR1, or restart it if the purpose is http."

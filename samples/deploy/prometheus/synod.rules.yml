@@ -75,15 +75,24 @@ groups:
           action: "A node without room takes no writes and does not lead. Make room, or give it a larger disk."
 
       - alert: SynodDiskFull
-        expr: increase(synod_log_space_refusals_total[5m]) > 0
+        expr: increase(synod_log_space_refusals_total[5m]) > 0 or increase(synod_keys_space_refusals_total[5m]) > 0
         labels: { severity: critical }
         annotations:
           summary: "The disk of {{ $labels.instance }} refuses writes"
           action: "Make room. The node goes on by itself."
+
+      - alert: SynodDiskFails
+        expr: >-
+          synod_log_corruptions_total > 0 or synod_log_failures_total > 0
+          or synod_keys_corruptions_total > 0 or synod_keys_failures_total > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} found damaged data, or could not write"
+          action: "The log of the node names the file. Check the disk, and run synod status."
 
       - alert: SynodCertificateEnds
         expr: synod_certificate_left_seconds < 14 * 86400
         labels: { severity: warning }
         annotations:
           summary: "A certificate of {{ $labels.instance }} ({{ $labels.purpose }}) ends in {{ $value | humanizeDuration }}"
-          action: "Issue another one with synod ca issue, and send the node SIGUSR1."
+          action: "Replace the files. Then send the node SIGUSR1, or restart it if the purpose is http."
