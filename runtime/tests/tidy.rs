@@ -16,6 +16,8 @@ mod floors;
 mod house;
 #[path = "tidy/imports.rs"]
 mod imports;
+#[path = "tidy/links.rs"]
+mod links;
 #[path = "tidy/minima.rs"]
 mod minima;
 #[path = "tidy/modules.rs"]
@@ -48,6 +50,7 @@ fn breaches(tree: &Tree) -> Vec<Breach> {
     shape::judge(&house, &mut found);
     words::judge(&house, &mut found);
     traces::judge(tree, &mut found);
+    links::judge(tree, &mut found);
     minima::judge(tree, &mut found);
     mutants::judge(tree, &mut found);
     for member in &house.members {

@@ -2,6 +2,7 @@
 //!
 //! [`synod_protocols::coherence`] decides. `engine` holds that machine, `traffic` carries its messages, and `enrolment` keeps its roster
 //! in the first map. [`ByteCache`] and [`ClusterCache`] are the handles.
+#![cfg_attr(doctest, doc = include_str!("../../../docs/cluster-cache.md"))]
 
 mod engine;
 mod enrolment;
