@@ -351,20 +351,9 @@ fn a_node_that_outlives_the_majority_goes_on_alone_and_others_join_it_again() {
         });
     }
     until("the survivor has all of it", || has(&cluster, 2, "?consistency=stale"));
-    let register = "/registers/default/limit";
-    let write = |cluster: &Cluster, place: usize, value: &str| {
-        until("the register is written", || {
-            cluster.request(place, "PUT", register, value).filter(|it| it.0 < 300)
-        })
-    };
-    let holds = |cluster: &Cluster, place: usize, value: &str| {
-        until("the register is read", || cluster.request(place, "GET", register, "").filter(|it| it.0 == 200))
-            .1
-            == value
-    };
     // Without node-1, every majority includes the survivor.
     cluster.kill(0);
-    write(&cluster, 2, "500");
+    write_register(&cluster, 2, "500");
 
     let config = cluster.root.path().join("node-3.toml");
     let recover = |more: &[&str]| {
@@ -389,7 +378,7 @@ fn a_node_that_outlives_the_majority_goes_on_alone_and_others_join_it_again() {
     fs::write(&config, format!("{text}[members]\nvoters = [\"node-3\"]\n")).unwrap();
     cluster.begin(2);
     until("it serves what it had", || has(&cluster, 2, ""));
-    assert!(holds(&cluster, 2, "500"));
+    assert_eq!(read_register(&cluster, 2), "500");
     // One of the lost nodes comes back with its old disk, the other one with an empty one.
     cluster.begin(1);
     cluster.put(&[2], "alone");
@@ -406,25 +395,45 @@ fn a_node_that_outlives_the_majority_goes_on_alone_and_others_join_it_again() {
     let members: Value = serde_json::from_str(&members).unwrap();
     assert_eq!(members["members"]["voters"], serde_json::json!(["node-1", "node-3"]), "{members}");
     cluster.put(&[0], "through the new member");
+    registers_follow_the_new_voter(&cluster);
+    backups_list_the_present_members(&mut cluster);
+}
+
+const REGISTER: &str = "/registers/default/limit";
+
+fn write_register(cluster: &Cluster, place: usize, value: &str) {
+    until("the register is written", || {
+        cluster.request(place, "PUT", REGISTER, value).filter(|it| it.0 < 300)
+    });
+}
+
+fn read_register(cluster: &Cluster, place: usize) -> String {
+    until("the register is read", || cluster.request(place, "GET", REGISTER, "").filter(|it| it.0 == 200)).1
+}
+
+fn registers_follow_the_new_voter(cluster: &Cluster) {
     until("the new voter keeps the registers too", || {
         let store: Value =
             serde_json::from_str(&cluster.request(0, "GET", "/registers/default", "")?.1).ok()?;
         (store["votes"] == true && store["changing"] == false).then_some(())
     });
-    write(&cluster, 0, "600");
-    assert!(holds(&cluster, 2, "600"));
+    write_register(cluster, 0, "600");
+    assert_eq!(read_register(cluster, 2), "600");
+}
 
-    // The members come from the log. Neither file lists them: that of node-3 has node-2, that of node-1 no other node.
-    let members_in_backup = |file: &Path, source: [&str; 2]| {
-        let output = Command::new(BINARY).args(["backup", "--json"]).arg(file).args(source).output().unwrap();
+/// The members come from the log. Neither file lists them: that of node-3 has node-2, that of node-1 no other node.
+fn backups_list_the_present_members(cluster: &mut Cluster) {
+    let root = cluster.root.path().to_owned();
+    let members = |file: &str, source: [&str; 2]| {
+        let mut command = Command::new(BINARY);
+        let output = command.args(["backup", "--json"]).arg(root.join(file)).args(source).output().unwrap();
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         serde_json::from_slice::<Value>(&output.stdout).unwrap()["members"].clone()
     };
-    let running = members_in_backup(&cluster.root.path().join("running.backup"), ["--addr", &last]);
+    let running = members("running.backup", ["--addr", &format!("127.0.0.1:{}", cluster.http(2))]);
     cluster.kill(0);
-    let file = cluster.root.path().join("stopped.backup");
-    let stopped = members_in_backup(&file, ["--config", config.to_str().unwrap()]);
-    assert_eq!([&running, &stopped], [&members["members"]["voters"]; 2]);
+    let stopped = members("stopped.backup", ["--config", root.join("node-1.toml").to_str().unwrap()]);
+    assert_eq!([&running, &stopped], [&serde_json::json!(["node-1", "node-3"]); 2]);
 }
 
 #[test]

@@ -175,12 +175,12 @@ pub(crate) fn idempotency_key(request: &HttpRequest) -> Result<Option<String>, F
     key.transpose()
 }
 
-/// Refuses the header on a route that cannot recognise a retry: its sender would take a retry for safe.
+/// Refuses the header on a route that cannot recognise a retry: the client would assume that a retry is safe.
 pub(crate) fn refuse_idempotency_key(request: &HttpRequest) -> Result<(), Fault> {
     if request.headers().contains_key("Idempotency-Key") {
         return Err(malformed(
             "Idempotency-Key",
-            "only maps recognise a retry, here it would take effect again",
+            "only maps recognise a retry, so leave the header out; a retry here would take effect again",
         ));
     }
     Ok(())
