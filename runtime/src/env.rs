@@ -38,7 +38,7 @@ pub trait Clock: Send + Sync + 'static {
         self.now()
     }
 
-    /// Time since the Unix epoch, for logs and certificates only: no decision rests on it.
+    /// Time since the Unix epoch, for logs, certificates and programs: no decision of a protocol rests on it.
     fn wall(&self) -> Duration;
 }
 

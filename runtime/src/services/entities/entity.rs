@@ -1,8 +1,9 @@
 //! What an entity is: a state that changes by events only, and what it answers to messages.
 
+use std::any::{Any, type_name};
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use serde::Serialize;
@@ -10,9 +11,11 @@ use serde::de::DeserializeOwned;
 
 use crate::actor::{Accepts, RemoteMessage, number_of};
 use crate::error::Cause;
+use crate::scope::{AnyNode, DecodeGuard};
 use crate::services::entities::change::Deed;
 use crate::services::entities::outbox::Posted;
-use crate::wire::{Form, Unwritten, encode_within};
+use crate::services::entities::settings::Settings;
+use crate::wire::{Form, Unwritten, decode, encode_within};
 
 /// Maximum size of an encoded event, and of the encoded state of an entity, in bytes. One message may change three times as much.
 pub const EVENT_BYTES_MAX: usize = 1 << 20;
@@ -55,9 +58,21 @@ pub(super) struct Turn {
     /// The entity's kind and id.
     pub(super) name: Name,
     pub(super) token: u64,
+    pub(super) now: SystemTime,
+    /// The number of the entity's last event.
+    pub(super) event_number: u64,
+    pub(super) settings: Settings,
+    /// The node to which references in events are bound.
+    pub(super) node: Option<AnyNode>,
     pub(super) deeds: Vec<Deed>,
     /// Why nothing of it can take effect.
     pub(super) fault: Option<Cause>,
+}
+
+impl Turn {
+    pub(super) const fn new(name: Name, now: SystemTime, settings: Settings) -> Self {
+        Self { name, token: 0, now, event_number: 0, settings, node: None, deeds: Vec::new(), fault: None }
+    }
 }
 
 /// The kind and the id of an entity, as `kind/id`.
@@ -66,18 +81,30 @@ pub(super) type Name = Arc<str>;
 impl<E: Entity> Live<'_, E> {
     /// Lets an event happen: the state has changed when this returns, and the change is kept.
     ///
-    /// If the event cannot be encoded or is larger than [`EVENT_BYTES_MAX`], the whole message fails and changes nothing.
+    /// The event is applied as it reads back from its stored bytes. If it does not read back, or is larger than [`EVENT_BYTES_MAX`], the whole
+    /// message fails and changes nothing.
     pub fn persist(&mut self, event: E::Event) {
-        match encoded(&event) {
-            Ok(bytes) => self.turn.deeds.push(Deed::Event(bytes)),
-            Err(cause) => self.turn.fault = Some(cause),
+        let bound = DecodeGuard::enter(&mut self.turn.node, None);
+        let stored = stored(&event);
+        drop(bound);
+        self.turn.event_number += 1;
+        match stored {
+            Ok((bytes, read)) => {
+                self.turn.deeds.push(Deed::Event(bytes));
+                self.state.apply(read);
+            }
+            Err(cause) => {
+                self.turn.fault = Some(cause);
+                // The rest of the handler may rely on the change.
+                self.state.apply(event);
+            }
         }
-        self.state.apply(event);
     }
 
     /// Deletes the entity with all its events. The next message finds it as new.
     pub fn delete(&mut self) {
         self.turn.deeds.push(Deed::Delete);
+        self.turn.event_number = 0;
         *self.state = E::default();
     }
 
@@ -111,14 +138,25 @@ impl<E: Entity> Live<'_, E> {
         }
     }
 
+    /// The same at a date, as [`Live::now`] counts. A date in the past is due at once.
+    pub fn remind_at<M>(&mut self, name: &str, at: SystemTime, message: M)
+    where
+        E: Receive<M>,
+        M: RemoteMessage,
+    {
+        // Reminders count whole milliseconds, and none may come early.
+        let after = at.duration_since(self.turn.now).unwrap_or_default();
+        self.remind(name, after.saturating_add(Duration::from_nanos(999_999)), message);
+    }
+
     /// Takes [`Live::remind`] back.
     pub fn forget(&mut self, name: &str) {
         self.turn.deeds.push(Deed::Forget(name.to_owned()));
     }
 
     fn posted<M: RemoteMessage>(&mut self, to: String, message: &M) -> Option<Posted> {
-        match encoded(message) {
-            Ok(body) => Some(Posted { to, message: number_of(M::ID), body }),
+        match stored(message) {
+            Ok((body, _)) => Some(Posted { to, message: number_of(M::ID), body }),
             Err(cause) => {
                 self.turn.fault = Some(cause);
                 None
@@ -130,6 +168,34 @@ impl<E: Entity> Live<'_, E> {
     #[must_use]
     pub fn id(&self) -> &str {
         id_of(&self.turn.name)
+    }
+
+    /// The time on the host's clock, constant during one message. It can go back when the entity moves to another host.
+    ///
+    /// [`Entity::apply`] has no clock: put the time into the event.
+    #[must_use]
+    pub fn now(&self) -> SystemTime {
+        self.turn.now
+    }
+
+    /// The number of the entity's last event. It is 0 for a new or deleted entity, and each [`Live::persist`] adds 1.
+    #[must_use]
+    pub fn event_number(&self) -> u64 {
+        self.turn.event_number
+    }
+
+    /// The settings of this type that the host gave to [`Kinds::with_settings`](super::Kinds::with_settings).
+    ///
+    /// # Panics
+    /// If it gave none. The message fails and changes nothing.
+    #[must_use]
+    pub fn settings<T: Any + Send + Sync>(&self) -> Arc<T> {
+        self.turn.settings.find().unwrap_or_else(|| {
+            panic!(
+                "this host has no settings of type {}: give them to Kinds::with_settings",
+                type_name::<T>()
+            )
+        })
     }
 
     /// Grows with each node that takes the entity over. A storage outside the cluster that refuses smaller numbers than it has seen is safe from an
@@ -173,6 +239,19 @@ pub(super) fn id_of(name: &str) -> &str {
 /// The kind in a name.
 pub(super) fn kind_of(name: &str) -> &str {
     name.split_once('/').map_or(name, |(kind, _)| kind)
+}
+
+/// The bytes of a value that is to be stored, and the value that they read back as.
+pub(super) fn stored<T: Serialize + DeserializeOwned>(value: &T) -> Result<(Bytes, T), Cause> {
+    let bytes = encoded(value)?;
+    let read = decode(&bytes, usize::MAX).map_err(|error| {
+        tracing::error!(
+            r#type = type_name::<T>(), %error,
+            "an entity's value is not stored, because it does not read back: nest it less deeply, or change its serde attributes"
+        );
+        Cause::Encode
+    })?;
+    Ok((bytes, read))
 }
 
 /// An event or a state as it is kept: with the names of its fields, which later versions may add to.

@@ -1,5 +1,7 @@
 //! How a region handles a message: finds or wakes the entity, lets it answer, and holds the answer back with what has changed.
 
+use std::time::UNIX_EPOCH;
+
 use bytes::{Bytes, BytesMut};
 use synod_protocols::shard::{Arrival, LetterId, Receipts};
 
@@ -8,9 +10,10 @@ use crate::services::entities::batch::Ticket;
 use crate::services::entities::change::{Change, Deed};
 use crate::services::entities::entity::{ID_BYTES_MAX, Name, Turn, id_of, kind_of};
 use crate::services::entities::kinds::{Failed, Received};
+use crate::services::entities::numbering::{count_in, counter_of, set_count};
 use crate::services::entities::parcel::{Answered, Call, put_answer, take_answer};
 use crate::services::entities::record::Record;
-use crate::services::entities::region::{Held, Letter, Region};
+use crate::services::entities::region::{Held, Host, Letter, Region};
 use crate::services::entities::residents::Resident;
 
 /// After how many events, or bytes of them, the state is saved in their place.
@@ -71,8 +74,8 @@ impl Region {
             return 0;
         }
         let resident = self.residents.find(name, now).expect("it is awake");
-        let token = self.tenure.map_or(0, |tenure| tenure.0);
-        let mut turn = Turn { name: resident.name.clone(), token, deeds: Vec::new(), fault: None };
+        let (mut turn, saved) = (self.host.turn(resident), resident.saved);
+        turn.token = self.tenure.map_or(0, |tenure| tenure.0);
         let limit = self.host.system.core.settings.limits.message_bytes_max;
         let received =
             Received { message: call.message, body: &call.body, decoder: &mut self.decoder, limit };
@@ -94,6 +97,9 @@ impl Region {
                 }
                 ticket.into_iter().for_each(|ticket| self.counter.hold(letter.id, ticket));
                 let mut changes = changes(letter, &answer, turn);
+                if resident.saved != saved {
+                    changes.push(set_count(name, resident.saved));
+                }
                 if !changes.is_empty() {
                     changes.extend(self.arrived.drain(..).map(Change::Arrived));
                 }
@@ -143,7 +149,10 @@ impl Region {
             refused(Cause::Decode)
         })?;
         let events = record.as_ref().map(Record::unsaved).unwrap_or_default();
-        self.residents.add(name.into(), entity, events, self.host.system.core.now());
+        let counter = record.filter(|record| record.read().0.is_some()).map(|_| counter_of(name));
+        let counter = counter.and_then(|name| self.journal.inspect(|journal| journal.find(&name)));
+        let saved = counter.as_ref().map_or(0, count_in);
+        self.residents.add(name.into(), entity, events, saved, self.host.system.core.now());
         Ok(())
     }
 
@@ -154,6 +163,17 @@ impl Region {
         self.residents.remove(name);
         if !self.owner.is_settled(changed) {
             self.parked.insert(name.clone(), (changed, Vec::new()));
+        }
+    }
+}
+
+impl Host {
+    fn turn(&self, resident: &Resident) -> Turn {
+        let now = UNIX_EPOCH + self.system.env().clock.wall();
+        Turn {
+            event_number: resident.saved + u64::from(resident.events.0),
+            node: Some(self.system.core.clone()),
+            ..Turn::new(resident.name.clone(), now, self.kinds.settings.clone())
         }
     }
 }
@@ -191,5 +211,6 @@ fn save_if_due(resident: &mut Resident, turn: &mut Turn) -> Result<(), Cause> {
         (events, bytes) = (0, 0);
     }
     resident.events = (events, bytes);
+    resident.saved = turn.event_number - u64::from(events);
     Ok(())
 }

@@ -70,7 +70,7 @@ impl Journal {
 
     /// How many entities have something that is kept.
     pub(super) fn len(&self) -> usize {
-        self.shelf.len()
+        self.shelf.entities()
     }
 
     /// The messages that its entities have sent.

@@ -1,5 +1,6 @@
 //! The kinds of entities that a program has, each with its type and the messages that it receives.
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
@@ -8,8 +9,9 @@ use bytes::{Bytes, BytesMut};
 
 use crate::actor::{Interface, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
-use crate::services::entities::entity::{Entity, KIND_RULE, Live, Receive, Turn, encoded, is_kind};
+use crate::services::entities::entity::{Entity, KIND_RULE, Live, Receive, Turn, is_kind, stored};
 use crate::services::entities::record::Record;
+use crate::services::entities::settings::Settings;
 use crate::wire::{Decoder, Form, decode, encode};
 
 /// An interface all of whose messages the entity `E` receives. `interface!` implements it.
@@ -59,6 +61,7 @@ pub struct Kinds {
     kinds: BTreeMap<String, Arc<dyn Kind>>,
     /// Those that clients outside the cluster may call.
     open: BTreeSet<String>,
+    pub(super) settings: Settings,
     /// Names that are none, or are given twice.
     pub(super) mistake: Option<String>,
 }
@@ -87,6 +90,13 @@ impl Kinds {
             self.mistake.get_or_insert(format!("no kind of entities is called {kind:?}"));
         }
         self.open.insert(kind.to_owned());
+        self
+    }
+
+    /// With settings that entities of all kinds read by [`Live::settings`]. A second value of the same type replaces the first.
+    #[must_use]
+    pub fn with_settings<T: Any + Send + Sync>(mut self, settings: Arc<T>) -> Self {
+        self.settings.insert(settings);
         self
     }
 
@@ -181,6 +191,6 @@ impl<E: Entity> Awake for Resident<E> {
     }
 
     fn state(&self) -> Result<Bytes, Cause> {
-        encoded(&self.state)
+        stored(&self.state).map(|(bytes, _)| bytes)
     }
 }

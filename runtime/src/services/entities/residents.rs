@@ -16,6 +16,8 @@ pub(super) struct Resident {
     pub(super) changed: u64,
     /// How many events were persisted since the last state, and their bytes.
     pub(super) events: (u32, usize),
+    /// How many events the last state replaces.
+    pub(super) saved: u64,
     used: Timestamp,
     /// Tells it from an earlier one of the same name.
     number: u64,
@@ -49,11 +51,18 @@ impl Residents {
         self.by_name.contains_key(name)
     }
 
-    pub(super) fn add(&mut self, name: Name, entity: Box<dyn Awake>, events: (u32, usize), now: Timestamp) {
+    pub(super) fn add(
+        &mut self,
+        name: Name,
+        entity: Box<dyn Awake>,
+        events: (u32, usize),
+        saved: u64,
+        now: Timestamp,
+    ) {
         self.count += 1;
         let number = self.count;
         self.queue.push_back(Place { name: name.clone(), seen: now, number });
-        let resident = Resident { name: name.clone(), entity, changed: 0, events, used: now, number };
+        let resident = Resident { name: name.clone(), entity, changed: 0, events, saved, used: now, number };
         self.by_name.insert(name, resident);
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::address::stable_hash;
+use crate::services::entities::numbering::is_counter;
 use crate::services::entities::pages::Page;
 use crate::services::entities::record::Record;
 
@@ -25,11 +26,19 @@ pub(super) struct Shelf {
     /// The bytes in memory that could be paged out.
     bytes: usize,
     has_pages: bool,
+    /// How many of the records count events, and are no entity's.
+    counters: usize,
 }
 
 impl Default for Shelf {
     fn default() -> Self {
-        Self { buckets: vec![Arc::default(); BUCKETS], queue: VecDeque::new(), bytes: 0, has_pages: false }
+        Self {
+            buckets: vec![Arc::default(); BUCKETS],
+            queue: VecDeque::new(),
+            bytes: 0,
+            has_pages: false,
+            counters: 0,
+        }
     }
 }
 
@@ -44,7 +53,10 @@ impl Shelf {
         let bucket = Arc::make_mut(&mut self.buckets[bucket_of(entity)]);
         let (record, is_queued) = match bucket.get_mut(entity) {
             Some(found) => found,
-            None => bucket.entry(entity.into()).or_default(),
+            None => {
+                self.counters += usize::from(is_counter(entity));
+                bucket.entry(entity.into()).or_default()
+            }
         };
         self.bytes -= weight(record);
         change(record);
@@ -57,6 +69,7 @@ impl Shelf {
     pub(super) fn remove(&mut self, entity: &str) {
         if let Some((record, _)) = Arc::make_mut(&mut self.buckets[bucket_of(entity)]).remove(entity) {
             self.bytes -= weight(&record);
+            self.counters -= usize::from(is_counter(entity));
         }
         // The names of deleted entities must not add up.
         if self.queue.len() > BATCH_MAX.0 + 2 * self.len() {
@@ -102,6 +115,11 @@ impl Shelf {
     }
 
     /// How many entities have something that is kept.
+    pub(super) fn entities(&self) -> usize {
+        self.len() - self.counters
+    }
+
+    /// How many records there are.
     pub(super) fn len(&self) -> usize {
         self.buckets.iter().map(|bucket| bucket.len()).sum()
     }
