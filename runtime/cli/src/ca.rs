@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use synod::transport::{
-    AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, Certificate, IdentityError, PeerName, Role, Validity, pem,
+    AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, Certificate, PeerName, Role, Validity, pem,
 };
 
 use crate::failure::Failure;
@@ -207,12 +207,6 @@ fn outlives(end: SystemTime, authority: SystemTime) -> Option<String> {
     Some(format!(
         "is valid until {end}, but its authority until {authority} only: nodes refuse it from then on, unless `synod ca init` has made another one before"
     ))
-}
-
-impl From<IdentityError> for Failure {
-    fn from(error: IdentityError) -> Self {
-        Self::new(error.to_string())
-    }
 }
 
 /// Writes the certificates of authorities of one cluster to a file that was not there.

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use synod_transport::{PeerName, check_endpoint};
 
 use crate::node::complaint::Complaint;
@@ -15,7 +16,7 @@ use crate::node::config::{
     BackupAccess, ConfigError, HttpConfig, KvConfig, LinkConfig, NodeConfig, Override, RaftConfig, TlsConfig,
 };
 use crate::node::founders::Founders;
-use crate::node::overrides::{from_environment, put, set};
+use crate::node::overrides::{from_environment, is_in_section, put, set};
 use crate::node::profile::Profile;
 use crate::node::redis::Redis;
 use crate::storage::DamagedLog;
@@ -52,7 +53,8 @@ impl NodeConfig {
             reason: told(text, &error),
         };
         let mut table: toml::Table = toml::from_str(text).map_err(syntax)?;
-        for change in overrides {
+        table.remove("app");
+        for change in overrides.iter().filter(|change| !is_in_section(&change.key)) {
             set(&mut table, change, |value| fits(&change.key, value))?;
         }
         let file: FileConfig = table.clone().try_into().map_err(|error: toml::de::Error| {
@@ -70,7 +72,7 @@ impl NodeConfig {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the one place where the environment is read")]
-fn with_environment(overrides: &[Override]) -> Result<Vec<Override>, ConfigError> {
+pub(super) fn with_environment(overrides: &[Override]) -> Result<Vec<Override>, ConfigError> {
     let mut all = from_environment(std::env::vars_os())?;
     all.extend_from_slice(overrides);
     Ok(all)
@@ -121,7 +123,7 @@ fn is_for_a_shell(path: &str) -> bool {
 }
 
 /// What is wrong with a text, and in which line where that is known.
-fn told(text: &str, error: &toml::de::Error) -> String {
+pub(super) fn told(text: &str, error: &toml::de::Error) -> String {
     let Some(span) = error.span() else { return error.to_string().trim().replace('\n', " ") };
     let line = 1 + text.bytes().take(span.start).filter(|byte| *byte == b'\n').count();
     format!("line {line}: {}", error.message().replace('\n', " "))
@@ -157,6 +159,8 @@ struct FileConfig {
     zone: String,
     #[serde(default)]
     roles: Lot,
+    #[serde(default, rename = "app")]
+    _app: IgnoredAny,
 }
 
 /// Texts, or one alone.
@@ -201,6 +205,7 @@ struct Listen {
     quic: String,
     http: Option<String>,
     redis: Option<String>,
+    app: Option<String>,
     advertise: Option<String>,
 }
 
@@ -259,6 +264,9 @@ impl FileConfig {
         if let Some(endpoint) = &self.listen.advertise {
             check_endpoint(endpoint)
                 .map_err(|error| complaint.about("listen.advertise", error.to_string()))?;
+        }
+        if let Some(address) = &self.listen.app {
+            complaint.address("listen.app", address)?;
         }
         let profile = Profile {
             endpoint: self.listen.advertise,

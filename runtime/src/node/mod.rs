@@ -17,6 +17,7 @@ mod pairs;
 mod possible;
 mod profile;
 mod redis;
+mod section;
 mod service;
 
 pub use drivers::KeysError;

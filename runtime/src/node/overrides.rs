@@ -3,13 +3,13 @@
 //! By key, before anything is checked; what a value may be is the file's to say, and how its text is read that of `kind`.
 
 use std::collections::BTreeMap;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 
 use crate::node::config::{ConfigError, Override};
 use crate::node::kind::Kind;
 
 /// Every key there is, but for those that name peers.
-pub(super) const KEYS: [&str; 56] = [
+pub(super) const KEYS: [&str; 57] = [
     "cluster",
     "node",
     "directory",
@@ -17,6 +17,7 @@ pub(super) const KEYS: [&str; 56] = [
     "listen.quic",
     "listen.http",
     "listen.redis",
+    "listen.app",
     "listen.advertise",
     "http.allow_clear_text",
     "http.certificate",
@@ -68,6 +69,14 @@ pub(super) const KEYS: [&str; 56] = [
     "roles",
 ];
 
+/// The sections that other types than `NodeConfig` read.
+const SECTIONS: [&str; 1] = ["app"];
+
+/// Whether a key is in a section that `NodeConfig` skips.
+pub(super) fn is_in_section(key: &str) -> bool {
+    key.split_once('.').is_some_and(|(section, _)| SECTIONS.contains(&section))
+}
+
 /// The overrides that variables amount to, in the order of their keys. An empty variable is not set: that is how compose files and
 /// templates hand on what nobody has given.
 ///
@@ -85,7 +94,9 @@ pub(super) fn from_environment(
     for (name, value) in variables {
         let Some(name) = name.to_str() else { continue };
         let known = names.get(name).map(|key| (*key).to_owned());
-        let Some(key) = known.or_else(|| misnamed(name)) else { continue };
+        let Some(key) = known.or_else(|| in_section(name, &value)).or_else(|| misnamed(name)) else {
+            continue;
+        };
         let origin = format!("environment variable {name}");
         match value.into_string() {
             Ok(value) if value.trim().is_empty() => {}
@@ -95,6 +106,18 @@ pub(super) fn from_environment(
     }
     found.sort_by(|a, b| a.key.cmp(&b.key));
     Ok(found)
+}
+
+/// The key in a section that a variable sets: `SYNOD_APP_MAIL__RETRY_MS` sets `app.mail.retry_ms`.
+fn in_section(name: &str, value: &OsStr) -> Option<String> {
+    let name = name.strip_prefix("SYNOD_")?.to_lowercase();
+    let (section, key) = name.split_once('_').filter(|(section, _)| SECTIONS.contains(section))?;
+    // Kubernetes announces a service called synod-app with variables of these forms.
+    let is_port =
+        key.strip_prefix("port_").is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
+    let is_link = key == "port" && value.to_string_lossy().contains("://");
+    let is_service = is_port || is_link || key == "service_host" || key.starts_with("service_port");
+    (!is_service).then(|| format!("{section}.{}", key.replace("__", ".")))
 }
 
 /// The key that a variable seems to mean, though there is none.
@@ -162,6 +185,20 @@ mod tests {
         let text = |bytes: &[u8]| OsString::from_vec(bytes.to_vec());
         from_environment(variables.iter().map(|(name, value)| (text(name), text(value))))
             .map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn variables_set_keys_of_a_section_unless_kubernetes_made_them() {
+        let found = environment(&[
+            (b"SYNOD_APP_MAIL__RETRY_MS", b"5"),
+            (b"SYNOD_APP_PORT", b"25"),
+            (b"SYNOD_APP_PORT", b"tcp://10.0.0.1:8000"),
+            (b"SYNOD_APP_PORT_8000_TCP", b"tcp://10.0.0.1:8000"),
+            (b"SYNOD_APP_SERVICE_HOST", b"10.0.0.1"),
+            (b"SYNOD_APP_SERVICE_PORT", b"8000"),
+        ]);
+        let found: Vec<_> = found.unwrap().into_iter().map(|it| format!("{}={}", it.key, it.value)).collect();
+        assert_eq!(found, ["app.mail.retry_ms=5", "app.port=25"]);
     }
 
     #[test]

@@ -81,9 +81,16 @@ pub(crate) const LAWS: &[Law] = &[
     },
     Law { package: "synod-gateway", floor: 2, house: &["synod"], outside: Outside::Except(OF_LOWER_FLOORS) },
     Law {
-        package: "synod-cli",
+        package: "synod-app",
         floor: 3,
         house: &["synod", "synod-gateway"],
+        outside: Outside::Except(OF_LOWER_FLOORS),
+    },
+    Law { package: "shop", floor: 4, house: &["synod-app"], outside: Outside::Except(OF_LOWER_FLOORS) },
+    Law {
+        package: "synod-cli",
+        floor: 4,
+        house: &["synod", "synod-gateway", "synod-app"],
         outside: Outside::Except(OF_LOWER_FLOORS),
     },
     Law {

@@ -1,21 +1,12 @@
 //! The options of `synod backup`, and which of its deeds they ask for.
 
-use std::fs::File;
-use std::io::BufReader;
-use std::path::{Path, PathBuf};
-
 use clap::Args;
-use synod::node::{KV, NodeConfig};
-use synod::services::kv::Map;
-use synod::storage::{BackupHeader, BackupReader};
+use synod_app::cli::backup::{BackupOptions, Target};
 
-use super::copy::{bar, reading};
 use super::online;
-use super::report::Report;
-use super::target::Target;
 use crate::client::{Connection, Whose};
 use crate::failure::Failure;
-use crate::output::{Form, note, print, print_json};
+use crate::output::Form;
 
 /// Saves a map to a file, or checks such a file.
 ///
@@ -26,15 +17,8 @@ use crate::output::{Form, note, print, print_json};
   synod backup shop.backup
   synod backup shop.backup --check")]
 pub(crate) struct BackupCommand {
-    /// Backup file. It appears when it is complete, and never replaces an existing file.
-    file: PathBuf,
-    /// Check an existing backup, and show what it contains.
-    #[arg(long)]
-    check: bool,
-    /// Take the backup from the directory of a stopped node with this configuration file. If all nodes are stopped, back up a
-    /// majority, and keep the file with the highest term, then index.
-    #[arg(long, value_name = "FILE", conflicts_with = "check")]
-    config: Option<PathBuf>,
+    #[command(flatten)]
+    options: BackupOptions,
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
@@ -47,57 +31,7 @@ impl BackupCommand {
     /// # Errors
     /// One sentence on what was refused, is damaged, or did not answer.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        let (header, bytes) = if self.check {
-            check(&self.file)?
-        } else {
-            let target = Target::new(&self.file)?;
-            let taken = match &self.config {
-                Some(config) => take_resting(config, self.whose.group.as_deref(), &target)?,
-                None => online::take(&self.connection.of(&self.whose), &target)?,
-            };
-            target.keep()?;
-            taken
-        };
-        let report = Report::new(&self.file, header, bytes);
-        match form {
-            Form::People => print(report.text()),
-            Form::Programs => print_json(&report),
-        }
+        let online = |target: &Target| online::take(&self.connection.of(&self.whose), target);
+        self.options.run(form, self.whose.group.as_deref(), online)
     }
-}
-
-fn take_resting(config: &Path, group: Option<&str>, target: &Target) -> Result<(BackupHeader, u64), Failure> {
-    let node = NodeConfig::from_file(config, &[]).map_err(|error| Failure::new(error.to_string()))?;
-    let taken = actix_rt::System::new().block_on(async {
-        let service = match group {
-            None => KV.to_owned(),
-            // As the list has it, for nodes that do not hold the list.
-            Some(name) if name.contains('/') => format!("{KV}/{name}"),
-            Some(name) => {
-                let known =
-                    node.service_of_group(name).await.map_err(|fault| Failure::new(fault.to_string()))?;
-                known.ok_or_else(|| Failure::new(format!("{} knows no group {name}", node.node)))?
-            }
-        };
-        let taken = node.back_up(&service, Map::default(), target.part()).await;
-        taken.map_err(|fault| Failure::new(fault.to_string()))
-    })?;
-    if taken.may_lack_the_end {
-        note(format_args!(
-            "synod: the log of {} was damaged, and the group has not taken the node in since: \
-             the last writes that it acknowledged may be missing; prefer a backup of another node",
-            node.node
-        ));
-    }
-    Ok((taken.header, taken.length))
-}
-
-fn check(file: &Path) -> Result<(BackupHeader, u64), Failure> {
-    let opened = File::open(file).map_err(|error| Failure::at(file, "read it", error))?;
-    let length = opened.metadata().map_err(|error| Failure::at(file, "read it", error))?.len();
-    let bar = bar(Some(length), "verifying");
-    let verified =
-        BackupReader::open(reading(BufReader::new(opened), &bar), file).and_then(BackupReader::verify);
-    bar.finish_and_clear();
-    Ok((verified.map_err(|fault| Failure::new(fault.to_string()))?, length))
 }

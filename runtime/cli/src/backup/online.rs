@@ -7,11 +7,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use synod::storage::{BackupFault, BackupHeader, BackupReader};
+use synod_app::cli::backup::{Target, bar, reading};
 use ureq::Agent;
 use ureq::http;
 
-use super::copy::{bar, reading};
-use super::target::Target;
 use crate::client::{Connection, Endpoint};
 use crate::failure::Failure;
 use crate::output::note;

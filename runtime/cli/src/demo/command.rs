@@ -1,12 +1,11 @@
 //! The life of a demo: prepare, start, show until somebody says stop, end.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use tempfile::TempDir;
 
 use super::row::{Process, Row};
 use super::sample::{History, Sampler};
@@ -15,8 +14,8 @@ use crate::client::seconds;
 use crate::duration::readable;
 use crate::ends::stop_requests;
 use crate::failure::Failure;
-use crate::output::{Form, note};
-use crate::processes::{Children, Place, consecutive_http, last_words, prepare, quic_ports};
+use crate::output::Form;
+use crate::processes::{CLUSTER, Children, Place, Root, consecutive_http, last_words, prepare, quic_ports};
 
 const TICK: Duration = Duration::from_secs(1);
 /// Until the cluster is ready there is more to see.
@@ -51,7 +50,7 @@ impl DemoCommand {
     /// When it cannot start; everything that was started is stopped.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
         let stop = stop_requests()?;
-        let root = Root::open(self.dir.as_deref())?;
+        let root = Root::open(self.dir.as_deref(), CLUSTER)?;
         let http = consecutive_http(self.port, self.nodes)?;
         let quic = quic_ports(root.path(), self.nodes)?;
         let places = Place::all(root.path(), &http, &quic);
@@ -81,12 +80,6 @@ impl DemoCommand {
         root.close(&foreign);
         result
     }
-}
-
-/// The directory of a demo.
-enum Root {
-    Kept(PathBuf),
-    Temporary(TempDir),
 }
 
 /// The last that was told of a node's process.
@@ -202,35 +195,6 @@ impl Demo {
     }
 }
 
-impl Root {
-    fn open(directory: Option<&Path>) -> Result<Self, Failure> {
-        let Some(directory) = directory else {
-            let temporary = tempfile::Builder::new().prefix("synod-demo-").tempdir();
-            return temporary
-                .map(Self::Temporary)
-                .map_err(|error| Failure::new(format!("cannot make a temporary directory: {error}")));
-        };
-        let made = std::fs::create_dir_all(directory).and_then(|()| directory.canonicalize());
-        made.map(Self::Kept).map_err(|error| Failure::at(directory, "make the directory", error))
-    }
-
-    fn path(&self) -> &Path {
-        match self {
-            Self::Kept(path) => path,
-            Self::Temporary(directory) => directory.path(),
-        }
-    }
-
-    /// Removes a temporary directory, unless a node still lives in it.
-    fn close(self, living: &[String]) {
-        if let Self::Temporary(directory) = self
-            && !living.is_empty()
-        {
-            note(format_args!("synod: {} is kept for the node that runs", directory.keep().display()));
-        }
-    }
-}
-
 /// What to try.
 fn invitation(places: &[Place], took: Duration) -> String {
     let first = places[0].http;
@@ -253,7 +217,8 @@ mod tests {
     #[test]
     fn the_invitation_names_the_first_and_the_last_node() {
         let http = ["127.0.0.1:8080", "127.0.0.1:8081"].map(|address| address.parse().unwrap());
-        let text = invitation(&Place::all(Path::new("/d"), &http, &[1, 2]), Duration::from_millis(1234));
+        let text =
+            invitation(&Place::all(std::path::Path::new("/d"), &http, &[1, 2]), Duration::from_millis(1234));
         assert!(
             text.starts_with("ready after 1.23 s;")
                 && text.contains("8080/kv/greeting")

@@ -8,11 +8,11 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use rustix::io::Errno;
 use tempfile::NamedTempFile;
 
-use crate::failure::Failure;
+use crate::cli::failure::Failure;
 
 /// A file that is not there yet. Dropped before it is kept, it leaves nothing.
 #[derive(Debug)]
-pub(super) struct Target {
+pub struct Target {
     file: PathBuf,
     /// Nobody else's, whoever writes a backup to the same name, and readable by nobody but its owner: it holds everything.
     part: NamedTempFile,
@@ -41,7 +41,7 @@ impl Target {
     }
 
     /// Where it is until it is kept.
-    pub(super) fn part(&self) -> &Path {
+    pub fn part(&self) -> &Path {
         self.part.path()
     }
 
@@ -49,7 +49,7 @@ impl Target {
     ///
     /// # Errors
     /// As the operating system says.
-    pub(super) fn begin(&self) -> Result<&File, Failure> {
+    pub fn begin(&self) -> Result<&File, Failure> {
         let mut part = self.part.as_file();
         let emptied = part.set_len(0).and_then(|()| part.rewind());
         emptied.map_err(|error| Failure::at(self.part(), "write it", error))?;

@@ -10,12 +10,12 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::layout::Place;
-use crate::failure::Failure;
+use crate::cli::failure::Failure;
 
 const POLL: Duration = Duration::from_millis(20);
 
 /// The processes, one for each place. Dropping them stops them.
-pub(crate) struct Children {
+pub struct Children {
     children: Vec<Running>,
     grace: Duration,
 }
@@ -26,11 +26,11 @@ struct Running {
 }
 
 impl Children {
-    /// Starts a process for each place; what it says on standard error goes to the place's log.
+    /// Starts a process for each place; its output goes to the place's log.
     ///
     /// # Errors
     /// Names the file that could not be opened or run; what was started is stopped.
-    pub(crate) fn start(
+    pub fn start(
         places: &[Place],
         grace: Duration,
         command: impl Fn(&Place) -> Command,
@@ -43,7 +43,7 @@ impl Children {
     }
 
     /// Ends the child at a place without a word, as `kill -9` does, and waits until it is gone. Gives how it had ended before, if it had.
-    pub(crate) fn kill(&mut self, place: usize) -> Option<ExitStatus> {
+    pub fn kill(&mut self, place: usize) -> Option<ExitStatus> {
         self.children[place].kill()
     }
 
@@ -51,13 +51,13 @@ impl Children {
     ///
     /// # Errors
     /// As [`Children::start`].
-    pub(crate) fn restart(&mut self, number: usize, place: &Place, command: Command) -> Result<(), Failure> {
+    pub fn restart(&mut self, number: usize, place: &Place, command: Command) -> Result<(), Failure> {
         self.children[number] = Running::start(place, command)?;
         Ok(())
     }
 
     /// Sends the child at a place a signal, unless it has ended.
-    pub(crate) fn signal(&self, place: usize, signal: Signal) {
+    pub fn signal(&self, place: usize, signal: Signal) {
         let running = &self.children[place];
         if running.ended.is_none() {
             // An error means that it has ended since.
@@ -66,17 +66,17 @@ impl Children {
     }
 
     /// The process id of the child at a place.
-    pub(crate) fn pid(&self, place: usize) -> u32 {
+    pub fn pid(&self, place: usize) -> u32 {
         self.children[place].child.id()
     }
 
     /// How the child at a place ended, if it did.
-    pub(crate) fn ended(&mut self, place: usize) -> Option<ExitStatus> {
+    pub fn ended(&mut self, place: usize) -> Option<ExitStatus> {
         self.children[place].poll()
     }
 
     /// Asks all to end, waits for the grace, and ends those that are left.
-    pub(crate) fn stop(&mut self) {
+    pub fn stop(&mut self) {
         for running in &mut self.children {
             if running.poll().is_none() {
                 // An error means that it has ended since.
@@ -102,11 +102,12 @@ impl Children {
 impl Running {
     fn start(place: &Place, mut command: Command) -> Result<Self, Failure> {
         let log = OpenOptions::new().create(true).append(true).open(place.log());
-        let log = log.map_err(|error| Failure::at(&place.log(), "write it", error))?;
+        let log = log.and_then(|log| Ok((log.try_clone()?, log)));
+        let (out, log) = log.map_err(|error| Failure::at(&place.log(), "write it", error))?;
         // Ctrl-C at a terminal is for the command alone, which then asks its children. And one that stands still when the command
         // dies is woken by the kernel, because nobody is left who could: that goes by groups.
         command.process_group(0);
-        let spawned = command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(log).spawn();
+        let spawned = command.stdin(Stdio::piped()).stdout(out).stderr(log).spawn();
         let child =
             spawned.map_err(|error| Failure::at(Path::new(command.get_program()), "run it", error))?;
         Ok(Self { child, ended: None })

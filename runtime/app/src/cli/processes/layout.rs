@@ -3,58 +3,64 @@
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-/// The cluster's name.
-pub(crate) const CLUSTER: &str = "demo";
+/// The cluster's name, unless it is an application's.
+pub const CLUSTER: &str = "demo";
 /// The directory of the authority, in the demo's.
 pub(super) const AUTHORITY: &str = "ca";
 /// The directory of the credential for clients, in the demo's, and the name it bears.
-pub(crate) const CLIENT: &str = "client";
+pub const CLIENT: &str = "client";
 
 /// One node of the demo.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Place {
+pub struct Place {
+    /// The name of its cluster.
+    pub cluster: &'static str,
     /// Its name.
-    pub(crate) name: String,
+    pub name: String,
     /// Its directory.
-    pub(crate) directory: PathBuf,
+    pub directory: PathBuf,
     /// Where it serves HTTP.
-    pub(crate) http: SocketAddr,
+    pub http: SocketAddr,
+    /// Where it serves the routes of an application.
+    pub app: Option<SocketAddr>,
     /// Where its peers reach it.
-    pub(crate) quic: SocketAddr,
+    pub quic: SocketAddr,
 }
 
 impl Place {
     /// The places of all nodes, below `root`.
-    pub(crate) fn all(root: &Path, http: &[SocketAddr], quic: &[u16]) -> Vec<Self> {
+    pub fn all(root: &Path, http: &[SocketAddr], quic: &[u16]) -> Vec<Self> {
         let place = |(number, (&http, &port)): (u16, (&SocketAddr, &u16))| {
             let name = format!("node-{number}");
-            Self { directory: root.join(&name), name, http, quic: (Ipv4Addr::LOCALHOST, port).into() }
+            let quic = (Ipv4Addr::LOCALHOST, port).into();
+            Self { cluster: CLUSTER, directory: root.join(&name), name, http, app: None, quic }
         };
         (1..).zip(http.iter().zip(quic)).map(place).collect()
     }
 
     /// Its configuration file.
-    pub(crate) fn config(&self) -> PathBuf {
+    pub fn config(&self) -> PathBuf {
         self.directory.join("node.toml")
     }
 
     /// Where it keeps its log and snapshots.
-    pub(crate) fn data(&self) -> PathBuf {
+    pub fn data(&self) -> PathBuf {
         self.directory.join("data")
     }
 
     /// What it logs.
-    pub(crate) fn log(&self) -> PathBuf {
+    pub fn log(&self) -> PathBuf {
         self.directory.join("log.txt")
     }
 
     /// The text of its configuration file, whose paths are relative to it. `way` gives where it reaches a peer.
-    pub(crate) fn text(&self, all: &[Self], way: impl Fn(&Self) -> SocketAddr) -> String {
-        let Self { name, http, quic, .. } = self;
+    pub fn text(&self, all: &[Self], way: impl Fn(&Self) -> SocketAddr) -> String {
+        let Self { cluster, name, http, quic, .. } = self;
+        let app = self.app.map(|address| format!("app = \"{address}\"\n")).unwrap_or_default();
         let mut text = format!(
             "# Written at each start.\n\
-             cluster = \"{CLUSTER}\"\nnode = \"{name}\"\ndirectory = \"data\"\n\n\
-             [listen]\nquic = \"{quic}\"\nhttp = \"{http}\"\n\n\
+             cluster = \"{cluster}\"\nnode = \"{name}\"\ndirectory = \"data\"\n\n\
+             [listen]\nquic = \"{quic}\"\nhttp = \"{http}\"\n{app}\n\
              [tls]\nauthority = \"ca.pem\"\ncertificate = \"{name}.pem\"\nkey = \"{name}-key.pem\"\n\n\
              [kv]\nclients = true\n\n\
              [peers]\n"
@@ -70,13 +76,13 @@ impl Place {
     }
 
     /// The command that starts the node by hand.
-    pub(crate) fn command(&self, binary: &Path) -> String {
+    pub fn command(&self, binary: &Path) -> String {
         format!("{} node --config {}", quoted(binary), quoted(&self.config()))
     }
 }
 
 /// A path as a shell takes it.
-fn quoted(path: &Path) -> String {
+pub(crate) fn quoted(path: &Path) -> String {
     let text = path.display().to_string();
     let plain = |c: char| c.is_ascii_alphanumeric() || "/._-+:@%,".contains(c);
     if text.chars().all(plain) { text } else { format!("'{}'", text.replace('\'', "'\\''")) }

@@ -5,7 +5,7 @@ use std::io::{IsTerminal, Read};
 use indicatif::{ProgressBar, ProgressBarIter, ProgressStyle};
 
 /// A bar for so many bytes, or for who knows how many.
-pub(crate) fn bar(bytes: Option<u64>, verb: &'static str) -> ProgressBar {
+pub fn bar(bytes: Option<u64>, verb: &'static str) -> ProgressBar {
     if !std::io::stderr().is_terminal() {
         return ProgressBar::hidden();
     }
@@ -19,6 +19,6 @@ pub(crate) fn bar(bytes: Option<u64>, verb: &'static str) -> ProgressBar {
 }
 
 /// A reader that moves the bar.
-pub(crate) fn reading<R: Read>(reader: R, bar: &ProgressBar) -> ProgressBarIter<R> {
+pub fn reading<R: Read>(reader: R, bar: &ProgressBar) -> ProgressBarIter<R> {
     bar.wrap_read(reader)
 }

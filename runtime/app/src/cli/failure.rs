@@ -3,47 +3,54 @@
 use std::fmt;
 use std::path::Path;
 
+use synod::transport::IdentityError;
+
 /// One clear sentence, without a full stop, that names what was wrong and where.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Failure {
+pub struct Failure {
     sentence: String,
     code: u8,
 }
 
 impl Failure {
     /// A failure with this sentence.
-    pub(crate) fn new(sentence: impl Into<String>) -> Self {
+    pub fn new(sentence: impl Into<String>) -> Self {
         Self { sentence: sentence.into(), code: 1 }
+    }
+
+    /// A failure with the sentence of an error.
+    pub fn of(error: impl fmt::Display) -> Self {
+        Self::new(error.to_string())
     }
 
     /// The end of a command whose output nobody reads any more. There is nothing to say, and the exit code is the one that shells
     /// report for a process that SIGPIPE ended.
-    pub(crate) fn reader_gone() -> Self {
+    pub fn reader_gone() -> Self {
         Self { sentence: String::new(), code: 128 + 13 }
     }
 
     /// The same failure with the exit code that the command promises for it.
-    pub(crate) fn with_code(self, code: u8) -> Self {
+    pub fn with_code(self, code: u8) -> Self {
         Self { code, ..self }
     }
 
     /// The same failure, of which the log has told: nothing but its code is left.
-    pub(crate) fn already_told(self) -> Self {
+    pub fn already_told(self) -> Self {
         Self { sentence: String::new(), ..self }
     }
 
     /// Whether the message was printed already.
-    pub(crate) fn is_told(&self) -> bool {
+    pub fn is_told(&self) -> bool {
         self.sentence.is_empty()
     }
 
     /// The exit code: 1 unless the command promises another.
-    pub(crate) fn code(&self) -> u8 {
+    pub fn code(&self) -> u8 {
         self.code
     }
 
     /// A failure of a deed on a file or directory.
-    pub(crate) fn at(path: &Path, deed: &str, reason: impl fmt::Display) -> Self {
+    pub fn at(path: &Path, deed: &str, reason: impl fmt::Display) -> Self {
         Self::new(format!("{}: cannot {deed}: {reason}", path.display()))
     }
 }
@@ -55,3 +62,9 @@ impl fmt::Display for Failure {
 }
 
 impl std::error::Error for Failure {}
+
+impl From<IdentityError> for Failure {
+    fn from(error: IdentityError) -> Self {
+        Self::new(error.to_string())
+    }
+}

@@ -12,17 +12,20 @@ use synod::node::{MapFate, MapRemains, NodeConfig, Remains, RestingFault};
 use synod::storage::OpenError;
 use synod::transport::PeerName;
 
-use crate::failure::Failure;
-use crate::node::STORE;
-use crate::output::{Form, print, print_json};
-use crate::table::{Align, Table};
+use crate::cli::failure::Failure;
+
+use crate::cli::output::{Form, print, print_json};
+use crate::cli::table::{Align, Table};
+
+/// The store of registers that every cluster has.
+pub(crate) const STORE: &str = "default";
 
 /// Makes one surviving node the only voter, after most voters were lost for good.
 ///
 /// Stop the node first, and copy its directory if you may want to go back. The command shows what the node has and what may be
 /// lost, and asks before it changes anything. Writes that this node never received are gone.
 #[derive(Args, Debug)]
-pub(crate) struct RecoverCommand {
+pub struct RecoverCommand {
     /// Configuration file of the surviving node.
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
@@ -48,7 +51,7 @@ impl RecoverCommand {
     ///
     /// # Errors
     /// One sentence on why nothing was changed, or that it has to be asked for again.
-    pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
+    pub fn run(self, form: Form) -> Result<(), Failure> {
         let node =
             NodeConfig::from_file(&self.config, &[]).map_err(|error| Failure::new(error.to_string()))?;
         let lost = self.lost.iter().map(|name| {

@@ -4,7 +4,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::Range;
 
-use crate::failure::Failure;
+use crate::cli::failure::Failure;
 
 /// Ports that Linux gives to nobody who connects, unless it is told to: one that is free stays so until its node listens.
 const QUIET: Range<u16> = 10_000..32_768;
@@ -13,7 +13,7 @@ const QUIET: Range<u16> = 10_000..32_768;
 ///
 /// # Errors
 /// Names the port that is taken, and the option that chooses others.
-pub(crate) fn consecutive_http(first: u16, nodes: u16) -> Result<Vec<SocketAddr>, Failure> {
+pub fn consecutive_http(first: u16, nodes: u16) -> Result<Vec<SocketAddr>, Failure> {
     let last = first.checked_add(nodes - 1).filter(|_| first > 0);
     let last =
         last.ok_or_else(|| Failure::new(format!("--port: {nodes} ports from {first} on do not exist")))?;
@@ -34,7 +34,7 @@ pub(crate) fn consecutive_http(first: u16, nodes: u16) -> Result<Vec<SocketAddr>
 ///
 /// # Errors
 /// When there are none.
-pub(crate) fn choose_http(nodes: u16) -> Result<Vec<SocketAddr>, Failure> {
+pub fn choose_http(nodes: u16) -> Result<Vec<SocketAddr>, Failure> {
     let ports = choose(nodes, |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)))?;
     Ok(ports.into_iter().map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port))).collect())
 }
@@ -43,7 +43,7 @@ pub(crate) fn choose_http(nodes: u16) -> Result<Vec<SocketAddr>, Failure> {
 ///
 /// # Errors
 /// When there are none.
-pub(crate) fn choose_quic(nodes: u16) -> Result<Vec<u16>, Failure> {
+pub fn choose_quic(nodes: u16) -> Result<Vec<u16>, Failure> {
     choose(nodes, |port| UdpSocket::bind((Ipv4Addr::LOCALHOST, port)))
 }
 
@@ -75,7 +75,7 @@ pub(super) fn check_quic(ports: &[u16]) -> Result<(), Failure> {
             let reason = format!(
                 "UDP port {port} on 127.0.0.1, for the QUIC of node-{number}, cannot be used: {error}"
             );
-            Failure::new(format!("{reason}; if a node of an earlier demo still runs, stop it"))
+            Failure::new(format!("{reason}; if a node of an earlier start still runs, stop it"))
         })?;
     }
     Ok(())

@@ -11,8 +11,8 @@ use synod::telemetry::Metrics;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
-use crate::failure::Failure;
-use crate::lines::Lines;
+use crate::cli::failure::Failure;
+use crate::process::lines::Lines;
 
 const VARIABLE: &str = "SYNOD_LOG";
 const DEFAULT: &str = "info";
@@ -30,8 +30,8 @@ pub(crate) struct Log(Lines);
 ///
 /// # Errors
 /// When the variable cannot be understood, or there is no thread that could write.
-pub(crate) fn start() -> Result<Log, Failure> {
-    let filter = filter(std::env::var_os(VARIABLE).as_deref())?;
+pub(crate) fn start(program: &str) -> Result<Log, Failure> {
+    let filter = filter(std::env::var_os(VARIABLE).as_deref(), program)?;
     let is_plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     let failed = |error: &dyn std::fmt::Display| Failure::new(format!("cannot log: {error}"));
     let lines = Lines::start(std::io::stderr()).map_err(|error| failed(&error))?;
@@ -59,9 +59,9 @@ impl Log {
     }
 
     /// Writes how the command ended as its last line, so that nobody else has to wait for standard error.
-    pub(crate) fn end(self, result: Result<(), Failure>) -> Result<(), Failure> {
+    pub(crate) fn end(self, program: &str, result: Result<(), Failure>) -> Result<(), Failure> {
         result.map_err(|failure| {
-            self.0.push(format!("synod: {failure}\n").as_bytes());
+            self.0.push(format!("{program}: {failure}\n").as_bytes());
             failure.already_told()
         })
     }
@@ -83,7 +83,7 @@ fn told(info: &PanicHookInfo<'_>) -> String {
     format!("\nthread '{}' {info}\n{trace}\n", thread.name().unwrap_or("<unnamed>"))
 }
 
-fn filter(directives: Option<&OsStr>) -> Result<EnvFilter, Failure> {
+fn filter(directives: Option<&OsStr>, program: &str) -> Result<EnvFilter, Failure> {
     let directives = directives.unwrap_or_default();
     let bad = |error: &dyn std::fmt::Display| {
         Failure::new(format!("environment variable {VARIABLE}: {}: {error}", directives.display()))
@@ -95,6 +95,7 @@ fn filter(directives: Option<&OsStr>) -> Result<EnvFilter, Failure> {
     let is_strange = |word: &&str| {
         !word.contains(['=', '[', ':'])
             && !is_level(word)
+            && *word != program.replace('-', "_")
             && !CRATES.iter().any(|name| word.starts_with(name))
     };
     if let Some(word) = text.split(',').map(str::trim).find(is_strange) {
@@ -109,11 +110,13 @@ mod tests {
 
     #[test]
     fn the_variable_is_understood_or_named() {
-        let filter = |text: &str| filter(Some(OsStr::new(text)));
-        assert_eq!(super::filter(None).unwrap().to_string(), "info");
+        let filter = |text: &str| filter(Some(OsStr::new(text)), "my-shop");
+        assert_eq!(super::filter(None, "my-shop").unwrap().to_string(), "info");
         assert_eq!(filter(" ").unwrap().to_string(), "info");
         assert_eq!(filter("warn,synod=debug").unwrap().to_string(), "synod=debug,warn");
-        assert!(filter("WARN").is_ok() && filter("synod_transport, warn").is_ok());
+        assert!(
+            filter("WARN").is_ok() && filter("my_shop").is_ok() && filter("synod_transport, warn").is_ok()
+        );
         let refusal = filter("warning").unwrap_err().to_string();
         assert!(refusal.contains("SYNOD_LOG") && refusal.contains("\"warning\" is no level"), "{refusal}");
         let refusal = filter("synod=loud").unwrap_err().to_string();

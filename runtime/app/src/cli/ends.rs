@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-use crate::failure::Failure;
-use crate::signals::Signals;
+use crate::cli::failure::Failure;
+use crate::cli::signals::Signals;
 
 /// How long after the first request others belong to it: `timeout`, supervisors and parents that forward Ctrl-C send several at once.
 const ECHO: Duration = Duration::from_secs(2);
@@ -17,14 +17,14 @@ const ECHO: Duration = Duration::from_secs(2);
 const INTERRUPTED: i32 = 130;
 
 /// The ends that are listened for.
-pub(crate) struct Ends {
+pub struct Ends {
     signals: Signals,
     holder: Option<oneshot::Receiver<()>>,
 }
 
 /// Whether the process ends when its standard input does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Input {
+pub enum Input {
     /// Standard input means nothing.
     Ignored,
     /// Whoever holds the other end keeps the process alive.
@@ -36,7 +36,7 @@ impl Ends {
     ///
     /// # Errors
     /// As the operating system says.
-    pub(crate) fn listen(input: Input) -> io::Result<Self> {
+    pub fn listen(input: Input) -> io::Result<Self> {
         let signals = Signals::catch()?;
         let holder = match input {
             Input::Ignored => None,
@@ -46,7 +46,7 @@ impl Ends {
     }
 
     /// Waits for the next end and says what it was.
-    pub(crate) async fn next(&mut self) -> &'static str {
+    pub async fn next(&mut self) -> &'static str {
         let Some(holder) = &mut self.holder else { return self.signals.next().await };
         tokio::select! {
             signal = self.signals.next() => signal,
@@ -58,7 +58,7 @@ impl Ends {
     }
 
     /// Waits for an end that insists: one that comes when the end in order has been under way for [`ECHO`].
-    pub(crate) async fn insisted(&mut self) -> &'static str {
+    pub async fn insisted(&mut self) -> &'static str {
         let begun = Instant::now();
         loop {
             let reason = self.next().await;
@@ -74,11 +74,16 @@ impl Ends {
 ///
 /// # Errors
 /// As the operating system says.
+pub fn stop_requests() -> Result<Receiver<&'static str>, Failure> {
+    stop_requests_with(Input::Ignored)
+}
+
+/// As [`stop_requests`], and the end of standard input may be a request too.
 #[expect(clippy::disallowed_methods, reason = "child processes end with their standard input")]
-pub(crate) fn stop_requests() -> Result<Receiver<&'static str>, Failure> {
+pub(crate) fn stop_requests_with(input: Input) -> Result<Receiver<&'static str>, Failure> {
     let failed = |error| Failure::new(format!("cannot catch signals: {error}"));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
-    let mut ends = runtime.block_on(async { Ends::listen(Input::Ignored) }).map_err(failed)?;
+    let mut ends = runtime.block_on(async { Ends::listen(input) }).map_err(failed)?;
     let (sender, receiver) = mpsc::channel();
     let listen = move || {
         runtime.block_on(async {

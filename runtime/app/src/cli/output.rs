@@ -5,11 +5,11 @@ use std::io::{self, Write};
 
 use serde::Serialize;
 
-use crate::failure::Failure;
+use crate::cli::failure::Failure;
 
 /// For whom.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub enum Form {
     /// Tables and sentences.
     People,
     /// JSON, one value a line.
@@ -20,13 +20,13 @@ pub(crate) enum Form {
 ///
 /// # Errors
 /// When standard output does not take it. A reader that has enough, as `head` has, ends the command without a word.
-pub(crate) fn print(text: impl AsRef<[u8]>) -> Result<(), Failure> {
+pub fn print(text: impl AsRef<[u8]>) -> Result<(), Failure> {
     let mut out = io::stdout().lock();
     out.write_all(text.as_ref()).and_then(|()| out.flush()).map_err(|error| unprinted(&error))
 }
 
 /// The failure that an error of standard output is.
-pub(crate) fn unprinted(error: &io::Error) -> Failure {
+pub fn unprinted(error: &io::Error) -> Failure {
     match error.kind() {
         io::ErrorKind::BrokenPipe => Failure::reader_gone(),
         _ => Failure::new(format!("cannot write to standard output: {error}")),
@@ -34,7 +34,7 @@ pub(crate) fn unprinted(error: &io::Error) -> Failure {
 }
 
 /// Prints a note to standard error and goes on. The reader of standard error may have gone.
-pub(crate) fn warn(sentence: &str) {
+pub fn warn(sentence: &str) {
     let _ = writeln!(io::stderr(), "synod: {sentence}");
 }
 
@@ -42,7 +42,7 @@ pub(crate) fn warn(sentence: &str) {
 ///
 /// # Errors
 /// As [`print()`].
-pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
+pub fn print_json(value: &impl Serialize) -> Result<(), Failure> {
     let mut line =
         serde_json::to_string(value).map_err(|error| Failure::new(format!("cannot write JSON: {error}")))?;
     line.push('\n');
@@ -50,6 +50,6 @@ pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
 }
 
 /// Writes a line to standard error. A reader that has gone, or a full disk, ends nothing: the exit code still tells.
-pub(crate) fn note(line: impl Display) {
+pub fn note(line: impl Display) {
     let _ = writeln!(io::stderr(), "{line}");
 }

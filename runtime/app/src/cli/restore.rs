@@ -10,9 +10,9 @@ use indicatif::{ProgressBar, ProgressBarIter};
 use synod::node::{KV, NodeConfig};
 use synod::storage::{BackupHeader, BackupReader};
 
-use crate::backup::{bar, described, reading};
-use crate::failure::Failure;
-use crate::output::{Form, print, print_json};
+use crate::cli::backup::{bar, described, reading};
+use crate::cli::failure::Failure;
+use crate::cli::output::{Form, print, print_json};
 
 /// A backup of up to this size is verified in an instant.
 const SMALL_BYTES: u64 = 16 << 20;
@@ -28,7 +28,7 @@ const SMALL_BYTES: u64 = 16 << 20;
 #[command(
     after_help = "Example:\n  synod restore shop.backup --config node-1.toml --config node-2.toml --config node-3.toml"
 )]
-pub(crate) struct RestoreCommand {
+pub struct RestoreCommand {
     /// Backup file.
     file: PathBuf,
     /// Configuration file of a node. Repeat this option for each member.
@@ -45,7 +45,7 @@ impl RestoreCommand {
     ///
     /// # Errors
     /// One sentence on what is wrong with the backup, a node file or a directory; every directory is as it was then, or whole.
-    pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
+    pub fn run(self, form: Form) -> Result<(), Failure> {
         let nodes = self.nodes()?;
         if let Some(fault) = nodes.iter().find_map(|node| node.has_room_for_restore().err()) {
             // What is wrong with the backup is told first where it takes no time to find out.

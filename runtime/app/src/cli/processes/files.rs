@@ -9,7 +9,7 @@ use synod::transport::{AUTHORITY_FILE, Authority, Identity, PeerName, Role, Vali
 
 use super::layout::{AUTHORITY, CLIENT, CLUSTER, Place};
 use super::ports;
-use crate::failure::Failure;
+use crate::cli::failure::Failure;
 
 /// What a demo remembers between starts: a node's peers know it by its QUIC port.
 #[derive(Debug, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ const DAYS: u32 = 3650;
 ///
 /// # Errors
 /// When the demo there has another number of nodes, a port is taken, or files cannot be read or written.
-pub(crate) fn quic_ports(root: &Path, nodes: u16) -> Result<Vec<u16>, Failure> {
+pub fn quic_ports(root: &Path, nodes: u16) -> Result<Vec<u16>, Failure> {
     let path = root.join(MEMORY);
     if !path.exists() {
         let quic_ports = ports::choose_quic(nodes)?;
@@ -40,7 +40,7 @@ pub(crate) fn quic_ports(root: &Path, nodes: u16) -> Result<Vec<u16>, Failure> {
     let found = memory.quic_ports.len();
     if found != usize::from(nodes) {
         return Err(Failure::new(format!(
-            "--nodes: the demo in {} has {found} nodes; give --nodes {found} or another --dir",
+            "--nodes: the cluster in {} has {found} nodes; give --nodes {found} or another --dir",
             root.display()
         )));
     }
@@ -53,7 +53,7 @@ pub(crate) fn quic_ports(root: &Path, nodes: u16) -> Result<Vec<u16>, Failure> {
 ///
 /// # Errors
 /// Names the file.
-pub(crate) fn prepare(root: &Path, places: &[Place]) -> Result<(), Failure> {
+pub fn prepare(root: &Path, places: &[Place]) -> Result<(), Failure> {
     prepare_by(root, places, |_, peer| peer.quic)
 }
 
@@ -61,14 +61,15 @@ pub(crate) fn prepare(root: &Path, places: &[Place]) -> Result<(), Failure> {
 ///
 /// # Errors
 /// Names the file.
-pub(crate) fn prepare_by(
+pub fn prepare_by(
     root: &Path,
     places: &[Place],
     way: impl Fn(&Place, &Place) -> SocketAddr,
 ) -> Result<(), Failure> {
     let authority_directory = root.join(AUTHORITY);
     if !authority_directory.join(AUTHORITY_FILE).exists() {
-        Authority::create(CLUSTER, Validity::days(DAYS))?.save(&authority_directory)?;
+        let cluster = places.first().map_or(CLUSTER, |place| place.cluster);
+        Authority::create(cluster, Validity::days(DAYS))?.save(&authority_directory)?;
     }
     let authority = Authority::load(&authority_directory)?;
     for place in places {
@@ -91,7 +92,7 @@ fn issue(authority: &Authority, name: &str, role: Role, directory: &Path) -> Res
 ///
 /// # Errors
 /// Names the file that cannot be read.
-pub(crate) fn client_identity(root: &Path) -> Result<Identity, Failure> {
+pub fn client_identity(root: &Path) -> Result<Identity, Failure> {
     let directory = root.join(CLIENT);
     let file = |name: String| directory.join(name);
     let (certificate, key) = (file(format!("{CLIENT}.pem")), file(format!("{CLIENT}-key.pem")));
@@ -99,7 +100,7 @@ pub(crate) fn client_identity(root: &Path) -> Result<Identity, Failure> {
 }
 
 /// The last line that a node logged, for a failure; of a panic, which takes two lines and a hint, both.
-pub(crate) fn last_words(place: &Place) -> String {
+pub fn last_words(place: &Place) -> String {
     let log = fs::read(place.log()).unwrap_or_default();
     let log = String::from_utf8_lossy(&log);
     let is_said = |line: &&str| !line.is_empty() && !line.starts_with("note: run with `RUST_BACKTRACE");

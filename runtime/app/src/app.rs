@@ -1,0 +1,168 @@
+//! The builder of an application. It collects what the program adds, and starts nothing.
+
+use std::error::Error;
+use std::net::TcpListener;
+use std::sync::Arc;
+
+use actix_web::http::Method;
+use actix_web::web::{self, ServiceConfig};
+use actix_web::{FromRequest, Handler, Responder};
+use serde::de::DeserializeOwned;
+use synod::actor::{Factory, Remote, Scope};
+use synod::node::{Node, NodeBuilder};
+use synod::services::caches::CacheOptions;
+use synod::services::entities::{EntityOptions, Kinds};
+use synod::services::locks::Ownership;
+
+use crate::server::Server;
+use crate::settings::{self, Reader};
+use crate::startup::{Program, Step};
+
+/// A program that runs as a node of a cluster.
+///
+/// [`run`](App::run) reads the command line and the node's file, enters the cluster, and serves the operator's routes. Each node
+/// starts the entities first, then the other parts in the order of these calls, then its HTTP.
+#[must_use = "call run"]
+pub struct App {
+    pub(crate) name: &'static str,
+    pub(crate) program: Program,
+    pub(crate) settings: Reader,
+    pub(crate) server: Option<Server>,
+    pub(crate) configure: Box<dyn FnOnce(NodeBuilder) -> NodeBuilder>,
+    /// The first call that contradicts another one.
+    pub(crate) mistake: Option<&'static str>,
+}
+
+const TWO_SERVERS: &str =
+    "listen.app has one server: call App::serve once and add no routes, or add routes only";
+
+impl App {
+    /// A program that adds nothing to a node yet. `name` appears in messages, and names the cluster during development.
+    pub fn new(name: &'static str) -> Self {
+        Self {
+            name,
+            program: Program::default(),
+            settings: settings::read_none,
+            server: None,
+            configure: Box::new(|builder| builder),
+            mistake: None,
+        }
+    }
+
+    /// Hosts the kinds of entities that `add` adds: `|kinds| kinds.with::<Cart, CartApi>("cart")`.
+    pub fn kinds(mut self, add: impl FnOnce(Kinds) -> Kinds) -> Self {
+        self.program.kinds = Some(add(self.program.kinds.take().unwrap_or_default()));
+        self
+    }
+
+    /// Sets the number of shards, and how many entities stay in memory.
+    pub fn entity_options(mut self, options: EntityOptions) -> Self {
+        self.program.options = options;
+        self
+    }
+
+    /// Runs an actor under this name on every node, as [`Node::spawn`] does.
+    pub fn actor<A: Remote, S: 'static>(self, name: &'static str, factory: impl Factory<A, S>) -> Self {
+        self.step(format!("start the actor {name}"), async move |node| {
+            node.spawn(name, factory).await?;
+            Ok(())
+        })
+    }
+
+    /// Runs an actor on one node of the cluster at a time, as [`Node::singleton`] does.
+    pub fn singleton<A: Remote>(
+        self,
+        name: &'static str,
+        make: impl FnMut(&Scope, &Ownership) -> A + Send + 'static,
+    ) -> Self {
+        self.step(format!("start the singleton {name}"), async move |node| Ok(node.singleton(name, make)?))
+    }
+
+    /// Lets every node own a share of a cluster cache. [`Node::cache`] with the same name and options gives its handle.
+    pub fn cache(self, name: &'static str, options: CacheOptions) -> Self {
+        self.step(format!("open the cache {name}"), async move |node| {
+            node.byte_cache(name, options)?;
+            Ok(())
+        })
+    }
+
+    /// Runs `hook` on every node at each start, before the node serves HTTP. An error ends the process.
+    pub fn on_start(self, hook: impl AsyncFnOnce(Node) -> Result<(), Box<dyn Error>> + 'static) -> Self {
+        self.step("run the start hook".to_owned(), hook)
+    }
+
+    /// Reads the section `[app]` of the node's file into a `T`, with `--set app.KEY=VALUE` and `SYNOD_APP_KEY`.
+    ///
+    /// Handlers take it as `Data<T>`, entities call `Live::settings`, and other code calls [`settings()`](crate::settings()).
+    pub fn settings<T: DeserializeOwned + Send + Sync + 'static>(mut self) -> Self {
+        self.settings = settings::read::<T>;
+        self
+    }
+
+    /// Changes how the node is built, after the file was applied: limits, threads, the hook for dead letters.
+    pub fn configure_node(mut self, change: impl FnOnce(NodeBuilder) -> NodeBuilder + 'static) -> Self {
+        let before = self.configure;
+        self.configure = Box::new(|builder| change(before(builder)));
+        self
+    }
+
+    /// Serves `GET` of a path on `listen.app`. The handler is one of actix-web, and can take the node as `Data<Node>`.
+    pub fn get<H, Args>(self, path: &'static str, handler: H) -> Self
+    where
+        H: Handler<Args, Output: Responder> + Send + Sync,
+        Args: FromRequest + 'static,
+    {
+        self.route(Method::GET, path, handler)
+    }
+
+    /// Serves `POST` of a path, as [`get`](App::get) serves `GET`.
+    pub fn post<H, Args>(self, path: &'static str, handler: H) -> Self
+    where
+        H: Handler<Args, Output: Responder> + Send + Sync,
+        Args: FromRequest + 'static,
+    {
+        self.route(Method::POST, path, handler)
+    }
+
+    /// Adds anything of actix-web to `listen.app`: other methods, scopes with middleware, data. Each worker thread calls `add`.
+    pub fn routes(mut self, add: impl Fn(&mut ServiceConfig) + Send + Sync + 'static) -> Self {
+        match self.server.get_or_insert_with(|| Server::Routes(Vec::new())) {
+            Server::Routes(routes) => routes.push(Arc::new(add)),
+            Server::Own(_) => self.mistake = Some(TWO_SERVERS),
+        }
+        self
+    }
+
+    /// Serves `listen.app` with a server of your own, such as axum, instead of routes. The listener is non-blocking.
+    ///
+    /// The future runs on the main thread, and is dropped when the node stops. If it completes, the node stops with an error.
+    pub fn serve(
+        mut self,
+        serve: impl AsyncFnOnce(Node, TcpListener) -> Result<(), Box<dyn Error>> + 'static,
+    ) -> Self {
+        let own = Server::Own(Box::new(|node, listener| Box::pin(serve(node, listener))));
+        if self.server.replace(own).is_some() {
+            self.mistake = Some(TWO_SERVERS);
+        }
+        self
+    }
+
+    fn route<H, Args>(self, method: Method, path: &'static str, handler: H) -> Self
+    where
+        H: Handler<Args, Output: Responder> + Send + Sync,
+        Args: FromRequest + 'static,
+    {
+        self.routes(move |routes| {
+            routes.route(path, web::method(method.clone()).to(handler.clone()));
+        })
+    }
+
+    fn step(
+        mut self,
+        action: String,
+        run: impl AsyncFnOnce(Node) -> Result<(), Box<dyn Error>> + 'static,
+    ) -> Self {
+        self.program.steps.push(Step { action, run: Box::new(|node| Box::pin(run(node))) });
+        self
+    }
+}

@@ -1,0 +1,22 @@
+//! Runs a program as a whole synod node. [`App`] is the place to start.
+//!
+//! The page `runtime/docs/app.md` of the repository describes the options, settings and commands of such a program.
+
+mod app;
+#[doc(hidden)]
+pub mod cli;
+mod command;
+mod development;
+pub mod http;
+pub mod prelude;
+#[doc(hidden)]
+pub mod process;
+mod server;
+mod settings;
+mod startup;
+
+pub use actix_web;
+pub use app::App;
+pub use settings::settings;
+pub use synod;
+pub use tracing;

@@ -1,0 +1,9 @@
+//! What an application imports: synod's prelude, [`App`], and the types of HTTP handlers.
+
+pub use actix_web::web::{self, Data, Json, Path};
+pub use serde_json::{self, json};
+pub use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
+pub use synod::{self, prelude::*};
+
+pub use crate::app::App;
+pub use crate::http::{HttpError, HttpResult};

@@ -1,0 +1,147 @@
+//! The ports of a node beside QUIC: the operator's HTTP, Redis, and the program's own.
+
+use std::future::pending;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+
+use serde::Deserialize;
+use synod::node::{HttpConfig, Node, NodeConfig};
+use synod::transport::PeerName;
+use synod_gateway::{Config, Gateway, Member, RedisListener};
+use tokio::time::Instant;
+
+use crate::cli::failure::Failure;
+use crate::process::files;
+use crate::process::options::NodeFile;
+use crate::server::{Server, Serving};
+use crate::settings::Settings;
+use crate::startup::Services;
+
+/// How many HTTP connections may be open at a time unless the file says otherwise.
+const CONNECTIONS_MAX: usize = 10_000;
+
+/// The listeners of a node, before and after their start.
+#[derive(Default)]
+pub(crate) struct Listeners {
+    http: Option<Config>,
+    /// Bound before the node starts. Connections wait there until the program is ready.
+    bound: Option<(Server, TcpListener)>,
+    /// Maximum number of connections to the program's routes.
+    connections_max: usize,
+    gateway: Option<Gateway>,
+    redis: Option<RedisListener>,
+    program: Option<Serving>,
+}
+
+/// The key of `[listen]` that `NodeConfig` skips.
+#[derive(Deserialize)]
+struct Listen {
+    app: Option<SocketAddr>,
+}
+
+impl Listeners {
+    /// Checks the listeners' settings and files, and binds the program's port.
+    pub(crate) fn prepare(
+        file: &NodeFile,
+        config: &NodeConfig,
+        server: Option<Server>,
+    ) -> Result<Self, Failure> {
+        let http = config.http.as_ref().map(Config::new).transpose();
+        let mut http = http.map_err(|error| file.refusal(&error.to_string(), "listen.http"))?;
+        if let Some(redis) = &config.redis {
+            RedisListener::check(redis).map_err(|error| file.refusal(&error.to_string(), "listen.redis"))?;
+        }
+        let files = files::raise_limit();
+        if let Some(http) = &mut http {
+            Gateway::check(http).map_err(Failure::of)?;
+            limit_connections(http, config.http.as_ref().and_then(|http| http.connections_max), files);
+        }
+        let bound = match (server, file.section::<Listen>("listen")?.app) {
+            (Some(server), Some(address)) => Some((server, crate::server::bind(address)?)),
+            (Some(_), None) => {
+                tracing::warn!("listen.app is not set, so this node does not serve the program's routes");
+                None
+            }
+            (None, _) => None,
+        };
+        Ok(Self { http, bound, connections_max: CONNECTIONS_MAX.min(files / 4), ..Self::default() })
+    }
+
+    /// Starts all listeners. The operator's is the last, so that `/readyz` also covers the others.
+    pub(crate) async fn start(
+        &mut self,
+        node: &Node,
+        config: &NodeConfig,
+        services: Services,
+        settings: Arc<dyn Settings>,
+    ) -> Result<(), Failure> {
+        if let Some((server, listener)) = self.bound.take() {
+            self.program = Some(server.start(listener, node, settings, self.connections_max)?);
+        }
+        if let Some(redis) = &config.redis {
+            let (map, groups) = (services.cluster.map().clone(), services.groups.clone());
+            self.redis = Some(RedisListener::start(redis, node, map, groups).await.map_err(Failure::of)?);
+        }
+        if let (Some(http), Some(given)) = (self.http.take(), &config.http) {
+            let member = Arc::new(member(node, config, given, services));
+            self.gateway = Some(Gateway::start(http, member).await.map_err(Failure::of)?);
+        }
+        Ok(())
+    }
+
+    /// Completes when a listener has ended by itself. Such a node would look alive to its peers, and dead to its clients.
+    pub(crate) async fn failed(&mut self) -> Failure {
+        let gateway = async {
+            let Some(gateway) = &mut self.gateway else { return pending().await };
+            Failure::of(gateway.failed().await)
+        };
+        let program = async {
+            let Some(program) = &mut self.program else { return pending().await };
+            program.failed().await
+        };
+        tokio::select! {
+            failure = gateway => failure,
+            failure = program => failure,
+        }
+    }
+
+    /// Accepts no more connections, and lets open requests finish.
+    pub(crate) async fn stop(self) {
+        if let Some(program) = self.program {
+            program.stop().await;
+        }
+        if let Some(redis) = self.redis {
+            redis.stop().await;
+        }
+        if let Some(gateway) = self.gateway {
+            gateway.stop().await;
+        }
+    }
+}
+
+/// Strangers who connect and say nothing must not keep the log from its files.
+fn limit_connections(http: &mut Config, asked: Option<usize>, files: usize) {
+    let most = files / 2;
+    if asked.is_some_and(|asked| asked > most) {
+        tracing::warn!(most, "http.connections_max is more than half of the files that may be open");
+    }
+    http.connections_max = asked.unwrap_or(CONNECTIONS_MAX).min(most);
+}
+
+fn member(node: &Node, config: &NodeConfig, http: &HttpConfig, services: Services) -> Member {
+    let Services { cluster: members, registers, groups } = services;
+    let reached = |peer: &PeerName| (peer.clone(), http.peers.get(peer).cloned());
+    Member {
+        node: config.node.clone(),
+        cluster: config.cluster.clone(),
+        peers: config.peers.keys().map(reached).collect(),
+        kv: members.map().clone(),
+        members,
+        registers,
+        groups,
+        metrics: node.metrics().clone(),
+        transport: node.system().transport().clone(),
+        set_aside: node.set_aside(),
+        started: Instant::now(),
+    }
+}

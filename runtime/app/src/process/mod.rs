@@ -1,0 +1,11 @@
+//! The process of one node: its file, log, signals and listeners. `synod node` uses it. Not a supported API.
+
+mod files;
+mod lines;
+mod listeners;
+mod logging;
+mod options;
+mod run;
+
+pub use options::NodeOptions;
+pub use run::run_node;

@@ -1,0 +1,119 @@
+//! One node in the foreground, from its file to its end.
+
+use std::path::{PathBuf, absolute};
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod::node::{Node, NodeBuilder, NodeConfig, TlsConfig};
+
+use crate::app::App;
+use crate::cli::ends::Ends;
+use crate::cli::failure::Failure;
+use crate::cli::signals::Renewals;
+use crate::process::listeners::Listeners;
+use crate::process::logging::{self, Log};
+use crate::process::options::{NodeFile, NodeOptions};
+use crate::settings::{Settings, Source};
+use crate::startup::{Program, Services, entry};
+
+/// How long each phase of an end may take.
+const GRACE: Duration = Duration::from_secs(2);
+
+/// Runs a node with this configuration file to its end.
+///
+/// # Errors
+/// One sentence on what is wrong with the configuration, an address, the directory, or how the node ended.
+pub fn run_node(app: App, config: PathBuf, options: NodeOptions) -> Result<(), Failure> {
+    let name = app.name;
+    let log = logging::start(name)?;
+    let ended = run_logged(app, config, options, &log);
+    log.end(name, ended)
+}
+
+fn run_logged(app: App, path: PathBuf, options: NodeOptions, log: &Log) -> Result<(), Failure> {
+    let (input, file) = (options.input(), NodeFile { path, set: options.set });
+    let config = file.config()?;
+    let settings = (app.settings)(Source::File(&file.path, &file.set)).map_err(Failure::of)?;
+    let mut listeners = Listeners::prepare(&file, &config, app.server)?;
+    // Relative to the file, it may be another one than expected.
+    let directory = absolute(&config.directory).unwrap_or_else(|_| config.directory.clone());
+    tracing::info!(node = %config.node, cluster = config.cluster, directory = %directory.display(), "starting");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| Failure::new(format!("cannot start the node: {error}")))?;
+    actix_rt::System::with_tokio_rt(|| runtime).block_on(async {
+        let uncaught = |error| Failure::new(format!("cannot catch signals: {error}"));
+        let mut ends = Ends::listen(input).map_err(uncaught)?;
+        let builder = (app.configure)(NodeBuilder::from_config(&config).map_err(Failure::of)?);
+        let renewals = Renewals::catch().map_err(uncaught)?;
+        let node = tokio::select! {
+            started = builder.start() => started.map_err(Failure::of)?,
+            reason = ends.next() => {
+                tracing::info!(reason, "ended before the node had started");
+                return Ok(());
+            }
+        };
+        log.count_in(node.metrics());
+        actix_rt::spawn(renew(node.clone(), config.tls.clone(), renewals));
+        let served = tokio::select! {
+            served = serve(app.program, &node, &config, settings, &mut listeners) => served,
+            reason = ends.next() => {
+                tracing::info!(reason, "shutting down; a signal after two seconds ends the process at once");
+                Ok(())
+            }
+            failure = node.failed() => {
+                // A process that stays would hold the place of one that works.
+                tracing::error!(node = %node.name(), %failure, "shutting down");
+                Err(Failure::of(failure))
+            }
+        };
+        let close = async {
+            listeners.stop().await;
+            node.shutdown(GRACE).await;
+        };
+        tokio::select! {
+            () = close => served,
+            reason = ends.insisted() => {
+                Err(Failure::new(format!("{reason}: ended before everything was closed")))
+            }
+        }
+    })
+}
+
+/// Starts the services and listeners, and serves until the node leaves its cluster. The caller stops the listeners.
+async fn serve(
+    program: Program,
+    node: &Node,
+    config: &NodeConfig,
+    settings: Arc<dyn Settings>,
+    listeners: &mut Listeners,
+) -> Result<(), Failure> {
+    let services = Services::enter(node, entry(config)).await?;
+    let cluster = services.cluster.clone();
+    let serving = async {
+        program.start(node, &cluster, &*settings).await?;
+        listeners.start(node, config, services, settings).await?;
+        Err(listeners.failed().await)
+    };
+    tokio::select! {
+        failed = serving => failed,
+        () = cluster.left() => {
+            tracing::info!("shutting down: this node is no member of the cluster any more");
+            Ok(())
+        }
+    }
+}
+
+/// Reads the node's identity from its files whenever a signal comes; one that is not taken leaves everything as it was.
+async fn renew(node: Node, files: TlsConfig, mut signals: Renewals) {
+    loop {
+        signals.next().await;
+        let renewed = files.read().map_err(Failure::of).and_then(|identity| {
+            node.renew_identity(&identity).map_err(Failure::of)?;
+            Ok(identity.certificate().serial.clone())
+        });
+        match renewed {
+            Ok(serial) => tracing::info!(node = %node.name(), %serial, "the identity was renewed"),
+            Err(failure) => tracing::error!(node = %node.name(), %failure, "the identity was not renewed"),
+        }
+    }
+}

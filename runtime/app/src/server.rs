@@ -1,0 +1,121 @@
+//! The program's own server on `listen.app`: routes for actix-web, or a server that the program brings.
+
+use std::io;
+use std::net::{SocketAddr, TcpListener};
+use std::sync::Arc;
+
+use actix_web::dev::ServerHandle;
+use actix_web::http::StatusCode;
+use actix_web::web::{self, Data, PathConfig, ServiceConfig};
+use actix_web::{HttpRequest, HttpServer};
+use socket2::{Domain, Socket, Type};
+use synod::node::Node;
+use tokio::task::JoinHandle;
+
+use crate::cli::failure::Failure;
+use crate::http::HttpError;
+use crate::settings::Settings;
+use crate::startup::StepFuture;
+
+/// Maximum time for open requests after a stop.
+const GRACE_SECONDS: u64 = 5;
+/// Maximum number of connections that wait to be accepted.
+const BACKLOG: i32 = 1024;
+
+/// Adds routes. Each worker thread calls it once.
+pub(crate) type Routes = Arc<dyn Fn(&mut ServiceConfig) + Send + Sync>;
+
+/// What serves the program's port.
+pub(crate) enum Server {
+    Routes(Vec<Routes>),
+    Own(Box<dyn FnOnce(Node, TcpListener) -> StepFuture>),
+}
+
+/// A server that runs.
+pub(crate) struct Serving {
+    /// `None` once it has failed.
+    task: Option<JoinHandle<Result<(), String>>>,
+    /// `None` for the program's own server.
+    handle: Option<ServerHandle>,
+}
+
+/// Opens the program's port, non-blocking.
+pub(crate) fn bind(address: SocketAddr) -> Result<TcpListener, Failure> {
+    let open = || -> io::Result<TcpListener> {
+        let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+        socket.set_reuse_address(true)?;
+        socket.set_nonblocking(true)?;
+        socket.bind(&address.into())?;
+        socket.listen(BACKLOG)?;
+        Ok(socket.into())
+    };
+    open().map_err(|error| Failure::new(format!("listen.app: cannot listen on {address}: {error}")))
+}
+
+impl Server {
+    pub(crate) fn start(
+        self,
+        listener: TcpListener,
+        node: &Node,
+        settings: Arc<dyn Settings>,
+        connections_max: usize,
+    ) -> Result<Serving, Failure> {
+        let failed = |error| Failure::new(format!("listen.app: cannot serve: {error}"));
+        tracing::info!(address = %listener.local_addr().map_err(failed)?, "serving the program's routes");
+        let routes = match self {
+            Self::Routes(routes) => routes,
+            Self::Own(serve) => {
+                let served = serve(node.clone(), listener);
+                let task = actix_rt::spawn(async { served.await.map_err(|error| error.to_string()) });
+                return Ok(Serving { task: Some(task), handle: None });
+            }
+        };
+        let node = Data::new(node.clone());
+        let app = move || {
+            let path = PathConfig::default().error_handler(|error, _| HttpError::bad_request(error).into());
+            let app = actix_web::App::new().app_data(node.clone()).app_data(path);
+            let app = app.default_service(web::to(no_route)).configure(|app| settings.add_to_routes(app));
+            routes.iter().fold(app, |app, routes| app.configure(&**routes))
+        };
+        let workers = std::thread::available_parallelism().map_or(1, usize::from);
+        let server = HttpServer::new(app)
+            .workers(workers)
+            .max_connections((connections_max / workers).max(1))
+            .disable_signals()
+            .shutdown_timeout(GRACE_SECONDS);
+        let server = server.listen(listener).map_err(failed)?.run();
+        let handle = server.handle();
+        let task = actix_rt::spawn(async { server.await.map_err(|error| error.to_string()) });
+        Ok(Serving { task: Some(task), handle: Some(handle) })
+    }
+}
+
+impl Serving {
+    /// Completes when the server has ended although it was not stopped.
+    pub(crate) async fn failed(&mut self) -> Failure {
+        let Some(task) = &mut self.task else { return std::future::pending().await };
+        let reason = match task.await {
+            Ok(Ok(())) => "the server has ended".to_owned(),
+            Ok(Err(reason)) => reason,
+            Err(panic) => panic.to_string(),
+        };
+        self.task = None;
+        Failure::new(format!("listen.app: cannot serve: {reason}"))
+    }
+
+    /// Lets open requests to routes finish. Drops the program's own server.
+    pub(crate) async fn stop(self) {
+        let Some(task) = self.task else { return };
+        match self.handle {
+            Some(handle) => handle.stop(true).await,
+            None => task.abort(),
+        }
+        // The node ends in any case.
+        let _ = task.await;
+    }
+}
+
+async fn no_route(request: HttpRequest) -> Result<&'static str, HttpError> {
+    let message = format!("there is no route {} {}", request.method(), request.path());
+    Err(HttpError::new(StatusCode::NOT_FOUND, message))
+}

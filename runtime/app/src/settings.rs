@@ -1,0 +1,83 @@
+//! The program's own settings: the section `[app]` of the node's file, read into a type of the program.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use actix_web::web::{Data, ServiceConfig};
+use futures_util::future::{BoxFuture, ready};
+use serde::de::DeserializeOwned;
+use synod::node::{ConfigError, Node, NodeConfig, Override, Service};
+use synod::services::entities::Kinds;
+
+const SECTION: &str = "app";
+
+/// The settings of the program that runs `node`. `None` unless it called [`App::settings`](crate::App::settings) with this type.
+#[must_use]
+pub fn settings<T: Send + Sync + 'static>(node: &Node) -> Option<Arc<T>> {
+    node.service::<Typed<T>>().map(|typed| typed.0.clone())
+}
+
+/// Settings that were read, without their type.
+pub(crate) trait Settings: Send + Sync {
+    fn add_to_node(&self, node: &Node);
+    fn add_to_kinds(&self, kinds: Kinds) -> Kinds;
+    fn add_to_routes(&self, routes: &mut ServiceConfig);
+}
+
+/// Reads the settings of one type.
+pub(crate) type Reader = fn(Source<'_>) -> Result<Arc<dyn Settings>, ConfigError>;
+
+/// Where the settings come from.
+#[derive(Clone, Copy)]
+pub(crate) enum Source<'a> {
+    /// A file, the environment and these overrides.
+    File(&'a Path, &'a [Override]),
+}
+
+impl Source<'_> {
+    fn read<T: DeserializeOwned>(self) -> Result<T, ConfigError> {
+        match self {
+            Self::File(path, overrides) => NodeConfig::section_from_file(SECTION, path, overrides),
+        }
+    }
+}
+
+/// The [`Reader`] of settings of type `T`.
+pub(crate) fn read<T>(source: Source<'_>) -> Result<Arc<dyn Settings>, ConfigError>
+where
+    T: DeserializeOwned + Send + Sync + 'static,
+{
+    Ok(Arc::new(Typed(Arc::new(source.read::<T>()?))))
+}
+
+/// The [`Reader`] of a program without settings.
+pub(crate) fn read_none(source: Source<'_>) -> Result<Arc<dyn Settings>, ConfigError> {
+    for key in source.read::<toml::Table>()?.keys() {
+        tracing::warn!("{SECTION}.{key} is ignored: this program has no settings");
+    }
+    Ok(Arc::new(Typed(Arc::new(()))))
+}
+
+struct Typed<T>(Arc<T>);
+
+impl<T: Send + Sync + 'static> Settings for Typed<T> {
+    fn add_to_node(&self, node: &Node) {
+        node.add_service(Arc::new(Self(self.0.clone())));
+    }
+
+    fn add_to_kinds(&self, kinds: Kinds) -> Kinds {
+        kinds
+    }
+
+    fn add_to_routes(&self, routes: &mut ServiceConfig) {
+        routes.app_data(Data::from(self.0.clone()));
+    }
+}
+
+impl<T: Send + Sync + 'static> Service for Typed<T> {
+    fn hand_over(&self) -> BoxFuture<'_, ()> {
+        Box::pin(ready(()))
+    }
+
+    fn end(&self) {}
+}

@@ -1,0 +1,114 @@
+//! How a node enters its cluster and starts the program's services.
+//!
+//! Opens no listener or file and catches no signal, so it also runs on a simulated node.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::net::SocketAddr;
+
+use futures_util::future::LocalBoxFuture;
+use synod::node::{Groups, HttpConfig, Node, NodeConfig, Profile};
+use synod::services::ServiceError;
+use synod::services::entities::{EntityOptions, Kinds};
+use synod::services::kv::KvLimits;
+use synod::services::members::{Cluster, Entry};
+use synod::services::registers::Registers;
+use synod::transport::PeerName;
+
+use crate::cli::failure::Failure;
+use crate::cli::recover::STORE;
+use crate::settings::Settings;
+
+/// What a program runs on each node.
+#[derive(Default)]
+pub(crate) struct Program {
+    pub(crate) kinds: Option<Kinds>,
+    pub(crate) options: EntityOptions,
+    pub(crate) steps: Vec<Step>,
+}
+
+/// One thing that the program starts.
+pub(crate) struct Step {
+    /// Completes the sentence "cannot …".
+    pub(crate) action: String,
+    pub(crate) run: Box<dyn FnOnce(Node) -> StepFuture>,
+}
+
+pub(crate) type StepFuture = LocalBoxFuture<'static, Result<(), Box<dyn Error>>>;
+
+/// The services that every member has.
+pub(crate) struct Services {
+    pub(crate) cluster: Cluster,
+    pub(crate) registers: BTreeMap<String, Registers>,
+    pub(crate) groups: Groups,
+}
+
+impl Services {
+    /// Enters the cluster. A node that joins waits until a member answers.
+    pub(crate) async fn enter(node: &Node, entry: Entry) -> Result<Self, Failure> {
+        let (others, limits) = (entry.others.clone(), entry.limits);
+        let cluster = Cluster::enter(node, entry).await.map_err(Failure::of)?;
+        let registers = registers(node, &cluster).await?;
+        let groups = Groups::start(node, cluster.map().clone(), others, limits);
+        Ok(Self { cluster, registers, groups })
+    }
+}
+
+impl Program {
+    /// Starts the entities, then everything else in the order in which the program added it.
+    pub(crate) async fn start(
+        self,
+        node: &Node,
+        cluster: &Cluster,
+        settings: &dyn Settings,
+    ) -> Result<(), Failure> {
+        settings.add_to_node(node);
+        if let Some(kinds) = self.kinds {
+            let founders = cluster.founders();
+            let voters = founders.voters.iter().map(PeerName::as_str);
+            let started = if founders.witnesses.contains(node.name()) {
+                node.reach_entities(voters, &self.options)
+            } else {
+                node.host_entities(voters, settings.add_to_kinds(kinds), self.options).await
+            };
+            started.map_err(|error| Failure::new(format!("cannot host the entities: {error}")))?;
+        }
+        for Step { action, run } in self.steps {
+            run(node.clone()).await.map_err(|error| Failure::new(format!("cannot {action}: {error}")))?;
+        }
+        Ok(())
+    }
+}
+
+/// How the node comes into its cluster. Without `join`, all nodes in the file found the first map unless it names the founders.
+pub(crate) fn entry(config: &NodeConfig) -> Entry {
+    let mut limits = KvLimits::default();
+    if let Some(http) = &config.http {
+        limits.value_bytes = http.max_body;
+    }
+    let others: Vec<PeerName> = config.peers.keys().cloned().collect();
+    let mut founders = config.founders.clone();
+    if founders.voters.is_empty() && config.join.is_empty() {
+        founders.voters = others.iter().chain([&config.node]).cloned().collect();
+    }
+    let http = config.http.as_ref().map_or_else(String::new, |http| told(http, config.quic));
+    Entry { founders, others, limits, profile: Profile { http, ..config.profile.clone() } }
+}
+
+/// Where clients reach the node's HTTP. Nothing, if only its own machine can and its peers are elsewhere.
+fn told(http: &HttpConfig, quic: SocketAddr) -> String {
+    let is_private = http.address.ip().is_loopback() && !quic.ip().is_loopback();
+    let scheme = if http.tls.is_some() { "https://" } else { "" };
+    if is_private { String::new() } else { format!("{scheme}{}", http.address) }
+}
+
+/// The store of registers that every cluster has. The voters of the first map keep it. Nodes without a directory ask the others.
+async fn registers(node: &Node, cluster: &Cluster) -> Result<BTreeMap<String, Registers>, Failure> {
+    let founders: Vec<&str> = cluster.founders().voters.iter().map(PeerName::as_str).collect();
+    let store = match node.registers(STORE, founders).await {
+        Err(ServiceError::NoDirectory) => node.remote_registers(STORE),
+        store => store.map_err(Failure::of)?,
+    };
+    cluster.entrust(&store);
+    Ok(BTreeMap::from([(STORE.to_owned(), store)]))
+}
