@@ -8,12 +8,7 @@ use synod_protocols::sim::{FaultKind, Profile, Report};
 const QUICK: std::ops::Range<u64> = 0..60;
 
 fn seeds() -> std::ops::Range<u64> {
-    let Ok(text) = std::env::var("SYNOD_SEEDS") else { return QUICK };
-    let bounds = text.split_once("..").map(|(low, high)| (low.parse(), high.parse()));
-    match bounds {
-        Some((Ok(low), Ok(high))) => low..high,
-        _ => panic!("SYNOD_SEEDS reads A..B, not {text:?}"),
-    }
+    crate::seeds::seeds_or(QUICK)
 }
 
 fn run_seed(seed: u64, options: &Options) -> Outcome {

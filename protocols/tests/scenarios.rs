@@ -1,6 +1,6 @@
 //! Every script under `tests/scenarios` gives the output that stands in it, and breaks no rule of its protocol.
 //!
-//! `SYNOD_UPDATE=1 cargo test -p synod-protocols --test scenarios` writes the output that came into the scripts instead; read
+//! `SYNOD_UPDATE=1 cargo test -p synod-protocols --test protocols scenarios::` writes the output that came into the scripts instead; read
 //! the difference before you keep it. `synod scenario` plays single files.
 
 use std::path::{Path, PathBuf};

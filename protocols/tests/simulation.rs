@@ -39,12 +39,7 @@ fn profile(name: &str) -> Profile {
 }
 
 fn seeds() -> std::ops::Range<u64> {
-    let Ok(text) = std::env::var("SYNOD_SEEDS") else { return QUICK };
-    let bounds = text.split_once("..").map(|(low, high)| (low.parse(), high.parse()));
-    match bounds {
-        Some((Ok(low), Ok(high))) => low..high,
-        _ => panic!("SYNOD_SEEDS reads A..B, not {text:?}"),
-    }
+    crate::seeds::seeds_or(QUICK)
 }
 
 fn kept_seeds() -> Vec<(u64, Profile)> {

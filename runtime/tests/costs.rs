@@ -4,9 +4,6 @@
 //! The bounds are what is measured and a little more. What they leave room for are the heartbeats and probes that go on meanwhile; one
 //! message, sync or copy too many for each command goes beyond them.
 
-#[path = "services/counter.rs"]
-mod counter;
-
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Sub;

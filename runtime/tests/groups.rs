@@ -1,8 +1,5 @@
 //! Many replicated services on three whole nodes in virtual time: they come and go while the nodes live.
 
-#[path = "services/counter.rs"]
-mod counter;
-#[path = "services/listed.rs"]
 mod listed;
 
 use std::cell::RefCell;

@@ -12,10 +12,7 @@ use synod::storage::{BackupReader, OpenError};
 use synod::transport::{Authority, Identity, PeerName, Role, Validity};
 use tokio::time::{Instant, sleep};
 
-use counter::Counter;
-
-#[path = "services/counter.rs"]
-mod counter;
+use crate::counter::Counter;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 const GRACE: Duration = Duration::from_secs(1);

@@ -1,42 +1,22 @@
 //! Whole nodes in virtual time: nothing acknowledged is lost, and a seed is one run.
 
-#[path = "nodes/bonds.rs"]
 mod bonds;
-#[path = "nodes/caches.rs"]
 mod caches;
-#[path = "nodes/cluster.rs"]
 mod cluster;
-#[path = "nodes/editions.rs"]
 mod editions;
-#[path = "nodes/fragile.rs"]
 mod fragile;
-#[path = "nodes/ground.rs"]
-mod ground;
-#[path = "nodes/halted_disk.rs"]
 mod halted_disk;
-#[path = "nodes/membership.rs"]
 mod membership;
-#[path = "nodes/named.rs"]
 mod named;
-#[path = "nodes/pressure.rs"]
 mod pressure;
-#[path = "nodes/queues.rs"]
 mod queues;
-#[path = "nodes/reach.rs"]
 mod reach;
-#[path = "nodes/records.rs"]
 mod records;
-#[path = "nodes/registers.rs"]
 mod registers;
-#[path = "nodes/service.rs"]
 mod service;
-#[path = "nodes/talk.rs"]
 mod talk;
-#[path = "nodes/topics.rs"]
 mod topics;
-#[path = "nodes/values.rs"]
 mod values;
-#[path = "nodes/words.rs"]
 mod words;
 
 use synod::Node;

@@ -1,9 +1,6 @@
 //! Replicated services on three whole nodes in virtual time: any node answers, a dead leader costs nothing twice, a node that was
 //! away for long takes a snapshot.
 
-#[path = "services/counter.rs"]
-mod counter;
-
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;

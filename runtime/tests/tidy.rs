@@ -28,6 +28,8 @@ mod mutants;
 mod rooms;
 #[path = "tidy/shape.rs"]
 mod shape;
+#[path = "tidy/test_files.rs"]
+mod test_files;
 #[path = "tidy/tokens.rs"]
 mod tokens;
 #[path = "tidy/traces.rs"]
@@ -53,6 +55,7 @@ fn breaches(tree: &Tree) -> Vec<Breach> {
     links::judge(tree, &mut found);
     minima::judge(tree, &mut found);
     mutants::judge(tree, &mut found);
+    test_files::judge(tree, &house, &mut found);
     for member in &house.members {
         let modules = modules::Modules::of(member, &mut found);
         let edges = imports::edges(member, &modules);

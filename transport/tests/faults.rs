@@ -10,17 +10,7 @@ use synod_transport::{
 };
 use tokio::time::{Instant, sleep};
 
-#[path = "conformance/recorder/breaks.rs"]
-mod breaks;
-#[path = "conformance/recorder/ends.rs"]
-mod ends;
-#[path = "conformance/recorder.rs"]
-mod recorder;
-#[path = "conformance/recorder/refusals.rs"]
-mod refusals;
-#[path = "conformance/recorder/resumptions.rs"]
-mod resumptions;
-use recorder::{Heard, Node, Recorder};
+use crate::recorder::{Heard, Node, Recorder};
 
 const MS: Duration = Duration::from_millis(1);
 const IDLE: Duration = Duration::from_secs(3);

@@ -12,19 +12,9 @@ use synod_transport::{
 };
 use tokio::task::{LocalSet, spawn_local};
 
-#[path = "conformance/recorder/breaks.rs"]
-mod breaks;
-#[path = "simulated/names.rs"]
 mod names;
-#[path = "conformance/recorder.rs"]
-mod recorder;
-#[path = "conformance/recorder/refusals.rs"]
-mod refusals;
-#[path = "conformance/recorder/resumptions.rs"]
-mod resumptions;
-#[path = "conformance/recorder/untouched.rs"]
-mod untouched;
-use recorder::{Heard, Node, Recorder};
+
+use crate::recorder::{Heard, Node, Recorder};
 
 const NOW: Duration = Duration::from_secs(1_800_000_000);
 const YEAR: Duration = Duration::from_secs(365 * 86_400);

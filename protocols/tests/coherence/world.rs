@@ -12,8 +12,8 @@ use synod_protocols::coherence::{
 use synod_protocols::prng::Prng;
 use synod_protocols::{Incarnation, NodeId, Timestamp, Token};
 
-use crate::history::{Deed, History, Source};
-use crate::store::Small;
+use super::history::{Deed, History, Source};
+use super::store::Small;
 
 const MS: u64 = 1_000_000;
 const FAULTS_END: u64 = 40_000 * MS;

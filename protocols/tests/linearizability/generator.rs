@@ -9,7 +9,7 @@ use synod_protocols::sim::check::{Access, Call, Model, Returned, Value};
 use synod_protocols::sim::{Ending, History, Operation, OperationId};
 use synod_protocols::types::{ClientId, Timestamp};
 
-use crate::naive::Naive;
+use super::naive::Naive;
 
 /// What histories to draw.
 #[derive(Clone, Copy, Debug)]

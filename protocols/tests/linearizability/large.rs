@@ -5,7 +5,7 @@ use synod_protocols::sim::check::{Call, Model, Returned, Start, Value, Verdict, 
 use synod_protocols::sim::{Ending, History, OperationId};
 use synod_protocols::types::{ClientId, Timestamp};
 
-use crate::generator::{ONCE, Options, draw, mutate};
+use super::generator::{ONCE, Options, draw, mutate};
 
 const OPERATIONS: usize = 10_000;
 

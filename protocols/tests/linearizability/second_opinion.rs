@@ -6,8 +6,8 @@ use synod_protocols::sim::check::{Call, Model, Returned, Start, Verdict, check};
 use synod_protocols::sim::{Ending, Operation};
 use synod_protocols::types::Timestamp;
 
-use crate::generator::{ONCE, Options, draw, mutate};
-use crate::naive::Naive;
+use super::generator::{ONCE, Options, draw, mutate};
+use super::naive::Naive;
 
 /// Per model; the tester tries every order, so histories are small.
 const HISTORIES: u64 = 1_500;

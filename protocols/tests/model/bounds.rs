@@ -6,7 +6,7 @@ use std::time::Duration;
 use synod_protocols::raft::Config;
 use synod_protocols::{NodeId, Term};
 
-use crate::node::Disk;
+use super::node::Disk;
 
 /// The limits of one check.
 #[derive(Clone, Debug)]

@@ -12,11 +12,11 @@ use synod_protocols::log::Position;
 use synod_protocols::raft::{Alarm, AppendResult, Command, Epoch, Message, Role, Voice};
 use synod_protocols::{Input, LogIndex, NodeId, SessionId, Term, Timestamp, Token};
 
-use crate::bounds::Bounds;
-use crate::naming::Renaming;
-use crate::network::{Envelope, Network, is_past};
-use crate::node::Node;
-use crate::properties;
+use super::bounds::Bounds;
+use super::naming::Renaming;
+use super::network::{Envelope, Network, is_past};
+use super::node::Node;
+use super::properties;
 
 /// The model: what may happen, and under which names states count as one.
 #[derive(Clone, Debug)]

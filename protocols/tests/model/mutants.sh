@@ -20,11 +20,11 @@ printf '%-34s %-10s %s\n' mutant check 'what breaks'
 for name in "$@"; do
     (cd "$copy" && patch -s -p1 <"$here/../mutants/$name.patch")
     log=$copy/$name.log
-    if ! (cd "$copy" && cargo test -q -p synod-protocols --test model --no-run) >"$log" 2>&1; then
+    if ! (cd "$copy" && cargo test -q -p synod-protocols --test protocols --no-run) >"$log" 2>&1; then
         printf '%-34s %-10s %s\n' "$name" - 'does not build'
         survivors=1
-    elif (cd "$copy" && cargo test -q -p synod-protocols --test model -- few_events --nocapture &&
-        SYNOD_MODEL=figure-8 cargo test -q -p synod-protocols --test model -- --ignored more_events --nocapture) >"$log" 2>&1
+    elif (cd "$copy" && cargo test -q -p synod-protocols --test protocols -- model::no_order_of_a_few --nocapture &&
+        SYNOD_MODEL=figure-8 cargo test -q -p synod-protocols --test protocols -- --ignored more_events --nocapture) >"$log" 2>&1
     then
         printf '%-34s %-10s %s\n' "$name" - survived
         survivors=1

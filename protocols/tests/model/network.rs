@@ -9,7 +9,7 @@ use std::sync::Arc;
 use synod_protocols::raft::{Epoch, Message};
 use synod_protocols::{NodeId, Term};
 
-use crate::naming::Renaming;
+use super::naming::Renaming;
 
 /// A message that was said.
 #[derive(Clone, Debug, PartialEq, Eq)]

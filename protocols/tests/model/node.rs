@@ -11,8 +11,8 @@ use synod_protocols::{
     Effect, Input, LogIndex, LogTime, LogWork, NodeId, Outbox, Protocol, Recovered, Term, Timestamp, WriteId,
 };
 
-use crate::bounds::Bounds;
-use crate::naming::Renaming;
+use super::bounds::Bounds;
+use super::naming::Renaming;
 
 /// What survives a crash.
 #[derive(Clone, Debug, Default)]
@@ -169,7 +169,7 @@ impl Node {
         for waiting in self.core.waiting() {
             if let Effect::Send { to, message, after } = waiting {
                 let writes = after.0 - self.core.durable().0;
-                (writes, node(*to), crate::network::digest(message)).hash(&mut hasher);
+                (writes, node(*to), super::network::digest(message)).hash(&mut hasher);
             }
         }
         self.complaint.hash(&mut hasher);

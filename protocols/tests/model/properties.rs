@@ -7,8 +7,8 @@ use synod_protocols::log::Position;
 use synod_protocols::raft::{Message, Role};
 use synod_protocols::{LogIndex, NodeId, Term};
 
-use crate::group::{Group, State};
-use crate::node::{Disk, Node};
+use super::group::{Group, State};
+use super::node::{Disk, Node};
 
 /// Two nodes led one term.
 pub(crate) const SECOND_LEADER: &str = "second leader";

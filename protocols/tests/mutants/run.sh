@@ -1,87 +1,86 @@
-#!/bin/sh
-# Removes one rule at a time from a copy of the tree and tells what notices: a seed of a sweep, counted from 0, or a test.
-# Usage: run.sh [NAME...]   SEEDS=2000 sets how many seeds a mutant may survive; all share one target directory.
-# A patch begins with two lines: "rule:" and, in words, the rule that it takes out; "by:" and what has to notice, which is
-# "sweep PROFILE", "registers sweep", "shards sweep", "placement tests", "coherence sweep", "tests" (those of the crate, and its scenarios) or "runtime TEST" (a test binary of the runtime, whose patches are in
-# runtime/tests/mutants). A mutant that survives, or does not build, ends the script with 1.
-# Nothing in the tree itself is changed.
-set -eu
+#!/usr/bin/env bash
+# Removes one rule at a time from a copy of the tree, and prints the test or seed that notices.
+#
+#   run.sh                 all mutants
+#   run.sh NAME...         these
+#   run.sh --pick COUNT N  the Nth group of COUNT mutants. Those of a group mostly share a test binary, and so a build.
+#
+# A patch begins with two lines: "rule:" with the rule that it removes, and "by:" with what has to notice. That is "sweep PROFILE",
+# "registers sweep", "shards sweep", "coherence sweep", "placement tests", "tests" (unit tests and scenarios of the protocols) or
+# "runtime MODULE" (a module of runtime/tests/main.rs; these patches are in runtime/tests/mutants).
+# SEEDS is the number of seeds that a mutant may survive, by default 2000. Exits with 1 if a mutant survives or does not build.
+set -euo pipefail
+export LC_ALL=C
 
-here=$(cd "$(dirname "$0")" && pwd)
-root=$(cd "$here/../../.." && pwd)
+root=$(cd "$(dirname "$0")/../../.." && pwd)
 seeds=${SEEDS:-2000}
-copy=$(mktemp -d)
-trap 'rm -rf "$copy"' EXIT
-CARGO_TARGET_DIR=${MUTANTS_TARGET_DIR:-$root/target/mutants}
-export CARGO_TARGET_DIR
+export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-$root/target}
 
-runtime=$root/runtime/tests/mutants
-[ $# -gt 0 ] || set -- $(ls "$here" "$runtime" | sed -n 's/\.patch$//p')
-(cd "$root" && git ls-files -z | tar -c --null -T - -f -) | tar -x -f - -C "$copy"
-
-# Succeeds when nothing notices.
-sweep() {
-    SYNOD_PROFILE=$1 SYNOD_SEEDS=0..$seeds cargo test -q -p synod-protocols --test simulation no_seed
+all() {
+    grep -H '^by: ' "$root"/{protocols,runtime}/tests/mutants/*.patch | sed 's|.*/\(.*\)\.patch:by: \(.*\)|\2/\1|' | sort | cut -d/ -f2
 }
 
-registers() {
-    SYNOD_SEEDS=0..$seeds cargo test -q -p synod-protocols --test registers no_seed
-}
-
-# Its seeds take half a millisecond each.
-shards() {
-    SYNOD_SEEDS=0..$((20 * seeds)) cargo test -q -p synod-protocols --test shards
-}
-
-placed() {
-    cargo test -q -p synod-protocols --test placement
-}
-
-coherence() {
-    SYNOD_SEEDS=0..$seeds cargo test -q -p synod-protocols --test coherence no_seed
-}
-
-unit() {
-    cargo test -q -p synod-protocols --lib --test scenarios
-}
-
-acted() {
-    cargo test -q -p synod --test "$1"
-}
-
-survivors=0
-printf '%-36s %-10s %-8s %s\n' mutant profile seed 'noticed by'
-for name in "$@"; do
-    patch=$here/$name.patch
-    [ -f "$patch" ] || patch=$runtime/$name.patch
-    by=$(sed -n 's/^by: //p' "$patch")
-    kind=${by%% *}
-    what=${by#* }
-    case $kind in
-        sweep) build="-p synod-protocols --test simulation" run=sweep ;;
-        registers) build='-p synod-protocols --test registers' run=registers ;;
-        shards) build='-p synod-protocols --test shards' run=shards ;;
-        placement) build='-p synod-protocols --test placement' run=placed what=- ;;
-        coherence) build='-p synod-protocols --test coherence' run=coherence ;;
-        tests) build='-p synod-protocols --lib --test scenarios' run=unit what=- ;;
-        runtime) build="-p synod --test $what" run=acted ;;
-        *) echo "$name.patch does not say what has to notice" >&2; exit 2 ;;
-    esac
-    log=$copy/$name.log
-    (cd "$copy" && patch -s -p1 <"$patch")
-    if ! (cd "$copy" && cargo test -q $build --no-run) >"$log" 2>&1; then
-        printf '%-36s %-10s %-8s %s\n' "$name" - - 'does not build'
-        survivors=1
-    elif (cd "$copy" && $run "$what") >"$log" 2>&1; then
-        printf '%-36s %-10s %-8s %s\n' "$name" "$what" - 'survived'
-        survivors=1
-    elif [ "$kind" != sweep ] && [ "$kind" != registers ] && [ "$kind" != shards ] && [ "$kind" != coherence ]; then
-        printf '%-36s %-10s %-8s %s\n' "$name" "$what" - "$(sed -n 's/^test \(.*\) ... FAILED$/\1/p; s/^---- \(.*\) stdout ----$/\1/p' "$log" | head -n 1)"
-    else
-        seed=$(sed -n 's/.*SYNOD_SEEDS=\([0-9]*\)\.\..*/\1/p' "$log" | tail -n 1)
-        cause=$(sed -n "s/^seed $seed: \(.*\) broken at.*/\1/p" "$log" | head -n 1)
-        printf '%-36s %-10s %-8s %s\n' "$name" "$what" "${seed:-?}" "${cause:-?}"
+if [ $# -eq 0 ] || [ "$1" = --pick ]; then
+    mapfile -t names < <(all)
+    if [ $# -gt 0 ]; then
+        twice=("${names[@]}" "${names[@]}")
+        names=("${twice[@]:$((${2:?a count} * ${3:?a number} % ${#names[@]})):$2}")
     fi
-    (cd "$copy" && patch -s -R -p1 <"$patch")
+    set -- "${names[@]}"
+fi
+[ $# -gt 0 ] || { echo "no mutant was chosen" >&2 && exit 2; }
+
+# The path is the same in each run, so that incremental compilation finds its earlier work.
+copy=$CARGO_TARGET_DIR/mutants
+rm -rf "$copy"
+mkdir -p "$copy"
+trap 'rm -rf "$copy"' EXIT
+(cd "$root" && git ls-files -z | tar -c --null -T - -f -) | tar -x --touch -f - -C "$copy"
+cd "$copy"
+
+# Dependencies come from the tree's own build. These settings give the mutated crates other file names, so they replace nothing.
+tests() {
+    CARGO_INCREMENTAL=1 CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=0 \
+        cargo test --quiet --locked --workspace --config 'profile.dev.package.synod-protocols.opt-level=1' "$@"
+}
+
+# A name for the unit tests of one crate. `--package` would build dependencies again, with other features.
+printf '\n[[test]]\nname = "unit"\npath = "src/lib.rs"\n' >>protocols/Cargo.toml
+
+status=0
+row() { printf '%-44s %-22s %-6s %s\n' "$@"; }
+row mutant by seed 'noticed by'
+for name in "$@"; do
+    patch=protocols/tests/mutants/$name.patch
+    [ -f "$patch" ] || patch=runtime/tests/mutants/$name.patch
+    by=$(sed -n 's/^by: //p' "$patch")
+    export SYNOD_SEEDS=0..$seeds SYNOD_PROFILE=swarm
+    case $by in
+        'sweep '*) SYNOD_PROFILE=${by#* } run=(tests --test protocols simulation::no_seed) ;;
+        'registers sweep' | 'coherence sweep') run=(tests --test protocols "${by% *}::no_seed") ;;
+        'shards sweep') SYNOD_SEEDS=0..$((20 * seeds)) run=(tests --test protocols shards::) ;;
+        'placement tests') run=(tests --test protocols placement::) ;;
+        tests) unset SYNOD_SEEDS && run=(tests --test unit) ;;
+        'runtime '*) unset SYNOD_SEEDS && run=(tests --test runtime "${by#* }::") ;;
+        *) echo "$patch does not say what has to notice" >&2 && exit 2 ;;
+    esac
+    patch -s -p1 <"$patch"
+    if ! "${run[@]}" --no-run >log 2>&1; then
+        row "$name" "$by" - 'DOES NOT BUILD'
+        tail -n 30 log
+        status=1
+    elif "${run[@]}" >log 2>&1 && { [ "$by" != tests ] || tests --test protocols scenarios:: >log 2>&1; }; then
+        row "$name" "$by" - SURVIVED
+        status=1
+    elif ! grep -q '^error: test failed' log; then
+        row "$name" "$by" - 'NO TEST RAN'
+        tail -n 30 log
+        status=1
+    else
+        seed=$(sed -n 's/.*SYNOD_SEEDS=\([0-9]*\)\.\..*/\1/p' log | tail -n 1)
+        cause=$(sed -n "s/^seed $seed: \(.*\) broken at.*/\1/p" log | sed -n 1p)
+        row "$name" "$by" "${seed:--}" "${cause:-$(sed -n 's/^---- \(.*\) stdout ----$/\1/p' log | sed -n 1p)}"
+    fi
+    patch -s -R -p1 <"$patch"
 done
-exit $survivors
+exit $status

@@ -152,7 +152,7 @@ pub(crate) fn read<T: DeserializeOwned>(answer: &Answer) -> Result<T, Failure> {
 }
 
 fn table(nodes: &Nodes, now_ms: u64) -> String {
-    let columns = ["node", "state", "since", "vote", "zone", "roles", "address", "cannot reach"];
+    let columns = ["node", "state", "since", "vote", "zone", "roles", "address", "version", "cannot reach"];
     let mut table = Table::new(&columns.map(|name| (name, Align::Left)));
     let or_dash = |text: String| if text.is_empty() { "-".to_owned() } else { text };
     for node in nodes.nodes.iter().filter(|node| node.state != MemberState::Removed) {
@@ -164,6 +164,7 @@ fn table(nodes: &Nodes, now_ms: u64) -> String {
             or_dash(node.zone.clone()),
             or_dash(node.roles.join(", ")),
             or_dash(node.endpoint.clone()),
+            or_dash(node.version.clone()),
             or_dash(node.unreachable.join(", ")),
         ]);
     }
@@ -226,7 +227,10 @@ mod tests {
         };
         let text = table(&nodes, 3_661_000 + 1_000);
         let lines: Vec<&str> = text.lines().collect();
-        assert_eq!(lines[1], "a     up     1 h 1 min  leader  -     cache, web  10.0.0.1:7400  b, c");
+        assert_eq!(
+            lines[1],
+            "a     up     1 h 1 min  leader  -     cache, web  10.0.0.1:7400  1        b, c"
+        );
         assert_eq!(lines[4], "No voter may fail.");
         assert_eq!(down(&nodes).as_deref(), Some("b"), "nobody misses a node without a vote");
     }

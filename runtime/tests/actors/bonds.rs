@@ -9,8 +9,8 @@ use synod::protocols::Incarnation;
 use synod::transport::CloseReason;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::subjects::*;
-use crate::world::{World, linked, name, run};
+use crate::actors::subjects::*;
+use crate::actors::world::{World, linked, name, run};
 
 const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)

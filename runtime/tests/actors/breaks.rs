@@ -12,8 +12,8 @@ use synod::transport::memory::{Conditions, Network, Verdict};
 use synod::transport::{Metrics, PeerName};
 use tokio::time::sleep;
 
-use crate::subjects::*;
-use crate::world::{World, linked, name, run};
+use crate::actors::subjects::*;
+use crate::actors::world::{World, linked, name, run};
 
 /// A number with some ballast.
 #[derive(Message, Wire, Serialize, Deserialize)]

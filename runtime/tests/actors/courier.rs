@@ -11,8 +11,8 @@ use synod::protocols::{Incarnation, NodeId, SessionId};
 use synod::transport::{BulkReceiver, LinkError};
 use synod::wire::{Form, Head, Manifest, encode, traced};
 
-use crate::hostile::Raw;
-use crate::world::{World, linked, name, run};
+use crate::actors::hostile::Raw;
+use crate::actors::world::{World, linked, name, run};
 
 #[derive(Debug, PartialEq)]
 pub(crate) enum Heard {

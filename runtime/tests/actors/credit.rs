@@ -6,8 +6,8 @@ use synod::actor::Limits;
 use synod::prelude::*;
 use tokio::time::{Instant, sleep};
 
-use crate::subjects::*;
-use crate::world::{World, linked, name, run};
+use crate::actors::subjects::*;
+use crate::actors::world::{World, linked, name, run};
 
 const fn refused(cause: Cause) -> AskError {
     AskError { cause, outcome: Outcome::NotExecuted }

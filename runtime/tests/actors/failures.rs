@@ -9,8 +9,8 @@ use synod::prelude::*;
 use synod::protocols::{Incarnation, Timestamp};
 use tokio::time::{Instant, timeout};
 
-use crate::subjects::*;
-use crate::world::{World, linked, name, run};
+use crate::actors::subjects::*;
+use crate::actors::world::{World, linked, name, run};
 
 const fn not_executed(cause: Cause) -> AskError {
     AskError { cause, outcome: Outcome::NotExecuted }

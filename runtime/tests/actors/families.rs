@@ -8,8 +8,8 @@ use synod::actor::{Backoff, Restarts};
 use synod::prelude::*;
 use tokio::time::{Instant, sleep};
 
-use crate::subjects::*;
-use crate::world::{World, run};
+use crate::actors::subjects::*;
+use crate::actors::world::{World, run};
 
 const STOPPED: AskError = AskError { cause: Cause::Stopped, outcome: Outcome::NotExecuted };
 

@@ -13,8 +13,8 @@ use synod::transport::{
 };
 use synod::wire::{Call, Head};
 
-use crate::subjects::*;
-use crate::world::{World, address, name, run};
+use crate::actors::subjects::*;
+use crate::actors::world::{World, address, name, run};
 
 /// A peer that speaks frames and nothing above them.
 #[derive(Default)]

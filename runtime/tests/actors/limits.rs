@@ -10,9 +10,9 @@ use synod::prelude::*;
 use synod::wire::{Call, Described, Form, Head, Manifest, encode};
 use tokio::time::sleep;
 
-use crate::hostile::{Raw, counted};
-use crate::subjects::*;
-use crate::world::{World, linked, run};
+use crate::actors::hostile::{Raw, counted};
+use crate::actors::subjects::*;
+use crate::actors::world::{World, linked, run};
 
 /// A node with these limits and a clerk.
 async fn node(world: &World, limits: Limits) -> (ActorSystem, ActorRef<Desk>) {
@@ -193,7 +193,7 @@ fn a_large_message_that_is_not_as_long_as_it_claims_is_refused() {
 #[test]
 fn answers_that_a_peer_does_not_read_are_bounded_in_bytes() {
     run(async {
-        let (weather, network) = crate::breaks::held_network();
+        let (weather, network) = crate::actors::breaks::held_network();
         let world = World { network, letters: Arc::default() };
         let limits = Limits { peer_answer_bytes_max: 2 << 20, ..Limits::default() };
         let (b, _) = node(&world, limits).await;

@@ -12,8 +12,8 @@ use synod::prelude::*;
 use synod::transport::{Address, CloseReason, Link, Metrics, PeerName, Transport};
 use tokio::sync::mpsc::unbounded_channel;
 
-use crate::subjects::*;
-use crate::world::{World, env, run};
+use crate::actors::subjects::*;
+use crate::actors::world::{World, env, run};
 
 /// A transport that nobody may use.
 struct Untouchable;

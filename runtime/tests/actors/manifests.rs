@@ -2,8 +2,8 @@
 
 use synod::prelude::*;
 
-use crate::subjects::*;
-use crate::world::{World, run};
+use crate::actors::subjects::*;
+use crate::actors::world::{World, run};
 
 /// The interface as old nodes know it.
 mod old {

@@ -12,9 +12,9 @@ use synod::transport::{Config, Lane, Peer, Role, Transport};
 use synod::wire::{Form, decode, encode};
 use tokio::time::sleep;
 
-use crate::hostile::counted;
-use crate::subjects::*;
-use crate::world::{World, address, linked, name, run};
+use crate::actors::hostile::counted;
+use crate::actors::subjects::*;
+use crate::actors::world::{World, address, linked, name, run};
 
 async fn connect(world: &World, to: &str) -> (Arc<Deaf>, Arc<MemoryTransport>) {
     let mad = Arc::new(Deaf::default());

@@ -6,9 +6,9 @@ use synod::actor::{BondError, Callers, CutOff, Policy};
 use synod::prelude::*;
 use tokio::time::sleep;
 
-use crate::hostile::counted;
-use crate::subjects::*;
-use crate::world::{World, linked, run};
+use crate::actors::hostile::counted;
+use crate::actors::subjects::*;
+use crate::actors::world::{World, linked, run};
 
 /// A node on which `Desk` is for the member a alone, and `Diary`, which the clerk opens to clients, for members and the client x.
 async fn guarded(world: &World) -> (ActorSystem, ActorRef<Desk>) {

@@ -14,10 +14,10 @@ use synod::transport::quic::QuicTransport;
 use synod::transport::{Address, Authority, Config, Identity, Role, Transport, Validity};
 use tokio::time::Instant;
 
-use crate::courier::{Ear, Heard, know_each_other, send_datagram, spoken};
-use crate::hostile::counted;
-use crate::subjects::*;
-use crate::world::{World, env, linked, name};
+use crate::actors::courier::{Ear, Heard, know_each_other, send_datagram, spoken};
+use crate::actors::hostile::counted;
+use crate::actors::subjects::*;
+use crate::actors::world::{World, env, linked, name};
 
 /// A network of real sockets.
 struct Quic {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use synod::actor::LookupError;
 use synod::prelude::*;
 
-use crate::subjects::*;
-use crate::world::{World, linked, run};
+use crate::actors::subjects::*;
+use crate::actors::world::{World, linked, run};
 
 #[test]
 fn asks_are_answered_by_values_results_and_futures() {

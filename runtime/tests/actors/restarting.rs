@@ -8,8 +8,8 @@ use synod::prelude::*;
 use tokio::sync::{Mutex as Port, OwnedMutexGuard};
 use tokio::time::{Instant, sleep};
 
-use crate::subjects::*;
-use crate::world::{World, run};
+use crate::actors::subjects::*;
+use crate::actors::world::{World, run};
 
 const PANICKED: AskError = AskError { cause: Cause::Panicked, outcome: Outcome::Unknown };
 const STOPPED: AskError = AskError { cause: Cause::Stopped, outcome: Outcome::NotExecuted };

@@ -7,8 +7,8 @@ use std::time::Duration;
 use synod::actor::DeadLetterHook;
 use synod::prelude::*;
 
-use crate::subjects::*;
-use crate::world::{World, run};
+use crate::actors::subjects::*;
+use crate::actors::world::{World, run};
 
 const PANICKED: AskError = AskError { cause: Cause::Panicked, outcome: Outcome::Unknown };
 const STOPPED: AskError = AskError { cause: Cause::Stopped, outcome: Outcome::NotExecuted };

@@ -7,9 +7,9 @@ use synod::prelude::*;
 use synod::protocols::Incarnation;
 use tokio::time::Instant;
 
-use crate::breaks::held_network;
-use crate::subjects::*;
-use crate::world::{World, address, linked, name, run};
+use crate::actors::breaks::held_network;
+use crate::actors::subjects::*;
+use crate::actors::world::{World, address, linked, name, run};
 
 #[test]
 fn a_remote_stop_is_told() {

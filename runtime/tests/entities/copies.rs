@@ -6,8 +6,8 @@ use synod::prelude::*;
 use synod::protocols::shard::shard_of;
 use synod::wire::{Form, encode};
 
-use crate::ledger::{Add, Count, Note};
-use crate::world::{NAMES, PATIENCE, SHARDS, World, run_cluster};
+use crate::entities::ledger::{Add, Count, Note};
+use crate::entities::world::{NAMES, PATIENCE, SHARDS, World, run_cluster};
 
 const NAME: &[u8] = b"ledger/one";
 

@@ -4,8 +4,8 @@ use bytes::BytesMut;
 use synod::prelude::*;
 use synod::storage::LogOptions;
 
-use crate::ledger::{Add, Bloat, Burn, Count, Ledgers, List, Note, Stumble};
-use crate::world::{ALL, NAMES, PATIENCE, run, run_on};
+use crate::entities::ledger::{Add, Bloat, Burn, Count, Ledgers, List, Note, Stumble};
+use crate::entities::world::{ALL, NAMES, PATIENCE, run, run_on};
 
 fn add(number: u32) -> Add {
     Add(Note { writer: 0, number })

@@ -7,8 +7,8 @@ use synod::services::entities::{EntityOptions, Kinds, PlacementError};
 use synod::services::members::Cluster;
 use tokio::time::sleep;
 
-use crate::ledger::{Add, Count, Ledgers, Note};
-use crate::world::{NAMES, PATIENCE, SHARDS, World, named, run_cluster};
+use crate::entities::ledger::{Add, Count, Ledgers, Note};
+use crate::entities::world::{NAMES, PATIENCE, SHARDS, World, named, run_cluster};
 
 /// Adds a note to ledgers in all shards, which have so many then.
 async fn add_to_all(world: &World, through: &str, number: u32) {

@@ -5,8 +5,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::sleep;
 
-use crate::ledger::{Add, Burn, Count, List, Note, Stumble};
-use crate::world::{AWAKE_MAX, NAMES, PATIENCE, run, run_cluster};
+use crate::entities::ledger::{Add, Burn, Count, List, Note, Stumble};
+use crate::entities::world::{AWAKE_MAX, NAMES, PATIENCE, run, run_cluster};
 
 const NAP: Duration = Duration::from_secs(6);
 const PAGED: &str = "synod_entity_paged_bytes";

@@ -12,9 +12,9 @@ use synod::protocols::prng::Prng;
 use synod::protocols::sim::{FaultKind, NetworkConfig, Tally};
 use tokio::time::{Instant, sleep};
 
+use crate::entities::ledger::{Add, Count, List, Note};
+use crate::entities::world::{HOSTS, NAMES, PATIENCE, SHARDS, World, named, run, run_cluster};
 use crate::ground::{Disturbance, disturb};
-use crate::ledger::{Add, Count, List, Note};
-use crate::world::{HOSTS, NAMES, PATIENCE, SHARDS, World, named, run, run_cluster};
 
 const IDS: [&str; 3] = ["one", "two", "three"];
 const WRITERS: u32 = 6;
@@ -169,14 +169,8 @@ async fn judge(world: &World, told: &mut Told) {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "a sweep says which seeds")]
 pub(crate) fn seeds() -> std::ops::Range<u64> {
-    let Ok(text) = std::env::var("SYNOD_SEEDS") else { return 0..3 };
-    let bounds = text.split_once("..").map(|(low, high)| (low.parse(), high.parse()));
-    match bounds {
-        Some((Ok(low), Ok(high))) => low..high,
-        _ => panic!("SYNOD_SEEDS reads A..B, not {text:?}"),
-    }
+    crate::seeds::seeds_or(0..3)
 }
 
 #[test]

@@ -11,8 +11,8 @@ use synod::protocols::sim::NetworkConfig;
 use synod::services::entities::{Entity, Live, Receive};
 use tokio::time::sleep;
 
-use crate::sweep::{seeds, trouble, trouble_while_shards_move};
-use crate::world::{NAMES, PATIENCE, World, run, run_cluster};
+use crate::entities::sweep::{seeds, trouble, trouble_while_shards_move};
+use crate::entities::world::{NAMES, PATIENCE, World, run, run_cluster};
 
 const PURSES: [&str; 4] = ["ann", "bob", "cid", "dot"];
 

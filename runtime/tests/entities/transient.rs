@@ -7,7 +7,7 @@ use synod::prelude::*;
 use synod::services::transient::TransientOptions;
 use tokio::time::sleep;
 
-use crate::world::{NAMES, PATIENCE, World, run_cluster};
+use crate::entities::world::{NAMES, PATIENCE, World, run_cluster};
 
 const IDLE: Duration = Duration::from_secs(60);
 

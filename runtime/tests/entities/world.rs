@@ -17,9 +17,9 @@ use synod::sim::simulate;
 use synod::storage::LogOptions;
 use tokio::time::sleep;
 
+use crate::entities::ledger::{Ledger, Ledgers};
+use crate::entities::transfers::{Purse, Purses};
 use crate::ground::{PORT, among};
-use crate::ledger::{Ledger, Ledgers};
-use crate::transfers::{Purse, Purses};
 
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
 pub(crate) const ALL: [&str; 4] = ["a", "b", "c", "writer"];

@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use synod::cache::{Cache, CacheBuilder, WriteMode};
 
-use crate::database::{Backed, Database, Fault, Key, SECOND, backed, pass};
+use crate::local_cache::database::{Backed, Database, Fault, Key, SECOND, backed, pass};
 
 /// The cache has 1 for the key "a". The database has 2, and takes 3 s for a load.
 fn outdated(builder: CacheBuilder<Key, u64>) -> (Backed, Database) {

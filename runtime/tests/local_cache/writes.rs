@@ -10,7 +10,7 @@ use synod::cache::{Cache, CacheWriteError, WriteBehind, WriteMode};
 use synod::protocols::prng::Prng;
 use tokio::time::{sleep, timeout};
 
-use crate::database::{Backed, Database, Fault, SECOND, backed, pass};
+use crate::local_cache::database::{Backed, Database, Fault, SECOND, backed, pass};
 
 const BEHIND: WriteBehind = WriteBehind {
     delay: Duration::from_secs(10),

@@ -367,11 +367,8 @@ async fn trouble(world: &World, mut chance: Prng) {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "a sweep chooses its seeds")]
 fn no_seed_reads_a_price_that_is_too_old() {
-    let seeds = std::env::var("SYNOD_SEEDS").unwrap_or_else(|_| "0..2".to_owned());
-    let (low, high) = seeds.split_once("..").expect("SYNOD_SEEDS reads A..B");
-    for seed in low.parse::<u64>().unwrap()..high.parse().unwrap() {
+    for seed in crate::seeds::seeds_or(0..2) {
         println!("SYNOD_SEEDS={seed}..{} replays this", seed + 1);
         run([Medium::Memory, Medium::Quic][seed as usize % 2], seed, 5, async |world| {
             let shop = Shop::default();

@@ -2,7 +2,6 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -379,14 +378,6 @@ fn storm(medium: Medium, seed: u64, rounds: usize) -> (usize, Duration) {
     run.value
 }
 
-/// `SYNOD_SEEDS="A..B"` runs other seeds.
-#[expect(clippy::disallowed_methods, reason = "a sweep says which seeds")]
-fn seeds() -> Range<u64> {
-    let Ok(text) = std::env::var("SYNOD_SEEDS") else { return 0..4 };
-    let bounds = text.split_once("..").and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
-    bounds.unwrap_or_else(|| panic!("SYNOD_SEEDS reads A..B, not {text:?}"))
-}
-
 #[test]
 fn the_same_holds_over_quic_where_probes_are_datagrams() {
     let (downs, longest) = storm(Medium::Quic, 3, 4);
@@ -396,7 +387,7 @@ fn the_same_holds_over_quic_where_probes_are_datagrams() {
 
 #[test]
 fn all_see_the_same_views_and_no_healthy_node_is_down_and_all_are_back_soon() {
-    let runs: Vec<_> = seeds().map(|seed| storm(Medium::Memory, seed, 6)).collect();
+    let runs: Vec<_> = crate::seeds::seeds_or(0..4).map(|seed| storm(Medium::Memory, seed, 6)).collect();
     let downs = runs.iter().map(|(downs, _)| downs).sum::<usize>();
     let longest = runs.iter().map(|(_, longest)| *longest).max().unwrap_or_default();
     println!(

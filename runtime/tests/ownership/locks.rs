@@ -7,7 +7,7 @@ use synod::protocols::sim::{FaultKind, NetworkConfig, Tally};
 use synod::services::kv::{Call, Operation, Txn};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::world::{LEASE, NAMES, Pauses, World, named, run, trouble};
+use crate::ownership::world::{LEASE, NAMES, Pauses, World, named, run, trouble};
 
 const ROW: &str = "synod/locks/x";
 

@@ -10,7 +10,7 @@ use synod::protocols::sim::NetworkConfig;
 use synod::services::names::{ActorNames, Choice, NameError, NamedActors};
 use tokio::time::{sleep, timeout};
 
-use crate::world::{LEASE, NAMES, World, named, run};
+use crate::ownership::world::{LEASE, NAMES, World, named, run};
 
 /// Asks for the number of a clerk.
 #[derive(Clone, Message, Wire, Serialize, Deserialize)]

@@ -10,7 +10,7 @@ use synod::protocols::sim::{FaultKind, NetworkConfig, Tally};
 use synod::services::locks::Ownership;
 use tokio::time::{Instant, sleep};
 
-use crate::world::{LEASE, NAMES, Pauses, Storage, World, named, run, trouble};
+use crate::ownership::world::{LEASE, NAMES, Pauses, Storage, World, named, run, trouble};
 
 /// Asks for the node and the token of the instance.
 #[derive(Clone, Message, Wire, Serialize, Deserialize)]

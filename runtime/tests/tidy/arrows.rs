@@ -99,6 +99,12 @@ pub(crate) const LAWS: &[Law] = &[
         house: &["synod", "synod-gateway"],
         outside: Outside::Except(OF_LOWER_FLOORS),
     },
+    Law {
+        package: "synod-compatible",
+        floor: 3,
+        house: &["synod"],
+        outside: Outside::Except(OF_LOWER_FLOORS),
+    },
 ];
 
 /// Judges the manifest of every member.

@@ -110,7 +110,7 @@ spec:
             matchLabels: { app: synod }
       containers:
         - name: synod
-          image: synod:0.1.0
+          image: synod:0.2.0
           env:
             - name: SYNOD_NODE
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

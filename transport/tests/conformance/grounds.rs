@@ -16,7 +16,7 @@ use synod_transport::{
 };
 use tokio::sync::oneshot;
 
-use crate::proxy::{Faults, Proxy, Relay};
+use crate::conformance::proxy::{Faults, Proxy, Relay};
 use crate::recorder::{Node, PATIENCE, Recorder};
 
 /// What starts processes.

@@ -6,9 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_transport::{CloseReason, Lane, Link, LinkError, Role, TransportError, Undelivered};
 
-use crate::grounds::{Ground, Way, member, name, named};
+use crate::conformance::grounds::{Ground, Way, member, name, named};
+use crate::conformance::suite::{LANES, numbered, put, send};
 use crate::recorder::{Heard, Node, Recorder};
-use crate::suite::{LANES, numbered, put, send};
 
 /// Two members whose connections break after half a second of silence and are awaited for `window`.
 async fn pair(ground: &Ground, window: Duration) -> (Node, Node, Way) {

@@ -8,7 +8,7 @@ use synod_transport::{
     Address, CloseReason, Config, FrameWriter, Hand, Lane, Link, LinkError, Role, StartError, TransportError,
 };
 
-use crate::grounds::{Ground, member, name, named, seed};
+use crate::conformance::grounds::{Ground, member, name, named, seed};
 use crate::recorder::{Heard, PATIENCE, Recorder};
 
 pub(crate) const LANES: [Lane; 5] =

@@ -11,7 +11,7 @@ use synod_transport::{Address, CloseReason, Config, Lookup, Resolver, TransportE
 use tokio::time::{sleep, timeout};
 
 use crate::recorder::{Heard, Node};
-use crate::{name, process, run, start_as};
+use crate::simulated::{name, process, run, start_as};
 
 /// A name server that answers what the test has written down, after a while.
 #[derive(Clone, Default)]

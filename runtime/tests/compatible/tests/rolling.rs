@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 
 use synod::prelude::*;
 use synod::transport::Role;
-use synod_samples::rolling::MEMBERS;
+use synod_compatible::rolling::MEMBERS;
 
-const OLD: &str = env!("CARGO_BIN_EXE_stock_old");
-const NEW: &str = env!("CARGO_BIN_EXE_stock_new");
+const OLD: &str = env!("CARGO_BIN_EXE_released_stock_old");
+const NEW: &str = env!("CARGO_BIN_EXE_released_stock_new");
 /// Far longer than any step takes on a machine that does other things besides.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// How much work each process has to have done with each other one at each stage.

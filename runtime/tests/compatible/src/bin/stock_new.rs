@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use synod::prelude::*;
-use synod_samples::rolling::{ARTICLE, Book, Edition, STOCK, process};
+use synod_compatible::rolling::{ARTICLE, Book, Edition, STOCK, process};
 
 /// Takes pieces off the shelf.
 #[derive(Message, Wire, Serialize, Deserialize)]

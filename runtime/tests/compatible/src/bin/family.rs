@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use synod::prelude::*;
-use synod_samples::{Stage, perform};
+use synod_compatible::{Stage, perform};
 
 /// Shares a hundred among so many.
 #[derive(Message, Wire, Serialize, Deserialize)]

@@ -8,8 +8,8 @@ use std::time::Duration;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::{FaultKind, NetworkConfig};
-use synod_samples::register::{Command, Register};
-use synod_samples::{Ground, Stage};
+use synod_compatible::register::{Command, Register};
+use synod_compatible::{Ground, Stage};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const SEEDS: u64 = 40;

@@ -5,11 +5,17 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-const FAMILY: &str = env!("CARGO_BIN_EXE_family");
-const HELLO: &str = env!("CARGO_BIN_EXE_hello");
-const COUNTER: &str = env!("CARGO_BIN_EXE_counter");
-const ORDERS: &str = env!("CARGO_BIN_EXE_orders");
-const OWN_PROTOCOL: &str = env!("CARGO_BIN_EXE_own_protocol");
+const BANK: &str = env!("CARGO_BIN_EXE_released_bank");
+const CARTS: &str = env!("CARGO_BIN_EXE_released_carts");
+const FAMILY: &str = env!("CARGO_BIN_EXE_released_family");
+const HELLO: &str = env!("CARGO_BIN_EXE_released_hello");
+const HELLO_815B648: &str = env!("CARGO_BIN_EXE_released_hello_815b648");
+const COUNTER: &str = env!("CARGO_BIN_EXE_released_counter");
+const LOCK: &str = env!("CARGO_BIN_EXE_released_lock");
+const NEAR_CACHE: &str = env!("CARGO_BIN_EXE_released_near_cache");
+const ORDERS: &str = env!("CARGO_BIN_EXE_released_orders");
+const OWN_PROTOCOL: &str = env!("CARGO_BIN_EXE_released_own_protocol");
+const SCHEDULER: &str = env!("CARGO_BIN_EXE_released_scheduler");
 /// Far longer than any sample takes on a machine that does other things besides.
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -97,18 +103,22 @@ fn the_family_does_the_same_in_virtual_time() {
 
 #[test]
 fn hello_goes_from_one_process_to_another() {
-    let run = Run::of(HELLO, &[]);
-    let lines = run.lines();
-    let process = |line: &str| line.split(' ').nth(1).unwrap().parse::<u32>().unwrap();
-    assert_eq!(lines.len(), 2, "{lines:?}");
-    assert!(lines[0].contains(" hosts the actor `greeter` at 127.0.0.1:"), "{lines:?}");
-    assert!(lines[1].ends_with(" was told: Hello, guest! You are guest number 1."), "{lines:?}");
-    assert_ne!(process(lines[0]), process(lines[1]));
+    for hello in [HELLO, HELLO_815B648] {
+        let run = Run::of(hello, &[]);
+        let lines = run.lines();
+        let process = |line: &str| line.split(' ').nth(1).unwrap().parse::<u32>().unwrap();
+        assert_eq!(lines.len(), 2, "{lines:?}");
+        assert!(lines[0].contains(" hosts the actor `greeter` at 127.0.0.1:"), "{lines:?}");
+        assert!(lines[1].ends_with(" was told: Hello, guest! You are guest number 1."), "{lines:?}");
+        assert_ne!(process(lines[0]), process(lines[1]));
+    }
 }
 
 #[test]
 fn hello_is_the_same_in_virtual_time() {
-    assert_eq!(simulated(HELLO), "the guest was told: Hello, guest! You are guest number 1.");
+    for hello in [HELLO, HELLO_815B648] {
+        assert_eq!(simulated(hello), "the guest was told: Hello, guest! You are guest number 1.");
+    }
 }
 
 /// Every increment is counted once, and every node reads the same, before, without and after the leader.
@@ -133,6 +143,76 @@ fn the_counter_survives_its_leader() {
 #[test]
 fn the_counter_survives_its_leader_in_virtual_time() {
     assert_counted(&simulated(COUNTER).lines().collect::<Vec<_>>());
+}
+
+const SCHEDULED: &str = "\
+one of three nodes runs the jobs
+its node is gone
+another node goes on with the next job
+an earlier owner could write nothing";
+
+#[test]
+fn the_jobs_go_on_elsewhere() {
+    assert_eq!(Run::of(SCHEDULER, &[]).lines().join("\n"), SCHEDULED);
+}
+
+#[test]
+fn the_jobs_go_on_elsewhere_in_virtual_time() {
+    assert_eq!(simulated(SCHEDULER), SCHEDULED);
+}
+
+const SHOPPED: &str = "\
+20 customers have put an apple into their carts
+n2 is gone, and they have put in another one
+n2 is back, and carts have moved to the new node n4 while they went on shopping
+n3 is gone, and each of them has bought all their apples";
+
+#[test]
+fn carts_stay_whole_while_nodes_come_and_go() {
+    assert_eq!(Run::of(CARTS, &[]).lines().join("\n"), SHOPPED);
+    assert_eq!(simulated(CARTS), SHOPPED);
+}
+
+const TRADED: &str = "\
+n2 is gone
+n2 is back, and n3 is gone
+after 120 transfers the accounts have 400 together, as at first";
+
+#[test]
+fn no_money_is_lost_or_made() {
+    assert_eq!(Run::of(BANK, &[]).lines().join("\n"), TRADED);
+    assert_eq!(simulated(BANK), TRADED);
+}
+
+const LOCKED: &str = "\
+anna has the lock
+anna is paused, and ben takes the lock over
+anna wakes up and can neither print nor renew";
+
+#[test]
+fn a_paused_holder_of_a_lock_can_do_nothing_any_more() {
+    assert_eq!(Run::of(LOCK, &[]).lines().join("\n"), LOCKED);
+}
+
+#[test]
+fn a_paused_holder_of_a_lock_can_do_nothing_any_more_in_virtual_time() {
+    assert_eq!(simulated(LOCK), LOCKED);
+}
+
+const CACHED: &str = "\
+300 visitors see: lamp for 40; queries so far: 1
+300 visitors see: lamp for 40; queries so far: 1
+n1 lowers the price and sees at once: lamp for 35
+300 visitors see: lamp for 35; queries so far: 2";
+
+#[test]
+fn the_cache_loads_each_price_once() {
+    assert_eq!(Run::of(NEAR_CACHE, &[]).lines().join("\n"), CACHED);
+}
+
+#[test]
+fn the_cache_loads_each_price_once_in_virtual_time() {
+    assert_eq!(simulated(NEAR_CACHE), CACHED);
 }
 
 const REGISTERED: &str = "\

@@ -19,9 +19,9 @@ use synod::driver::CreateError;
 use synod::protocols::sim::NetworkConfig;
 use synod::services::kv::{Call, Consistency, Expect, KvLimits, Put};
 use synod::sim::{Medium, simulate_on};
-use synod_samples::counter::{Add, Counter, Total};
-use synod_samples::register::Register;
-use synod_samples::{Ground, Stage};
+use synod_compatible::counter::{Add, Counter, Total};
+use synod_compatible::register::Register;
+use synod_compatible::{Ground, Stage};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 const NODES: [&str; 3] = ["a", "b", "c"];

@@ -13,8 +13,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use synod::prelude::*;
-use synod_samples::register::{Command, Register};
-use synod_samples::{Ground, Stage, perform};
+use synod_compatible::register::{Command, Register};
+use synod_compatible::{Ground, Stage, perform};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// How long a command may take. The register itself never gives up: who asks decides how long to wait.

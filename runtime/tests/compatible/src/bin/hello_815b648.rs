@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use synod::prelude::*;
 use synod::transport::{AUTHORITY_FILE, Role};
-use synod_samples::{Stage, perform};
+use synod_compatible::{Stage, perform};
 
 /// What travels: plain actix, plus a name that is the same in every version of every program.
 #[derive(Message, Wire, Serialize, Deserialize)]

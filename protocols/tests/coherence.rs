@@ -12,11 +12,7 @@ use world::World;
 const QUICK: Range<u64> = 0..100;
 
 fn seeds() -> Range<u64> {
-    let Ok(text) = std::env::var("SYNOD_SEEDS") else { return QUICK };
-    match text.split_once("..").map(|(low, high)| (low.parse(), high.parse())) {
-        Some((Ok(low), Ok(high))) => low..high,
-        _ => panic!("SYNOD_SEEDS reads A..B, not {text:?}"),
-    }
+    crate::seeds::seeds_or(QUICK)
 }
 
 #[test]

@@ -10,9 +10,9 @@ use naive::Naive;
 use synod_protocols::cache::{EntryId, Eviction};
 use synod_protocols::prng::Prng;
 
-const LOOP: &[u8] = include_bytes!("loop.trace.gz");
-const MULTI1: &[u8] = include_bytes!("multi1.trace.gz");
-const SPRITE: &[u8] = include_bytes!("sprite.trace.gz");
+const LOOP: &[u8] = include_bytes!("cache/loop.trace.gz");
+const MULTI1: &[u8] = include_bytes!("cache/multi1.trace.gz");
+const SPRITE: &[u8] = include_bytes!("cache/sprite.trace.gz");
 
 fn trace(packed: &[u8]) -> Vec<u64> {
     let mut text = String::new();

@@ -3,17 +3,23 @@ use synod::prelude::*;
 #[derive(Message, Wire, Serialize, Deserialize)] // a plain actix message that can travel
 #[rtype(result = "String")]
 #[wire(id = "greeter.Greet")]
-struct Greet { name: String }
+struct Greet {
+    name: String,
+}
 
 interface!(Greeting = "greeter" { Greet }); // all that a caller has to know
 
 #[derive(Remote)] // the one extra line on an actor
 #[remote(Greeting)]
 struct Greeter;
-impl Actor for Greeter { type Context = Context<Self>; }
+impl Actor for Greeter {
+    type Context = Context<Self>;
+}
 impl Handler<Greet> for Greeter {
     type Result = String;
-    fn handle(&mut self, greet: Greet, _: &mut Context<Self>) -> String { format!("Hello, {}!", greet.name) }
+    fn handle(&mut self, greet: Greet, _: &mut Context<Self>) -> String {
+        format!("Hello, {}!", greet.name)
+    }
 }
 
 #[actix::main]

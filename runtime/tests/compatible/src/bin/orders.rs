@@ -11,7 +11,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use synod::prelude::*;
-use synod_samples::{Ground, Stage, perform};
+use synod_compatible::{Ground, Stage, perform};
 
 const NODES: [&str; 2] = ["shop", "office"];
 const PATIENCE: Duration = Duration::from_secs(20);

@@ -11,8 +11,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use synod::prelude::*;
-use synod_samples::counter::{Add, Counter, Total};
-use synod_samples::{Ground, Stage, perform};
+use synod_compatible::counter::{Add, Counter, Total};
+use synod_compatible::{Ground, Stage, perform};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const INCREMENTS: u64 = 10;

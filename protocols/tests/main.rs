@@ -1,0 +1,17 @@
+//! The integration tests of the protocols, in one binary. A new file in this folder needs a line here.
+
+mod cache;
+mod cases;
+mod coherence;
+mod costs;
+mod linearizability;
+mod model;
+mod paxos;
+mod placement;
+mod registers;
+mod scenarios;
+mod shards;
+mod simulation;
+
+// What the tests share.
+mod seeds;

@@ -1,0 +1,13 @@
+//! The integration tests of the command `synod`, in one binary. A new file in this folder needs a line here.
+
+mod bench;
+mod cache;
+mod chaos;
+mod check;
+mod cluster;
+mod demo;
+mod lab;
+mod node;
+mod scenario;
+mod scripts;
+mod stored_cluster;

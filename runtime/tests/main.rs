@@ -1,0 +1,19 @@
+//! The integration tests of the runtime, in one binary. A new file in this folder needs a line here.
+
+mod actors;
+mod costs;
+mod entities;
+mod groups;
+mod lifetime;
+mod local_cache;
+mod nodes;
+mod ownership;
+mod quic_nodes;
+mod replicated;
+
+// What the tests share.
+#[path = "services/counter.rs"]
+mod counter;
+#[path = "nodes/ground.rs"]
+mod ground;
+mod seeds;
