@@ -40,6 +40,11 @@ pub trait Clock: Send + Sync + 'static {
 
     /// Time since the Unix epoch, for logs, certificates and programs: no decision of a protocol rests on it.
     fn wall(&self) -> Duration;
+
+    /// How long to set a tokio timer so that this clock advances by `span`. The two differ only for a simulated clock that drifts.
+    fn timer_delay(&self, span: Duration) -> Duration {
+        span
+    }
 }
 
 /// What begins work on a thread.

@@ -1,14 +1,3 @@
-//! The seeds of a sweep, which `SYNOD_SEEDS=A..B` chooses.
+//! The seeds of a sweep, which `SYNOD_SEEDS=A..B` chooses. `.ci/run` looks for the line that this prints.
 
-use std::ops::Range;
-
-/// The chosen seeds, or else `quick`. `.ci/run` looks for the printed line.
-#[expect(clippy::disallowed_methods, reason = "the environment chooses the seeds")]
-pub(crate) fn seeds_or(quick: Range<u64>) -> Range<u64> {
-    let Ok(text) = std::env::var("SYNOD_SEEDS") else { return quick };
-    let bounds = text.split_once("..").and_then(|(from, to)| Some(from.parse().ok()?..to.parse().ok()?));
-    let seeds: Range<u64> = bounds.unwrap_or_else(|| panic!("SYNOD_SEEDS reads A..B, not {text:?}"));
-    assert!(!seeds.is_empty(), "SYNOD_SEEDS={text} holds no seed");
-    println!("sweeping {seeds:?}");
-    seeds
-}
+pub(crate) use synod::sim::seeds as seeds_or;

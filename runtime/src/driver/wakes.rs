@@ -56,7 +56,7 @@ impl<P: Protocol> Stream for Wakes<P> {
             if deadline < self.armed || self.timer.is_elapsed() {
                 self.armed = deadline;
                 // The timer's steps are milliseconds: less than one would make it ring at once, and again.
-                let delay = deadline.since(now).max(Duration::from_millis(1));
+                let delay = self.clock.timer_delay(deadline.since(now)).max(Duration::from_millis(1));
                 self.timer.as_mut().reset(Instant::now() + delay);
             }
             if self.timer.as_mut().poll(context).is_pending() {

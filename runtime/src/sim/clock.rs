@@ -1,7 +1,9 @@
-//! Virtual time: tokio's paused clock, which jumps to the next timer when nothing is left to do.
+//! Virtual time: tokio's paused clock, which jumps to the next timer when nothing is left to do, and each machine's drift from it.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use synod_protocols::Timestamp;
 use tokio::time::Instant;
 
@@ -9,28 +11,74 @@ use crate::env::Clock;
 
 /// The first of January 2026, from which the wall clock of every simulation starts.
 const EPOCH: Duration = Duration::from_secs(1_767_225_600);
+/// The rate of a clock without drift, in parts per million.
+const EXACT: u32 = 1_000_000;
 
-/// A simulated node's clock.
+/// The clock of a simulated machine. It goes on while the process is down, because incarnations follow from it. Clones are the same one.
+#[derive(Clone)]
+pub(crate) struct MachineClock(Arc<Mutex<Stretch>>);
+
+/// The time since the last change of the rate.
+struct Stretch {
+    start: Instant,
+    /// What the clock showed at the start.
+    reading: Duration,
+    rate_ppm: u32,
+}
+
+/// The clock of a simulated process.
 pub(crate) struct SimClock {
-    /// When the process started.
-    origin: Instant,
-    /// When the simulation began. A wall clock goes on while a process is down: incarnations follow from it.
-    beginning: Instant,
+    machine: MachineClock,
+    /// What the machine's clock showed when the process started.
+    origin: Duration,
+}
+
+impl MachineClock {
+    /// An exact clock of a simulation that began at this moment.
+    pub(crate) fn new(beginning: Instant) -> Self {
+        Self(Arc::new(Mutex::new(Stretch { start: beginning, reading: Duration::ZERO, rate_ppm: EXACT })))
+    }
+
+    /// Lets it run this much faster than virtual time from now on. Its reading does not jump.
+    pub(crate) fn drift(&self, ppm: i32) {
+        let rate_ppm = EXACT.checked_add_signed(ppm).filter(|rate| *rate > 0);
+        let rate_ppm = rate_ppm.expect("a clock has to advance: give a drift above -1,000,000 ppm");
+        let reading = self.reading();
+        *self.0.lock() = Stretch { start: Instant::now(), reading, rate_ppm };
+    }
+
+    fn reading(&self) -> Duration {
+        let stretch = self.0.lock();
+        stretch.reading + scaled(stretch.start.elapsed(), stretch.rate_ppm, EXACT)
+    }
 }
 
 impl SimClock {
-    /// The clock of a process that starts at this moment of a simulation.
-    pub(crate) fn new(beginning: Instant) -> Self {
-        Self { origin: Instant::now(), beginning }
+    /// The clock of a process that starts now.
+    pub(crate) fn new(machine: MachineClock) -> Self {
+        Self { origin: machine.reading(), machine }
     }
 }
 
 impl Clock for SimClock {
     fn now(&self) -> Timestamp {
-        Timestamp(u64::try_from(self.origin.elapsed().as_nanos()).unwrap_or(u64::MAX))
+        Timestamp(u64::try_from((self.machine.reading() - self.origin).as_nanos()).unwrap_or(u64::MAX))
     }
 
     fn wall(&self) -> Duration {
-        EPOCH + self.beginning.elapsed()
+        EPOCH + self.machine.reading()
     }
+
+    fn timer_delay(&self, span: Duration) -> Duration {
+        scaled(span, EXACT, self.machine.0.lock().rate_ppm)
+    }
+}
+
+/// Rounds up, so that a timer does not ring before its time.
+fn scaled(span: Duration, numerator: u32, denominator: u32) -> Duration {
+    if numerator == denominator {
+        return span;
+    }
+    let nanos = (span.as_nanos() * u128::from(numerator)).div_ceil(u128::from(denominator));
+    Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
 }

@@ -4,17 +4,21 @@
 //! memory or QUIC's own ([`Medium`]).
 
 mod clock;
+mod cluster;
 mod network;
 mod noise;
 mod process;
+mod seeds;
 mod simulation;
 mod spawner;
 pub mod study;
 mod trace;
 mod weather;
 
+pub use cluster::{Boot, SimCluster};
 pub use network::Medium;
 pub use noise::{Deaf, gossip, noise, unreachable_term};
+pub use seeds::{for_each_seed, seeds};
 pub use simulation::{Outcome, Simulation, simulate, simulate_on};
 pub use trace::{Roll, Trace};
 pub use weather::Datagrams;

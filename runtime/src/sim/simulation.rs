@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::address::{node_id, stable_hash};
 use crate::env::{Clock, Env};
-use crate::sim::clock::SimClock;
+use crate::sim::clock::{MachineClock, SimClock};
 use crate::sim::network::{Hub, Medium, SimNetwork};
 use crate::sim::process::Process;
 use crate::sim::spawner::{Entrance, LocalSpawner};
@@ -58,6 +58,7 @@ struct Inner {
 struct State {
     processes: BTreeMap<PeerName, Process>,
     disks: BTreeMap<PeerName, SimDisk>,
+    clocks: BTreeMap<PeerName, MachineClock>,
     starts: BTreeMap<PeerName, u64>,
     faults: Tally,
 }
@@ -198,7 +199,7 @@ impl Simulation {
         self.inner.trace.record("start", &format!("{name} {starts}"));
         let disk = state.disks.entry(name.clone()).or_default().clone();
         let (entrance, door) = Entrance::new();
-        let clock = Arc::new(SimClock::new(self.inner.beginning));
+        let clock = Arc::new(SimClock::new(state.clock(name, self.inner.beginning)));
         let watch = clock.clone();
         let env = Env {
             clock,
@@ -295,6 +296,23 @@ impl Simulation {
         }
     }
 
+    /// Lets a machine's clock run fast or slow by so many parts per million, from now on and across restarts. Zero ends the drift.
+    ///
+    /// It changes [`Env::clock`] and the timers of protocols, so it reaches elections, all leases, log time and schedules.
+    /// Plain tokio timers keep exact time: deadlines of asks, pauses between retries, and the transport.
+    ///
+    /// # Panics
+    /// If `ppm` is -1,000,000 or less.
+    pub fn drift(&self, name: &PeerName, ppm: i32) {
+        let mut state = self.inner.state.borrow_mut();
+        state.clock(name, self.inner.beginning).drift(ppm);
+        if ppm != 0 {
+            state.faults.request(FaultKind::ClockDrift);
+            state.faults.inject(FaultKind::ClockDrift);
+        }
+        self.inner.trace.record("drift", &format!("{name} {ppm}"));
+    }
+
     /// Cuts the paths between `group` and all other nodes, in both directions.
     pub fn partition(&self, group: &[PeerName]) {
         let paths: Vec<_> = self.paths(group).flat_map(|(a, b)| [(a, b), (b, a)]).collect();
@@ -344,6 +362,12 @@ impl Simulation {
             let others = others.clone();
             others.into_iter().map(move |to| (from, to))
         })
+    }
+}
+
+impl State {
+    fn clock(&mut self, name: &PeerName, beginning: Instant) -> MachineClock {
+        self.clocks.entry(name.clone()).or_insert_with(|| MachineClock::new(beginning)).clone()
     }
 }
 

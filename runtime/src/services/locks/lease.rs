@@ -67,7 +67,7 @@ impl NodeLease {
             tokio::select! {
                 // The sender lives as long as `self`.
                 _ = end.changed() => {}
-                () = sleep(self.left()) => {}
+                () = sleep(self.clock.timer_delay(self.left())) => {}
             }
         }
     }
