@@ -16,7 +16,7 @@ pub mod offline;
 pub mod queues;
 pub mod registers;
 pub mod replicated;
-mod singletons;
+pub mod singletons;
 mod standard;
 mod state_machine;
 pub mod topics;

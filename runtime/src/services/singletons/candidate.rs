@@ -2,23 +2,16 @@
 
 use std::any::type_name;
 use std::sync::Arc;
-use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::sleep;
 
 use crate::actor::{Remote, Scope, SpawnError};
 use crate::address::stable_hash;
 use crate::node::Node;
 use crate::services::error::ServiceError;
-use crate::services::kv::{KvCause, KvError};
 use crate::services::locks::{Leaseholder, Ownership};
+use crate::services::singletons::election::campaign;
 use crate::services::singletons::instance::Instance;
-
-/// The rows of singletons, by name.
-const SINGLETONS: &str = "synod/singletons/";
-/// How long a node leaves the singleton to others after its instance has ended.
-const REST: Duration = Duration::from_secs(1);
 
 /// What a node needs to run the actor, again and again.
 struct Candidate<F> {
@@ -59,19 +52,9 @@ impl<F> Candidate<F> {
         A: Remote,
         F: FnMut(&Scope, &Ownership) -> A + Send + 'static,
     {
-        // The lease outlives the actor.
-        let _ward = self.holder.ward();
-        let (node, name) = (self.holder.system.name().clone(), self.name.as_str());
-        loop {
-            let claim = match self.holder.claim_when_free(&format!("{SINGLETONS}{name}"), "").await {
-                Ok(claim) => claim,
-                Err(KvError { cause: KvCause::Stopped, .. }) => return,
-                Err(error) => {
-                    tracing::error!(%node, name, %error, "the node is no candidate for the singleton");
-                    return;
-                }
-            };
-            let ownership = claim.ownership();
+        let (node, name) = (self.holder.system.name(), self.name.as_str());
+        campaign(&self.holder, name, async |ownership: &Ownership| {
+            // The row is released when this returns, so the actor has ended by then.
             match self.begin(ownership).await {
                 Ok(mut instance) => {
                     tracing::info!(%node, name, token = ownership.token(), "the singleton runs here");
@@ -86,12 +69,8 @@ impl<F> Candidate<F> {
                 }
                 Err(error) => tracing::error!(%node, name, %error, "the singleton did not begin here"),
             }
-            claim.release().await;
-            tokio::select! {
-                () = sleep(REST) => {}
-                () = self.holder.leaving() => return,
-            }
-        }
+        })
+        .await;
     }
 
     /// Brings the actor to life.

@@ -1,7 +1,15 @@
-//! Singletons: an actor of which the cluster runs one instance at a time.
+//! Singletons: an actor, a task or a scheduled job of which the cluster runs one instance at a time.
 //!
-//! Every node that calls [`Node::singleton`](crate::Node::singleton) is a candidate. The one that owns the singleton's row runs the actor. An instance
-//! is ended before another node can own the row.
+//! Every node that calls [`Node::singleton`](crate::Node::singleton), [`Node::singleton_task`](crate::Node::singleton_task) or
+//! [`Node::schedule`](crate::Node::schedule) is a candidate. The one that owns the singleton's row runs it. An instance is ended before
+//! another node can own the row.
 
 mod candidate;
+mod election;
 mod instance;
+mod schedule;
+mod scheduler;
+mod task;
+
+pub use schedule::Schedule;
+pub use scheduler::ScheduledRun;

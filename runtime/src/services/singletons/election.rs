@@ -1,0 +1,37 @@
+//! Competes for the row of a singleton, and runs its instance while this node owns the row.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::services::kv::{KvCause, KvError};
+use crate::services::locks::{Leaseholder, Ownership};
+
+/// The rows of singletons, by name.
+const SINGLETONS: &str = "synod/singletons/";
+/// How long a node leaves the singleton to others after its instance has ended.
+const REST: Duration = Duration::from_secs(1);
+
+/// Calls `run` each time this node becomes the owner, until the node shuts down. `run` returns once its instance has ended.
+pub(super) async fn campaign(holder: &Arc<Leaseholder>, name: &str, mut run: impl AsyncFnMut(&Ownership)) {
+    // The lease outlives the instance.
+    let _ward = holder.ward();
+    loop {
+        let claim = match holder.claim_when_free(&format!("{SINGLETONS}{name}"), "").await {
+            Ok(claim) => claim,
+            Err(KvError { cause: KvCause::Stopped, .. }) => return,
+            Err(error) => {
+                let node = holder.system.name();
+                tracing::error!(%node, name, %error, "the node is no candidate for the singleton");
+                return;
+            }
+        };
+        run(claim.ownership()).await;
+        claim.release().await;
+        tokio::select! {
+            () = sleep(REST) => {}
+            () = holder.leaving() => return,
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! A singleton that runs a job on a schedule. A row of the first map records up to which time the job has run.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use parking_lot::Mutex;
+use tokio::time::sleep;
+
+use crate::env::Clock;
+use crate::node::Node;
+use crate::services::error::ServiceError;
+use crate::services::kv::{Call, Compare, Consistency, Expect, Kv, Operation, Txn};
+use crate::services::locks::Ownership;
+use crate::services::singletons::schedule::Schedule;
+
+/// The rows of schedules, by name. Each holds nanoseconds since the Unix epoch, in decimal.
+const SCHEDULES: &str = "synod/names/schedules/";
+/// The pause after a request to the map failed.
+const RETRY: Duration = Duration::from_millis(200);
+/// Maximum time between two readings of the wall clock, which may be set meanwhile.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// One run of a scheduled job.
+#[derive(Clone, Debug)]
+pub struct ScheduledRun {
+    due: SystemTime,
+    ownership: Ownership,
+}
+
+/// The owner of a schedule.
+struct Scheduler {
+    key: String,
+    schedule: Schedule,
+    map: Kv,
+    clock: Arc<dyn Clock>,
+    ownership: Ownership,
+    /// The row as this node last saw it.
+    row: Expect,
+}
+
+impl ScheduledRun {
+    /// When the run was due. An interrupted run is repeated with the same time, so it can serve as an idempotency key.
+    #[must_use]
+    pub const fn due(&self) -> SystemTime {
+        self.due
+    }
+
+    /// The ownership of the node that runs it, for fencing.
+    #[must_use]
+    pub const fn ownership(&self) -> &Ownership {
+        &self.ownership
+    }
+}
+
+impl Node {
+    /// Runs a job on a schedule, on one of the nodes that call this with the same name. It is a [singleton task](Node::singleton_task).
+    ///
+    /// The first run is at the first due time after the cluster first had the schedule. A run that panics or loses its node is repeated.
+    /// Times that pass during a run, a failover or a stop of all nodes become one late run, which is due at the first of them.
+    ///
+    /// # Errors
+    /// [`ServiceError::Settings`] on a node that was started without a cluster.
+    pub fn schedule<F, T>(&self, name: &str, schedule: Schedule, job: F) -> Result<(), ServiceError>
+    where
+        F: FnMut(ScheduledRun) -> T + Send + 'static,
+        T: Future<Output = ()> + 'static,
+    {
+        let (map, clock) = (self.cluster()?.map().clone(), self.env().clock.clone());
+        let (key, job) = (format!("{SCHEDULES}{name}"), Arc::new(Mutex::new(job)));
+        self.singleton_task(name, move |ownership| {
+            let (key, schedule, map, clock) = (key.clone(), schedule.clone(), map.clone(), clock.clone());
+            let (scheduler, job) =
+                (Scheduler { key, schedule, map, clock, ownership, row: Expect::Absent }, job.clone());
+            async move { _ = scheduler.run(|run| (job.lock())(run)).await }
+        })
+    }
+}
+
+impl Scheduler {
+    /// Runs until the ownership is lost.
+    async fn run<T: Future<Output = ()>>(mut self, mut job: impl FnMut(ScheduledRun) -> T) -> Option<()> {
+        let mut covered = match self.read().await {
+            Some(covered) => covered,
+            None => self.write(self.now()).await?,
+        };
+        while let Some(due) = self.schedule.after(covered) {
+            if due <= covered {
+                tracing::error!(
+                    key = self.key,
+                    "the schedule has ended: its function has to return a later time"
+                );
+                break;
+            }
+            let began = self.wait_until(due).await;
+            job(ScheduledRun { due, ownership: self.ownership.clone() }).await;
+            covered = self.write(began).await?;
+        }
+        std::future::pending().await
+    }
+
+    /// Gives the time, which is `due` or later.
+    async fn wait_until(&self, due: SystemTime) -> SystemTime {
+        loop {
+            let now = self.now();
+            match due.duration_since(now) {
+                Ok(left) if !left.is_zero() => sleep(self.clock.timer_delay(left.min(POLL_INTERVAL))).await,
+                _ => return now,
+            }
+        }
+    }
+
+    /// The time up to which the job has run.
+    async fn read(&mut self) -> Option<SystemTime> {
+        loop {
+            match self.map.get(&self.key, Consistency::Linearizable).await {
+                Ok(row) => {
+                    let row = row.value?;
+                    self.row = Expect::Index(row.index);
+                    let nanos = std::str::from_utf8(&row.value).ok()?.parse().ok()?;
+                    return Some(UNIX_EPOCH + Duration::from_nanos(nanos));
+                }
+                Err(error) => {
+                    tracing::warn!(key = self.key, %error, "cannot read the schedule's row, retrying")
+                }
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    /// Records that the job has run up to this time, and gives the time back. `None` if this node is no longer the owner.
+    ///
+    /// An attempt with an unknown outcome may arrive after a later write. It then finds another index, and changes nothing.
+    async fn write(&mut self, covered: SystemTime) -> Option<SystemTime> {
+        let value = covered.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos().to_string();
+        loop {
+            let put = Operation::Put { key: self.key.clone(), value: value.clone().into(), lease: None };
+            let unchanged = Compare { key: self.key.clone(), expect: self.row.clone() };
+            let txn =
+                Txn { compare: vec![self.ownership.fence(), unchanged], then: vec![put], otherwise: vec![] };
+            match self.map.txn(txn, Call::default()).await {
+                Ok(outcome) if outcome.succeeded => {
+                    self.row = Expect::Index(outcome.index);
+                    return Some(covered);
+                }
+                // An earlier attempt took effect, or the ownership is lost.
+                Ok(_) => return self.read().await.filter(|stored| *stored == covered),
+                Err(error) => {
+                    tracing::warn!(key = self.key, %error, "cannot write the schedule's row, retrying")
+                }
+            }
+            sleep(RETRY).await;
+        }
+    }
+
+    fn now(&self) -> SystemTime {
+        UNIX_EPOCH + self.clock.wall()
+    }
+}

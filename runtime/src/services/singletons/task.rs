@@ -1,0 +1,56 @@
+//! A singleton that is a plain task, which is dropped when its node loses the ownership.
+
+use std::panic::AssertUnwindSafe;
+
+use futures_util::FutureExt;
+
+use crate::address::stable_hash;
+use crate::node::Node;
+use crate::services::error::ServiceError;
+use crate::services::locks::{Leaseholder, Ownership};
+use crate::services::singletons::election::campaign;
+
+impl Node {
+    /// Runs one instance of a task in the cluster: here, or on another node that calls this with the same name.
+    ///
+    /// The task's future is dropped when its node loses the ownership or shuts down. If it returns or panics, it starts again on any candidate,
+    /// within about a second. Tasks that it spawned are not cancelled.
+    ///
+    /// A request that the task has sent may still arrive after the next instance began. See [`Node::singleton`] for fencing.
+    ///
+    /// # Errors
+    /// [`ServiceError::Settings`] on a node that was started without a cluster.
+    pub fn singleton_task<F, T>(&self, name: &str, mut task: F) -> Result<(), ServiceError>
+    where
+        F: FnMut(Ownership) -> T + Send + 'static,
+        T: Future<Output = ()> + 'static,
+    {
+        let (holder, place, name) = (Leaseholder::of(self)?, stable_hash(name.as_bytes()), name.to_owned());
+        let start = move || {
+            actix_rt::spawn(async move {
+                let (holder, name) = (&holder, name.as_str());
+                campaign(holder, name, async |ownership: &Ownership| {
+                    supervise(holder, name, ownership, async { task(ownership.clone()).await }).await;
+                })
+                .await;
+            });
+        };
+        self.env().spawner.start_at(place as usize, Box::new(start));
+        Ok(())
+    }
+}
+
+async fn supervise(holder: &Leaseholder, name: &str, ownership: &Ownership, task: impl Future<Output = ()>) {
+    let (node, token) = (holder.system.name(), ownership.token());
+    tracing::info!(%node, name, token, "the singleton runs here");
+    tokio::select! {
+        // After a pause of the process, the task must not take another step.
+        biased;
+        () = ownership.lost() => {}
+        () = holder.leaving() => {}
+        ended = AssertUnwindSafe(task).catch_unwind() => if ended.is_err() {
+            tracing::error!(%node, name, token, "the singleton panicked");
+        }
+    }
+    tracing::info!(%node, name, token, "the singleton ended here");
+}
