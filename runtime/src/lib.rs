@@ -70,6 +70,8 @@
 //! | [guarantees](../../../runtime/docs/guarantees.md) | what each part promises, and its limits |
 //! | [errors](../../../runtime/docs/errors.md) | what an error means, and what to do |
 //! | [entities](../../../runtime/docs/entities.md) | many small states that survive their nodes |
+//! | [attributes](../../../runtime/docs/attributes.md) | make an `impl` block remote |
+//! | [testing-applications](../../../runtime/docs/testing-applications.md) | test one entity, or a cluster with faults |
 //! | [registers](../../../runtime/docs/registers.md), [cache](../../../runtime/docs/cache.md) | values without a leader, values in memory |
 //! | [own-protocol](../../../runtime/docs/own-protocol.md) | write and simulate a protocol |
 //! | [operations](../../../runtime/docs/operations.md) | run a cluster |
@@ -104,6 +106,6 @@ pub use actix;
 pub use node::Node;
 pub use services::queues as delivery;
 pub use services::topics;
-pub use synod_macros::{Remote, Wire, interface};
+pub use synod_macros::{Remote, Wire, actor, entity, interface};
 pub use synod_protocols as protocols;
 pub use synod_transport as transport;

@@ -3,7 +3,7 @@
 pub use actix::prelude::*;
 pub use bytes::Bytes;
 pub use serde::{Deserialize, Serialize};
-pub use synod_macros::{Remote, Wire, interface};
+pub use synod_macros::{Remote, Wire, actor, entity, interface};
 
 pub use crate::actor::{
     ActorRef, ActorSystem, Backoff, Callers, DeadLetter, DeadLetterHook, LookupError, Reason, Restarts,
@@ -17,6 +17,11 @@ pub use crate::node::{
     Group, Groups, LinkThread, Machine, Node, NodeBuilder, NodeConfig, RaftConfig, ServiceError, StartError,
 };
 pub use synod_transport::{Authority, Identity, IdentityError, PeerName, Validity};
+
+// Entities, the cluster that hosts them, and its map.
+pub use crate::services::entities::{EntitiesOf, Entity, EntityKind, EntityOptions, Kinds, Live, Receive};
+pub use crate::services::kv::Kv;
+pub use crate::services::members::Cluster;
 
 // A replicated state machine.
 pub use crate::services::replicated::{Proof, ReplicaCause, ReplicaError, Replicated, idempotency_tag};

@@ -1,6 +1,7 @@
 //! The integration tests of the runtime, in one binary. A new file in this folder needs a line here.
 
 mod actors;
+mod application;
 mod costs;
 mod entities;
 mod groups;

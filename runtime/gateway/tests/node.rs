@@ -355,18 +355,41 @@ impl Receive<Add> for Count {
     }
 }
 
+#[derive(Default, Serialize, Deserialize)]
+struct Notes(Vec<String>);
+
+#[synod::entity("notes", clients)]
+impl Notes {
+    fn apply(&mut self, note: String) {
+        self.0.push(note);
+    }
+
+    pub(crate) fn add_note(notes: &mut Live<Self>, text: String) {
+        notes.persist(text);
+    }
+
+    pub(crate) fn all(&self) -> Vec<String> {
+        self.0.clone()
+    }
+}
+
 #[actix_web::test]
 async fn entities_are_reached_in_json_where_their_kind_is_open() {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::start(directory.path()).await;
     assert_eq!(served.ask("GET", "/shards", None, "").await.status(), 503);
-    let kinds = Kinds::default().with::<Count, Counts>("open").with::<Count, Counts>("closed");
+    let kinds =
+        Kinds::default().with::<Count, Counts>("open").with::<Count, Counts>("closed").entity::<Notes>();
     let options = EntityOptions { shards: 4, ..EntityOptions::default() };
     served.node.host_entities(["only"], kinds.open_to_clients("open"), options).await.unwrap();
     for (path, body, status, expected) in [
         ("open/a/b/test.Add?timeout_ms=20000", r#"{"amount":5}"#, 200, "5"),
         ("open/a/b/test.Add", r#"{"amount":2}"#, 200, "7"),
         ("open/other/test.Add", r#"{"amount":1}"#, 200, "1"),
+        ("notes/a/notes.AddNote", r#"{"text":"milk"}"#, 200, "null"),
+        ("notes/a/notes.AddNote", "{}", 400, "decode"),
+        ("notes/a/notes.All", "", 200, r#"["milk"]"#),
+        ("notes/a/notes.All", "{}", 200, r#"["milk"]"#),
         ("closed/a/test.Add", r#"{"amount":1}"#, 403, "denied"),
         ("open/a/test.Other", "", 404, "unsupported"),
         ("open/a/test.Add", r#"{"amount":-1}"#, 400, "decode"),
@@ -383,6 +406,6 @@ async fn entities_are_reached_in_json_where_their_kind_is_open() {
     let shards = served.ask("GET", "/shards", None, "").await.body_mut().read_to_string().unwrap();
     let shards: Shards = serde_json::from_str(&shards).unwrap();
     assert_eq!(shards.shards.len(), 4);
-    assert_eq!(shards.shards.iter().map(|shard| shard.entities).sum::<u64>(), 2);
+    assert_eq!(shards.shards.iter().map(|shard| shard.entities).sum::<u64>(), 3);
     served.stop().await;
 }

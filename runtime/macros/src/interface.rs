@@ -7,6 +7,8 @@ use syn::punctuated::Punctuated;
 use syn::spanned::Spanned;
 use syn::{Attribute, Ident, LitStr, Path, Token, Visibility, braced};
 
+use crate::root::root;
+
 /// What stands between the parentheses.
 pub(crate) struct Interface {
     attributes: Vec<Attribute>,
@@ -41,13 +43,13 @@ impl Parse for Interface {
 pub(crate) fn expand(interface: &Interface) -> TokenStream {
     let Interface { attributes, in_quarantine, visibility, ident, name, messages } = interface;
     let messages: Vec<&Path> = messages.iter().collect();
-    let positions = 0_u16..;
+    let (synod, positions) = (root(), 0_u16..);
     let doc = format!("The interface `{}`.", name.value());
     // Each has a check of its own, so that the compiler points at the message whose id is to be changed.
     let checks = messages.iter().enumerate().map(|(position, message)| {
         quote_spanned! { Span::call_site().located_at(message.span()) =>
             ::std::assert!(
-                ::synod::wire::is_first(IDS, #position),
+                #synod::wire::is_first(IDS, #position),
                 "an earlier message of this interface has the same `#[wire(id = …)]`"
             );
         }
@@ -59,50 +61,50 @@ pub(crate) fn expand(interface: &Interface) -> TokenStream {
         #visibility enum #ident {}
 
         const _: () = {
-            const IDS: &[&str] = &[#(<#messages as ::synod::wire::WireId>::ID),*];
+            const IDS: &[&str] = &[#(<#messages as #synod::wire::WireId>::ID),*];
             #(#checks)*
         };
 
-        impl ::synod::actor::Interface for #ident {
+        impl #synod::actor::Interface for #ident {
             const NAME: &'static str = #name;
             const IN_QUARANTINE: bool = #in_quarantine;
 
-            fn messages() -> ::std::vec::Vec<::synod::wire::MessageShape> {
+            fn messages() -> ::std::vec::Vec<#synod::wire::MessageShape> {
                 ::std::vec![#(
-                    ::synod::wire::MessageShape::of::<#messages, <#messages as ::synod::actix::Message>::Result>()
+                    #synod::wire::MessageShape::of::<#messages, <#messages as #synod::actix::Message>::Result>()
                 ),*]
             }
         }
 
         #(
-            impl ::synod::actor::Accepts<#messages> for #ident {
+            impl #synod::actor::Accepts<#messages> for #ident {
                 const POSITION: u16 = #positions;
             }
         )*
 
-        impl<A> ::synod::actor::Serves<A> for #ident
+        impl<A> #synod::actor::Serves<A> for #ident
         where
-            A: ::synod::actix::Actor<Context = ::synod::actix::Context<A>> #(+ ::synod::actix::Handler<#messages>)*,
+            A: #synod::actix::Actor<Context = #synod::actix::Context<A>> #(+ #synod::actix::Handler<#messages>)*,
         {
-            fn entries() -> ::std::vec::Vec<::synod::actor::Entry<A>> {
-                ::std::vec![#(::synod::actor::Entry::of::<#messages>()),*]
+            fn entries() -> ::std::vec::Vec<#synod::actor::Entry<A>> {
+                ::std::vec![#(#synod::actor::Entry::of::<#messages>()),*]
             }
         }
 
-        impl ::synod::services::transient::Relays for #ident {
+        impl #synod::services::transient::Relays for #ident {
             // So that it is compiled only where it is used.
             #[inline]
-            fn relays() -> ::std::vec::Vec<::synod::services::transient::Relay<Self>> {
-                ::std::vec![#(::synod::services::transient::Relay::of::<#messages>()),*]
+            fn relays() -> ::std::vec::Vec<#synod::services::transient::Relay<Self>> {
+                ::std::vec![#(#synod::services::transient::Relay::of::<#messages>()),*]
             }
         }
 
-        impl<E> ::synod::services::entities::Reaches<E> for #ident
+        impl<E> #synod::services::entities::Reaches<E> for #ident
         where
-            E: ::synod::services::entities::Entity #(+ ::synod::services::entities::Receive<#messages>)*,
+            E: #synod::services::entities::Entity #(+ #synod::services::entities::Receive<#messages>)*,
         {
-            fn receivers() -> ::std::vec::Vec<::synod::services::entities::Receiver<E>> {
-                ::std::vec![#(::synod::services::entities::Receiver::of::<#messages>()),*]
+            fn receivers() -> ::std::vec::Vec<#synod::services::entities::Receiver<E>> {
+                ::std::vec![#(#synod::services::entities::Receiver::of::<#messages>()),*]
             }
         }
     }

@@ -1,10 +1,12 @@
-//! Derives for messages and remote actors, and `interface!`: data and dispatch tables only, no control flow.
+//! Derives and attributes for messages, interfaces, actors and entities: data and dispatch tables only, no control flow.
 //!
-//! Everything generated names `::synod`; what it means stands there.
+//! The generated code names the crate `synod`, which defines its meaning.
 
 mod attributes;
+mod block;
 mod interface;
 mod remote;
+mod root;
 mod wire;
 
 use proc_macro::TokenStream;
@@ -35,4 +37,32 @@ pub fn derive_remote(input: TokenStream) -> TokenStream {
 #[proc_macro]
 pub fn interface(input: TokenStream) -> TokenStream {
     interface::expand(&parse_macro_input!(input as interface::Interface)).into()
+}
+
+/// Makes the `pub` methods of an `impl` block the messages of an entity: `#[entity("cart")] impl Cart { … }`.
+///
+/// A method takes `&self` to read, or `&mut Live<Self>` to persist, send and remind. `fn apply(&mut self, event: …)` implements `Entity`.
+/// The attribute writes the interface `CartApi`, the client `CartRef`, and for `fn add` the message `CartAdd` with the id `cart.Add`.
+///
+/// | option | effect |
+/// |---|---|
+/// | `clients` | opens the kind to clients and to HTTP |
+/// | `messages(A, B)` | adds hand-written messages to the interface |
+/// | `derive(Clone)` | derives more traits for the generated messages |
+///
+/// On a trait it writes only what callers need. `#[entity] impl api::Cart for Basket` then hosts it.
+#[proc_macro_attribute]
+pub fn entity(options: TokenStream, item: TokenStream) -> TokenStream {
+    block::expand(block::Target::Entity, options.into(), item.into()).into()
+}
+
+/// Makes the `pub` methods of an `impl` block the messages of a remote actor: `#[actor("counter")] impl Counter { … }`.
+///
+/// A method takes `&self` or `&mut self`, and `&mut Context<Self>` if it needs that. To answer later it returns `ResponseFuture`,
+/// `ResponseActFuture` or `AtomicResponse`. The attribute implements `Actor` with the block's `started`, `stopping` and `stopped`.
+///
+/// It writes the same items as [`macro@entity`], and takes its options. It also takes `mailbox`, `restart` and `restarts` of [`Remote`].
+#[proc_macro_attribute]
+pub fn actor(options: TokenStream, item: TokenStream) -> TokenStream {
+    block::expand(block::Target::Actor, options.into(), item.into()).into()
 }

@@ -6,6 +6,8 @@ use syn::meta::ParseNestedMeta;
 use syn::punctuated::Punctuated;
 use syn::{DeriveInput, Error, Expr, LitInt, LitStr, Path, Token, parenthesized};
 
+use crate::root::root;
+
 #[derive(Default)]
 struct Options {
     interfaces: Vec<Path>,
@@ -43,21 +45,21 @@ fn implement(input: &DeriveInput) -> syn::Result<TokenStream> {
     let served = options.served()?;
     let mailbox = options.mailbox.as_ref().map(|mailbox| quote!(const MAILBOX: usize = #mailbox;));
     let restarts = options.restarts()?;
-    let ident = &input.ident;
+    let (synod, ident) = (root(), &input.ident);
     let (implementation, types, conditions) = input.generics.split_for_impl();
     Ok(quote! {
-        impl #implementation ::synod::actor::Remote for #ident #types #conditions {
+        impl #implementation #synod::actor::Remote for #ident #types #conditions {
             #mailbox
             #restarts
 
-            fn serves() -> ::std::vec::Vec<::synod::actor::Served<Self>> {
+            fn serves() -> ::std::vec::Vec<#synod::actor::Served<Self>> {
                 ::std::vec![#(#served),*]
             }
         }
 
-        impl #implementation ::synod::actix::Supervised for #ident #types #conditions {
-            fn restarting(&mut self, _: &mut ::synod::actix::Context<Self>) {
-                if let ::std::option::Option::Some(successor) = ::synod::scope::take_successor::<Self>() {
+        impl #implementation #synod::actix::Supervised for #ident #types #conditions {
+            fn restarting(&mut self, _: &mut #synod::actix::Context<Self>) {
+                if let ::std::option::Option::Some(successor) = #synod::scope::take_successor::<Self>() {
                     *self = successor;
                 }
             }
@@ -98,6 +100,7 @@ impl Options {
     }
 
     fn served(&self) -> syn::Result<Vec<TokenStream>> {
+        let synod = root();
         let text = |path: &Path| path.to_token_stream().to_string();
         if let Clients::Some(listed) = &self.clients {
             let stranger = listed.iter().find(|path| !self.interfaces.iter().any(|i| text(i) == text(path)));
@@ -112,16 +115,17 @@ impl Options {
                 Clients::Some(listed) => listed.iter().any(|path| text(path) == text(interface)),
             };
             if open {
-                quote!(::synod::actor::Served::to_clients::<#interface>())
+                quote!(#synod::actor::Served::to_clients::<#interface>())
             } else {
-                quote!(::synod::actor::Served::to_members::<#interface>())
+                quote!(#synod::actor::Served::to_members::<#interface>())
             }
         };
         Ok(self.interfaces.iter().map(one).collect())
     }
 
     fn restarts(&self) -> syn::Result<Option<TokenStream>> {
-        let constant = |value| quote!(const RESTARTS: ::synod::actor::Restarts = #value;);
+        let synod = root();
+        let constant = |value| quote!(const RESTARTS: #synod::actor::Restarts = #value;);
         let Some((most, within)) = &self.restart else {
             return Ok(self.restarts.as_ref().map(|policy| constant(policy.to_token_stream())));
         };
@@ -133,7 +137,7 @@ impl Options {
             Error::new(within.span(), "write a time such as \"10s\", \"500ms\" or \"2min\"")
         })?;
         let within = quote!(::std::time::Duration::from_millis(#millis));
-        Ok(Some(constant(quote!(::synod::actor::Restarts::at_most(#most, #within)))))
+        Ok(Some(constant(quote!(#synod::actor::Restarts::at_most(#most, #within)))))
     }
 }
 

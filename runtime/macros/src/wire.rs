@@ -5,6 +5,7 @@ use quote::quote;
 use syn::{Data, DataEnum, DeriveInput, Error, Fields, Ident, parse_quote};
 
 use crate::attributes::Form;
+use crate::root::root;
 
 pub(crate) fn derive(input: &DeriveInput) -> TokenStream {
     implement(input).unwrap_or_else(|error| error.to_compile_error())
@@ -21,22 +22,22 @@ fn implement(input: &DeriveInput) -> syn::Result<TokenStream> {
     };
     let kind = if matches!(input.data, Data::Enum(_)) { "enum" } else { "struct" };
     let (whole, body) = (marks(&form), known(&form, body));
-    let ident = &input.ident;
+    let (synod, ident) = (root(), &input.ident);
     let mut generics = input.generics.clone();
     for parameter in generics.type_params_mut() {
-        parameter.bounds.push(parse_quote!(::synod::wire::Wire));
+        parameter.bounds.push(parse_quote!(#synod::wire::Wire));
     }
     let (implementation, types, conditions) = generics.split_for_impl();
     let id = form.id.as_ref().map(|id| {
         quote! {
-            impl #implementation ::synod::wire::WireId for #ident #types #conditions {
+            impl #implementation #synod::wire::WireId for #ident #types #conditions {
                 const ID: &'static str = #id;
             }
         }
     });
     Ok(quote! {
-        impl #implementation ::synod::wire::Wire for #ident #types #conditions {
-            fn describe(schema: &mut ::synod::wire::Schema) {
+        impl #implementation #synod::wire::Wire for #ident #types #conditions {
+            fn describe(schema: &mut #synod::wire::Schema) {
                 schema.composite::<Self>(|schema| {
                     schema.word(#kind);
                     #whole

@@ -16,6 +16,8 @@ use crate::wire::{Decoder, Form, encode};
 
 /// How long a sender waits before it looks for room again.
 const PAUSE: Duration = Duration::from_millis(5);
+/// Maximum length of `kind/id`, with the mark of a transient entity. The host checks the id exactly.
+const NAME_BYTES_MAX: usize = 1 + 63 + 1 + 1024;
 
 /// An entity, and the node from which it is reached.
 #[derive(Clone)]
@@ -92,7 +94,8 @@ impl EntityTarget {
     ) -> Result<EntityLetter, AskError> {
         let mut body = BytesMut::new();
         encode(message, Form::Named, &mut body).map_err(|_| AskError::not_executed(Cause::Encode))?;
-        if body.len() > self.core()?.settings.limits.message_bytes_max / 2 {
+        if body.len() > self.core()?.settings.limits.message_bytes_max / 2 || self.name.len() > NAME_BYTES_MAX
+        {
             return Err(AskError::not_executed(Cause::TooLarge));
         }
         let entity = Arc::clone(&self.name);

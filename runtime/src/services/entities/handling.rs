@@ -79,13 +79,7 @@ impl Region {
         let limit = self.host.system.core.settings.limits.message_bytes_max;
         let received =
             Received { message: call.message, body: &call.body, decoder: &mut self.decoder, limit };
-        let answered = resident.entity.receive(received, &mut turn).and_then(|answer| {
-            save_if_due(resident, &mut turn).map_err(|cause| Failed { cause, is_torn: true })?;
-            if turn.deeds.iter().map(Deed::size).sum::<usize>() > DEEDS_BYTES_MAX {
-                return Err(Failed { cause: Cause::TooLarge, is_torn: true });
-            }
-            Ok(answer)
-        });
+        let answered = run_turn(resident, received, &mut turn);
         self.handled += 1;
         match answered {
             Ok(answer) => {
@@ -171,11 +165,25 @@ impl Host {
     fn turn(&self, resident: &Resident) -> Turn {
         let now = UNIX_EPOCH + self.system.env().clock.wall();
         Turn {
-            event_number: resident.saved + u64::from(resident.events.0),
+            event_number: resident.event_number(),
             node: Some(self.system.core.clone()),
             ..Turn::new(resident.name.clone(), now, self.kinds.settings.clone())
         }
     }
+}
+
+/// Lets an entity handle a message, saves its state if that is due, and checks the size of the changes.
+pub(super) fn run_turn(
+    resident: &mut Resident,
+    call: Received<'_>,
+    turn: &mut Turn,
+) -> Result<Bytes, Failed> {
+    let answer = resident.entity.receive(call, turn)?;
+    save_if_due(resident, turn).map_err(|cause| Failed { cause, is_torn: true })?;
+    if turn.deeds.iter().map(Deed::size).sum::<usize>() > DEEDS_BYTES_MAX {
+        return Err(Failed { cause: Cause::TooLarge, is_torn: true });
+    }
+    Ok(answer)
 }
 
 /// What a message has changed, with its answer for a sender that asks again.

@@ -123,6 +123,9 @@ pub(super) trait Awake {
 
     /// The encoded state.
     fn state(&self) -> Result<Bytes, Cause>;
+
+    /// The state with its type.
+    fn as_any(&self) -> &dyn Any;
 }
 
 /// A message as it arrives.
@@ -188,6 +191,10 @@ impl<E: Entity> Awake for Resident<E> {
                 Err(Failed { cause: error.cause, is_torn: is_torn || error.cause == Cause::Panicked })
             }
         }
+    }
+
+    fn as_any(&self) -> &dyn Any {
+        &self.state
     }
 
     fn state(&self) -> Result<Bytes, Cause> {

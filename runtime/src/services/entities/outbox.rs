@@ -70,6 +70,12 @@ impl Outbox {
         self.due.first().map(|(due, ..)| *due)
     }
 
+    /// All reminders with their times, the earliest first.
+    pub(super) fn reminders(&self) -> impl Iterator<Item = (LogTime, &Posted)> {
+        let keys = self.due.iter().map(|(_, entity, name)| (entity.clone(), name.clone()));
+        keys.filter_map(|key| self.reminders.get(&key)).map(|(due, posted)| (*due, posted))
+    }
+
     /// Sends the reminders that are due.
     pub(super) fn expire(&mut self, now: LogTime) {
         while self.next().is_some_and(|due| due <= now) {

@@ -40,6 +40,23 @@ struct Place {
     number: u64,
 }
 
+impl Resident {
+    pub(super) fn new(
+        name: Name,
+        entity: Box<dyn Awake>,
+        events: (u32, usize),
+        saved: u64,
+        now: Timestamp,
+    ) -> Self {
+        Self { name, entity, changed: 0, events, saved, used: now, number: 0 }
+    }
+
+    /// The number of its last event.
+    pub(super) fn event_number(&self) -> u64 {
+        self.saved + u64::from(self.events.0)
+    }
+}
+
 impl Residents {
     pub(super) fn find(&mut self, name: &str, now: Timestamp) -> Option<&mut Resident> {
         let resident = self.by_name.get_mut(name)?;
@@ -62,7 +79,7 @@ impl Residents {
         self.count += 1;
         let number = self.count;
         self.queue.push_back(Place { name: name.clone(), seen: now, number });
-        let resident = Resident { name: name.clone(), entity, changed: 0, events, saved, used: now, number };
+        let resident = Resident { number, ..Resident::new(name.clone(), entity, events, saved, now) };
         self.by_name.insert(name, resident);
     }
 

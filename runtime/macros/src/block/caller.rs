@@ -1,0 +1,117 @@
+//! The items that a caller needs: messages, interface and client.
+
+use proc_macro2::TokenStream;
+use quote::{format_ident, quote};
+use syn::{Ident, LitStr};
+
+use crate::block::method::{Field, Method, last_segment};
+use crate::block::options::{Options, Target};
+use crate::root::root;
+
+/// The items for the block of the type or trait `owner`.
+pub(super) fn items(owner: &Ident, options: &Options, methods: &[Method]) -> syn::Result<TokenStream> {
+    let (synod, name) = (root(), options.name()?);
+    let (api, client) = (format_ident!("{owner}Api"), format_ident!("{owner}Ref"));
+    let messages = methods.iter().map(|method| message(owner, name, options, method));
+    let (generated, written) = (methods.iter().map(|method| method.message(owner)), &options.messages);
+    let calls = methods.iter().map(|method| call(owner, &api, method));
+    let doc = format!("A client of [`{owner}`]. Each method gives an invocation, which you await or send.");
+    let reference = quote!(#synod::actor::ActorRef<#api>);
+    let kind = (options.target == Target::Entity).then(|| {
+        quote! {
+            impl #synod::services::entities::EntityKind for #api {
+                const KIND: &'static str = #name;
+                type Api = Self;
+                type Ref = #client;
+            }
+        }
+    });
+    Ok(quote! {
+        #(#messages)*
+        #synod::interface!(#[allow(unreachable_pub)] pub #api = #name { #(#generated,)* #(#written,)* });
+        #kind
+
+        #[doc = #doc]
+        #[derive(Clone, Debug, PartialEq, Eq, Hash, ::serde::Serialize, ::serde::Deserialize)]
+        #[serde(transparent)]
+        #[allow(unreachable_pub)]
+        pub struct #client(#reference);
+
+        #[allow(dead_code, unreachable_pub, missing_docs)]
+        impl #client { #(#calls)* }
+
+        impl ::std::convert::From<#reference> for #client {
+            fn from(reference: #reference) -> Self { Self(reference) }
+        }
+
+        impl ::std::ops::Deref for #client {
+            type Target = #reference;
+            fn deref(&self) -> &#reference { &self.0 }
+        }
+
+        impl #synod::wire::Wire for #client {
+            fn describe(schema: &mut #synod::wire::Schema) { schema.member::<#reference>(); }
+        }
+    })
+}
+
+fn message(owner: &Ident, name: &LitStr, options: &Options, method: &Method) -> TokenStream {
+    let Method { ident, visibility, answer, .. } = method;
+    let (synod, message, derives) = (root(), method.message(owner), &options.derives);
+    let id = method.id.as_ref().map_or_else(|| format!("{}.{}", name.value(), method.title()), LitStr::value);
+    let doc = format!("The message `{id}` of `{owner}::{ident}`.");
+    let fields: Vec<_> = method
+        .fields()
+        .map(|Field { ident, ty, attributes }| quote!(#(#attributes)* #visibility #ident: #ty))
+        .collect();
+    let definition = if fields.is_empty() {
+        // It accepts any body, so a later version can add parameters, and HTTP can send `{}` or nothing.
+        quote! {
+            #visibility struct #message;
+
+            impl<'de> ::serde::Deserialize<'de> for #message {
+                fn deserialize<D: ::serde::Deserializer<'de>>(body: D) -> ::std::result::Result<Self, D::Error> {
+                    <::serde::de::IgnoredAny as ::serde::Deserialize>::deserialize(body).map(|_| Self)
+                }
+            }
+        }
+    } else {
+        quote! {
+            #[derive(::serde::Deserialize)]
+            #visibility struct #message { #(#fields),* }
+        }
+    };
+    quote! {
+        #[doc = #doc]
+        #[derive(#synod::Wire, ::serde::Serialize, #(#derives),*)]
+        #[wire(id = #id)]
+        #[allow(missing_docs, unreachable_pub)]
+        #definition
+
+        impl #synod::actix::Message for #message {
+            type Result = #answer;
+        }
+    }
+}
+
+/// The method of the client.
+fn call(owner: &Ident, api: &Ident, method: &Method) -> TokenStream {
+    let Method { ident, visibility, docs, .. } = method;
+    let (synod, message) = (root(), method.message(owner));
+    let (parameters, values): (Vec<_>, Vec<_>) = method
+        .fields()
+        .map(|Field { ident, ty, .. }| {
+            if last_segment(ty).is_some_and(|last| last.ident == "String") {
+                (quote!(#ident: impl ::std::convert::Into<#ty>), quote!(#ident: #ident.into()))
+            } else {
+                (quote!(#ident: #ty), quote!(#ident))
+            }
+        })
+        .unzip();
+    quote! {
+        #(#docs)*
+        #visibility fn #ident(&self, #(#parameters),*) -> #synod::actor::Invocation<#api, #message> {
+            self.0.invoke(#message { #(#values),* })
+        }
+    }
+}

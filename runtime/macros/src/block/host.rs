@@ -1,0 +1,144 @@
+//! The implementations by which a type handles the messages of its block.
+
+use proc_macro2::{Span, TokenStream};
+use quote::{format_ident, quote};
+use syn::{Error, FnArg, Ident, ImplItemFn, Path, parse_quote};
+
+use crate::block::method::{Method, Parameter};
+use crate::block::options::{Options, Target};
+use crate::remote;
+use crate::root::root;
+
+/// A type, and the block that handles its messages.
+pub(super) struct Host<'a> {
+    pub(super) ty: &'a Ident,
+    /// The trait that declares the interface, if the block implements one.
+    pub(super) declaration: Option<&'a Path>,
+    pub(super) options: &'a Options,
+    pub(super) methods: &'a [Method],
+    /// The methods of the block that belong to `Entity` or `Actor`.
+    pub(super) hooks: &'a [ImplItemFn],
+}
+
+/// Whether a method of this name belongs to `Entity` or `Actor`.
+pub(super) fn is_hook(target: Target, ident: &Ident) -> bool {
+    match target {
+        Target::Entity => ident == "apply",
+        Target::Actor => ["started", "stopping", "stopped"].iter().any(|name| ident == name),
+    }
+}
+
+impl Host<'_> {
+    pub(super) fn items(&self) -> syn::Result<TokenStream> {
+        match self.options.target {
+            Target::Entity => self.entity(),
+            Target::Actor => Ok(self.actor()),
+        }
+    }
+
+    fn entity(&self) -> syn::Result<TokenStream> {
+        let (synod, ty, api) = (root(), self.ty, self.api());
+        let entities = quote!(#synod::services::entities);
+        let is_open = !self.options.hosting.is_empty();
+        let state = self.hooks.iter().map(|apply| {
+            let inputs: Vec<_> = apply.sig.inputs.iter().collect();
+            let [FnArg::Receiver(_), FnArg::Typed(event)] = inputs[..] else {
+                return Err(Error::new_spanned(&apply.sig, "write `fn apply(&mut self, event: YourEvent)`"));
+            };
+            let event = &event.ty;
+            Ok(quote!(impl #entities::Entity for #ty { type Event = #event; #apply }))
+        });
+        let state = state.collect::<syn::Result<TokenStream>>()?;
+        let receivers = self.methods.iter().map(|method| {
+            let (message, call) = (self.message(method), self.call(method, &quote!(entity)));
+            quote! {
+                impl #entities::Receive<#message> for #ty {
+                    #[allow(unused_variables)]
+                    fn receive(
+                        entity: &mut #entities::Live<'_, Self>,
+                        message: #message,
+                    ) -> <#message as #synod::actix::Message>::Result {
+                        #call
+                    }
+                }
+            }
+        });
+        Ok(quote! {
+            #state
+            #(#receivers)*
+
+            impl #entities::EntityKind for #ty {
+                const KIND: &'static str = <#api as #entities::EntityKind>::KIND;
+                type Api = #api;
+                type Ref = <#api as #entities::EntityKind>::Ref;
+            }
+
+            impl #entities::HostedEntity for #ty {
+                const IS_OPEN: bool = #is_open;
+            }
+        })
+    }
+
+    fn actor(&self) -> TokenStream {
+        let Self { ty, hooks, options, .. } = self;
+        let (synod, api, hosting) = (root(), self.api(), &options.hosting);
+        let remote = remote::derive(&parse_quote!(#[remote(#api, #(#hosting),*)] struct #ty;));
+        let handlers = self.methods.iter().map(|method| {
+            let (message, call) = (self.message(method), self.call(method, &quote!(self)));
+            let (result, body) = match &method.deferred {
+                Some(future) => (quote!(#future), call),
+                None => (
+                    quote!(#synod::actix::MessageResult<#message>),
+                    quote!(#synod::actix::MessageResult(#call)),
+                ),
+            };
+            quote! {
+                impl #synod::actix::Handler<#message> for #ty {
+                    type Result = #result;
+
+                    #[allow(unused_variables, clippy::unit_arg)]
+                    fn handle(&mut self, message: #message, context: &mut Self::Context) -> Self::Result {
+                        #body
+                    }
+                }
+            }
+        });
+        quote! {
+            impl #synod::actix::Actor for #ty {
+                type Context = #synod::actix::Context<Self>;
+                #(#hooks)*
+            }
+            #remote
+            #(#handlers)*
+        }
+    }
+
+    fn call(&self, method: &Method, receiver: &TokenStream) -> TokenStream {
+        let ident = &method.ident;
+        let arguments = method.parameters.iter().map(|parameter| match parameter {
+            Parameter::Field(field) => {
+                let field = &field.ident;
+                quote!(message.#field)
+            }
+            Parameter::Context => quote!(context),
+        });
+        let owner = self.declaration.map_or_else(|| quote!(Self), |path| quote!(<Self as #path>));
+        quote!(#owner::#ident(#receiver, #(#arguments),*))
+    }
+
+    fn api(&self) -> Path {
+        self.sibling(|owner| format_ident!("{owner}Api", span = Span::call_site()))
+    }
+
+    fn message(&self, method: &Method) -> Path {
+        self.sibling(|owner| method.message(owner))
+    }
+
+    /// The path of a generated item, which stands beside the trait or the type.
+    fn sibling(&self, name: impl FnOnce(&Ident) -> Ident) -> Path {
+        let mut path = self.declaration.cloned().unwrap_or_else(|| self.ty.clone().into());
+        let last = path.segments.last_mut().expect("a path has a segment");
+        last.ident = name(&last.ident);
+        path
+    }
+}

@@ -1,0 +1,196 @@
+//! Reads the signature of a method as a message, and rejects signatures that cannot travel.
+
+use proc_macro2::{TokenStream, TokenTree};
+use quote::{ToTokens, format_ident};
+use syn::ext::IdentExt;
+use syn::{
+    Attribute, Error, FnArg, GenericArgument, Ident, LitStr, Pat, PatType, PathArguments, PathSegment,
+    ReturnType, Signature, Type, Visibility, parse_quote,
+};
+
+use crate::attributes::Form;
+use crate::block::options::Target;
+
+/// The return types by which an actor answers later. Their last parameter is the answer.
+const DEFERRED: [&str; 3] = ["ResponseFuture", "ResponseActFuture", "AtomicResponse"];
+
+/// A method that handles a message.
+pub(super) struct Method {
+    pub(super) ident: Ident,
+    pub(super) visibility: Visibility,
+    pub(super) docs: Vec<Attribute>,
+    /// The id that `#[wire(id = "…")]` gives in place of the usual one.
+    pub(super) id: Option<LitStr>,
+    /// The parameters after the receiver.
+    pub(super) parameters: Vec<Parameter>,
+    pub(super) answer: Type,
+    /// The return type, if it is a future of the answer.
+    pub(super) deferred: Option<Type>,
+}
+
+pub(super) enum Parameter {
+    Field(Box<Field>),
+    /// The context of an actor.
+    Context,
+}
+
+/// A parameter that travels in the message.
+pub(super) struct Field {
+    pub(super) ident: Ident,
+    pub(super) ty: Type,
+    /// Its `#[serde]` and `#[wire]` attributes.
+    pub(super) attributes: Vec<Attribute>,
+}
+
+impl Method {
+    /// Reads a method, and removes the attributes that belong to its message.
+    pub(super) fn take(
+        target: Target,
+        visibility: Visibility,
+        attributes: &mut Vec<Attribute>,
+        signature: &mut Signature,
+    ) -> syn::Result<Self> {
+        check_signature(target, signature)?;
+        if let Some(condition) = attributes.iter().find(|it| it.path().is_ident("cfg")) {
+            let cure = "an interface is the same in every build: move `#[cfg]` into the body of the method";
+            return Err(Error::new_spanned(condition, cure));
+        }
+        let ours: Vec<_> = attributes.extract_if(.., |it| it.path().is_ident("wire")).collect();
+        let docs = attributes.iter().filter(|it| it.path().is_ident("doc")).cloned().collect();
+        let typed = signature.inputs.iter_mut().skip(1).filter_map(|input| match input {
+            FnArg::Typed(typed) => Some(typed),
+            FnArg::Receiver(_) => None,
+        });
+        let parameters = typed.map(|typed| parameter(target, typed)).collect::<syn::Result<_>>()?;
+        let returned = match &signature.output {
+            ReturnType::Default => parse_quote!(()),
+            ReturnType::Type(_, ty) => (**ty).clone(),
+        };
+        let (answer, deferred) = match (deferred_answer(&returned), target) {
+            (None, _) => (returned, None),
+            (Some(answer), Target::Actor) => (answer, Some(returned)),
+            (Some(_), Target::Entity) => return Err(Error::new_spanned(returned, cannot_wait(target))),
+        };
+        check_owned(&answer)?;
+        let (ident, id) = (signature.ident.clone(), Form::of(&ours)?.id);
+        Ok(Self { ident, visibility, docs, id, parameters, answer, deferred })
+    }
+
+    /// The name in upper camel case: `AddItem` for `add_item`.
+    pub(super) fn title(&self) -> String {
+        let capitalized = |word: &str| {
+            let mut letters = word.chars();
+            letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect::<String>()
+        };
+        self.ident.unraw().to_string().split('_').map(capitalized).collect()
+    }
+
+    /// The type of the message, in the block of this type or trait.
+    pub(super) fn message(&self, owner: &Ident) -> Ident {
+        format_ident!("{owner}{}", self.title(), span = self.ident.span())
+    }
+
+    pub(super) fn fields(&self) -> impl Iterator<Item = &Field> {
+        self.parameters.iter().filter_map(|parameter| match parameter {
+            Parameter::Field(field) => Some(&**field),
+            Parameter::Context => None,
+        })
+    }
+}
+
+/// The last segment of a type that is a path.
+pub(super) fn last_segment(ty: &Type) -> Option<&PathSegment> {
+    match ty {
+        Type::Path(path) => path.path.segments.last(),
+        Type::Group(group) => last_segment(&group.elem),
+        _ => None,
+    }
+}
+
+fn check_signature(target: Target, signature: &Signature) -> syn::Result<()> {
+    if let Some(word) = &signature.asyncness {
+        return Err(Error::new_spanned(word, cannot_wait(target)));
+    }
+    if !signature.generics.params.is_empty() {
+        let cure = "a message has one type: replace the generic parameters with concrete types";
+        return Err(Error::new_spanned(&signature.generics, cure));
+    }
+    if ["api", "ref"].contains(&signature.ident.unraw().to_string().as_str()) {
+        let cure = "rename this method: its message would have the name of the interface or the client";
+        return Err(Error::new_spanned(&signature.ident, cure));
+    }
+    let cure = match (signature.inputs.first(), target) {
+        (Some(FnArg::Receiver(it)), Target::Actor) if it.reference.is_some() => return Ok(()),
+        (Some(FnArg::Receiver(it)), Target::Entity) if it.reference.is_some() => {
+            if it.mutability.is_none() {
+                return Ok(());
+            }
+            "an entity changes only by events: take `entity: &mut Live<Self>` and call `entity.persist(event)`"
+        }
+        (Some(FnArg::Typed(it)), Target::Entity) if refers_to(&it.ty, "Live") => return Ok(()),
+        (_, Target::Entity) => {
+            "take `&self` or `entity: &mut Live<Self>` first, or move a method that is no message to another `impl` block"
+        }
+        (_, Target::Actor) => {
+            "take `&self` or `&mut self` first, or move a method that is no message to another `impl` block"
+        }
+    };
+    Err(Error::new_spanned(signature, cure))
+}
+
+const fn cannot_wait(target: Target) -> &'static str {
+    match target {
+        Target::Entity => {
+            "an entity cannot wait: `send` a message, and let the receiver answer with another one"
+        }
+        Target::Actor => "remove `async`, and return `ResponseFuture<T>` or `ResponseActFuture<Self, T>`",
+    }
+}
+
+fn parameter(target: Target, typed: &mut PatType) -> syn::Result<Parameter> {
+    if target == Target::Actor && refers_to(&typed.ty, "Context") {
+        return Ok(Parameter::Context);
+    }
+    let Pat::Ident(pattern) = &*typed.pat else {
+        let cure = "give the parameter a name: it names a field of the message";
+        return Err(Error::new_spanned(&typed.pat, cure));
+    };
+    check_owned(&typed.ty)?;
+    // An underscore that silences a warning must not change the wire.
+    let text = pattern.ident.to_string();
+    let bare = text.trim_start_matches('_');
+    let parsed = syn::parse_str::<Ident>(bare).or_else(|_| syn::parse_str(&format!("r#{bare}")));
+    let mut ident = parsed.unwrap_or_else(|_| pattern.ident.clone());
+    ident.set_span(pattern.ident.span());
+    let is_ours = |it: &mut Attribute| it.path().is_ident("serde") || it.path().is_ident("wire");
+    let attributes = typed.attrs.extract_if(.., is_ours).collect();
+    Ok(Parameter::Field(Box::new(Field { ident, ty: (*typed.ty).clone(), attributes })))
+}
+
+fn refers_to(ty: &Type, name: &str) -> bool {
+    matches!(ty, Type::Reference(it) if last_segment(&it.elem).is_some_and(|last| last.ident == name))
+}
+
+fn deferred_answer(returned: &Type) -> Option<Type> {
+    let last = last_segment(returned).filter(|last| DEFERRED.iter().any(|name| last.ident == name))?;
+    let PathArguments::AngleBracketed(arguments) = &last.arguments else { return None };
+    let GenericArgument::Type(answer) = arguments.args.last()? else { return None };
+    Some(answer.clone())
+}
+
+/// Rejects a type that cannot be a field or an answer.
+fn check_owned(ty: &Type) -> syn::Result<()> {
+    objection(ty.to_token_stream()).map_or(Ok(()), |cure| Err(Error::new_spanned(ty, cure)))
+}
+
+fn objection(tokens: TokenStream) -> Option<&'static str> {
+    tokens.into_iter().find_map(|token| match token {
+        TokenTree::Group(group) => objection(group.stream()),
+        TokenTree::Punct(punct) if punct.as_char() == '&' => {
+            Some("a reference cannot travel: write an owned type, such as `String` or `Vec<T>`")
+        }
+        TokenTree::Ident(ident) if ident == "impl" => Some("a message has one type: write a concrete type"),
+        TokenTree::Ident(ident) if ident == "Self" => Some("write the name of the type in place of `Self`"),
+        _ => None,
+    })
+}

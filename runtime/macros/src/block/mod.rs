@@ -1,0 +1,15 @@
+//! `#[entity]` and `#[actor]`: the methods of a block become messages, an interface, a client and handlers.
+//!
+//! `caller` writes the items that callers need, and `host` the handlers. A trait gets the first, its implementation the second, and an
+//! inherent `impl` both.
+
+mod caller;
+mod expansion;
+mod host;
+mod method;
+mod options;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use expansion::expand;
+pub(crate) use options::Target;

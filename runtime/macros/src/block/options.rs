@@ -1,0 +1,93 @@
+//! The arguments of `#[entity(…)]` and `#[actor(…)]`.
+
+use proc_macro2::{Span, TokenStream};
+use syn::parse::{ParseStream, Parser};
+use syn::punctuated::Punctuated;
+use syn::{Error, LitStr, Meta, Path, Token};
+
+/// Which of the two attributes is expanded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Target {
+    Entity,
+    Actor,
+}
+
+pub(super) struct Options {
+    pub(super) target: Target,
+    /// The kind of an entity, or the name of an actor's interface.
+    name: Option<LitStr>,
+    /// Hand-written messages of the interface.
+    pub(super) messages: Vec<Path>,
+    pub(super) derives: Vec<Path>,
+    /// Options of the implementation: `clients`, and those of `#[remote(…)]`.
+    pub(super) hosting: Vec<Meta>,
+}
+
+impl Options {
+    pub(super) fn parse(target: Target, tokens: TokenStream) -> syn::Result<Self> {
+        let parser = |input: ParseStream<'_>| {
+            let name: Option<LitStr> = input.parse()?;
+            if name.is_some() && !input.is_empty() {
+                input.parse::<Token![,]>()?;
+            }
+            Ok((name, Punctuated::<Meta, Token![,]>::parse_terminated(input)?))
+        };
+        let (name, list) = parser.parse2(tokens)?;
+        let mut options = Self { target, name, messages: vec![], derives: vec![], hosting: vec![] };
+        list.into_iter().try_for_each(|option| options.add(option))?;
+        Ok(options)
+    }
+
+    /// The name, which a block that declares an interface has to give.
+    pub(super) fn name(&self) -> syn::Result<&LitStr> {
+        let Some(name) = &self.name else {
+            let cure = match self.target {
+                Target::Entity => "write the kind, as in `#[entity(\"cart\")]`: stored data is found by it",
+                Target::Actor => "write the name of the interface, as in `#[actor(\"counter\")]`",
+            };
+            return Err(Error::new(Span::call_site(), cure));
+        };
+        let text = name.value();
+        let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+        if !(1..=63).contains(&text.len()) || !text.bytes().all(is_allowed) {
+            return Err(Error::new(
+                name.span(),
+                "write 1 to 63 letters, digits, dots, hyphens and underscores",
+            ));
+        }
+        Ok(name)
+    }
+
+    /// Refuses the options of an interface on the implementation of a trait.
+    pub(super) fn refuse_declaration(&self) -> syn::Result<()> {
+        let cure = "move this to the attribute of the trait, which declares the interface";
+        match (&self.name, self.messages.iter().chain(&self.derives).next()) {
+            (Some(name), _) => Err(Error::new(name.span(), cure)),
+            (None, Some(path)) => Err(Error::new_spanned(path, cure)),
+            (None, None) => Ok(()),
+        }
+    }
+
+    fn add(&mut self, option: Meta) -> syn::Result<()> {
+        let paths = |option: &Meta| {
+            option.require_list()?.parse_args_with(Punctuated::<Path, Token![,]>::parse_terminated)
+        };
+        let word = option.path().get_ident().map(ToString::to_string).unwrap_or_default();
+        match (word.as_str(), self.target) {
+            ("messages", _) => self.messages.extend(paths(&option)?),
+            ("derive", _) => self.derives.extend(paths(&option)?),
+            ("clients", _) if matches!(option, Meta::Path(_)) => self.hosting.push(option),
+            ("mailbox" | "restart" | "restarts", Target::Actor) => self.hosting.push(option),
+            (_, Target::Entity) => {
+                let cure = "write the kind in quotes, then `clients`, `messages(…)` or `derive(…)`";
+                return Err(Error::new_spanned(option, cure));
+            }
+            (_, Target::Actor) => {
+                let cure = "write the name in quotes, then `clients`, `messages(…)`, `derive(…)`, `mailbox = …`, \
+                            `restart(…)` or `restarts = …`";
+                return Err(Error::new_spanned(option, cure));
+            }
+        }
+        Ok(())
+    }
+}

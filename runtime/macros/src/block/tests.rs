@@ -1,0 +1,75 @@
+//! Mistakes in a block, and the errors that name their cure.
+
+use crate::block::expansion::try_expand;
+use crate::block::options::Target;
+
+fn expanded(target: Target, options: &str, item: &str) -> Result<String, String> {
+    let expanded = try_expand(target, options.parse().unwrap(), item.parse().unwrap());
+    expanded.map(|tokens| tokens.to_string()).map_err(|error| error.to_string())
+}
+
+#[track_caller]
+fn assert_cure(target: Target, options: &str, item: &str, cure: &str) {
+    let error = expanded(target, options, item).expect_err(item);
+    assert!(error.contains(cure), "{item}: {error}");
+}
+
+#[test]
+fn a_method_that_cannot_be_a_message_names_the_cure() {
+    for (target, method, cure) in [
+        (Target::Entity, "pub fn add(&mut self) {}", "call `entity.persist(event)`"),
+        (Target::Entity, "pub fn new() -> u8 {}", "take `&self` or `entity: &mut Live<Self>` first"),
+        (Target::Entity, "pub fn add(self) {}", "take `&self` or `entity: &mut Live<Self>` first"),
+        (Target::Entity, "pub async fn add(&self) {}", "`send` a message"),
+        (Target::Entity, "pub fn add(&self) -> ResponseFuture<u8> {}", "`send` a message"),
+        (Target::Entity, "pub fn add(&self, name: &str) {}", "such as `String`"),
+        (Target::Entity, "pub fn add(&self) -> Option<(u8, &str)> {}", "such as `String`"),
+        (Target::Entity, "pub fn add(&self) -> Self {}", "write the name of the type"),
+        (Target::Entity, "pub fn add<T>(&self, value: T) {}", "with concrete types"),
+        (Target::Entity, "pub fn add(&self, name: impl Into<String>) {}", "write a concrete type"),
+        (Target::Entity, "pub fn add(&self, (a, b): (u8, u8)) {}", "give the parameter a name"),
+        (Target::Entity, "pub fn api(&self) {}", "rename this method"),
+        (Target::Entity, "#[cfg(test)] pub fn add(&self) {}", "move `#[cfg]` into the body"),
+        (Target::Entity, "#[wire(name = \"a\")] pub fn add(&self) {}", "write `id = "),
+        (Target::Entity, "fn add(&self) {}", "write `pub` before"),
+        (Target::Entity, "fn apply(&mut self) {} pub fn add(&self) {}", "write `fn apply(&mut self, event"),
+        (Target::Actor, "pub async fn add(&mut self) {}", "return `ResponseFuture<T>`"),
+        (Target::Actor, "pub fn new() -> u8 {}", "to another `impl` block"),
+    ] {
+        assert_cure(target, "\"cart\"", &format!("impl Cart {{ {method} }}"), cure);
+    }
+}
+
+#[test]
+fn a_misplaced_attribute_or_option_names_the_cure() {
+    let block = "impl Cart { pub fn add(&self) {} }";
+    for (options, item, cure) in [
+        ("", block, "write the kind, as in"),
+        ("cart", block, "write the kind in quotes"),
+        ("\"a/b\"", block, "write 1 to 63 letters"),
+        ("\"\"", block, "write 1 to 63 letters"),
+        ("\"cart\", mailbox = 3", block, "then `clients`"),
+        ("\"cart\"", "struct Cart;", "move the attribute to the `impl` block"),
+        ("\"cart\"", "impl<T> Cart<T> {}", "remove the generic parameters"),
+        ("\"cart\"", "impl shop::Cart {}", "import the type"),
+        ("\"cart\"", "impl Cart for Basket {}", "move this to the attribute of the trait"),
+        ("", "impl Cart for Basket { #[wire(id = \"a\")] fn add(&self) {} }", "move the id"),
+        ("", "impl Cart for Basket { fn add(&self, #[serde(default)] n: u8) {} }", "parameter in the trait"),
+        ("\"cart\", clients", "trait Cart {}", "move this to the attribute of the `impl` block"),
+        ("\"cart\"", "trait Cart { fn add(&self) {} }", "move this to the `impl` block"),
+        ("\"cart\"", "trait Cart { type Event; }", "move this out of the trait"),
+    ] {
+        assert_cure(Target::Entity, options, item, cure);
+    }
+    assert_cure(Target::Actor, "", block, "write the name of the interface");
+    assert_cure(Target::Actor, "\"cart\", mailboxes = 3", block, "`mailbox = …`");
+}
+
+#[test]
+fn ids_and_fields_follow_the_names_in_the_signature() {
+    let block = "impl Cart { pub fn add_item(&self, _type: u8, mut n: u8) {} fn helper(&self) {} }";
+    let code = expanded(Target::Entity, "\"cart\"", block).unwrap();
+    assert!(code.contains("id = \"cart.AddItem\""), "{code}");
+    assert!(code.contains("struct CartAddItem { pub r#type : u8 , pub n : u8 }"), "{code}");
+    assert!(!code.contains("CartHelper"), "{code}");
+}

@@ -1,0 +1,51 @@
+//! [`Invocation`]: a message with its receiver, as the method of a generated client gives it.
+
+use std::future::IntoFuture;
+use std::time::Duration;
+
+use super::ask::Ask;
+use super::interface::{Accepts, Interface};
+use super::reference::ActorRef;
+use super::remote_message::RemoteMessage;
+use crate::error::AskError;
+
+/// A message with its receiver. Await it for the answer, [`tell`](Self::tell) it, or [`send`](Self::send) it from an entity.
+#[must_use = "nothing is sent until you await, `tell`, `send` or `remind`"]
+pub struct Invocation<I, M> {
+    pub(crate) to: ActorRef<I>,
+    pub(crate) message: M,
+}
+
+impl<I: Interface> ActorRef<I> {
+    /// Addresses a message to this actor or entity, and sends nothing yet.
+    pub fn invoke<M: RemoteMessage>(&self, message: M) -> Invocation<I, M>
+    where
+        I: Accepts<M>,
+    {
+        Invocation { to: self.clone(), message }
+    }
+}
+
+impl<I: Accepts<M>, M: RemoteMessage> Invocation<I, M> {
+    /// Asks when it is awaited, and waits at most this long for the answer.
+    pub fn deadline(self, deadline: Duration) -> Ask<M> {
+        self.into_future().deadline(deadline)
+    }
+
+    /// Sends the message without waiting for an answer.
+    ///
+    /// # Errors
+    /// As [`ActorRef::tell`].
+    pub async fn tell(self) -> Result<(), AskError> {
+        self.to.tell(self.message).await
+    }
+}
+
+impl<I: Accepts<M>, M: RemoteMessage> IntoFuture for Invocation<I, M> {
+    type Output = Result<M::Result, AskError>;
+    type IntoFuture = Ask<M>;
+
+    fn into_future(self) -> Ask<M> {
+        self.to.ask(self.message)
+    }
+}

@@ -1,0 +1,305 @@
+//! [`TestEntity`]: one entity without a node, for unit tests.
+//!
+//! Messages go through the handling code of a host, and changes into a real journal. Only replication and delivery are left out.
+
+use std::any::Any;
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use bytes::{Bytes, BytesMut};
+use synod_protocols::{LogIndex, LogTime, Timestamp};
+
+use crate::actor::{Accepts, ActorRef, Invocation, Limits, RemoteMessage, number_of};
+use crate::error::{AskError, Cause};
+use crate::services::entities::change::{Change, Command, Deed};
+use crate::services::entities::entity::{Entity, Name, Receive, Turn, checked_name, kind_of};
+use crate::services::entities::handling::run_turn;
+use crate::services::entities::journal::Journal;
+use crate::services::entities::kinds::{Kinds, Reaches, Received};
+use crate::services::entities::numbering::{count_in, counter_of, set_count};
+use crate::services::entities::outbox::Posted;
+use crate::services::entities::record::Record;
+use crate::services::entities::residents::Resident;
+use crate::services::entities::sent::SentMessage;
+use crate::services::entities::typed::{EntityKind, HostedEntity};
+use crate::services::{Applied, StateMachine};
+use crate::wire::{Decoder, Form, decode, encode};
+
+/// The first of January 2026, at which the clock starts, as in a simulation.
+const START: Duration = Duration::from_secs(1_767_225_600);
+/// Maximum number of reminders that are due at one moment.
+const REMINDERS_AT_ONCE_MAX: u32 = 10_000;
+
+/// One entity without a node, with a clock that the test advances.
+pub struct TestEntity<E: Entity> {
+    name: Name,
+    kinds: Kinds,
+    journal: Journal,
+    resident: Resident,
+    /// The index of the last claim, which is also the fencing token.
+    tenure: u64,
+    /// The last round of this tenure.
+    round: u64,
+    elapsed: Duration,
+    events: Vec<E::Event>,
+    sent: Vec<SentMessage>,
+    /// Reminders that are due and not handled yet.
+    due: VecDeque<Posted>,
+}
+
+/// The stored bytes of an entity cannot be read, or its state cannot be stored.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct StoredStateError(String);
+
+impl<E: HostedEntity> TestEntity<E> {
+    /// A new entity with this id.
+    ///
+    /// # Panics
+    /// If the id is longer than 1,024 bytes.
+    #[must_use]
+    pub fn new(id: &str) -> Self {
+        Self::with_interface::<E::Api>(E::KIND, id)
+    }
+}
+
+impl<E: Entity + EntityKind> TestEntity<E> {
+    /// Calls a method of the entity's client: `cart.call(|it| it.add("apple", 2))`.
+    ///
+    /// # Errors
+    /// What a caller would get from a node. The message has changed nothing then.
+    pub fn call<M: RemoteMessage>(
+        &mut self,
+        method: impl FnOnce(E::Ref) -> Invocation<E::Api, M>,
+    ) -> Result<M::Result, AskError>
+    where
+        E: Receive<M>,
+        E::Api: Accepts<M>,
+    {
+        self.ask(method(ActorRef::entity(self.name.clone(), None).into()).message)
+    }
+}
+
+impl<E: Entity> TestEntity<E> {
+    /// A new entity with a hand-written interface, as [`Kinds::with`] hosts it.
+    ///
+    /// # Panics
+    /// If the kind or the id breaks its limits.
+    #[must_use]
+    pub fn with_interface<I: Reaches<E>>(kind: &str, id: &str) -> Self {
+        let name: Name = checked_name(kind, id).unwrap_or_else(|rule| panic!("{rule}")).into();
+        let (kinds, journal) = (Kinds::default().with::<E, I>(kind), Journal::default());
+        let resident = wake(&kinds, &journal, &name).unwrap_or_else(|error| panic!("{error}"));
+        let (events, sent, due, elapsed) = (Vec::new(), Vec::new(), VecDeque::new(), Duration::ZERO);
+        let mut entity =
+            Self { name, kinds, journal, resident, tenure: 0, round: 0, elapsed, events, sent, due };
+        entity.claim();
+        entity
+    }
+
+    /// With a value for [`Live::settings`](super::Live::settings).
+    #[must_use]
+    pub fn with_settings<T: Any + Send + Sync>(mut self, settings: T) -> Self {
+        self.kinds = self.kinds.with_settings(Arc::new(settings));
+        self
+    }
+
+    /// Sends a message and gives its answer. Both are encoded and decoded.
+    ///
+    /// # Errors
+    /// What a caller would get from a node. The message has changed nothing if the error says *not executed*.
+    pub fn ask<M: RemoteMessage>(&mut self, message: M) -> Result<M::Result, AskError>
+    where
+        E: Receive<M>,
+    {
+        let mut body = BytesMut::new();
+        encode(&message, Form::Named, &mut body).map_err(|_| AskError::not_executed(Cause::Encode))?;
+        let answer = self.handle(number_of(M::ID), &body.freeze())?;
+        decode(&answer, usize::MAX).map_err(|_| AskError::unknown(Cause::Decode))
+    }
+
+    /// Hands over a message that another entity has sent to this one.
+    ///
+    /// # Errors
+    /// `NoSuchActor` if it is addressed to another entity, else as [`TestEntity::ask`].
+    pub fn deliver(&mut self, message: &SentMessage) -> Result<(), AskError> {
+        if *message.0.to != *self.name {
+            return Err(AskError::not_executed(Cause::NoSuchActor));
+        }
+        self.handle(message.0.message, &message.0.body).map(drop)
+    }
+
+    /// The state in memory.
+    #[must_use]
+    pub fn state(&self) -> &E {
+        self.resident.entity.as_any().downcast_ref().expect("the one kind has this type")
+    }
+
+    /// The events since the last call of this method, as they read back from their bytes.
+    pub fn take_events(&mut self) -> Vec<E::Event> {
+        std::mem::take(&mut self.events)
+    }
+
+    /// The messages that the entity has sent since the last call of this method. None is delivered by itself.
+    pub fn take_sent(&mut self) -> Vec<SentMessage> {
+        std::mem::take(&mut self.sent)
+    }
+
+    /// The pending reminders with the time until they are due, the earliest first.
+    #[must_use]
+    pub fn reminders(&self) -> Vec<(Duration, SentMessage)> {
+        let late = self.due.iter().map(|posted| (Duration::ZERO, posted));
+        let left = |due: LogTime| Duration::from_nanos(due.0).saturating_sub(self.elapsed);
+        let later = self.journal.outbox().reminders().map(|(due, posted)| (left(due), posted));
+        late.chain(later).map(|(left, posted)| (left, SentMessage(posted.clone()))).collect()
+    }
+
+    /// The time that [`Live::now`](super::Live::now) gives. It starts on 1 January 2026.
+    #[must_use]
+    pub fn now(&self) -> SystemTime {
+        UNIX_EPOCH + START + self.elapsed
+    }
+
+    /// Lets time pass, and handles each reminder at the moment when it is due.
+    ///
+    /// # Errors
+    /// The error of a reminder. The clock stops at its moment, and the next call tries it again.
+    ///
+    /// # Panics
+    /// If the entity keeps reminding itself without a delay.
+    pub fn advance(&mut self, time: Duration) -> Result<(), AskError> {
+        let (until, mut at_once) = (self.elapsed + time, 0);
+        loop {
+            while let Some(reminder) = self.due.front().cloned() {
+                self.handle(reminder.message, &reminder.body)?;
+                self.due.pop_front();
+                at_once += 1;
+            }
+            let next = self.journal.wake().map(|due| Duration::from_nanos(due.0));
+            let Some(next) = next.filter(|next| *next <= until) else { break };
+            if next > self.elapsed {
+                (self.elapsed, at_once) = (next, 0);
+            }
+            assert!(at_once < REMINDERS_AT_ONCE_MAX, "{} keeps reminding itself without a delay", self.name);
+            self.journal.expire(LogIndex(self.tenure), self.log_time());
+            self.due = self.drain_outbox().into();
+        }
+        self.elapsed = until;
+        Ok(())
+    }
+
+    /// Stores the state in place of its events, as a host does after 100 of them. A restart then reads the state.
+    ///
+    /// # Errors
+    /// The state is too large, or does not read back.
+    pub fn save_state(&mut self) -> Result<(), StoredStateError> {
+        let state = self.resident.entity.state();
+        let state = state.map_err(|cause| StoredStateError(format!("the state cannot be saved: {cause}")))?;
+        let count = self.resident.event_number();
+        (self.resident.saved, self.resident.events) = (count, (0, 0));
+        let saved = Change::Entity { name: self.name.to_string(), deed: Deed::State(state) };
+        self.write(vec![saved, set_count(&self.name, count)]);
+        Ok(())
+    }
+
+    /// Forgets the state in memory and rebuilds it from the stored bytes, as another host would.
+    ///
+    /// # Errors
+    /// As [`TestEntity::restore`].
+    pub fn restart(&mut self) -> Result<(), StoredStateError> {
+        self.restore(&self.stored())
+    }
+
+    /// The stored state, events and reminders, with the time. Keep them to test that a later version of the entity reads them.
+    #[must_use]
+    pub fn stored(&self) -> Vec<u8> {
+        let (mut journal, mut bytes) = (Vec::new(), BytesMut::new());
+        self.journal.snapshot().write_to(&mut journal).expect("nothing is on a disk");
+        let stored = (&*self.name, self.elapsed, self.tenure, &self.due, Bytes::from(journal));
+        encode(&stored, Form::Compact, &mut bytes).expect("these types can be encoded");
+        bytes.into()
+    }
+
+    /// Restarts from the bytes that [`TestEntity::stored`] gave for an entity of the same kind and id.
+    ///
+    /// # Errors
+    /// This version of the entity cannot read them. Nothing has changed then.
+    pub fn restore(&mut self, stored: &[u8]) -> Result<(), StoredStateError> {
+        let foreign =
+            |error: String| StoredStateError(format!("these are no bytes of TestEntity::stored: {error}"));
+        let (name, elapsed, tenure, due, journal): (String, _, _, _, Bytes) =
+            decode(stored, usize::MAX).map_err(|error| foreign(error.to_string()))?;
+        if *name != *self.name {
+            return Err(StoredStateError(format!("the bytes belong to {name}, not to {}", self.name)));
+        }
+        let journal = Journal::restore(&mut &journal[..]).map_err(|error| foreign(error.to_string()))?;
+        self.resident = wake(&self.kinds, &journal, &self.name)?;
+        (self.journal, self.elapsed, self.tenure, self.due) = (journal, elapsed, tenure, due);
+        self.claim();
+        Ok(())
+    }
+
+    fn handle(&mut self, message: u32, body: &Bytes) -> Result<Bytes, AskError> {
+        let mut turn = Turn::new(self.name.clone(), self.now(), self.kinds.settings.clone());
+        (turn.token, turn.event_number) = (self.tenure, self.resident.event_number());
+        // References in messages belong to no node.
+        let (decoder, limit) = (&mut Decoder::new(Arc::new(())), Limits::default().message_bytes_max);
+        let answer = match run_turn(&mut self.resident, Received { message, body, decoder, limit }, &mut turn)
+        {
+            Ok(answer) => answer,
+            Err(failed) => {
+                if failed.is_torn {
+                    let woken = wake(&self.kinds, &self.journal, &self.name);
+                    self.resident = woken.unwrap_or_else(|error| panic!("{error}"));
+                }
+                return Err(AskError::not_executed(failed.cause));
+            }
+        };
+        for deed in &turn.deeds {
+            if let Deed::Event(event) = deed {
+                self.events.push(decode(event, usize::MAX).expect("persist has read it back"));
+            }
+        }
+        let deeds = turn.deeds.into_iter().map(|deed| Change::Entity { name: self.name.to_string(), deed });
+        self.write(deeds.chain([set_count(&self.name, self.resident.saved)]).collect());
+        let sent = self.drain_outbox();
+        self.sent.extend(sent.into_iter().map(SentMessage));
+        Ok(answer)
+    }
+
+    fn drain_outbox(&mut self) -> Vec<Posted> {
+        let pending = self.journal.outbox().after(0);
+        let (arrived, messages) = pending.map(|(number, it)| (Change::Arrived(number), it.clone())).unzip();
+        self.write(arrived);
+        messages
+    }
+
+    fn claim(&mut self) {
+        (self.tenure, self.round) = (self.tenure + 1, 0);
+        self.apply(Command::Claim { owner: self.tenure, shards: 1 });
+    }
+
+    fn write(&mut self, changes: Vec<Change>) {
+        self.round += 1;
+        self.apply(Command::Write { tenure: self.tenure, round: self.round, changes });
+    }
+
+    fn apply(&mut self, command: Command) {
+        let at = Applied { index: LogIndex(self.tenure), time: self.log_time(), session: None };
+        self.journal.apply(at, command);
+    }
+
+    fn log_time(&self) -> LogTime {
+        LogTime::default().after(self.elapsed)
+    }
+}
+
+fn wake(kinds: &Kinds, journal: &Journal, name: &Name) -> Result<Resident, StoredStateError> {
+    let (kind, record) = (kinds.find(kind_of(name)).expect("it is the one kind"), journal.find(name));
+    let entity = kind.wake(record.as_ref());
+    let entity = entity.map_err(|reason| StoredStateError(format!("{name} cannot wake up: {reason}")))?;
+    let events = record.as_ref().map(Record::unsaved).unwrap_or_default();
+    let saved = journal.find(&counter_of(name)).as_ref().map_or(0, count_in);
+    Ok(Resident::new(name.clone(), entity, events, saved, Timestamp::ZERO))
+}

@@ -1,0 +1,138 @@
+//! Entities whose kind belongs to their type: the traits that `#[entity]` implements, and the calls that need no string.
+
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use crate::actor::{Accepts, ActorRef, ActorSystem, Interface, Invocation, RemoteMessage};
+use crate::error::Cause;
+use crate::node::Node;
+use crate::services::entities::entity::{Entity, Live, Receive, id_of, kind_of};
+use crate::services::entities::kinds::{Kinds, Reaches};
+use crate::services::error::ServiceError;
+
+/// A kind of entities, as callers see it. `#[entity]` implements it for the entity and for its interface.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` is no kind of entities",
+    note = "write `#[entity(\"kind\")]` on its `impl` block"
+)]
+pub trait EntityKind: 'static {
+    /// The name of the kind, under which its entities are stored.
+    const KIND: &'static str;
+    /// The interface.
+    type Api: Interface;
+    /// The client.
+    type Ref: From<ActorRef<Self::Api>>;
+
+    /// The entity with this id, for [`Invocation::send`]. The client belongs to no node, so awaiting its calls fails with `Unbound`.
+    #[must_use]
+    fn at(id: impl AsRef<str>) -> Self::Ref {
+        ActorRef::entity(name::<Self>(id.as_ref()), None).into()
+    }
+}
+
+/// An entity that receives all messages of its kind. `#[entity]` implements it.
+#[diagnostic::on_unimplemented(
+    message = "`{Self}` cannot be hosted by its type",
+    note = "write `#[entity(\"kind\")]` on its `impl` block"
+)]
+pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
+    /// Whether the kind is [open to clients](Kinds::open_to_clients).
+    const IS_OPEN: bool = false;
+}
+
+/// The entities of one kind, as a node reaches them.
+pub struct EntitiesOf<K> {
+    system: ActorSystem,
+    kind: PhantomData<fn() -> K>,
+}
+
+impl Node {
+    /// The entities of a kind. `K` is the entity's type or its interface.
+    ///
+    /// # Errors
+    /// [`ServiceError::Settings`]: the node neither hosts nor reaches entities.
+    pub fn entities_of<K: EntityKind>(&self) -> Result<EntitiesOf<K>, ServiceError> {
+        self.entities()?;
+        Ok(EntitiesOf { system: self.system().clone(), kind: PhantomData })
+    }
+}
+
+impl<K: EntityKind> EntitiesOf<K> {
+    /// The entity with this id. If the id is longer than 1,024 bytes, its calls fail with `TooLarge`.
+    #[must_use]
+    pub fn get(&self, id: impl AsRef<str>) -> K::Ref {
+        ActorRef::entity(name::<K>(id.as_ref()), Some(self.system.core.clone())).into()
+    }
+}
+
+impl<K> Clone for EntitiesOf<K> {
+    fn clone(&self) -> Self {
+        Self { system: self.system.clone(), kind: PhantomData }
+    }
+}
+
+impl Kinds {
+    /// Adds the kind that `#[entity]` declares for `E`.
+    #[must_use]
+    pub fn entity<E: HostedEntity>(self) -> Self {
+        let kinds = self.with::<E, E::Api>(E::KIND);
+        if E::IS_OPEN { kinds.open_to_clients(E::KIND) } else { kinds }
+    }
+}
+
+impl<E: Entity + EntityKind> Live<'_, E> {
+    /// A client of this entity, for a reminder or as an address for replies.
+    #[must_use]
+    pub fn this(&self) -> E::Ref {
+        ActorRef::entity(self.turn.name.clone(), None).into()
+    }
+
+    /// Cancels the reminder that [`Invocation::remind`] set for this message.
+    pub fn cancel<M: RemoteMessage>(&mut self)
+    where
+        E: Receive<M>,
+    {
+        self.forget(M::ID);
+    }
+}
+
+impl<I: Accepts<M> + EntityKind, M: RemoteMessage> Invocation<I, M> {
+    /// Sends the message together with the events of `from`, as [`Live::send`] does.
+    pub fn send<E: Entity>(self, from: &mut Live<'_, E>) {
+        match self.to.entity_name() {
+            Some(name) => from.send::<I, M>(kind_of(name), id_of(name), self.message),
+            None => from.turn.fault = Some(Cause::NoSuchActor),
+        }
+    }
+
+    /// Sends the entity itself the message after a while, as [`Live::remind`] does.
+    ///
+    /// The message's id names the reminder, so it replaces an earlier one of the same method.
+    ///
+    /// # Panics
+    /// If the message is addressed to another entity than [`Live::this`].
+    pub fn remind<E: Receive<M>>(self, entity: &mut Live<'_, E>, after: Duration) {
+        let message = self.into_reminder(entity);
+        entity.remind(M::ID, after, message);
+    }
+
+    /// As [`Invocation::remind`], at a date.
+    ///
+    /// # Panics
+    /// If the message is addressed to another entity than [`Live::this`].
+    pub fn remind_at<E: Receive<M>>(self, entity: &mut Live<'_, E>, at: SystemTime) {
+        let message = self.into_reminder(entity);
+        entity.remind_at(M::ID, at, message);
+    }
+
+    fn into_reminder<E>(self, entity: &Live<'_, E>) -> M {
+        let is_own = self.to.entity_name() == Some(&entity.turn.name);
+        assert!(is_own, "an entity reminds only itself, not {:?}: begin with `this()`", self.to);
+        self.message
+    }
+}
+
+fn name<K: EntityKind + ?Sized>(id: &str) -> Arc<str> {
+    [K::KIND, "/", id].concat().into()
+}

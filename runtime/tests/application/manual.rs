@@ -1,0 +1,23 @@
+//! The pages on the attributes and on testing quote these tests.
+
+#[test]
+fn each_excerpt_stands_in_a_test() {
+    let flat = |text: &str| text.lines().map(str::trim).collect::<Vec<_>>().join("\n");
+    let sources = [
+        include_str!("actors.rs"),
+        include_str!("entities.rs"),
+        include_str!("kit.rs"),
+        include_str!("shop.rs"),
+        include_str!("versions.rs"),
+    ];
+    let sources = flat(&sources.concat());
+    for page in [include_str!("../../docs/attributes.md"), include_str!("../../docs/testing-applications.md")]
+    {
+        let blocks: Vec<_> =
+            page.split("```rust\n").skip(1).map(|rest| rest.split_once("```").unwrap().0).collect();
+        assert!(!blocks.is_empty());
+        for excerpt in blocks.iter().flat_map(|block| block.split("// …\n")) {
+            assert!(sources.contains(flat(excerpt).trim()), "in no test:\n{excerpt}");
+        }
+    }
+}
