@@ -39,7 +39,7 @@
 //! |---|---|
 //! | [`prelude`] | what most programs import |
 //! | [`node`] | start, configure and stop a node |
-//! | [`actor`] | spawn, find, call and supervise actors |
+//! | [`actor`](mod@actor) | spawn, find, call and supervise actors |
 //! | [`services`] | replicated state machines, the map, queues, topics, locks, registers and members |
 //! | [`error`] | why a call failed, and whether it may have had an effect |
 //! | [`cache`] | a cache in memory, which needs no node |

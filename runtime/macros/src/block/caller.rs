@@ -15,7 +15,7 @@ pub(super) fn items(owner: &Ident, options: &Options, methods: &[Method]) -> syn
     let messages = methods.iter().map(|method| message(owner, name, options, method));
     let (generated, written) = (methods.iter().map(|method| method.message(owner)), &options.messages);
     let calls = methods.iter().map(|method| call(owner, &api, method));
-    let doc = format!("A client of [`{owner}`]. Each method gives an invocation, which you await or send.");
+    let doc = format!("A client of `{owner}`. Each method gives an invocation, which you await or send.");
     let reference = quote!(#synod::actor::ActorRef<#api>);
     let kind = (options.target == Target::Entity).then(|| {
         quote! {
