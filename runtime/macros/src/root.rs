@@ -6,6 +6,7 @@ use proc_macro2::TokenStream;
 use quote::quote;
 
 /// The path for the crate that is being compiled.
+#[expect(clippy::disallowed_methods, reason = "cargo names the crate that is being compiled")]
 pub(crate) fn root() -> TokenStream {
     let manifest = std::env::var_os("CARGO_MANIFEST_DIR")
         .and_then(|folder| std::fs::read_to_string(Path::new(&folder).join("Cargo.toml")).ok());
