@@ -1,5 +1,6 @@
 //! synod is a framework for distributed services built of actix actors, which call each other across machines with typed messages.
 //! It also has replicated state machines, a key-value map, queues and locks, and simulates whole clusters.
+//! A whole application begins with the crate `synod-app`, which starts the node and re-exports this crate.
 //!
 //! ```
 //! use synod::prelude::*;
@@ -75,7 +76,6 @@
 //! | [registers](../../../runtime/docs/registers.md), [cache](../../../runtime/docs/cache.md) | values without a leader, values in memory |
 //! | [own-protocol](../../../runtime/docs/own-protocol.md) | write and simulate a protocol |
 //! | [operations](../../../runtime/docs/operations.md) | run a cluster |
-#![cfg_attr(doctest, doc = include_str!("../../README.md"))]
 
 // Imports go in one direction: from `wire` at the bottom over `storage` and `cluster`, `driver` and `actor`, `inbound`, `node`, `services`
 // and `start` up to `sim`.

@@ -285,6 +285,7 @@ fn the_guide_quotes_the_samples() {
         "register.rs",
         "ground.rs",
         "stage.rs",
+        "../../runtime/app/examples/counters.rs",
         "../tests/manual.rs",
     ];
     let samples = files.map(|file| read(&format!("src/{file}")));

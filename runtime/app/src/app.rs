@@ -11,8 +11,9 @@ use serde::de::DeserializeOwned;
 use synod::actor::{Factory, Remote, Scope};
 use synod::node::{Node, NodeBuilder};
 use synod::services::caches::CacheOptions;
-use synod::services::entities::{EntityOptions, Kinds};
+use synod::services::entities::{EntityOptions, HostedEntity, Kinds};
 use synod::services::locks::Ownership;
+use synod::services::singletons::{Schedule, ScheduledRun};
 
 use crate::server::Server;
 use crate::settings::{self, Reader};
@@ -49,7 +50,12 @@ impl App {
         }
     }
 
-    /// Hosts the kinds of entities that `add` adds: `|kinds| kinds.with::<Cart, CartApi>("cart")`.
+    /// Hosts the entities of a type whose `impl` block has the attribute `#[entity]`.
+    pub fn entity<E: HostedEntity>(self) -> Self {
+        self.kinds(Kinds::entity::<E>)
+    }
+
+    /// Hosts entities with hand-written messages: `|kinds| kinds.with::<Cart, CartApi>("cart")`.
     pub fn kinds(mut self, add: impl FnOnce(Kinds) -> Kinds) -> Self {
         self.program.kinds = Some(add(self.program.kinds.take().unwrap_or_default()));
         self
@@ -76,6 +82,31 @@ impl App {
         make: impl FnMut(&Scope, &Ownership) -> A + Send + 'static,
     ) -> Self {
         self.step(format!("start the singleton {name}"), async move |node| Ok(node.singleton(name, make)?))
+    }
+
+    /// Runs a task on one node of the cluster at a time, as [`Node::singleton_task`] does.
+    pub fn singleton_task<F: Future<Output = ()> + 'static>(
+        self,
+        name: &'static str,
+        mut task: impl FnMut(Node, Ownership) -> F + Send + 'static,
+    ) -> Self {
+        self.step(format!("start the singleton {name}"), async move |node| {
+            let own = node.clone();
+            Ok(node.singleton_task(name, move |ownership| task(own.clone(), ownership))?)
+        })
+    }
+
+    /// Runs a job at each time of a schedule, on one node of the cluster, as [`Node::schedule`] does.
+    pub fn schedule<F: Future<Output = ()> + 'static>(
+        self,
+        name: &'static str,
+        schedule: Schedule,
+        mut job: impl FnMut(Node, ScheduledRun) -> F + Send + 'static,
+    ) -> Self {
+        self.step(format!("schedule the job {name}"), async move |node| {
+            let own = node.clone();
+            Ok(node.schedule(name, schedule, move |run| job(own.clone(), run))?)
+        })
     }
 
     /// Lets every node own a share of a cluster cache. [`Node::cache`] with the same name and options gives its handle.

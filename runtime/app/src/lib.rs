@@ -1,6 +1,7 @@
 //! Runs a program as a whole synod node. [`App`] is the place to start.
 //!
 //! The page `runtime/docs/app.md` of the repository describes the options, settings and commands of such a program.
+#![cfg_attr(doctest, doc = include_str!("../../../README.md"))]
 
 mod app;
 #[doc(hidden)]
@@ -13,6 +14,8 @@ pub mod prelude;
 pub mod process;
 mod server;
 mod settings;
+#[cfg(feature = "sim")]
+mod sim;
 mod startup;
 
 pub use actix_web;

@@ -2,7 +2,6 @@
 
 pub use actix_web::web::{self, Data, Json, Path};
 pub use serde_json::{self, json};
-pub use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
 pub use synod::{self, prelude::*};
 
 pub use crate::app::App;

@@ -32,12 +32,19 @@ pub(crate) type Reader = fn(Source<'_>) -> Result<Arc<dyn Settings>, ConfigError
 pub(crate) enum Source<'a> {
     /// A file, the environment and these overrides.
     File(&'a Path, &'a [Override]),
+    /// The lines of the section.
+    #[cfg(feature = "sim")]
+    Lines(&'a str),
 }
 
 impl Source<'_> {
     fn read<T: DeserializeOwned>(self) -> Result<T, ConfigError> {
         match self {
             Self::File(path, overrides) => NodeConfig::section_from_file(SECTION, path, overrides),
+            #[cfg(feature = "sim")]
+            Self::Lines(lines) => {
+                NodeConfig::parse_section(SECTION, &format!("[{SECTION}]\n{lines}"), "the settings", &[])
+            }
         }
     }
 }
@@ -66,7 +73,7 @@ impl<T: Send + Sync + 'static> Settings for Typed<T> {
     }
 
     fn add_to_kinds(&self, kinds: Kinds) -> Kinds {
-        kinds
+        kinds.with_settings(self.0.clone())
     }
 
     fn add_to_routes(&self, routes: &mut ServiceConfig) {

@@ -1,0 +1,5 @@
+//! Tests of `App`: its parts on simulated nodes, and its process. The tests of `samples/shop` cover the cluster for development.
+
+mod process;
+#[cfg(feature = "sim")]
+mod simulated;

@@ -1,0 +1,133 @@
+//! One node of a program as a process. The test binary starts itself for that.
+
+use std::io::{BufRead, BufReader, Read, Write};
+use std::net::{SocketAddr, TcpStream};
+use std::process::{Child, ChildStderr, Command, Stdio};
+
+use clap::Parser;
+use synod_app::cli::processes::{Place, choose_quic, prepare};
+use synod_app::prelude::*;
+use synod_app::process::{NodeOptions, run_node};
+use tempfile::TempDir;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Settings {
+    greeting: String,
+    #[serde(default)]
+    times: usize,
+}
+
+#[derive(Parser)]
+struct Arguments {
+    program: String,
+    config: std::path::PathBuf,
+    #[command(flatten)]
+    options: NodeOptions,
+}
+
+async fn greet(node: Data<Node>, settings: Data<Settings>) -> String {
+    format!("{} from {}", settings.greeting.repeat(settings.times), node.name())
+}
+
+#[test]
+#[ignore = "the other tests run it as a process"]
+fn program() {
+    let Ok(line) = std::env::var("APP_ARGUMENTS") else { return };
+    let Arguments { program, config, options } = Arguments::parse_from(line.split('\n'));
+    let app = App::new("greeter").settings::<Settings>();
+    let app = match program.as_str() {
+        "routes" => app.get("/greet", greet),
+        "own" => app.serve(async |node, listener| {
+            let (stream, _) = actix_rt::net::TcpListener::from_std(listener)?.accept().await?;
+            stream.writable().await?;
+            stream.try_write(node.name().as_str().as_bytes())?;
+            Err("one client is enough".into())
+        }),
+        _ => app.on_start(async |_| Err("no database".into())),
+    };
+    assert!(run_node(app, config, options).is_ok());
+}
+
+struct Process {
+    child: Child,
+    log: BufReader<ChildStderr>,
+    _root: TempDir,
+}
+
+impl Process {
+    fn start(program: &str, section: &str, options: &[&str]) -> Self {
+        let (root, any) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], 0)));
+        let mut places = Place::all(root.path(), &[any], &choose_quic(1).unwrap());
+        places[0].app = Some(any);
+        prepare(root.path(), &places).unwrap();
+        let config = places[0].config();
+        write!(std::fs::File::options().append(true).open(&config).unwrap(), "[app]\n{section}").unwrap();
+        let line = [&["greeter", program, config.to_str().unwrap(), "--exit-with-stdin"], options].concat();
+        let mut child = Command::new(std::env::current_exe().unwrap())
+            .args(["--exact", "process::program", "--ignored"])
+            .envs([("APP_ARGUMENTS", &*line.join("\n")), ("SYNOD_APP_TIMES", "2"), ("SYNOD_LOG", "info")])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .stderr(Stdio::piped())
+            .spawn()
+            .unwrap();
+        Self { log: BufReader::new(child.stderr.take().unwrap()), child, _root: root }
+    }
+
+    /// What follows `text` in the next line of the log that contains it.
+    fn logged_after(&mut self, text: &str) -> String {
+        let mut lines = self.log.by_ref().lines().map(Result::unwrap);
+        let found = lines.find_map(|line| Some(line.split_once(text)?.1.to_owned()));
+        found.unwrap_or_else(|| panic!("the log ended without {text:?}"))
+    }
+
+    fn exchange(&mut self, request: &str) -> String {
+        let mut stream =
+            TcpStream::connect(self.logged_after("serving the program's routes address=")).unwrap();
+        stream.write_all(request.as_bytes()).unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        answer
+    }
+
+    /// Closes its standard input, and waits for its end.
+    fn succeeds(mut self) -> bool {
+        self.child.wait().unwrap().success()
+    }
+}
+
+#[test]
+fn a_route_gets_the_node_and_the_settings_with_their_overrides() {
+    let mut process = Process::start("routes", "greeting = 'hi'\ntimes = 1", &["--set", "app.greeting=42"]);
+    let answer = process.exchange("GET /greet HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+    assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("4242 from node-1"), "{answer}");
+    assert!(process.succeeds());
+}
+
+#[test]
+fn a_server_of_the_program_gets_the_port_and_its_end_stops_the_node() {
+    let mut process = Process::start("own", "greeting = ''", &[]);
+    assert_eq!(process.exchange(""), "node-1");
+    assert_eq!(process.logged_after("greeter: listen.app: "), "cannot serve: one client is enough");
+    assert!(!process.succeeds());
+}
+
+#[test]
+fn a_wrong_setting_or_a_failed_hook_ends_the_process_with_its_cause() {
+    for (program, section, options, cause) in [
+        ("routes", "", &[][..], "node.toml: app: missing field `greeting`"),
+        ("routes", "greeting = ''", &["--set", "app.times=x"], "--set app.times: app.times: invalid type"),
+        (
+            "routes",
+            "greeting = ''",
+            &["--set", "listen.app=x"],
+            "--set listen.app: listen.app: \"x\" is no address",
+        ),
+        ("hook", "greeting = ''", &[], "greeter: cannot run the start hook: no database"),
+    ] {
+        let mut process = Process::start(program, section, options);
+        process.logged_after(cause);
+        assert!(!process.succeeds(), "{cause}");
+    }
+}

@@ -1,0 +1,96 @@
+//! Everything that a program can add runs on simulated nodes.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use synod::services::singletons::Schedule;
+use synod::sim::SimCluster;
+use synod_app::prelude::*;
+
+const NODES: [&str; 3] = ["n1", "n2", "n3"];
+const DEADLINE: Duration = Duration::from_secs(60);
+
+#[derive(Deserialize)]
+struct Settings {
+    step: u64,
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Tally(u64);
+
+#[entity("tally")]
+impl Tally {
+    fn apply(&mut self, step: u64) {
+        self.0 += step;
+    }
+
+    pub(crate) fn raise(tally: &mut Live<Self>) {
+        let step = tally.settings::<Settings>().step;
+        tally.persist(step);
+    }
+
+    pub(crate) fn total(&self) -> u64 {
+        self.0
+    }
+}
+
+struct Echo;
+
+#[actor("echo")]
+impl Echo {
+    pub(crate) fn echo(&mut self, n: u64) -> u64 {
+        n
+    }
+}
+
+async fn raise(node: &Node, id: &str) {
+    node.entities_of::<Tally>().unwrap().get(id).raise().deadline(DEADLINE).await.unwrap();
+}
+
+fn app(hooks: Arc<AtomicU64>) -> App {
+    App::new("parts")
+        .settings::<Settings>()
+        .entity::<Tally>()
+        .entity_options(EntityOptions { shards: 2, ..EntityOptions::default() })
+        .actor("local", || Echo)
+        .singleton("single", |_, _| Echo)
+        .singleton_task("task", async |node, _| {
+            raise(&node, "task").await;
+            std::future::pending().await
+        })
+        .schedule("job", Schedule::every(Duration::from_secs(2)), async |node, _| raise(&node, "job").await)
+        .cache("pages", CacheOptions::default())
+        .on_start(async move |node| {
+            node.lookup::<EchoApi>("local").await?;
+            hooks.fetch_add(
+                synod_app::settings::<Settings>(&node).ok_or("no settings")?.step,
+                Ordering::Relaxed,
+            );
+            Ok(())
+        })
+}
+
+#[test]
+fn all_parts_start_and_start_again_after_a_kill() {
+    let hooks = Arc::new(AtomicU64::new(0));
+    let counted = hooks.clone();
+    let start = move |boot| app(counted.clone()).start_simulated(boot, "step = 7");
+    SimCluster::run(1, &NODES, start, async |cluster| {
+        let node = cluster.node("n1").await;
+        cluster.sleep(Duration::from_secs(10)).await;
+        let tallies = node.entities_of::<Tally>().unwrap();
+        assert_eq!(tallies.get("task").total().await, Ok(7), "one node runs the task");
+        assert!(tallies.get("job").total().await.unwrap() >= 14);
+        let single = EchoRef::from(node.lookup::<EchoApi>("single").await.unwrap());
+        assert_eq!(single.echo(3).await, Ok(3));
+        let pages = |node: &Node| node.cache::<u32, u32>("pages", CacheOptions::default()).unwrap();
+        pages(&node).insert(1, 2).await.unwrap();
+        assert_eq!(pages(&cluster.node("n3").await).get(&1).await.unwrap(), Some(2));
+
+        cluster.restart("n2");
+        raise(&cluster.node("n2").await, "other").await;
+        assert_eq!(tallies.get("other").total().deadline(DEADLINE).await, Ok(7));
+    });
+    assert_eq!(hooks.load(Ordering::Relaxed), 4 * 7);
+}

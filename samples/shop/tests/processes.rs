@@ -1,0 +1,186 @@
+//! The shop as three processes, through HTTP.
+
+use std::io::{BufRead, BufReader, Lines};
+use std::net::TcpListener;
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use synod_app::prelude::serde_json::{self, Value, json};
+
+const TIMEOUT: Duration = Duration::from_secs(180);
+
+/// The program as `cargo run` starts it. Dropping it stops its nodes.
+struct Shop {
+    program: Child,
+    events: Lines<BufReader<ChildStdout>>,
+    /// The event `started` of each node.
+    nodes: Vec<Value>,
+    agent: ureq::Agent,
+}
+
+impl Shop {
+    fn start() -> Self {
+        let is_free =
+            |first: &u16| (*first..first + 3).all(|it| TcpListener::bind(("127.0.0.1", it)).is_ok());
+        let port = std::iter::repeat_with(|| fastrand::u16(24_000..24_900)).find(is_free).unwrap();
+        let mut program = Command::new(env!("CARGO_BIN_EXE_shop"))
+            .args(["--json", "--exit-with-stdin", "--port", &port.to_string()])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let events = BufReader::new(program.stdout.take().unwrap()).lines();
+        let config = ureq::Agent::config_builder().http_status_as_error(false).proxy(None);
+        let agent = config.timeout_global(Some(TIMEOUT)).build().into();
+        let mut shop = Self { program, events, nodes: Vec::new(), agent };
+        shop.nodes = (0..3).map(|_| shop.wait_for("started")).collect();
+        shop.wait_for("ready");
+        shop
+    }
+
+    fn wait_for(&mut self, event: &str) -> Value {
+        let mut events =
+            self.events.by_ref().map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap());
+        events.find(|it| it["event"] == event).unwrap_or_else(|| panic!("the shop ended before {event}"))
+    }
+
+    /// Sends a request to the `app` or `http` port of a node, and to the next nodes while the outcome is unknown.
+    fn request(&self, port: &str, first: usize, line: &str) -> (u16, Value) {
+        let (begun, (method, path)) = (Instant::now(), line.split_once(' ').unwrap());
+        for node in self.nodes.iter().cycle().skip(first % 3) {
+            let url = format!("http://{}{path}", node[port].as_str().unwrap());
+            let sent =
+                if method == "GET" { self.agent.get(url).call() } else { self.agent.post(url).send_empty() };
+            match sent.and_then(|mut it| Ok((it.status().as_u16(), it.body_mut().read_to_string()?))) {
+                Ok((status, body)) if status != 503 => return (status, serde_json::from_str(&body).unwrap()),
+                failed => assert!(begun.elapsed() < TIMEOUT, "{line}: {failed:?}"),
+            }
+            thread::sleep(Duration::from_millis(50));
+        }
+        unreachable!("the shop has nodes")
+    }
+
+    fn ok(&self, line: &str) -> Value {
+        let (status, body) = self.request("app", fastrand::usize(..3), line);
+        assert_eq!(status, 200, "{line}: {body}");
+        body
+    }
+
+    fn refuses(&self, line: &str, reason: &str) {
+        let (status, body) = self.request("app", fastrand::usize(..3), line);
+        assert!(status == 400 && body["error"].as_str().unwrap().contains(reason), "{line}: {status} {body}");
+    }
+}
+
+impl Drop for Shop {
+    fn drop(&mut self) {
+        // Closes its standard input first.
+        let _ = self.program.wait();
+    }
+}
+
+/// Calls `work` with 0 to `n - 1` on many threads.
+fn in_parallel<T: Send>(n: usize, work: impl Fn(usize) -> T + Sync) -> Vec<T> {
+    const THREADS: usize = 50;
+    let work = &work;
+    thread::scope(|scope| {
+        let share = move |first| (first..n).step_by(THREADS).map(work).collect::<Vec<T>>();
+        let threads: Vec<_> = (0..THREADS).map(|first| scope.spawn(move || share(first))).collect();
+        threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
+    })
+}
+
+#[test]
+fn the_routes_answer_as_documented() {
+    let shop = Shop::start();
+    // It waits until every shard has a leader, and can be repeated.
+    assert_eq!(shop.ok("POST /payment/batch_init/200/7"), json!({ "created": 200 }));
+    let create = |line: &str, key: &str| shop.ok(line)[key].as_str().unwrap().to_owned();
+    let (item, user) =
+        (create("POST /stock/item/create/5", "item_id"), create("POST /payment/create_user", "user_id"));
+    let order = create(&format!("POST /orders/create/{user}"), "order_id");
+    let checkout = format!("POST /orders/checkout/{order}");
+    shop.ok(&format!("POST /orders/addItem/{order}/{item}/2"));
+    shop.refuses(&checkout, "too little credit");
+    shop.ok(&format!("POST /payment/add_funds/{user}/13"));
+    shop.refuses(&checkout, "too little stock");
+    shop.ok(&format!("POST /payment/pay/{user}/1"));
+    shop.ok(&format!("POST /stock/add/{item}/4"));
+    shop.ok(&format!("POST /stock/subtract/{item}/1"));
+    in_parallel(10, |_| shop.ok(&checkout));
+    assert_eq!(shop.ok(&format!("GET /stock/find/{item}")), json!({ "stock": 1, "price": 5 }));
+    assert_eq!(shop.ok(&format!("GET /payment/find_user/{user}")), json!({ "user_id": user, "credit": 2 }));
+    let paid =
+        json!({ "order_id": order, "paid": true, "items": [[item, 2]], "user_id": user, "total_cost": 10 });
+    assert_eq!(shop.ok(&format!("GET /orders/find/{order}")), paid);
+
+    shop.ok("POST /stock/batch_init/3/9/2");
+    shop.ok("POST /orders/batch_init/2/3/200/2");
+    let random = shop.ok("GET /orders/find/1");
+    assert_eq!((random["items"].as_array().unwrap().len(), &random["total_cost"]), (2, &json!(4)));
+    shop.ok("POST /orders/checkout/1");
+    for (line, reason) in [
+        ("GET /stock/find/3", "no such item"),
+        ("GET /orders/find/2", "no such order"),
+        ("POST /orders/checkout/2", "no such order"),
+        ("POST /orders/create/200", "no such user"),
+        ("POST /orders/addItem/1/0/1", "not open"),
+        ("POST /orders/addItem/0/0/18446744073709551615", "overflow"),
+        ("POST /payment/add_funds/0/18446744073709551615", "overflow"),
+        ("POST /payment/pay/0/8", "too little"),
+        ("POST /stock/add/0/-1", "-1"),
+        ("POST /stock/batch_init/1000001/1/1", "at most"),
+        ("POST /orders/batch_init/1/0/1/1", "at least"),
+        (&format!("GET /stock/find/{}", "x".repeat(2000)), "too_large"),
+    ] {
+        shop.refuses(line, reason);
+    }
+    for route in ["GET /nodes", "GET /shards", "GET /status"] {
+        let (status, body) = shop.request("http", 0, route);
+        assert!(status == 200 && body.to_string().contains("node-3"), "{route}: {body}");
+        assert_eq!(shop.request("app", 0, route).0, 404, "the operator's routes have their own port");
+    }
+}
+
+#[test]
+fn a_thousand_users_race_for_a_hundred_pieces_while_a_node_is_killed() {
+    let mut shop = Shop::start();
+    shop.ok("POST /stock/batch_init/1/100/1");
+    shop.ok("POST /payment/batch_init/1000/1");
+    let mut orders = in_parallel(1000, |user| {
+        // A repeated `addItem` could add two pieces, so a failed one begins a new order.
+        loop {
+            let order =
+                shop.ok(&format!("POST /orders/create/{user}"))["order_id"].as_str().unwrap().to_owned();
+            shop.ok(&format!("POST /orders/addItem/{order}/0/1"));
+            if shop.ok(&format!("GET /orders/find/{order}"))["total_cost"] == 1 {
+                return (user, order);
+            }
+        }
+    });
+    orders.sort();
+    let (answered, victim) = (AtomicUsize::new(0), shop.nodes[fastrand::usize(..3)].clone());
+    let answers = in_parallel(1000, |user| {
+        let (status, body) = shop.request("app", user, &format!("POST /orders/checkout/{}", orders[user].1));
+        assert!([200, 400].contains(&status), "{status} {body}");
+        if answered.fetch_add(1, Ordering::Relaxed) == 20 {
+            let kill = format!("kill -9 {}", victim["pid"]);
+            assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
+        }
+        (user, status == 200)
+    });
+    assert_eq!(shop.wait_for("back")["node"], victim["node"]);
+    assert_eq!(answers.iter().filter(|(_, paid)| *paid).count(), 100);
+    assert_eq!(shop.ok("GET /stock/find/0")["stock"], 0);
+    in_parallel(1000, |index| {
+        let (user, paid) = answers[index];
+        assert_eq!(shop.ok(&format!("GET /orders/find/{}", orders[user].1))["paid"], paid, "user {user}");
+        assert_eq!(
+            shop.ok(&format!("GET /payment/find_user/{user}"))["credit"],
+            u64::from(!paid),
+            "user {user}"
+        );
+    });
+}
