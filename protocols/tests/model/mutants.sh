@@ -8,7 +8,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../../.." && pwd)
 copy=$(mktemp -d)
 trap 'rm -rf "$copy"' EXIT
-CARGO_TARGET_DIR=${MUTANTS_TARGET_DIR:-$root/target/mutants}
+CARGO_TARGET_DIR=${MUTANTS_TARGET_DIR:-$root/target/model-mutants}
 export CARGO_TARGET_DIR
 
 [ $# -gt 0 ] || set -- acknowledged-before-durable commit-of-an-earlier-term majority-minus-one \

@@ -40,8 +40,10 @@ cd "$copy"
 
 # Dependencies come from the tree's own build. These settings give the mutated crates other file names, so they replace nothing.
 tests() {
-    CARGO_INCREMENTAL=1 CARGO_PROFILE_DEV_OPT_LEVEL=0 CARGO_PROFILE_DEV_DEBUG=0 \
-        cargo test --quiet --locked --workspace --config 'profile.dev.package.synod-protocols.opt-level=1' "$@"
+    local level=0
+    [[ $by != *sweep* ]] || level=1
+    env -u RUSTC_WORKSPACE_WRAPPER CARGO_INCREMENTAL=1 CARGO_PROFILE_DEV_DEBUG=0 \
+        cargo test --quiet --locked --workspace --config "profile.dev.package.synod-protocols.opt-level=$level" "$@"
 }
 
 # A name for the unit tests of one crate. `--package` would build dependencies again, with other features.
