@@ -10,6 +10,7 @@ mod local_cache;
 mod nodes;
 mod ownership;
 mod quic_nodes;
+mod readback;
 mod replicated;
 
 // What the tests share.

@@ -52,6 +52,19 @@ pub trait StateMachine: Sized + Send + 'static {
     /// The answer to a query.
     type Answer: Serialize + DeserializeOwned + Send + 'static;
 
+    /// Whether the node protects the log from what this type could not read again. By default it does:
+    ///
+    /// - A command is proposed only if it decodes.
+    /// - A snapshot is written only if [`StateMachine::restore`] reads it. That takes the memory of a second state and of the snapshot.
+    /// - No snapshot replaces one with a field that this version does not know. That is seen in MessagePack and JSON; in other formats, only
+    ///   at the end of the snapshot.
+    ///
+    /// Without a snapshot the log grows, and the node logs why.
+    const VERIFIES: bool = true;
+
+    /// Fields that earlier versions wrote into snapshots, and that this one drops on purpose.
+    const REMOVED: &'static [&'static str] = &[];
+
     /// Lets a command take effect. Must not panic: the replica stops there, and so do all others, which are given the same command.
     fn apply(&mut self, at: Applied, command: Self::Command) -> Self::Reply;
 

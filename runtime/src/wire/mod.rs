@@ -21,6 +21,7 @@ mod schema;
 mod shapes;
 pub mod slice;
 mod trace;
+mod unknown;
 
 pub use codec::{decode, encode};
 pub(crate) use codec::{encode_body, encode_framed, encode_within, gather};
@@ -38,6 +39,7 @@ pub use manifest::{
 pub(crate) use manifest::{INITIAL_BYTES, PROTOCOL};
 pub(crate) use row::{Part, Row, Rows};
 pub use scan::DEPTH_LIMIT;
-pub(crate) use scan::has_hollow;
+pub(crate) use scan::{check_nesting, has_hollow};
 pub use schema::{Schema, Shape, Wire, WireId, is_first};
 pub use trace::traced;
+pub(crate) use unknown::{unknown_in, unknown_name};

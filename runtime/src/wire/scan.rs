@@ -53,6 +53,28 @@ pub(crate) fn has_hollow(bytes: &[u8]) -> bool {
     check(bytes) == Ok(true)
 }
 
+/// Checks that a value which this node has written is not nested too deeply to be read.
+pub(crate) fn check_nesting(bytes: &[u8]) -> Result<(), DecodeError> {
+    check(bytes).map(drop)
+}
+
+/// The elements of an array, or the keys and values of a map in turn. Other values have none.
+pub(super) fn parts(value: &[u8]) -> impl Iterator<Item = &[u8]> {
+    let mut rest = Rest { bytes: value, has_hollow: false };
+    let count = if let Ok(Value::Branch(count)) = rest.value() { count } else { 0 };
+    (0..count).map_while(move |_| {
+        let (start, mut open) = (rest.bytes, 1);
+        while open > 0 {
+            open -= 1;
+            match rest.value().ok()? {
+                Value::Leaf(length) => rest.skip(length).ok()?,
+                Value::Branch(members) => open += members,
+            }
+        }
+        Some(&start[..start.len() - rest.bytes.len()])
+    })
+}
+
 /// Where the first part of the value begins that stands first in `bytes`; as an error, where a value without parts ends.
 pub(super) fn first_part(bytes: &[u8]) -> Result<usize, usize> {
     let mut rest = Rest { bytes, has_hollow: false };

@@ -66,7 +66,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     {
         let loader = async {
             let value = loader.await.map_err(|error| CacheError::Load(error.into().into()))?;
-            encoded(&value, Form::Named)
+            stored(&value)
         };
         decoded(&self.bytes.get_with(&encoded(key, Form::Compact)?, loader).await?)
     }
@@ -76,7 +76,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     /// # Errors
     /// [`CacheError`]; the earlier value may still be read then.
     pub async fn insert(&self, key: K, value: V) -> Result<(), CacheError> {
-        let (key, value) = (encoded(&key, Form::Compact)?, encoded(&value, Form::Named)?);
+        let (key, value) = (encoded(&key, Form::Compact)?, stored(&value)?);
         self.set(key, Some(value), self.bytes.engine.options.time_to_live).await
     }
 
@@ -85,7 +85,7 @@ impl<K: Serialize, V: Serialize + DeserializeOwned> ClusterCache<K, V> {
     /// # Errors
     /// As [`ClusterCache::insert`].
     pub async fn insert_for(&self, key: K, value: V, time_to_live: Duration) -> Result<(), CacheError> {
-        let (key, value) = (encoded(&key, Form::Compact)?, encoded(&value, Form::Named)?);
+        let (key, value) = (encoded(&key, Form::Compact)?, stored(&value)?);
         self.set(key, Some(value), Some(time_to_live)).await
     }
 
@@ -142,6 +142,16 @@ fn encoded<T: Serialize + ?Sized>(value: &T, form: Form) -> Result<Bytes, CacheE
     let mut bytes = BytesMut::new();
     encode(value, form, &mut bytes).map_err(|error| CacheError::Encoding(error.to_string()))?;
     Ok(bytes.freeze())
+}
+
+/// The bytes of a value, if they read back.
+fn stored<V: Serialize + DeserializeOwned>(value: &V) -> Result<Bytes, CacheError> {
+    let bytes = encoded(value, Form::Named)?;
+    decode::<V>(&bytes, bytes.len()).map_err(|error| {
+        let cure = "nest it less deeply, or change its serde attributes";
+        CacheError::Encoding(format!("the value does not read back ({error}): {cure}"))
+    })?;
+    Ok(bytes)
 }
 
 fn decoded<V: DeserializeOwned>(bytes: &[u8]) -> Result<V, CacheError> {

@@ -276,6 +276,8 @@ impl StateMachine for Map {
     type Query = Query;
     type Answer = Answer;
 
+    const VERIFIES: bool = false;
+
     fn apply(&mut self, at: Applied, command: Command) -> Reply {
         (self.applied, self.time) = (at.index, at.time);
         match command {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use futures_util::future::poll_immediate;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use synod_protocols::delivery::{Command, Refusal, Reply, Sequence, StreamId};
 use tokio::sync::SemaphorePermit;
 
@@ -14,13 +15,15 @@ use crate::driver::CommandError;
 use crate::services::queues::end::End;
 use crate::services::queues::error::{QueueError, SendError};
 use crate::services::queues::options::SenderOptions;
-use crate::wire::{Form, encode};
+use crate::wire::{DecodeError, Form, check_nesting, decode, encode};
 
 /// Sends messages of one type to a queue. Clones are the same sender; its messages are delivered also when no clone is left.
 pub struct ReliableSender<M> {
     end: Arc<End>,
     options: SenderOptions,
     stream: StreamId,
+    /// Whether an encoded message can be read.
+    verify: fn(&[u8]) -> Result<(), DecodeError>,
     message: PhantomData<fn(M)>,
 }
 
@@ -41,7 +44,16 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
         if before != options {
             return Err(QueueError::OtherOptions(end.name.clone()));
         }
-        Ok(Self { end, options, stream, message: PhantomData })
+        Ok(Self { end, options, stream, verify: check_nesting, message: PhantomData })
+    }
+
+    /// Refuses each message that its own type cannot decode, with [`SendError::Encode`]. Without this, only its nesting is checked.
+    #[must_use]
+    pub fn verified(self) -> Self
+    where
+        M: DeserializeOwned,
+    {
+        Self { verify: |bytes| decode::<M>(bytes, usize::MAX).map(drop), ..self }
     }
 
     /// Has a message delivered; waits for room, and until it is accepted: a durable sender has it on its disk then. Messages keep the order in
@@ -110,6 +122,10 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
         let mut payload = BytesMut::new();
         // With names, for what is on a disk may be read by a later version.
         encode(message, Form::Named, &mut payload).map_err(|error| SendError::Encode(error.to_string()))?;
+        (self.verify)(&payload).map_err(|error| {
+            let cure = "nest it less deeply, or change its serde attributes";
+            SendError::Encode(format!("it does not read back ({error}): {cure}"))
+        })?;
         let bytes = payload.len();
         let limit = Self::MESSAGE_BYTES_MAX.min(self.options.0.bytes_max);
         let permits = u32::try_from(bytes).ok().filter(|_| bytes <= limit);
@@ -152,6 +168,12 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
 
 impl<M> Clone for ReliableSender<M> {
     fn clone(&self) -> Self {
-        Self { end: self.end.clone(), options: self.options, stream: self.stream, message: PhantomData }
+        Self {
+            end: self.end.clone(),
+            options: self.options,
+            stream: self.stream,
+            verify: self.verify,
+            message: PhantomData,
+        }
     }
 }

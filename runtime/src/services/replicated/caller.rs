@@ -22,12 +22,13 @@ use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::forward::Forward;
 use crate::services::replicated::guess::Guess;
 use crate::services::replicated::lanes::{Lane, Lanes};
-use crate::services::replicated::payload::{Settled, is_hollow, pack, read};
+use crate::services::replicated::payload::{Settled, body, is_hollow, pack, read};
 use crate::services::replicated::proof::Proof;
 use crate::services::replicated::replica::Replica;
 use crate::services::replicated::request::{Ask, Execute, Executed, LeaderReply, LeaderRequest, Queried};
 use crate::services::replicated::search::{Others, Search};
 use crate::services::state_machine::StateMachine;
+use crate::wire::decode;
 
 /// How long this node's replica may take to say who its members are, when a request has failed.
 const STATUS: Duration = Duration::from_millis(100);
@@ -213,6 +214,13 @@ impl<S: StateMachine> Caller<S> {
     /// A command as it is to stand in the log, where every member has to read it.
     fn encode_command(&self, command: &S::Command) -> Result<Bytes, ReplicaError> {
         let payload = encode(command)?;
+        if S::VERIFIES
+            && let Err(error) = decode::<S::Command>(body(&payload).unwrap_or_default(), usize::MAX)
+        {
+            return Err(ReplicaError::not_executed(ReplicaCause::Forbidden(format!(
+                "the command does not read back ({error}): nest it less deeply, or change its serde attributes"
+            ))));
+        }
         match is_hollow(&payload).then(|| self.forward.refuses_hollow()).flatten() {
             None => Ok(payload),
             Some(member) => Err(ReplicaError::not_executed(ReplicaCause::Forbidden(format!(

@@ -15,8 +15,9 @@ use synod_protocols::session::{SessionLimits, Sessions, Verdict};
 use synod_protocols::{LogIndex, NodeId};
 
 use crate::driver::{Effected, Frozen, Host, Thaw, Thawed};
-use crate::services::replicated::names::Names;
+use crate::services::replicated::names::{Names, SHARD_GROUPS};
 use crate::services::replicated::payload::{Settled, body};
+use crate::services::replicated::readback;
 use crate::services::replicated::shared::{Shared, State};
 use crate::services::replicated::standing::Standing;
 use crate::services::state_machine::{Applied, StateMachine};
@@ -101,7 +102,10 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
 
     fn snapshot(&mut self) -> Frozen {
         let state = self.shared.state();
-        let (machine, sessions) = (state.machine.snapshot(), state.sessions.freeze());
+        let (machine, sessions) = (
+            readback::snapshot(&state.machine, &self.names.service, state.unknown.clone()),
+            state.sessions.freeze(),
+        );
         Frozen::new(move |writer| {
             let mut table = BytesMut::new();
             encode(&sessions, Form::Compact, &mut table).map_err(io::Error::other)?;
@@ -118,10 +122,11 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
             if sessions.limits() != limits {
                 return Err(other_limits(sessions.limits(), limits));
             }
-            let (mut machine, index) = (S::restore(reader)?, meta.index);
+            let ((mut machine, unknown), index) = (readback::restore::<S>(reader)?, meta.index);
             machine.restored(index);
             Ok(Thawed::new(move || {
                 let previous = shared.state().replace(machine, sessions, index);
+                shared.state().unknown = unknown;
                 shared.reach(index);
                 previous
             }))
@@ -138,10 +143,23 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
     fn event(&mut self, event: &Event) {
         let Names { node, service, .. } = &*self.names;
         let (node, service) = (&**node, &**service);
+        // A node has hundreds of shards, whose leaders and voters change routinely.
+        let is_shard = service.starts_with(SHARD_GROUPS);
         match event {
             Event::RoleChanged { role, term, leader } => {
                 let leader_name = leader.map_or_else(|| "unknown".to_owned(), |leader| self.names.of(leader));
-                tracing::info!(node, service, ?role, term = term.0, leader = leader_name, "role changed");
+                if is_shard {
+                    tracing::debug!(
+                        node,
+                        service,
+                        ?role,
+                        term = term.0,
+                        leader = leader_name,
+                        "role changed"
+                    );
+                } else {
+                    tracing::info!(node, service, ?role, term = term.0, leader = leader_name, "role changed");
+                }
                 let has_stopped = self.has_stopped;
                 self.shared.stand(Standing { role: *role, term: *term, leader: *leader, has_stopped });
             }
@@ -162,6 +180,9 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
                 node, service, %last, %acknowledged,
                 "this node's disk is another one than the one that acknowledged more: it is filled, and counts once the group has taken it in"
             ),
+            Event::MembershipChanged { index, .. } if is_shard => {
+                tracing::debug!(node, service, %index, "another configuration is in force");
+            }
             Event::MembershipChanged { index, membership } => {
                 let voters: Vec<_> =
                     membership.voters().into_iter().map(|voter| self.names.of(voter)).collect();

@@ -10,6 +10,9 @@ use synod_transport::PeerName;
 
 use crate::cluster::Links;
 
+/// How the names of the groups of shards begin.
+pub(crate) const SHARD_GROUPS: &str = "synod/entities/";
+
 /// The names of one replica, its service and its group's members.
 #[derive(Clone, Default)]
 pub struct Names {

@@ -29,17 +29,16 @@ use crate::services::replicated::door::{
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::forward::LeaderAnswer;
 use crate::services::replicated::gauges::Gauges;
+use crate::services::replicated::names::SHARD_GROUPS;
 use crate::services::replicated::one_copy::OneCopy;
 use crate::services::replicated::replica::Replica;
 use crate::services::replicated::request::{Executed, LeaderReply, LeaderRequest, Queried};
 use crate::services::state_machine::StateMachine;
 use crate::wire::{Form, encode};
 
-/// How the names of the groups of shards begin.
-pub(crate) const SHARD_GROUPS: &str = "synod/entities/";
 /// Maximum number of services that hand leadership over at the same time.
 const HANDOVERS: usize = 256;
-/// Maximum number of services with gauges, the first by name. A scrape of all would take long where there are thousands.
+/// Maximum number of services with gauges besides shards, the first by name. A scrape of all would take long where there are thousands.
 const MEASURED: usize = 100;
 /// How long the replicas of a node may take to answer a scrape.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -107,7 +106,9 @@ impl Replicas {
     async fn measure(&self) {
         let services = self.services();
         self.gauges.count(services.len());
-        let asked = services.iter().take(MEASURED).map(|service| self.status(service));
+        let (shards, others): (Vec<_>, _) = services.into_iter().partition(|it| it.starts_with(SHARD_GROUPS));
+        let services: Vec<String> = others.into_iter().take(MEASURED).chain(shards).collect();
+        let asked = services.iter().map(|service| self.status(service));
         if let Ok(told) = timeout(PATIENCE, join_all(asked)).await {
             self.gauges.tell(services.iter().zip(&told));
         }

@@ -22,6 +22,8 @@ pub(crate) struct State<S> {
     pub(crate) applied: LogIndex,
     /// Whether the state is in the midst of a change: nobody sees that unless the application panicked there.
     pub(crate) is_torn: bool,
+    /// What the last restored snapshot holds and this version does not know, in words.
+    pub(crate) unknown: Option<Arc<str>>,
 }
 
 /// One replica's state and standing.
@@ -53,8 +55,13 @@ impl<S: StateMachine> Shared<S> {
 
 impl<S> Shared<S> {
     pub(crate) fn new(machine: S, limits: SessionLimits) -> Self {
-        let state =
-            State { machine, sessions: Sessions::new(limits), applied: LogIndex::ZERO, is_torn: false };
+        let state = State {
+            machine,
+            sessions: Sessions::new(limits),
+            applied: LogIndex::ZERO,
+            is_torn: false,
+            unknown: None,
+        };
         let standing = Standing { role: Role::Follower, term: Term::ZERO, leader: None, has_stopped: false };
         Self {
             state: Mutex::new(state),
