@@ -3,9 +3,14 @@
 mod copies;
 mod keeping;
 mod ledger;
+mod limits;
 mod moving;
+mod order;
+mod reminders;
 mod sleeping;
 mod sweep;
+mod tape;
 mod transfers;
 mod transient;
+mod versions;
 mod world;

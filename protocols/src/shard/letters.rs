@@ -1,7 +1,7 @@
 //! Letters to a shard that are sent again when their sender does not know what became of them, and take effect once all the same.
 //!
 //! A sender numbers its letters. When a letter changes something, the owner writes the letter's number and answer beside the change.
-//! A later owner finds them there, and answers the letter without handling it again. A letter that changed nothing is handled again.
+//! A later owner finds them there, and answers the letter without handling it again. A letter without a receipt is handled again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -75,6 +75,18 @@ impl Receipts {
         self.senders.get(&sender).and_then(|kept| kept.answers.last_key_value()).map_or(0, |(last, _)| *last)
     }
 
+    /// How many answers to a sender are kept.
+    #[must_use]
+    pub fn count(&self, sender: u64) -> usize {
+        self.senders.get(&sender).map_or(0, |kept| kept.answers.len())
+    }
+
+    /// How many answers are kept.
+    #[must_use]
+    pub fn total(&self) -> usize {
+        self.senders.values().map(|kept| kept.answers.len()).sum()
+    }
+
     /// Whether the sender of a letter has had its answer.
     #[must_use]
     pub fn is_past(&self, letter: LetterId) -> bool {
@@ -134,6 +146,13 @@ impl<T> Counter<T> {
     /// The answer to a letter leaves later. Until then, the same letter is not handled again.
     pub fn hold(&mut self, letter: LetterId, ticket: T) {
         self.waiting.entry(letter).or_default().push(ticket);
+    }
+
+    /// Whether a letter of this sender is under way.
+    #[must_use]
+    pub fn is_waiting(&self, sender: u64) -> bool {
+        let first = self.waiting.range(LetterId { sender, number: 0 }..).next();
+        first.is_some_and(|(letter, _)| letter.sender == sender)
     }
 
     /// How many senders it remembers.

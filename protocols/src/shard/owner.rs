@@ -6,6 +6,7 @@
 //!
 //! Not what the entities are, nor how the log is written: `C` is a change, `T` an answer that is held back.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::shard::succession::{Fate, Succession, TenureId};
@@ -27,7 +28,9 @@ pub struct Owner<C, T> {
 struct Tenure<C, T> {
     id: TenureId,
     writing: Option<Writing<C, T>>,
-    /// The next one.
+    /// Rounds after it that take no more changes, each with its answers.
+    closed: VecDeque<(Round<C>, Vec<T>)>,
+    /// The last one.
     gathering: Vec<C>,
     gathered: Vec<T>,
     /// How many rounds there were before `gathering`.
@@ -126,6 +129,13 @@ impl<C, T> Owner<C, T> {
     /// Without a tenure, in which no message is handled.
     pub fn handled(&mut self, answer: T, changes: impl IntoIterator<Item = C>, after: u64) -> u64 {
         let tenure = self.tenure.as_mut().expect("a message is handled in a tenure");
+        let mut changes = changes.into_iter().peekable();
+        if changes.peek().is_none()
+            && let Some((_, answers)) = tenure.closed.iter_mut().find(|(round, _)| round.number == after)
+        {
+            answers.push(answer);
+            return after;
+        }
         let before = tenure.gathering.len();
         tenure.gathering.extend(changes);
         if tenure.gathering.len() > before || after > tenure.rounds {
@@ -146,12 +156,22 @@ impl<C, T> Owner<C, T> {
         }
     }
 
+    /// Lets further changes go into a round without the earlier ones, and gives its number. Rounds are written in order.
+    ///
+    /// # Panics
+    /// Without a tenure.
+    pub fn begin_round(&mut self) -> u64 {
+        let tenure = self.tenure.as_mut().expect("rounds are of a tenure");
+        tenure.close();
+        tenure.rounds + 1
+    }
+
     /// Whether a round of this tenure stands in the log, as far as this node knows.
     #[must_use]
     pub fn is_settled(&self, round: u64) -> bool {
         self.tenure.as_ref().is_some_and(|tenure| {
             let is_under_way = tenure.writing.as_ref().is_some_and(|writing| writing.round.number == round);
-            round <= tenure.rounds && !is_under_way
+            round <= tenure.rounds - tenure.closed.len() as u64 && !is_under_way
         })
     }
 
@@ -214,10 +234,11 @@ impl<C, T> Owner<C, T> {
     /// Drops the tenure; gives back what was never written.
     fn leave(&mut self) -> Vec<Verdict<T>> {
         let Some(tenure) = self.tenure.take() else { return Vec::new() };
-        let Tenure { writing, gathered, proving, unproven, .. } = tenure;
+        let Tenure { writing, closed, gathered, proving, unproven, .. } = tenure;
         let (answers, later) = writing.map(|it| (it.answers, it.later)).unwrap_or_default();
         let proving = proving.into_iter().flat_map(|(_, answers)| answers);
-        let without_effect = later.into_iter().chain(gathered).chain(proving).chain(unproven);
+        let closed = closed.into_iter().flat_map(|(_, answers)| answers);
+        let without_effect = later.into_iter().chain(closed).chain(gathered).chain(proving).chain(unproven);
         answers.into_iter().map(Verdict::Doubt).chain(without_effect.map(Verdict::Return)).collect()
     }
 
@@ -233,11 +254,13 @@ impl<C, T> Owner<C, T> {
             }
             return wants;
         };
-        if tenure.writing.is_none() && !tenure.gathering.is_empty() {
-            tenure.rounds += 1;
-            let changes = std::mem::take(&mut tenure.gathering);
-            let round = Arc::new(Round { tenure: tenure.id, number: tenure.rounds, changes });
-            let answers = std::mem::take(&mut tenure.gathered);
+        if tenure.writing.is_none() && tenure.closed.is_empty() {
+            tenure.close();
+        }
+        if tenure.writing.is_none()
+            && let Some((round, answers)) = tenure.closed.pop_front()
+        {
+            let round = Arc::new(round);
             tenure.writing = Some(Writing { round, is_handed_over: false, answers, later: Vec::new() });
         }
         if let Some(writing) = &mut tenure.writing
@@ -259,11 +282,22 @@ impl<C, T> Tenure<C, T> {
         Self {
             id,
             writing: None,
+            closed: VecDeque::new(),
             gathering: Vec::new(),
             gathered: Vec::new(),
             rounds: 0,
             proving: None,
             unproven: Vec::new(),
+        }
+    }
+
+    /// Ends the round that gathers, unless it is empty.
+    fn close(&mut self) {
+        if !self.gathering.is_empty() {
+            self.rounds += 1;
+            let changes = std::mem::take(&mut self.gathering);
+            let round = Round { tenure: self.id, number: self.rounds, changes };
+            self.closed.push_back((round, std::mem::take(&mut self.gathered)));
         }
     }
 }

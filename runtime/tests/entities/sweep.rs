@@ -117,11 +117,13 @@ pub(crate) async fn trouble_while_shards_move(world: &World, seed: u64) {
 }
 
 async fn trouble_among(world: &World, seed: u64, names: &[&str], mut before: impl AsyncFnMut(&mut Prng)) {
-    let mut chance = Prng::fork(seed, 77);
+    let (mut chance, mut drifts) = (Prng::fork(seed, 77), Prng::fork(seed, 78));
     for _ in 0..TROUBLES {
         before(&mut chance).await;
         sleep(chance.duration(Duration::ZERO, Duration::from_secs(1))).await;
         let name = chance.pick(names).expect("there are some");
+        // Leases tolerate one percent between two clocks.
+        world.simulation.drift(&named(name), drifts.below(8_001) as i32 - 4_000);
         let lasts = chance.duration(Duration::from_millis(200), Duration::from_secs(3));
         let how = match chance.below(10) {
             0..2 => Disturbance::Partition,

@@ -11,6 +11,7 @@ use synod::actor::Interface;
 use synod::env::Env;
 use synod::node::RaftConfig;
 use synod::prelude::*;
+use synod::protocols::shard::shard_of;
 use synod::services::entities::{Entities, EntityOptions, Kinds};
 use synod::services::members::Cluster;
 use synod::sim::simulate;
@@ -36,6 +37,9 @@ pub(crate) struct World {
     /// The voters of the first map; none without a cluster.
     core: &'static [&'static str],
     log: LogOptions,
+    /// What a host has besides ledgers and purses when it starts.
+    kinds: Rc<RefCell<Kinds>>,
+    raft: RaftConfig,
     nodes: Rc<RefCell<BTreeMap<String, Node>>>,
 }
 
@@ -55,7 +59,7 @@ pub(crate) fn run_on<T, F: Future<Output = T>>(
     test: impl FnOnce(World) -> F,
 ) -> T {
     simulate(seed, &ALL, |simulation| async move {
-        let world = World { simulation, hosts, core: &[], log, nodes: Rc::default() };
+        let world = World { log, ..World::new(simulation, hosts) };
         for name in ALL {
             world.start(name).await;
         }
@@ -64,7 +68,32 @@ pub(crate) fn run_on<T, F: Future<Output = T>>(
     .value
 }
 
-/// The same in a cluster, where these nodes found the shards and further ones can join. The writer has no directory, unless it holds the first map.
+/// The same with further kinds, and a limit for entries of the log. The node `app` can start too.
+pub(crate) fn run_with<T, F: Future<Output = T>>(
+    kinds: Kinds,
+    entry_bytes_max: usize,
+    seed: u64,
+    test: impl FnOnce(World) -> F,
+) -> T {
+    simulate(seed, &[&ALL[..], &["app"]].concat(), |simulation| async move {
+        let log = LogOptions { segment_bytes: 17 << 20, ..LogOptions::sim() };
+        let mut world = World { log, kinds: Rc::new(kinds.into()), ..World::new(simulation, &NAMES) };
+        world.raft.max_uncommitted_bytes = entry_bytes_max;
+        for name in ALL {
+            world.start(name).await;
+        }
+        test(world).await
+    })
+    .value
+}
+
+/// An id that begins with `name`, of an entity in this shard.
+pub(crate) fn id_in(kind: &str, name: &str, shard: u32) -> String {
+    let mut ids = (0..).map(|number| format!("{name} {number}"));
+    ids.find(|id| shard_of(format!("{kind}/{id}").as_bytes(), SHARDS) == shard).expect("ids do not end")
+}
+
+/// The same as [`run`] in a cluster, where these nodes found the shards and further ones can join. The writer has no directory, unless it holds the first map.
 pub(crate) fn run_cluster<T, F: Future<Output = T>>(
     hosts: &'static [&'static str],
     seed: u64,
@@ -72,7 +101,7 @@ pub(crate) fn run_cluster<T, F: Future<Output = T>>(
 ) -> T {
     simulate(seed, &[&HOSTS[..], &["writer", "app"]].concat(), |simulation| async move {
         let core = if hosts == NAMES { hosts } else { &["writer"] };
-        let world = World { simulation, hosts, core, log: LogOptions::sim(), nodes: Rc::default() };
+        let world = World { core, ..World::new(simulation, hosts) };
         for name in core.iter().chain(if core == hosts { &["writer"] } else { hosts }) {
             world.start(name).await;
         }
@@ -82,6 +111,22 @@ pub(crate) fn run_cluster<T, F: Future<Output = T>>(
 }
 
 impl World {
+    /// Its nodes take snapshots often.
+    fn new(simulation: Simulation, hosts: &'static [&'static str]) -> Self {
+        let raft = RaftConfig { snapshot_entries: 50, keep_entries: 10, ..RaftConfig::default() };
+        let (log, kinds, nodes) = (LogOptions::sim(), Rc::default(), Rc::default());
+        Self { simulation, hosts, core: &[], log, kinds, raft, nodes }
+    }
+
+    /// Kills all hosts and starts them again, with other kinds if there are some.
+    pub(crate) async fn restart(&self, kinds: Option<Kinds>) {
+        self.hosts.iter().for_each(|name| self.kill(name));
+        kinds.into_iter().for_each(|kinds| *self.kinds.borrow_mut() = kinds);
+        for name in self.hosts {
+            self.start(name).await;
+        }
+    }
+
     /// Starts a node on the disk that it left.
     pub(crate) async fn start(&self, name: &str) {
         let (node, idle) = (self.boot(name).await, Duration::from_secs(2));
@@ -99,7 +144,8 @@ impl World {
             Cluster::join(&node).await.expect("the node joins");
         }
         if self.hosts.contains(&name) || HOSTS.contains(&name) {
-            let kinds = Kinds::default().with::<Ledger, Ledgers>("ledger").with::<Purse, Purses>("purse");
+            let kinds =
+                self.kinds.borrow().clone().with::<Ledger, Ledgers>("ledger").with::<Purse, Purses>("purse");
             node.host_entities(self.hosts, kinds.open_to_clients("ledger"), options)
                 .await
                 .expect("entities are hosted");
@@ -109,13 +155,12 @@ impl World {
         self.nodes.borrow_mut().insert(name.to_owned(), node);
     }
 
-    /// A node without services. It takes snapshots often.
+    /// A node without services.
     pub(crate) async fn boot(&self, name: &str) -> Node {
         let (peer, known) = (named(name), if self.core.is_empty() { &ALL } else { self.core });
         let mut env = self.simulation.boot(&peer);
         env.disk.take_if(|_| name == "writer" && self.core == NAMES);
-        let raft = RaftConfig { snapshot_entries: 50, keep_entries: 10, ..RaftConfig::default() };
-        let builder = Node::builder("test", name).env(env).log(self.log.clone()).raft(raft);
+        let builder = Node::builder("test", name).env(env).log(self.log.clone()).raft(self.raft.clone());
         let known: Vec<PeerName> = known.iter().copied().map(named).collect();
         let builder = among(&self.simulation, &known, &peer, builder.bind(([0, 0, 0, 0], PORT).into()));
         builder.start().await.expect("the node starts")

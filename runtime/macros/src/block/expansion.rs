@@ -3,7 +3,8 @@
 use proc_macro2::TokenStream;
 use quote::quote;
 use syn::{
-    Error, Generics, Ident, ImplItem, Item, ItemImpl, ItemTrait, TraitItem, Type, Visibility, parse_quote,
+    Error, Generics, Ident, ImplItem, ImplItemConst, Item, ItemImpl, ItemTrait, TraitItem, Type, Visibility,
+    parse_quote,
 };
 
 use crate::block::caller;
@@ -34,6 +35,7 @@ fn implementation(options: &Options, mut block: ItemImpl) -> syn::Result<TokenSt
     let ty = plain_name(&block.self_ty)?;
     let declaration = block.trait_.as_ref().map(|(_, path, _)| path.clone());
     let (mut methods, mut hooks, mut rest) = (Vec::new(), Vec::new(), Vec::new());
+    let mut removed = None;
     for item in block.items {
         match item {
             ImplItem::Fn(mut hook) if is_hook(options.target, &hook.sig.ident) => {
@@ -43,6 +45,9 @@ fn implementation(options: &Options, mut block: ItemImpl) -> syn::Result<TokenSt
             ImplItem::Fn(mut it) if declaration.is_some() || !matches!(it.vis, Visibility::Inherited) => {
                 methods.push(Method::take(options.target, it.vis.clone(), &mut it.attrs, &mut it.sig)?);
                 rest.push(ImplItem::Fn(it));
+            }
+            ImplItem::Const(it) if matches!(options.target, Target::Entity) && it.ident == "REMOVED" => {
+                removed = Some(ImplItemConst { vis: Visibility::Inherited, ..it });
             }
             other => rest.push(other),
         }
@@ -65,7 +70,14 @@ fn implementation(options: &Options, mut block: ItemImpl) -> syn::Result<TokenSt
     } else {
         caller::items(&ty, options, &methods)?
     };
-    let host = Host { ty: &ty, declaration: declaration.as_ref(), options, methods: &methods, hooks: &hooks };
+    let host = Host {
+        ty: &ty,
+        declaration: declaration.as_ref(),
+        options,
+        methods: &methods,
+        hooks: &hooks,
+        removed,
+    };
     let handlers = host.items()?;
     Ok(quote!(#block #for_callers #handlers))
 }

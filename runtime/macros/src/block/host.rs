@@ -18,6 +18,8 @@ pub(super) struct Host<'a> {
     pub(super) methods: &'a [Method],
     /// The methods of the block that belong to `Entity` or `Actor`.
     pub(super) hooks: &'a [ImplItemFn],
+    /// `Entity::REMOVED`, if the block has it.
+    pub(super) removed: Option<syn::ImplItemConst>,
 }
 
 /// Whether a method of this name belongs to `Entity` or `Actor`.
@@ -45,8 +47,8 @@ impl Host<'_> {
             let [FnArg::Receiver(_), FnArg::Typed(event)] = inputs[..] else {
                 return Err(Error::new_spanned(&apply.sig, "write `fn apply(&mut self, event: YourEvent)`"));
             };
-            let event = &event.ty;
-            Ok(quote!(impl #entities::Entity for #ty { type Event = #event; #apply }))
+            let (event, removed) = (&event.ty, &self.removed);
+            Ok(quote!(impl #entities::Entity for #ty { type Event = #event; #removed #apply }))
         });
         let state = state.collect::<syn::Result<TokenStream>>()?;
         let receivers = self.methods.iter().map(|method| {

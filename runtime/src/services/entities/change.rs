@@ -78,6 +78,9 @@ pub(super) enum Deed {
         after_ms: u64,
         /// The message.
         posted: Posted,
+        /// Its date in milliseconds since 1970, if it has one. The log has that as a change of its own.
+        #[serde(skip)]
+        date_ms: Option<u64>,
     },
     /// It does not send itself the message of that name.
     Forget(String),
@@ -97,13 +100,41 @@ impl Deed {
 }
 
 impl Change {
-    /// About how many bytes it takes in the log.
+    /// How many bytes it takes in the log, at most.
     pub(super) fn size(&self) -> usize {
-        const HEAD: usize = 24;
         match self {
-            Self::Entity { name, deed } => HEAD + name.len() + deed.size(),
-            Self::Answered { answer, .. } => HEAD + answer.len(),
-            Self::Arrived(_) => HEAD,
+            Self::Entity { name, deed: deed @ (Deed::Event(_) | Deed::State(_)) } => {
+                24 + name.len() + deed.size()
+            }
+            Self::Entity { name, deed } => 52 + name.len() + deed.size(),
+            Self::Answered { answer, .. } => 44 + answer.len(),
+            Self::Arrived(_) => 18,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wire::encode_body;
+
+    #[test]
+    fn no_change_is_larger_than_its_size() {
+        let (name, bytes, most) = ("n".repeat(1100), Bytes::from(vec![0; 70_000]), u64::MAX);
+        let posted = Posted { to: name.clone(), message: u32::MAX, body: bytes.clone() };
+        let deeds = [
+            Deed::Event(bytes.clone()),
+            Deed::State(bytes.clone()),
+            Deed::Delete,
+            Deed::Send(posted.clone()),
+            Deed::Remind { name: "r".repeat(70_000), after_ms: most, posted, date_ms: Some(most) },
+            Deed::Forget("r".repeat(70_000)),
+        ];
+        let letter = LetterId { sender: most, number: most };
+        let others = [Change::Answered { letter, first: most, answer: bytes }, Change::Arrived(most)];
+        let changes = deeds.map(|deed| Change::Entity { name: name.clone(), deed });
+        for (number, change) in changes.iter().chain(&others).enumerate() {
+            assert!(encode_body(change).len() <= change.size(), "change {number}");
         }
     }
 }

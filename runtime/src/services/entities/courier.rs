@@ -62,7 +62,7 @@ impl Courier {
         let to = shard_of(letter.entity.as_bytes(), self.places.shards);
         let lane = self.lanes.entry(to).or_insert_with(|| Arc::new(Lane::keeping())).clone();
         if lane.push_numbered(letter, number) {
-            let sender = stable_hash(format!("{} to {to}", self.shard).as_bytes()) | LetterId::KEEPING;
+            let sender = sender_of(self.shard, to);
             let compass = Compass::new(self.system.clone(), to, self.places.clone());
             let system = self.system.clone();
             self.system
@@ -71,6 +71,11 @@ impl Courier {
         }
         answer
     }
+}
+
+/// The name by which one shard knows the letters of another.
+pub(super) fn sender_of(from: u32, to: u32) -> u64 {
+    stable_hash(format!("{from} to {to}").as_bytes()) | LetterId::KEEPING
 }
 
 impl Drop for Courier {

@@ -11,6 +11,7 @@ use crate::error::{AskError, Cause};
 use crate::services::entities::batch::{Batch, Ticket};
 use crate::services::entities::entity::{Name, kind_of};
 use crate::services::entities::parcel::{Answered, Call, take_call};
+use crate::services::entities::receipts::is_keeping;
 use crate::services::entities::record::Record;
 use crate::services::entities::region::{HELD_BYTES_MAX, Letter, Region};
 use crate::services::entities::words::{Deliver, DeliverForClient, Delivered};
@@ -31,9 +32,12 @@ impl Handler<Deliver> for Region {
 
     fn handle(
         &mut self,
-        Deliver { sender, first, mut calls }: Deliver,
+        Deliver { sender, first, mut calls, resting }: Deliver,
         ctx: &mut Context<Self>,
     ) -> Self::Result {
+        if let Some(resting) = resting.filter(|_| self.owner.tenure().is_some() && !self.is_full()) {
+            self.drop_pinned(sender, &resting);
+        }
         self.deliver(sender, first, std::iter::from_fn(|| take_call(&mut calls)), ctx)
     }
 }
@@ -46,7 +50,7 @@ impl Handler<DeliverForClient> for Region {
         DeliverForClient(deliver): DeliverForClient,
         ctx: &mut Context<Self>,
     ) -> Self::Result {
-        let Deliver { sender, first, mut calls } = deliver;
+        let Deliver { sender, first, mut calls, .. } = deliver;
         let foreign = std::iter::from_fn(|| take_call(&mut calls)).map(|mut call| {
             call.marks.is_foreign = true;
             call
@@ -63,7 +67,7 @@ impl Region {
         calls: impl Iterator<Item = Call>,
         ctx: &mut Context<Self>,
     ) -> ResponseFuture<Delivered> {
-        if self.owner.tenure().is_none() || self.gathered > HELD_BYTES_MAX {
+        if self.owner.tenure().is_none() || self.is_full() {
             return Box::pin(std::future::ready(Delivered::Elsewhere { host: self.host_elsewhere() }));
         }
         let calls: Vec<Call> = calls.collect();
@@ -120,8 +124,11 @@ impl Region {
 
     fn handle_all(&mut self, Arrived { sender, first, calls, tickets }: Arrived, ctx: &mut Context<Self>) {
         let (mut bytes, handled) = (0, self.journal.inspect(|journal| journal.receipts().last(sender)));
+        if !is_keeping(sender) {
+            self.unrecorded.confirm(sender, first);
+        }
         for (ticket, mut call) in tickets.into_iter().zip(calls) {
-            if self.owner.tenure().is_none() || bytes > HELD_BYTES_MAX || self.gathered > HELD_BYTES_MAX {
+            if self.owner.tenure().is_none() || bytes > HELD_BYTES_MAX || self.is_full() {
                 ticket.answer(Answered::Away);
             } else if shard_of(&call.entity, self.host.options.shards) != self.shard {
                 // Its sender counts another number of shards. The entity must not exist here too.

@@ -9,17 +9,17 @@ use crate::services::entities::change::{Answer, Command};
 use crate::services::entities::courier::Courier;
 use crate::services::entities::entity::Name;
 use crate::services::entities::parcel::Answered;
-use crate::services::entities::region::{HELD_BYTES_MAX, Held, Host, PAUSE, Region};
-use crate::services::replicated::{Audience, Execute, LeaderReply, LeaderRequest, Proof, pack, reply_in};
+use crate::services::entities::region::{Held, Host, PAUSE, Region};
+use crate::services::replicated::{
+    Audience, Execute, LeaderReply, LeaderRequest, Proof, ReplicaCause, ReplicaError, pack, reply_in,
+};
 
 impl Region {
     /// Sends the answers that were decided, forgets what belongs to an ended tenure, and does what the owner wants next.
     pub(super) fn go_on(&mut self, verdicts: Vec<Verdict<Held>>, ctx: &mut Context<Self>) {
         for verdict in verdicts {
             match verdict {
-                Verdict::Release(Held { letter, answer }) => {
-                    self.answer(letter, None, &Answered::Good(answer))
-                }
+                Verdict::Release(Held { letter, answer }) => self.answer(letter, None, &answer),
                 Verdict::Return(Held { letter, .. }) => self.answer(letter, None, &Answered::Away),
                 Verdict::Doubt(Held { letter, .. }) => self.answer(letter, None, &Answered::Doubt),
             }
@@ -27,13 +27,16 @@ impl Region {
         if self.owner.id() != self.tenure {
             self.tenure = self.owner.id();
             self.residents.clear();
-            self.gathered = 0;
+            (self.backlog, self.unrecorded, self.redated) = Default::default();
             self.parked.clear();
             // Senders that still wait are told to ask the next owner.
             self.counter = Counter::default();
             let Host { system, places, .. } = &*self.host;
             self.courier = Courier::new(system.clone(), self.shard, places.clone());
             self.arrived.clear();
+            if self.tenure.is_some() {
+                self.redate();
+            }
             tracing::debug!(node = %self.host.system.name(), shard = self.shard, tenure = ?self.tenure, "a tenure has begun or ended");
         }
         let settled = |(round, _): &(u64, Vec<_>)| self.owner.is_settled(*round);
@@ -42,7 +45,7 @@ impl Region {
         for name in ready {
             let (_, waiting) = self.parked.remove(&name).expect("it was there");
             for (letter, call) in waiting {
-                if self.gathered > HELD_BYTES_MAX {
+                if self.is_full() {
                     self.answer(letter.id, None, &Answered::Away);
                 } else {
                     self.handle_call(letter, None, call);
@@ -84,7 +87,7 @@ impl Region {
                     self.write(Ended::Claim, &claim, ctx);
                 }
                 Want::Write(round) => {
-                    self.gathered = 0;
+                    self.backlog.written(round.number);
                     let (tenure, number, changes) = (round.tenure.0, round.number, round.changes.clone());
                     self.write(Ended::Write, &Command::Write { tenure, round: number, changes }, ctx);
                 }
@@ -111,15 +114,23 @@ impl Region {
         let (replica, execute) = (self.journal.replica().clone(), Execute { session: None, payload });
         let writing = async move {
             match replica.answer(Audience::Members, LeaderRequest::Execute(execute)).await {
-                Ok(LeaderReply::Executed(executed)) => reply_in::<Answer>(&executed.result),
-                _ => {
+                Ok(LeaderReply::Executed(executed)) => Ok(reply_in::<Answer>(&executed.result)),
+                failed => {
                     sleep(PAUSE).await;
-                    None
+                    failed.map(|_| None)
                 }
             }
         };
         ctx.spawn(writing.into_actor(self).map(move |answer, region, ctx| {
-            if let Some(Answer::OtherShards(shards)) = answer {
+            if let Err(error @ ReplicaError { cause: ReplicaCause::TooLarge { .. }, .. }) = &answer {
+                tracing::error!(
+                    node = %region.host.system.name(), shard = region.shard, %error,
+                    "the log refuses a shard's changes, so they are dropped: raise raft.max_uncommitted_bytes"
+                );
+                let verdicts = region.owner.resign(region.names.next_u64());
+                region.go_on(verdicts, ctx);
+            }
+            if let Ok(Some(Answer::OtherShards(shards))) = answer {
                 region.is_misfit = true;
                 tracing::error!(
                     node = %region.host.system.name(), shards, told = region.host.options.shards,

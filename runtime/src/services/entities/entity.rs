@@ -3,7 +3,7 @@
 use std::any::{Any, type_name};
 use std::ops::Deref;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
 use serde::Serialize;
@@ -30,6 +30,11 @@ pub(super) const ID_BYTES_MAX: usize = 1024;
 pub trait Entity: Default + Serialize + DeserializeOwned + Send + 'static {
     /// What can happen to it.
     type Event: Serialize + DeserializeOwned + Send + 'static;
+
+    /// Fields that earlier versions stored in the state or in events, and that this one drops on purpose.
+    ///
+    /// Any other stored field that this version does not know keeps it from saving the state, so that a roll-back loses nothing.
+    const REMOVED: &'static [&'static str] = &[];
 
     /// Changes the state. Runs when the event happens and again whenever the entity wakes up, so it may depend on nothing but the state and the
     /// event.
@@ -132,10 +137,7 @@ impl<E: Entity> Live<'_, E> {
         E: Receive<M>,
         M: RemoteMessage,
     {
-        if let Some(posted) = self.posted(self.turn.name.to_string(), &message) {
-            let after_ms = u64::try_from(after.as_millis()).unwrap_or(u64::MAX);
-            self.turn.deeds.push(Deed::Remind { name: name.to_owned(), after_ms, posted });
-        }
+        self.set_reminder(name, millis(after), None, &message);
     }
 
     /// The same at a date, as [`Live::now`] counts. A date in the past is due at once.
@@ -144,14 +146,25 @@ impl<E: Entity> Live<'_, E> {
         E: Receive<M>,
         M: RemoteMessage,
     {
-        // Reminders count whole milliseconds, and none may come early.
-        let after = at.duration_since(self.turn.now).unwrap_or_default();
-        self.remind(name, after.saturating_add(Duration::from_nanos(999_999)), message);
+        let since = |earlier| millis(at.duration_since(earlier).unwrap_or_default());
+        self.set_reminder(name, since(self.turn.now), Some(since(UNIX_EPOCH)), &message);
     }
 
-    /// Takes [`Live::remind`] back.
+    /// Cancels a reminder, also one that is due and not handled yet.
     pub fn forget(&mut self, name: &str) {
         self.turn.deeds.push(Deed::Forget(name.to_owned()));
+    }
+
+    fn set_reminder<M: RemoteMessage>(
+        &mut self,
+        name: &str,
+        after_ms: u64,
+        date_ms: Option<u64>,
+        message: &M,
+    ) {
+        if let Some(posted) = self.posted(self.turn.name.to_string(), message) {
+            self.turn.deeds.push(Deed::Remind { name: name.to_owned(), after_ms, posted, date_ms });
+        }
     }
 
     fn posted<M: RemoteMessage>(&mut self, to: String, message: &M) -> Option<Posted> {
@@ -212,6 +225,11 @@ impl<E> Deref for Live<'_, E> {
     fn deref(&self) -> &E {
         self.state
     }
+}
+
+/// Rounds up, so that no reminder comes early.
+fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 
 /// The name of an entity, if it can have one.

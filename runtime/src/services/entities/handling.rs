@@ -2,26 +2,26 @@
 
 use std::time::UNIX_EPOCH;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use synod_protocols::shard::{Arrival, LetterId, Receipts};
 
 use crate::error::{AskError, Cause};
+use crate::services::entities::annotations::{count_in, counter_of};
 use crate::services::entities::batch::Ticket;
 use crate::services::entities::change::{Change, Deed};
 use crate::services::entities::entity::{ID_BYTES_MAX, Name, Turn, id_of, kind_of};
 use crate::services::entities::kinds::{Failed, Received};
-use crate::services::entities::numbering::{count_in, counter_of, set_count};
-use crate::services::entities::parcel::{Answered, Call, put_answer, take_answer};
-use crate::services::entities::record::Record;
+use crate::services::entities::parcel::{Answered, Call, take_answer};
+use crate::services::entities::receipts::{STILL_OPEN, is_keeping};
 use crate::services::entities::region::{Held, Host, Letter, Region};
-use crate::services::entities::residents::Resident;
+use crate::services::entities::reminders::Validity;
+use crate::services::entities::rounds::size_of_all;
+use crate::services::entities::saving::Saving;
+use crate::services::entities::turn::{Changed, check_size, run_turn};
 
-/// After how many events, or bytes of them, the state is saved in their place.
-const UNSAVED_MAX: (u32, usize) = (100, 256 << 10);
-/// Maximum size of everything that one message changes. Together with what a round gathered before, it fits into one entry of the log.
-const DEEDS_BYTES_MAX: usize = 3 << 20;
-/// A longer answer is not kept for a sender that asks again: it is told that its message took effect.
-const KEPT_BYTES_MAX: usize = 64 << 10;
+/// Size of a shard's undelivered messages above which a message that sends fails. Messages between entities may go on to four times as much,
+/// because only they empty outboxes.
+const OUTBOX_BYTES_MAX: usize = 64 << 20;
 
 impl Region {
     /// Handles a letter, unless that has happened before. Gives the size of its answer.
@@ -32,83 +32,158 @@ impl Region {
         } else {
             counter.arrive(letter.id, false, ticket, &Receipts::default())
         };
-        match arrival {
-            Arrival::Handle(ticket) => self.handle_call(letter, Some(ticket), call),
-            Arrival::Waits => 0,
-            Arrival::Answered(ticket, mut answer) => {
-                ticket.answer(take_answer(&mut answer).unwrap_or(Answered::Doubt));
-                0
-            }
+        let (ticket, answered) = match arrival {
+            Arrival::Waits => return 0,
+            Arrival::Handle(ticket) => match self.unrecorded.find(letter.id) {
+                Some(answered) => (ticket, answered.clone()),
+                None if self.unrecorded.is_past(letter.id) => (ticket, Answered::Doubt),
+                None => return self.handle_call(letter, Some(ticket), call),
+            },
+            Arrival::Answered(ticket, mut answer) => match take_answer(&mut answer) {
+                Some(answered) if is_keeping(letter.id.sender) && answered == STILL_OPEN => {
+                    return self.handle_call(letter, Some(ticket), call);
+                }
+                answered => (ticket, answered.unwrap_or(Answered::Doubt)),
+            },
             // Its sender has had the answer. A copy that was never sent again has none waiting.
-            Arrival::Late(ticket) if call.marks.is_again => {
-                ticket.answer(Answered::Good(Bytes::new()));
-                0
-            }
-            Arrival::Late(ticket) => {
-                ticket.answer(Answered::Doubt);
-                0
-            }
-        }
+            Arrival::Late(ticket) if call.marks.is_again => (ticket, Answered::Good(Bytes::new())),
+            Arrival::Late(ticket) => (ticket, Answered::Doubt),
+        };
+        ticket.answer(answered);
+        0
     }
 
-    /// Handles a message, unless its entity has to be made anew first. `ticket` is for its answer, unless that is held already.
+    /// Handles a message, unless it has to wait for a round. `ticket` is for its answer, unless that is held already.
     pub(super) fn handle_call(&mut self, letter: Letter, ticket: Option<Ticket>, call: Call) -> usize {
         let Ok(name) = std::str::from_utf8(&call.entity) else {
-            self.answer(letter.id, ticket, &Answered::Bad(AskError::not_executed(Cause::Decode)));
+            self.answer(letter.id, ticket, &refused(Cause::Decode));
             return 0;
         };
+        if call.marks.is_foreign && !self.host.kinds.is_open(kind_of(name)) {
+            self.answer(letter.id, ticket, &refused(Cause::Denied));
+            return 0;
+        }
+        ticket.into_iter().for_each(|ticket| self.counter.hold(letter.id, ticket));
         if let Some((_, waiting)) = self.parked.get_mut(name) {
             waiting.push((letter, call));
-            ticket.into_iter().for_each(|ticket| self.counter.hold(letter.id, ticket));
             return 0;
         }
-        if call.marks.is_foreign && !self.host.kinds.is_open(kind_of(name)) {
-            self.answer(letter.id, ticket, &Answered::Bad(AskError::not_executed(Cause::Denied)));
-            return 0;
-        }
-        let now = self.host.system.core.now();
-        if self.residents.find(name, now).is_none()
-            && let Err(answered) = self.wake(name)
-        {
-            self.answer(letter.id, ticket, &answered);
-            return 0;
-        }
-        let resident = self.residents.find(name, now).expect("it is awake");
-        let (mut turn, saved) = (self.host.turn(resident), resident.saved);
-        turn.token = self.tenure.map_or(0, |tenure| tenure.0);
-        let limit = self.host.system.core.settings.limits.message_bytes_max;
-        let received =
-            Received { message: call.message, body: &call.body, decoder: &mut self.decoder, limit };
-        let answered = run_turn(resident, received, &mut turn);
-        self.handled += 1;
-        match answered {
-            Ok(answer) => {
-                let bytes = answer.len();
-                if turn.deeds.is_empty() && call.marks.is_silent {
-                    // Nothing has changed, and nobody hears what it says.
-                    self.answer(letter.id, ticket, &Answered::Good(Bytes::new()));
+        let changed = self.residents.find(name, self.host.system.core.now()).map(|it| it.changed);
+        let after = changed.unwrap_or_default();
+        let handled = match self.validity(letter.id, after) {
+            Validity::After(round) => {
+                self.parked.insert(name.into(), (round, vec![(letter, call)]));
+                return 0;
+            }
+            Validity::Cancelled => Ok((Answered::Good(Bytes::new()), Changed::default())),
+            Validity::Valid => match changed.map_or_else(|| self.wake(name), |_| Ok(true)) {
+                Ok(true) => self.run(letter, name, &call),
+                Ok(false) => {
+                    // It is read when the letter comes again. Later letters of the bundle to this entity go back too.
+                    self.answer(letter.id, None, &Answered::Away);
                     return 0;
                 }
-                ticket.into_iter().for_each(|ticket| self.counter.hold(letter.id, ticket));
-                let mut changes = changes(letter, &answer, turn);
-                if resident.saved != saved {
-                    changes.push(set_count(name, resident.saved));
+                Err(cause) => Err(cause),
+            },
+        };
+        let (answer, changed) = handled.unwrap_or_else(|cause| (refused(cause), Changed::default()));
+        self.hold(letter, &call.entity, answer, changed, after)
+    }
+
+    /// Lets an entity that is awake handle a message.
+    fn run(&mut self, letter: Letter, name: &str, call: &Call) -> Result<(Answered, Changed), Cause> {
+        let Host { system, kinds, .. } = &*self.host;
+        let resident = self.residents.find(name, system.core.now()).expect("it is awake");
+        let (name, now) = (resident.name.clone(), UNIX_EPOCH + system.env().clock.wall());
+        let turn = Turn {
+            token: self.tenure.map_or(0, |tenure| tenure.0),
+            node: Some(system.core.clone()),
+            ..Turn::new(name.clone(), now, kinds.settings.clone())
+        };
+        let limit = system.core.settings.limits.message_bytes_max;
+        let received =
+            Received { message: call.message, body: &call.body, decoder: &mut self.decoder, limit };
+        self.handled += 1;
+        let ran =
+            run_turn(resident, received, turn, self.round_bytes_max).and_then(|(answer, mut changed)| {
+                let is_unread = call.marks.is_silent && changed.deeds.is_empty();
+                let answer = Answered::Good(if is_unread { Bytes::new() } else { answer });
+                if !changed.deeds.is_empty() {
+                    changed.deeds.push(self.receipt(letter, &answer));
+                    self.admit(letter.id, &changed.deeds)?;
                 }
-                if !changes.is_empty() {
-                    changes.extend(self.arrived.drain(..).map(Change::Arrived));
+                if let Some(reason) = &changed.unsaved {
+                    self.complain(&name, "an entity's state is not saved, and its events grow", reason);
                 }
-                self.gathered += changes.iter().map(Change::size).sum::<usize>();
-                let held = Held { letter: letter.id, answer };
-                resident.changed = self.owner.handled(held, changes, resident.changed);
-                bytes
+                Ok((answer, changed))
+            });
+        ran.map_err(|Failed { cause, is_torn, reason }| {
+            if let Some(reason) = reason {
+                self.complain(&name, "a message to an entity fails", &reason);
             }
-            Err(Failed { cause, is_torn }) => {
-                self.answer(letter.id, ticket, &Answered::Bad(AskError::not_executed(cause)));
-                if is_torn {
-                    self.renew(&turn.name);
-                }
-                0
+            if is_torn {
+                self.renew(&name);
             }
+            cause
+        })
+    }
+
+    /// Whether the log and the outbox have room for what a message has changed.
+    fn admit(&self, letter: LetterId, changes: &[Change]) -> Result<(), Failed> {
+        check_size(size_of_all(changes), self.round_bytes_max)?;
+        if !changes.iter().any(|change| matches!(change, Change::Entity { deed: Deed::Send(_), .. })) {
+            return Ok(());
+        }
+        let most = if is_keeping(letter.sender) { 4 * OUTBOX_BYTES_MAX } else { OUTBOX_BYTES_MAX };
+        let bytes = self.journal.inspect(|journal| journal.outbox().bytes());
+        if bytes <= most {
+            return Ok(());
+        }
+        let reason = format!(
+            "its shard has {bytes} bytes of undelivered sends, and the maximum is {most}: see why their receivers fail"
+        );
+        Err(Failed::at_limit(Cause::MailboxFull, reason))
+    }
+
+    /// Writes what a message changed, and holds its answer back until it is true. Gives the size of the answer.
+    ///
+    /// An answer that changes nothing waits for the round `after` and a proof of the tenure, even a failure or one that nobody reads: a replaced
+    /// owner may have handled the message on an old state.
+    fn hold(
+        &mut self,
+        letter: Letter,
+        entity: &Bytes,
+        answer: Answered,
+        changed: Changed,
+        mut after: u64,
+    ) -> usize {
+        let Changed { deeds, state, .. } = changed;
+        let bytes = if let Answered::Good(answer) = &answer { answer.len() } else { 0 };
+        if !deeds.is_empty() {
+            self.record_earlier(letter, entity);
+            after = self.gather(deeds);
+            if !state.is_empty() {
+                after = self.gather(state);
+            }
+            let name = std::str::from_utf8(entity).expect("it names an entity");
+            self.residents.find(name, self.host.system.core.now()).expect("it is awake").changed = after;
+            self.gather_arrived();
+        } else if !is_keeping(letter.id.sender) {
+            self.unrecorded.add(letter.id, entity, &answer);
+        } else if matches!(answer, Answered::Good(_)) {
+            // The next owner of the sender's shard may send it again long after it was answered.
+            after = self.gather([self.receipt(letter, &answer)]);
+        }
+        self.owner.handled(Held { letter: letter.id, answer }, None, after);
+        bytes
+    }
+
+    /// Logs the first complaints, and few of the later ones.
+    fn complain(&mut self, entity: &str, what: &str, reason: &str) {
+        self.complaints += 1;
+        if self.complaints <= 16 || self.complaints.is_multiple_of(256) {
+            let (node, count) = (self.host.system.name(), self.complaints);
+            tracing::warn!(%node, entity, reason, count, "{what}");
         }
     }
 
@@ -119,35 +194,39 @@ impl Region {
         }
     }
 
-    /// Makes an entity from what is kept of it, or gives the answer to its letter.
-    fn wake(&mut self, name: &str) -> Result<(), Answered> {
-        let (node, refused) = (self.host.system.name(), |cause| Answered::Bad(AskError::not_executed(cause)));
-        let Some(kind) = self.host.kinds.find(kind_of(name)) else { return Err(refused(Cause::Unsupported)) };
+    /// Makes an entity from what is kept of it. Says whether it did: its record may be on the disk.
+    fn wake(&mut self, name: &str) -> Result<bool, Cause> {
+        let host = self.host.clone();
+        let (node, kind) = (host.system.name(), host.kinds.find(kind_of(name)));
+        let Some(kind) = kind else {
+            let reason = "this host has no such kind: check its spelling, or add it to the host's Kinds";
+            self.complain(name, "a message to an entity fails", reason);
+            return Err(Cause::Unsupported);
+        };
         if id_of(name).len() > ID_BYTES_MAX {
-            return Err(refused(Cause::TooLarge));
+            return Err(Cause::TooLarge);
         }
         let record = match self.fetched.get(name) {
             Some(Ok(record)) => Some(record.clone()),
             Some(Err(error)) => {
                 tracing::error!(%node, entity = name, %error, "an entity cannot be read from the disk: restart this node");
-                return Err(refused(Cause::Stopped));
+                return Err(Cause::Stopped);
             }
             None => self.journal.inspect(|journal| journal.find(name)),
         };
-        if record.as_ref().is_some_and(|record| record.paged_bytes() > 0) {
-            // It is read when the letter comes again. Later letters of the bundle to this entity go back too.
-            return Err(Answered::Away);
+        let record = record.as_ref();
+        if record.is_some_and(|record| record.paged_bytes() > 0) {
+            return Ok(false);
         }
-        let entity = kind.wake(record.as_ref()).map_err(|reason| {
+        let entity = kind.wake(record).map_err(|reason| {
             tracing::error!(%node, entity = name, reason, "an entity cannot wake up with this version of the program");
-            refused(Cause::Decode)
+            Cause::Decode
         })?;
-        let events = record.as_ref().map(Record::unsaved).unwrap_or_default();
         let counter = record.filter(|record| record.read().0.is_some()).map(|_| counter_of(name));
         let counter = counter.and_then(|name| self.journal.inspect(|journal| journal.find(&name)));
-        let saved = counter.as_ref().map_or(0, count_in);
-        self.residents.add(name.into(), entity, events, saved, self.host.system.core.now());
-        Ok(())
+        let saving = Saving::new(&*entity, record, counter.as_ref().map_or(0, count_in));
+        self.residents.add(name.into(), entity, saving, self.host.system.core.now());
+        Ok(true)
     }
 
     /// Forgets an entity in memory that may differ from what is kept of it, once that is complete.
@@ -161,64 +240,6 @@ impl Region {
     }
 }
 
-impl Host {
-    fn turn(&self, resident: &Resident) -> Turn {
-        let now = UNIX_EPOCH + self.system.env().clock.wall();
-        Turn {
-            event_number: resident.event_number(),
-            node: Some(self.system.core.clone()),
-            ..Turn::new(resident.name.clone(), now, self.kinds.settings.clone())
-        }
-    }
-}
-
-/// Lets an entity handle a message, saves its state if that is due, and checks the size of the changes.
-pub(super) fn run_turn(
-    resident: &mut Resident,
-    call: Received<'_>,
-    turn: &mut Turn,
-) -> Result<Bytes, Failed> {
-    let answer = resident.entity.receive(call, turn)?;
-    save_if_due(resident, turn).map_err(|cause| Failed { cause, is_torn: true })?;
-    if turn.deeds.iter().map(Deed::size).sum::<usize>() > DEEDS_BYTES_MAX {
-        return Err(Failed { cause: Cause::TooLarge, is_torn: true });
-    }
-    Ok(answer)
-}
-
-/// What a message has changed, with its answer for a sender that asks again.
-fn changes(letter: Letter, answer: &Bytes, turn: Turn) -> Vec<Change> {
-    let Turn { name, deeds, .. } = turn;
-    if deeds.is_empty() {
-        return Vec::new();
-    }
-    let answered = if answer.len() <= KEPT_BYTES_MAX {
-        Answered::Good(answer.clone())
-    } else {
-        Answered::Bad(AskError::unknown(Cause::TooLarge))
-    };
-    let mut packed = BytesMut::new();
-    put_answer(&mut packed, &answered);
-    let changed = deeds.into_iter().map(|deed| Change::Entity { name: name.to_string(), deed });
-    let answered = Change::Answered { letter: letter.id, first: letter.first, answer: packed.freeze() };
-    changed.chain([answered]).collect()
-}
-
-/// Puts the state in the place of its events, when there are many.
-fn save_if_due(resident: &mut Resident, turn: &mut Turn) -> Result<(), Cause> {
-    let (mut events, mut bytes) = resident.events;
-    for deed in &turn.deeds {
-        match deed {
-            Deed::Event(event) => (events, bytes) = (events + 1, bytes + event.len()),
-            Deed::State(_) | Deed::Delete => (events, bytes) = (0, 0),
-            Deed::Send(_) | Deed::Remind { .. } | Deed::Forget(_) => {}
-        }
-    }
-    if events >= UNSAVED_MAX.0 || bytes >= UNSAVED_MAX.1 {
-        turn.deeds.push(Deed::State(resident.entity.state()?));
-        (events, bytes) = (0, 0);
-    }
-    resident.events = (events, bytes);
-    resident.saved = turn.event_number - u64::from(events);
-    Ok(())
+const fn refused(cause: Cause) -> Answered {
+    Answered::Bad(AskError::not_executed(cause))
 }

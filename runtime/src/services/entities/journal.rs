@@ -1,26 +1,29 @@
 //! The replicated state of a shard: who owns it, and what happened to its entities.
 
-use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
+use std::time::Duration;
 
 use bytes::BytesMut;
+use serde::de::DeserializeOwned;
 use synod_protocols::shard::{Admission, Receipts, Succession, TenureId};
 use synod_protocols::{LogIndex, LogTime};
 
+use crate::services::entities::annotations::date_in;
 use crate::services::entities::change::{Answer, Change, Command, Deed};
-use crate::services::entities::outbox::{Outbox, later};
+use crate::services::entities::outbox::{Notes, Outbox, later};
 use crate::services::entities::record::Record;
 use crate::services::entities::shelf::Shelf;
 use crate::services::replicated::Watched;
 use crate::services::{Applied, Frozen, Objection, StateMachine};
-use crate::wire::{Form, decode, encode};
+use crate::wire::{Form, decode, encode, encode_body};
 
 const MAGIC: &[u8; 8] = b"synoden1";
 /// A name above this was never written by us.
 const NAME_BYTES_MAX: u32 = 64 << 10;
 /// A record above this was never written by us: it holds one state and the events until the next one.
 const RECORD_BYTES_MAX: u32 = 1 << 30;
-/// Owners and receipts above this were never written by us.
-const HEAD_BYTES_MAX: u32 = 1 << 30;
+/// The shortest and the longest time between two entries while a reminder waits. A failover or restart loses the time since the last one.
+const PULSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 
 /// One replica of it.
 pub(super) struct Journal {
@@ -30,6 +33,8 @@ pub(super) struct Journal {
     shelf: Shelf,
     receipts: Receipts,
     outbox: Outbox,
+    /// The time of the last command or expiry on this replica.
+    time: LogTime,
     /// Counts what the owner on this node has to hear of: tenures that begin, and reminders that are due.
     news: Watched<u64>,
 }
@@ -42,6 +47,7 @@ impl Default for Journal {
             shelf: Shelf::default(),
             receipts: Receipts::default(),
             outbox: Outbox::default(),
+            time: LogTime::default(),
             news: Watched::new(0),
         }
     }
@@ -78,6 +84,10 @@ impl Journal {
         &self.outbox
     }
 
+    pub(super) const fn time(&self) -> LogTime {
+        self.time
+    }
+
     /// Changes when a tenure begins or a reminder is due.
     pub(super) const fn news(&self) -> &Watched<u64> {
         &self.news
@@ -104,10 +114,13 @@ impl Journal {
                 self.outbox.forget_all(entity);
             }
             Deed::Send(posted) => self.outbox.send(posted),
-            Deed::Remind { name, after_ms, posted } => {
+            Deed::Remind { name, after_ms, posted, .. } => {
                 self.outbox.remind(entity, name, later(at.time, after_ms), posted);
             }
-            Deed::Forget(name) => self.outbox.forget(entity, &name),
+            Deed::Forget(name) => match date_in(entity, &name) {
+                Some((entity, name, date_ms)) => self.outbox.date(entity, name, date_ms),
+                None => self.outbox.forget(entity, &name),
+            },
         }
     }
 
@@ -119,8 +132,7 @@ impl Journal {
             return Err(bad("this is no snapshot of entities, or one of a later version"));
         }
         let shards = number(&mut reader)?;
-        let (succession, receipts, outbox) = decode(&bytes(&mut reader, HEAD_BYTES_MAX)?, usize::MAX)
-            .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;
+        let (succession, receipts, outbox): (_, _, Outbox) = value(&mut reader)?;
         let mut shelf = Shelf::default();
         for _ in 0..number(&mut reader)? {
             let name = String::from_utf8(bytes(&mut reader, NAME_BYTES_MAX)?);
@@ -128,6 +140,9 @@ impl Journal {
             let (Ok(name), Some(record)) = (name, record) else { return Err(bad("a record that is none")) };
             shelf.change(&name, |empty| *empty = record);
         }
+        // Release dea9174 writes no notes, and stops reading before them.
+        let notes = if reader.fill_buf()?.is_empty() { Notes::default() } else { value(&mut reader)? };
+        let outbox = outbox.restored(notes);
         Ok(Self { succession, shards, shelf, receipts, outbox, ..Self::default() })
     }
 }
@@ -138,7 +153,10 @@ impl StateMachine for Journal {
     type Query = ();
     type Answer = ();
 
+    const VERIFIES: bool = false;
+
     fn apply(&mut self, at: Applied, command: Command) -> Answer {
+        self.time = at.time;
         match command {
             Command::Claim { shards, .. } if self.shards != 0 && self.shards != shards => {
                 return Answer::OtherShards(self.shards);
@@ -178,6 +196,9 @@ impl StateMachine for Journal {
                 put(&mut writer, name.as_bytes())?;
                 put(&mut writer, record.whole()?.bytes())?;
             }
+            if *head.2.notes() != Notes::default() {
+                put(&mut writer, &encode_body(head.2.notes()))?;
+            }
             writer.flush()
         })
     }
@@ -192,12 +213,15 @@ impl StateMachine for Journal {
     }
 
     fn expire(&mut self, _index: LogIndex, time: LogTime) {
+        self.time = time;
         self.outbox.expire(time);
         self.tell();
     }
 
     fn wake(&self) -> Option<LogTime> {
-        self.outbox.next()
+        let due = self.outbox.next()?;
+        let pause = (Duration::from_nanos(due.0.saturating_sub(self.time.0)) / 20).clamp(PULSE.0, PULSE.1);
+        Some(due.min(self.time.after(pause)))
     }
 }
 
@@ -205,6 +229,11 @@ fn put(writer: &mut dyn Write, bytes: &[u8]) -> io::Result<()> {
     let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
     writer.write_all(&length.to_le_bytes())?;
     writer.write_all(bytes)
+}
+
+fn value<T: DeserializeOwned>(reader: &mut dyn Read) -> io::Result<T> {
+    decode(&bytes(reader, u32::MAX)?, usize::MAX)
+        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }
 
 fn number(reader: &mut dyn Read) -> io::Result<u32> {

@@ -12,7 +12,7 @@ use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{Entity, KIND_RULE, Live, Receive, Turn, is_kind, stored};
 use crate::services::entities::record::Record;
 use crate::services::entities::settings::Settings;
-use crate::wire::{Decoder, Form, decode, encode};
+use crate::wire::{Decoder, Form, decode, encode, unknown_in};
 
 /// An interface all of whose messages the entity `E` receives. `interface!` implements it.
 #[diagnostic::on_unimplemented(
@@ -121,11 +121,17 @@ pub(super) trait Awake {
     /// did not begin.
     fn receive(&mut self, call: Received<'_>, turn: &mut Turn) -> Result<Bytes, Failed>;
 
-    /// The encoded state.
+    /// The encoded state, if it is within its limit and reads back.
     fn state(&self) -> Result<Bytes, Cause>;
 
     /// The state with its type.
     fn as_any(&self) -> &dyn Any;
+
+    /// The size of the encoded state; zero if it cannot be encoded.
+    fn size(&self) -> usize;
+
+    /// A field or variant that its record had when it woke up, and that this version does not know.
+    fn unknown(&self) -> Option<&str>;
 }
 
 /// A message as it arrives.
@@ -141,6 +147,15 @@ pub(super) struct Failed {
     pub(super) cause: Cause,
     /// Whether the entity in memory may differ from what is kept.
     pub(super) is_torn: bool,
+    /// What the host logs, because the cause does not say it.
+    pub(super) reason: Option<String>,
+}
+
+impl Failed {
+    /// The message has changed the entity in memory, and broke a limit.
+    pub(super) const fn at_limit(cause: Cause, reason: String) -> Self {
+        Self { cause, is_torn: true, reason: Some(reason) }
+    }
 }
 
 type ByNumber<E> =
@@ -151,33 +166,44 @@ struct Typed<E>(Arc<ByNumber<E>>);
 struct Resident<E> {
     state: E,
     receivers: Arc<ByNumber<E>>,
+    unknown: Option<Box<str>>,
 }
 
 impl<E: Entity> Kind for Typed<E> {
     fn wake(&self, record: Option<&Record>) -> Result<Box<dyn Awake>, String> {
         let woken = catch_unwind(AssertUnwindSafe(|| restored::<E>(record)));
-        let state = woken.unwrap_or_else(|_| Err("its code panicked".to_owned()))?;
-        Ok(Box::new(Resident { state, receivers: Arc::clone(&self.0) }))
+        let (state, unknown) = woken.unwrap_or_else(|_| Err("its code panicked".to_owned()))?;
+        Ok(Box::new(Resident { state, receivers: Arc::clone(&self.0), unknown: unknown.map(Box::from) }))
     }
 }
 
-fn restored<E: Entity>(record: Option<&Record>) -> Result<E, String> {
-    let Some(record) = record else { return Ok(E::default()) };
-    let (state, events) = record.read();
-    let state = state.map(|state| decode::<E>(state, usize::MAX)).transpose();
-    let mut state = state.map_err(|error| format!("its state cannot be read: {error}"))?.unwrap_or_default();
-    for event in events {
-        let event = decode(event, usize::MAX);
-        state.apply(event.map_err(|error| format!("an event cannot be read: {error}"))?);
+/// The state that a record gives, and a name in it that this version does not know.
+fn restored<E: Entity>(record: Option<&Record>) -> Result<(E, Option<String>), String> {
+    let (mut state, mut unknown) = (E::default(), None);
+    let Some((saved, events)) = record.map(Record::read) else { return Ok((state, unknown)) };
+    if let Some(bytes) = saved {
+        state = decode(bytes, usize::MAX).map_err(|error| format!("its state cannot be read: {error}"))?;
+        unknown = unknown_in(bytes, &state, E::REMOVED);
     }
-    Ok(state)
+    for bytes in events {
+        let event = decode(bytes, usize::MAX).map_err(|error| format!("an event cannot be read: {error}"))?;
+        unknown = unknown.or_else(|| unknown_in(bytes, &event, E::REMOVED));
+        state.apply(event);
+    }
+    Ok((state, unknown))
 }
 
 impl<E: Entity> Awake for Resident<E> {
     fn receive(&mut self, call: Received<'_>, turn: &mut Turn) -> Result<Bytes, Failed> {
         let Received { message, body, decoder, limit } = call;
         let Some(receive) = self.receivers.get(&message).copied() else {
-            return Err(Failed { cause: Cause::Unsupported, is_torn: false });
+            let reason =
+                "its kind does not receive the message: use the kind's interface, or upgrade this host";
+            return Err(Failed {
+                cause: Cause::Unsupported,
+                is_torn: false,
+                reason: Some(reason.to_owned()),
+            });
         };
         let mut live = Live { state: &mut self.state, turn };
         // After a panic the entity is made anew, so nobody sees it half changed.
@@ -186,9 +212,10 @@ impl<E: Entity> Awake for Resident<E> {
         let is_torn = !turn.deeds.is_empty() || turn.fault.is_some();
         match (answered, turn.fault) {
             (Ok(answer), None) => Ok(answer),
-            (Ok(_), Some(cause)) => Err(Failed { cause, is_torn }),
+            (Ok(_), Some(cause)) => Err(Failed { cause, is_torn, reason: None }),
             (Err(error), _) => {
-                Err(Failed { cause: error.cause, is_torn: is_torn || error.cause == Cause::Panicked })
+                let is_torn = is_torn || error.cause == Cause::Panicked;
+                Err(Failed { cause: error.cause, is_torn, reason: None })
             }
         }
     }
@@ -198,6 +225,17 @@ impl<E: Entity> Awake for Resident<E> {
     }
 
     fn state(&self) -> Result<Bytes, Cause> {
-        stored(&self.state).map(|(bytes, _)| bytes)
+        let stored = catch_unwind(AssertUnwindSafe(|| stored(&self.state).map(|(bytes, _)| bytes)));
+        stored.unwrap_or(Err(Cause::Panicked))
+    }
+
+    fn size(&self) -> usize {
+        let mut bytes = BytesMut::new();
+        let encoded = catch_unwind(AssertUnwindSafe(|| encode(&self.state, Form::Named, &mut bytes)));
+        encoded.map_or(0, |_| bytes.len())
+    }
+
+    fn unknown(&self) -> Option<&str> {
+        self.unknown.as_deref()
     }
 }

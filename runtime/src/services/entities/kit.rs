@@ -3,7 +3,6 @@
 //! Messages go through the handling code of a host, and changes into a real journal. Only replication and delivery are left out.
 
 use std::any::Any;
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -12,16 +11,16 @@ use synod_protocols::{LogIndex, LogTime, Timestamp};
 
 use crate::actor::{Accepts, ActorRef, Invocation, Limits, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
+use crate::services::entities::annotations::{count_in, counter_of, set_count};
 use crate::services::entities::change::{Change, Command, Deed};
 use crate::services::entities::entity::{Entity, Name, Receive, Turn, checked_name, kind_of};
-use crate::services::entities::handling::run_turn;
 use crate::services::entities::journal::Journal;
 use crate::services::entities::kinds::{Kinds, Reaches, Received};
-use crate::services::entities::numbering::{count_in, counter_of, set_count};
 use crate::services::entities::outbox::Posted;
-use crate::services::entities::record::Record;
 use crate::services::entities::residents::Resident;
+use crate::services::entities::saving::Saving;
 use crate::services::entities::sent::SentMessage;
+use crate::services::entities::turn::run_turn;
 use crate::services::entities::typed::{EntityKind, HostedEntity};
 use crate::services::{Applied, StateMachine};
 use crate::wire::{Decoder, Form, decode, encode};
@@ -44,8 +43,6 @@ pub struct TestEntity<E: Entity> {
     elapsed: Duration,
     events: Vec<E::Event>,
     sent: Vec<SentMessage>,
-    /// Reminders that are due and not handled yet.
-    due: VecDeque<Posted>,
 }
 
 /// The stored bytes of an entity cannot be read, or its state cannot be stored.
@@ -91,9 +88,8 @@ impl<E: Entity> TestEntity<E> {
         let name: Name = checked_name(kind, id).unwrap_or_else(|rule| panic!("{rule}")).into();
         let (kinds, journal) = (Kinds::default().with::<E, I>(kind), Journal::default());
         let resident = wake(&kinds, &journal, &name).unwrap_or_else(|error| panic!("{error}"));
-        let (events, sent, due, elapsed) = (Vec::new(), Vec::new(), VecDeque::new(), Duration::ZERO);
-        let mut entity =
-            Self { name, kinds, journal, resident, tenure: 0, round: 0, elapsed, events, sent, due };
+        let (events, sent, elapsed) = (Vec::new(), Vec::new(), Duration::ZERO);
+        let mut entity = Self { name, kinds, journal, resident, tenure: 0, round: 0, elapsed, events, sent };
         entity.claim();
         entity
     }
@@ -149,7 +145,7 @@ impl<E: Entity> TestEntity<E> {
     /// The pending reminders with the time until they are due, the earliest first.
     #[must_use]
     pub fn reminders(&self) -> Vec<(Duration, SentMessage)> {
-        let late = self.due.iter().map(|posted| (Duration::ZERO, posted));
+        let late = self.due().map(|(_, posted)| (Duration::ZERO, posted));
         let left = |due: LogTime| Duration::from_nanos(due.0).saturating_sub(self.elapsed);
         let later = self.journal.outbox().reminders().map(|(due, posted)| (left(due), posted));
         late.chain(later).map(|(left, posted)| (left, SentMessage(posted.clone()))).collect()
@@ -171,19 +167,19 @@ impl<E: Entity> TestEntity<E> {
     pub fn advance(&mut self, time: Duration) -> Result<(), AskError> {
         let (until, mut at_once) = (self.elapsed + time, 0);
         loop {
-            while let Some(reminder) = self.due.front().cloned() {
+            let first = |kit: &Self| kit.due().next().map(|(number, posted)| (number, posted.clone()));
+            while let Some((number, reminder)) = first(self) {
                 self.handle(reminder.message, &reminder.body)?;
-                self.due.pop_front();
+                self.write(vec![Change::Arrived(number)]);
                 at_once += 1;
             }
-            let next = self.journal.wake().map(|due| Duration::from_nanos(due.0));
+            let next = self.journal.outbox().next().map(|due| Duration::from_nanos(due.0));
             let Some(next) = next.filter(|next| *next <= until) else { break };
             if next > self.elapsed {
                 (self.elapsed, at_once) = (next, 0);
             }
             assert!(at_once < REMINDERS_AT_ONCE_MAX, "{} keeps reminding itself without a delay", self.name);
             self.journal.expire(LogIndex(self.tenure), self.log_time());
-            self.due = self.drain_outbox().into();
         }
         self.elapsed = until;
         Ok(())
@@ -192,12 +188,16 @@ impl<E: Entity> TestEntity<E> {
     /// Stores the state in place of its events, as a host does after 100 of them. A restart then reads the state.
     ///
     /// # Errors
-    /// The state is too large, or does not read back.
+    /// The state is too large or does not read back, or this version does not know a stored field.
     pub fn save_state(&mut self) -> Result<(), StoredStateError> {
+        if let Some(name) = self.resident.saving.unknown() {
+            let cure = "list it in Entity::REMOVED if it was removed on purpose";
+            return Err(StoredStateError(format!("the state would lose the stored field {name:?}: {cure}")));
+        }
         let state = self.resident.entity.state();
         let state = state.map_err(|cause| StoredStateError(format!("the state cannot be saved: {cause}")))?;
-        let count = self.resident.event_number();
-        (self.resident.saved, self.resident.events) = (count, (0, 0));
+        self.resident.saving.replace_events(state.len());
+        let count = self.resident.saving.saved();
         let saved = Change::Entity { name: self.name.to_string(), deed: Deed::State(state) };
         self.write(vec![saved, set_count(&self.name, count)]);
         Ok(())
@@ -216,7 +216,7 @@ impl<E: Entity> TestEntity<E> {
     pub fn stored(&self) -> Vec<u8> {
         let (mut journal, mut bytes) = (Vec::new(), BytesMut::new());
         self.journal.snapshot().write_to(&mut journal).expect("nothing is on a disk");
-        let stored = (&*self.name, self.elapsed, self.tenure, &self.due, Bytes::from(journal));
+        let stored = (&*self.name, self.elapsed, self.tenure, Bytes::from(journal));
         encode(&stored, Form::Compact, &mut bytes).expect("these types can be encoded");
         bytes.into()
     }
@@ -228,26 +228,26 @@ impl<E: Entity> TestEntity<E> {
     pub fn restore(&mut self, stored: &[u8]) -> Result<(), StoredStateError> {
         let foreign =
             |error: String| StoredStateError(format!("these are no bytes of TestEntity::stored: {error}"));
-        let (name, elapsed, tenure, due, journal): (String, _, _, _, Bytes) =
+        let (name, elapsed, tenure, journal): (String, _, _, Bytes) =
             decode(stored, usize::MAX).map_err(|error| foreign(error.to_string()))?;
         if *name != *self.name {
             return Err(StoredStateError(format!("the bytes belong to {name}, not to {}", self.name)));
         }
         let journal = Journal::restore(&mut &journal[..]).map_err(|error| foreign(error.to_string()))?;
         self.resident = wake(&self.kinds, &journal, &self.name)?;
-        (self.journal, self.elapsed, self.tenure, self.due) = (journal, elapsed, tenure, due);
+        (self.journal, self.elapsed, self.tenure) = (journal, elapsed, tenure);
         self.claim();
         Ok(())
     }
 
     fn handle(&mut self, message: u32, body: &Bytes) -> Result<Bytes, AskError> {
         let mut turn = Turn::new(self.name.clone(), self.now(), self.kinds.settings.clone());
-        (turn.token, turn.event_number) = (self.tenure, self.resident.event_number());
+        turn.token = self.tenure;
         // References in messages belong to no node.
         let (decoder, limit) = (&mut Decoder::new(Arc::new(())), Limits::default().message_bytes_max);
-        let answer = match run_turn(&mut self.resident, Received { message, body, decoder, limit }, &mut turn)
-        {
-            Ok(answer) => answer,
+        let call = Received { message, body, decoder, limit };
+        let (answer, changed) = match run_turn(&mut self.resident, call, turn, usize::MAX) {
+            Ok(ran) => ran,
             Err(failed) => {
                 if failed.is_torn {
                     let woken = wake(&self.kinds, &self.journal, &self.name);
@@ -256,23 +256,34 @@ impl<E: Entity> TestEntity<E> {
                 return Err(AskError::not_executed(failed.cause));
             }
         };
-        for deed in &turn.deeds {
-            if let Deed::Event(event) = deed {
+        for change in &changed.deeds {
+            if let Change::Entity { deed: Deed::Event(event), .. } = change {
                 self.events.push(decode(event, usize::MAX).expect("persist has read it back"));
             }
         }
-        let deeds = turn.deeds.into_iter().map(|deed| Change::Entity { name: self.name.to_string(), deed });
-        self.write(deeds.chain([set_count(&self.name, self.resident.saved)]).collect());
-        let sent = self.drain_outbox();
-        self.sent.extend(sent.into_iter().map(SentMessage));
+        self.write([changed.deeds, changed.state].concat());
+        self.drain_outbox();
         Ok(answer)
     }
 
-    fn drain_outbox(&mut self) -> Vec<Posted> {
-        let pending = self.journal.outbox().after(0);
-        let (arrived, messages) = pending.map(|(number, it)| (Change::Arrived(number), it.clone())).unzip();
+    /// The reminders that are due, and neither handled nor cancelled.
+    fn due(&self) -> impl Iterator<Item = (u64, &Posted)> {
+        let outbox = self.journal.outbox();
+        outbox.after(0).filter(|(number, _)| outbox.is_cancelled(*number) == Some(false))
+    }
+
+    /// Takes sent messages and cancelled reminders out of the outbox.
+    fn drain_outbox(&mut self) {
+        let (outbox, mut arrived) = (self.journal.outbox(), Vec::new());
+        for (number, posted) in outbox.after(0) {
+            match outbox.is_cancelled(number) {
+                Some(false) => continue,
+                Some(true) => {}
+                None => self.sent.push(SentMessage(posted.clone())),
+            }
+            arrived.push(Change::Arrived(number));
+        }
         self.write(arrived);
-        messages
     }
 
     fn claim(&mut self) {
@@ -299,7 +310,7 @@ fn wake(kinds: &Kinds, journal: &Journal, name: &Name) -> Result<Resident, Store
     let (kind, record) = (kinds.find(kind_of(name)).expect("it is the one kind"), journal.find(name));
     let entity = kind.wake(record.as_ref());
     let entity = entity.map_err(|reason| StoredStateError(format!("{name} cannot wake up: {reason}")))?;
-    let events = record.as_ref().map(Record::unsaved).unwrap_or_default();
     let saved = journal.find(&counter_of(name)).as_ref().map_or(0, count_in);
-    Ok(Resident::new(name.clone(), entity, events, saved, Timestamp::ZERO))
+    let saving = Saving::new(&*entity, record.as_ref(), saved);
+    Ok(Resident::new(name.clone(), entity, saving, Timestamp::ZERO))
 }

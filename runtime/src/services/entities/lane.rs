@@ -15,7 +15,7 @@ use crate::actor::{ActorSystem, EntityLetter};
 use crate::error::{AskError, Cause};
 use crate::services::entities::compass::Compass;
 use crate::services::entities::parcel::{Answered, Marks, call_bytes, put_call, take_answer};
-use crate::services::entities::words::{Deliver, Delivered};
+use crate::services::entities::words::{Deliver, Delivered, Resting};
 
 /// Maximum number of letters that wait, and of their bytes.
 const WAITING_MAX: (usize, usize) = (4_096, 32 << 20);
@@ -32,6 +32,9 @@ const SILENCE: Duration = Duration::from_millis(500);
 const PATIENCE: Duration = Duration::from_secs(60);
 /// How long a letter rests that has to arrive and could not be handled.
 const REST: Duration = Duration::from_secs(5);
+
+/// Maximum number of such letters that a bundle names.
+const RESTING_MAX: usize = 16_384;
 
 /// The letters for one shard.
 #[derive(Default)]
@@ -66,6 +69,8 @@ struct Queued {
     is_again: bool,
     /// Whether it may have taken effect.
     is_doubtful: bool,
+    /// How often it could not be handled.
+    failures: u32,
 }
 
 /// Letters that are sent together.
@@ -73,6 +78,7 @@ struct Bundle {
     letters: Vec<Queued>,
     /// The first letter of the lane that was not answered.
     first: u64,
+    resting: Option<Resting>,
 }
 
 /// How a bundle ended.
@@ -96,13 +102,13 @@ impl Lane {
             return Err(letter);
         }
         let number = state.last + 1;
-        let queued = Queued { letter, number, is_again: false, is_doubtful: false };
+        let queued = Queued { letter, number, is_again: false, is_doubtful: false, failures: 0 };
         Ok(self.queue(state, queued))
     }
 
     /// The same for a letter with a number of its own, which may have been sent before.
     pub(super) fn push_numbered(&self, letter: EntityLetter, number: u64) -> bool {
-        let queued = Queued { letter, number, is_again: true, is_doubtful: false };
+        let queued = Queued { letter, number, is_again: true, is_doubtful: false, failures: 0 };
         self.queue(self.state.lock(), queued)
     }
 
@@ -191,15 +197,18 @@ impl Lane {
                 letters.push(next);
             }
         }
+        let mut resting = None;
         let first = if self.keeps {
             // Letters that have rested may stand behind later ones.
             let others = state.waiting.iter().chain(state.resting.iter().map(|(_, resting)| resting));
-            letters.iter().chain(others).map(|queued| queued.number).min()
+            let unanswered = letters.iter().chain(others);
+            resting = resting_among(unanswered.clone());
+            unanswered.map(|queued| queued.number).min()
         } else {
             letters.first().map(|queued| queued.number)
         };
         let first = first.unwrap_or_default();
-        (Bundle { letters, first }, late)
+        (Bundle { letters, first, resting }, late)
     }
 
     /// Puts letters back in their place, before all others.
@@ -215,7 +224,7 @@ impl Lane {
 
     /// Sends a bundle to the owner and hands out the answers.
     async fn send(&self, system: &ActorSystem, sender: u64, compass: &mut Compass, bundle: Bundle) -> Sent {
-        let Bundle { mut letters, first } = bundle;
+        let Bundle { mut letters, first, resting } = bundle;
         let Some(region) = compass.region().await else {
             self.put_back(letters);
             return Sent::Back(None);
@@ -229,8 +238,9 @@ impl Lane {
         }
         let last = letters.iter().map(|queued| queued.letter.until).max().unwrap_or_else(Instant::now);
         let patience = last.saturating_duration_since(Instant::now()).min(PATIENCE);
-        let mut asking =
-            std::pin::pin!(region.deliver(Deliver { sender, first, calls: calls.freeze() }, patience));
+        let mut asking = std::pin::pin!(
+            region.deliver(Deliver { sender, first, calls: calls.freeze(), resting }, patience)
+        );
         let delivered = loop {
             tokio::select! {
                 biased;
@@ -292,17 +302,30 @@ impl Lane {
     }
 
     /// A letter could not be handled. One that has to arrive is sent again later.
-    fn fail(&self, system: &ActorSystem, queued: Queued, error: AskError) {
+    fn fail(&self, system: &ActorSystem, mut queued: Queued, error: AskError) {
         if !self.keeps || error.outcome == Outcome::Unknown {
             return system.finish_letter(queued.letter, Err(error));
         }
         let (node, entity) = (system.name(), &*queued.letter.entity);
-        tracing::error!(%node, entity, %error, "a message of an entity cannot be handled, and is sent again later");
+        queued.failures = queued.failures.saturating_add(1);
+        if queued.failures.is_power_of_two() {
+            tracing::error!(
+                %node, entity, %error, attempts = queued.failures,
+                "an entity cannot handle a send or reminder, which is repeated every 5 s: run a version that handles it"
+            );
+        }
         let mut state = self.state.lock();
         if !state.is_closed {
             state.resting.push((Instant::now() + REST, queued));
         }
     }
+}
+
+/// The letters that have failed, if others stand behind them.
+fn resting_among<'a>(unanswered: impl Iterator<Item = &'a Queued> + Clone) -> Option<Resting> {
+    let next = unanswered.clone().filter(|it| it.failures == 0).map(|it| it.number).min()?;
+    let numbers: Vec<u64> = unanswered.map(|it| it.number).filter(|number| *number < next).collect();
+    (1..=RESTING_MAX).contains(&numbers.len()).then_some(Resting { numbers, next })
 }
 
 impl State {

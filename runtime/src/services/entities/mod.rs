@@ -6,6 +6,8 @@
 //!
 //! The placement stands in the first map (`places`). On each host, `controller` starts and erases replicas and `steering` changes their voters.
 
+mod annotations;
+mod backlog;
 mod batch;
 mod change;
 mod compass;
@@ -21,7 +23,6 @@ mod kinds;
 mod kit;
 mod lane;
 mod node;
-mod numbering;
 mod options;
 mod outbox;
 mod pages;
@@ -29,9 +30,13 @@ mod paging;
 mod parcel;
 mod places;
 mod plan;
+mod receipts;
 mod record;
 mod region;
+mod reminders;
 mod residents;
+mod rounds;
+mod saving;
 mod sent;
 mod settings;
 mod shelf;
@@ -39,7 +44,9 @@ mod signpost;
 mod stays;
 mod steering;
 mod survey;
+mod turn;
 mod typed;
+mod unrecorded;
 mod words;
 
 pub(crate) use entity::checked_name;

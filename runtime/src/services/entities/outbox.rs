@@ -28,18 +28,58 @@ pub(super) struct Outbox {
     reminders: BTreeMap<(String, String), (LogTime, Posted)>,
     /// When each of them is due.
     due: BTreeSet<(LogTime, String, String)>,
+    #[serde(skip)]
+    notes: Notes,
+    /// The size of the messages in `sent`.
+    #[serde(skip)]
+    bytes: usize,
+}
+
+/// An entity, and the name of one of its reminders.
+pub(super) type Key = (String, String);
+
+/// What release dea9174 does not keep of reminders. Only the owner acts on it, so replicas with and without it stay the same.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Notes {
+    /// The sent messages that are reminders, each with its name until it is cancelled.
+    fired: BTreeMap<u64, Option<String>>,
+    /// The numbers of those that are not cancelled.
+    standing: BTreeMap<Key, u64>,
+    /// Milliseconds since 1970, for reminders with a date.
+    dates: BTreeMap<Key, u64>,
+}
+
+impl Posted {
+    /// About how much memory it takes.
+    fn size(&self) -> usize {
+        96 + self.to.len() + self.body.len()
+    }
 }
 
 impl Outbox {
+    /// Completes an outbox that was read from a snapshot.
+    pub(super) fn restored(self, notes: Notes) -> Self {
+        Self { notes, bytes: self.sent.values().map(Posted::size).sum(), ..self }
+    }
+
+    pub(super) const fn notes(&self) -> &Notes {
+        &self.notes
+    }
+
     /// Sends a message from now on, until it is answered.
     pub(super) fn send(&mut self, posted: Posted) {
         self.last += 1;
+        self.bytes += posted.size();
         self.sent.insert(self.last, posted);
     }
 
     /// A message was answered.
     pub(super) fn answered(&mut self, number: u64) {
-        self.sent.remove(&number);
+        let Some(posted) = self.sent.remove(&number) else { return };
+        self.bytes -= posted.size();
+        if let Some(Some(name)) = self.notes.fired.remove(&number) {
+            self.notes.standing.remove(&(posted.to, name));
+        }
     }
 
     /// Sends an entity a message later, in place of an earlier one of that name.
@@ -49,9 +89,30 @@ impl Outbox {
         self.reminders.insert((entity.to_owned(), name), (due, posted));
     }
 
+    /// The reminder that was just set is for this date.
+    pub(super) fn date(&mut self, entity: &str, name: &str, date_ms: u64) {
+        self.notes.dates.insert((entity.to_owned(), name.to_owned()), date_ms);
+    }
+
+    /// The reminders with a date: when each is due, its message, and the date.
+    pub(super) fn dated(&self) -> impl Iterator<Item = (&Key, LogTime, &Posted, u64)> {
+        self.notes.dates.iter().filter_map(|(key, date_ms)| {
+            self.reminders.get(key).map(|(due, posted)| (key, *due, posted, *date_ms))
+        })
+    }
+
+    /// Whether a sent reminder was cancelled; `None` for other messages.
+    pub(super) fn is_cancelled(&self, number: u64) -> Option<bool> {
+        self.notes.fired.get(&number).map(Option::is_none)
+    }
+
     /// Does not remind an entity any more.
     pub(super) fn forget(&mut self, entity: &str, name: &str) {
         let key = (entity.to_owned(), name.to_owned());
+        if let Some(number) = self.notes.standing.remove(&key) {
+            self.notes.fired.insert(number, None);
+        }
+        self.notes.dates.remove(&key);
         if let Some((due, _)) = self.reminders.remove(&key) {
             self.due.remove(&(due, key.0, key.1));
         }
@@ -60,8 +121,10 @@ impl Outbox {
     /// Forgets all reminders of an entity.
     pub(super) fn forget_all(&mut self, entity: &str) {
         let from = (entity.to_owned(), String::new());
-        let names = self.reminders.range(from..).take_while(|((of, _), _)| of == entity);
-        let names: Vec<String> = names.map(|((_, name), _)| name.clone()).collect();
+        let is_its = |(of, _): &&Key| of == entity;
+        let set = self.reminders.range(&from..).map(|(key, _)| key).take_while(is_its);
+        let sent = self.notes.standing.range(&from..).map(|(key, _)| key).take_while(is_its);
+        let names: Vec<String> = set.chain(sent).map(|(_, name)| name.clone()).collect();
         names.iter().for_each(|name| self.forget(entity, name));
     }
 
@@ -80,8 +143,11 @@ impl Outbox {
     pub(super) fn expire(&mut self, now: LogTime) {
         while self.next().is_some_and(|due| due <= now) {
             let (_, entity, name) = self.due.pop_first().expect("one is due");
-            if let Some((_, posted)) = self.reminders.remove(&(entity, name)) {
+            if let Some((key, (_, posted))) = self.reminders.remove_entry(&(entity, name)) {
                 self.send(posted);
+                self.notes.dates.remove(&key);
+                self.notes.fired.insert(self.last, Some(key.1.clone()));
+                self.notes.standing.insert(key, self.last);
             }
         }
     }
@@ -95,6 +161,11 @@ impl Outbox {
     pub(super) fn len(&self) -> usize {
         self.sent.len()
     }
+
+    /// About how much memory they take.
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
 }
 
 /// The log time after some milliseconds.
@@ -106,8 +177,8 @@ pub(super) fn later(now: LogTime, after_ms: u64) -> LogTime {
 mod tests {
     use super::*;
 
-    fn to(name: &str) -> Posted {
-        Posted { to: name.to_owned(), message: 1, body: Bytes::new() }
+    fn to(name: &str, message: u32) -> Posted {
+        Posted { to: name.to_owned(), message, body: Bytes::new() }
     }
 
     #[test]
@@ -117,19 +188,22 @@ mod tests {
         for (entity, name, due) in
             [("a", "late", 9), ("a", "x", 5), ("b", "x", 3), ("c", "x", 4), ("a", "x", 2)]
         {
-            outbox.remind(entity, name.to_owned(), at(due), to(&format!("{entity} {due}")));
+            outbox.remind(entity, name.to_owned(), at(due), to(entity, due as u32));
         }
         outbox.forget("c", "x");
         outbox.forget("c", "nothing");
         assert_eq!(outbox.next(), Some(at(2)));
         outbox.expire(at(5));
         outbox.expire(at(5));
-        let sent: Vec<_> = outbox.after(0).map(|(number, posted)| (number, posted.to.clone())).collect();
-        assert_eq!(sent, [(1, "a 2".to_owned()), (2, "b 3".to_owned())]);
+        let sent: Vec<_> = outbox.after(0).map(|(number, posted)| (number, posted.clone())).collect();
+        assert_eq!(sent, [(1, to("a", 2)), (2, to("b", 3))]);
         outbox.forget_all("a");
         assert_eq!((outbox.next(), outbox.len()), (None, 2));
+        assert_eq!([1, 2, 3].map(|number| outbox.is_cancelled(number)), [Some(true), Some(false), None]);
         outbox.answered(1);
         assert_eq!(outbox.after(0).count(), 1);
         assert_eq!(outbox.after(2).count(), 0);
+        outbox.answered(2);
+        assert_eq!((outbox.notes(), outbox.bytes()), (&Notes::default(), 0));
     }
 }

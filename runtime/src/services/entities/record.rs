@@ -23,6 +23,16 @@ struct Paged {
     before: Option<Arc<Self>>,
 }
 
+impl Drop for Paged {
+    /// Without recursion: an entity whose state cannot be saved has many pages.
+    fn drop(&mut self) {
+        let mut before = self.before.take();
+        while let Some(mut paged) = before.and_then(Arc::into_inner) {
+            before = paged.before.take();
+        }
+    }
+}
+
 impl Default for Record {
     fn default() -> Self {
         Self { parts: Arc::new(NONE.to_le_bytes().to_vec()), paged: None }

@@ -10,25 +10,26 @@ use std::time::Duration;
 
 use actix::fut::WrapFuture;
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, MessageResult};
-use bytes::Bytes;
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::Role;
 use synod_protocols::shard::{Counter, LetterId, Owner, TenureId};
 
 use crate::actor::{ActorSystem, Backoff, Restarts, Scope};
+use crate::services::entities::backlog::{Backlog, ROUND_HEAD_BYTES};
 use crate::services::entities::batch::Ticket;
 use crate::services::entities::change::Change;
-use crate::services::entities::courier::Courier;
+use crate::services::entities::courier::{Courier, sender_of};
 use crate::services::entities::entity::Name;
 use crate::services::entities::journal::Journal;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::options::EntityOptions;
 use crate::services::entities::pages::Pages;
 use crate::services::entities::paging::page_out;
-use crate::services::entities::parcel::Call;
+use crate::services::entities::parcel::{Answered, Call};
 use crate::services::entities::places::Places;
 use crate::services::entities::record::Record;
 use crate::services::entities::residents::Residents;
+use crate::services::entities::unrecorded::Unrecorded;
 use crate::services::entities::words::{AskStatus, ClientShardApi, ShardApi, ShardStatus};
 use crate::services::replicated::Replicated;
 use crate::wire::Decoder;
@@ -83,7 +84,7 @@ pub(super) struct Region {
     /// The tenure in which the residents woke up.
     pub(super) tenure: Option<TenureId>,
     pub(super) residents: Residents,
-    /// Messages to entities that have to be made anew, once their last round stands in the log.
+    /// Messages to entities that wait until a round stands in the log.
     pub(super) parked: BTreeMap<Name, (u64, Vec<(Letter, Call)>)>,
     /// Records that were read from the disk for the bundle that is being handled.
     pub(super) fetched: BTreeMap<Name, io::Result<Record>>,
@@ -93,8 +94,16 @@ pub(super) struct Region {
     pub(super) courier: Courier,
     /// Messages that were answered, which the log does not say yet.
     pub(super) arrived: Vec<u64>,
-    /// Bytes of changes that wait for the next round.
-    pub(super) gathered: usize,
+    pub(super) backlog: Backlog,
+    /// Maximum size of the changes in one round.
+    pub(super) round_bytes_max: usize,
+    pub(super) unrecorded: Unrecorded,
+    /// The sender of this shard's letters to itself, such as reminders.
+    pub(super) own_sender: u64,
+    /// The last round that set reminders anew for their dates.
+    pub(super) redated: u64,
+    /// How often an entity has met a limit or was not saved. Few of these are logged.
+    pub(super) complaints: u64,
     pub(super) decoder: Decoder,
     pub(super) handled: u64,
     /// For how many ticks this node has had a tenure and not led.
@@ -107,7 +116,7 @@ pub(super) struct Region {
 #[derive(Debug)]
 pub(super) struct Held {
     pub(super) letter: LetterId,
-    pub(super) answer: Bytes,
+    pub(super) answer: Answered,
 }
 
 /// A letter, and the first one of its sender whose answer may not have arrived.
@@ -123,6 +132,7 @@ impl Region {
         shard: u32,
         host: Arc<Host>,
         journal: Replicated<Journal>,
+        entry_bytes_max: usize,
         seed: u64,
     ) -> Self {
         let mut names = Prng::new(seed);
@@ -139,7 +149,12 @@ impl Region {
             counter: Counter::default(),
             courier: Courier::new(host.system.clone(), shard, host.places.clone()),
             arrived: Vec::new(),
-            gathered: 0,
+            backlog: Backlog::default(),
+            round_bytes_max: entry_bytes_max.saturating_sub(ROUND_HEAD_BYTES),
+            unrecorded: Unrecorded::default(),
+            own_sender: sender_of(shard, shard),
+            redated: 0,
+            complaints: 0,
             decoder,
             handled: 0,
             deposed: 0,
@@ -177,10 +192,11 @@ impl Region {
 
     fn tick(&mut self, ctx: &mut Context<Self>) {
         if !self.arrived.is_empty() && self.owner.tenure().is_some() {
-            self.owner.change(self.arrived.drain(..).map(Change::Arrived));
+            self.gather_arrived();
             self.work(ctx);
         }
         self.lull();
+        self.unrecorded.sweep(|sender| self.counter.is_waiting(sender));
         let owner = &self.owner;
         self.deposed = if owner.id().is_some() && owner.tenure().is_none() { self.deposed + 1 } else { 0 };
         if self.deposed >= PATIENCE || self.counter.senders() > SENDERS_MAX {
@@ -188,6 +204,11 @@ impl Region {
             let verdicts = self.owner.resign(name);
             self.go_on(verdicts, ctx);
         }
+    }
+
+    /// Whether so many changes wait for the log that further letters are sent back.
+    pub(super) const fn is_full(&self) -> bool {
+        self.backlog.bytes > HELD_BYTES_MAX
     }
 
     /// Lets entities sleep that are idle, or too many.

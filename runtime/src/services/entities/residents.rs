@@ -7,6 +7,7 @@ use synod_protocols::Timestamp;
 
 use crate::services::entities::entity::Name;
 use crate::services::entities::kinds::Awake;
+use crate::services::entities::saving::Saving;
 
 /// An entity that is awake.
 pub(super) struct Resident {
@@ -14,10 +15,7 @@ pub(super) struct Resident {
     pub(super) entity: Box<dyn Awake>,
     /// The last round that changed it; zero for none in this tenure.
     pub(super) changed: u64,
-    /// How many events were persisted since the last state, and their bytes.
-    pub(super) events: (u32, usize),
-    /// How many events the last state replaces.
-    pub(super) saved: u64,
+    pub(super) saving: Saving,
     used: Timestamp,
     /// Tells it from an earlier one of the same name.
     number: u64,
@@ -41,19 +39,8 @@ struct Place {
 }
 
 impl Resident {
-    pub(super) fn new(
-        name: Name,
-        entity: Box<dyn Awake>,
-        events: (u32, usize),
-        saved: u64,
-        now: Timestamp,
-    ) -> Self {
-        Self { name, entity, changed: 0, events, saved, used: now, number: 0 }
-    }
-
-    /// The number of its last event.
-    pub(super) fn event_number(&self) -> u64 {
-        self.saved + u64::from(self.events.0)
+    pub(super) fn new(name: Name, entity: Box<dyn Awake>, saving: Saving, now: Timestamp) -> Self {
+        Self { name, entity, changed: 0, saving, used: now, number: 0 }
     }
 }
 
@@ -68,18 +55,11 @@ impl Residents {
         self.by_name.contains_key(name)
     }
 
-    pub(super) fn add(
-        &mut self,
-        name: Name,
-        entity: Box<dyn Awake>,
-        events: (u32, usize),
-        saved: u64,
-        now: Timestamp,
-    ) {
+    pub(super) fn add(&mut self, name: Name, entity: Box<dyn Awake>, saving: Saving, now: Timestamp) {
         self.count += 1;
         let number = self.count;
         self.queue.push_back(Place { name: name.clone(), seen: now, number });
-        let resident = Resident { number, ..Resident::new(name.clone(), entity, events, saved, now) };
+        let resident = Resident { number, ..Resident::new(name.clone(), entity, saving, now) };
         self.by_name.insert(name, resident);
     }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use crate::address::stable_hash;
-use crate::services::entities::numbering::is_counter;
+use crate::services::entities::annotations::is_counter;
 use crate::services::entities::pages::Page;
 use crate::services::entities::record::Record;
 

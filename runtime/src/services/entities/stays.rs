@@ -80,7 +80,9 @@ impl Stays {
         let (own, shards) = (node.name().as_str(), u64::from(host.options.shards));
         let place = &placement.shards[shard as usize];
         let founds = since == 0 && !place.has_moved;
-        let adjust = move |config: &mut Config| {
+        let mut entry_bytes_max = 0;
+        let adjust = |config: &mut Config| {
+            entry_bytes_max = config.max_entry_bytes.min(config.max_uncommitted_bytes);
             // To the group each stay is another disk, so a node that erased its replica is not taken for the voter that it was.
             config.store = StoreId(config.store.0.wrapping_add(since));
             // An empty replica of a shard that exists must not found it again.
@@ -108,8 +110,9 @@ impl Stays {
         // Each start of the actor makes claims of other names.
         let (mut seeds, replica) =
             (Prng::fork(node.env().seed, since << 16 | u64::from(shard)), journal.clone());
-        let region =
-            move |scope: &Scope| Region::new(scope, shard, host.clone(), replica.clone(), seeds.next_u64());
+        let region = move |scope: &Scope| {
+            Region::new(scope, shard, host.clone(), replica.clone(), entry_bytes_max, seeds.next_u64())
+        };
         let region = node.spawn(name_on(own, shard), region).await?.reference();
         Ok(Stay { journal, region })
     }

@@ -48,10 +48,19 @@ pub(super) async fn steer(stays: &Stays) {
     let kept = gauge("synod_shards_kept", "Shards with a replica on this node");
     let hosted = gauge("synod_shards_hosted", "Shards that this node leads");
     let moving = gauge("synod_shards_moving", "Shards of the cluster that move");
+    let outbox =
+        gauge("synod_entity_outbox_bytes", "Undelivered sends and reminders in this node's replicas");
+    let receipts =
+        gauge("synod_entity_receipts", "Answers that this node's replicas keep for repeated messages");
     loop {
         let (placement, journals, now) = (host.places.known().1, stays.journals(), Instant::now());
         kept.set(journals.len() as i64);
         moving.set(placement.moves().len() as i64);
+        let sum = |count: fn(&mut Journal) -> usize| {
+            journals.iter().map(|(_, it)| it.inspect(count)).sum::<usize>()
+        };
+        outbox.set(sum(|journal| journal.outbox().bytes()) as i64);
+        receipts.set(sum(|journal| journal.receipts().total()) as i64);
         let mut leading = Vec::new();
         for (shard, journal) in journals {
             let pace = paces.entry(shard).or_insert(Pace { since: now, tried: now, wait: PEACE.0 });

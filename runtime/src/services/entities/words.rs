@@ -17,6 +17,17 @@ pub(super) struct Deliver {
     /// The calls, packed.
     #[serde(with = "synod::wire::slice")]
     pub(super) calls: Bytes,
+    /// Letters that hold `first` back. Release dea9174 neither sends nor reads this.
+    #[serde(default)]
+    pub(super) resting: Option<Resting>,
+}
+
+/// A shard's letters that have failed and are sent again.
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(super) struct Resting {
+    pub(super) numbers: Vec<u64>,
+    /// All other letters before this one were answered.
+    pub(super) next: u64,
 }
 
 /// The same from a client, which reaches only the kinds that are open to it.

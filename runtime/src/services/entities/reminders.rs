@@ -1,0 +1,63 @@
+//! What a region does so that a reminder comes at its date, and not after it was cancelled.
+
+use std::time::Duration;
+
+use synod_protocols::shard::LetterId;
+
+use crate::services::entities::annotations::changes_of;
+use crate::services::entities::change::{Change, Deed};
+use crate::services::entities::region::Region;
+use crate::services::entities::rounds::size_of_all;
+
+/// A reminder that would be later than its date by more than this is set anew.
+const LATE: Duration = Duration::from_secs(1);
+
+/// Whether a letter may be handled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Validity {
+    /// It is no reminder, or one that stands.
+    Valid,
+    Cancelled,
+    /// It is a reminder that this round may cancel.
+    After(u64),
+}
+
+impl Region {
+    /// `changed` is the last round that changed the letter's entity.
+    pub(super) fn validity(&self, letter: LetterId, changed: u64) -> Validity {
+        if letter.sender != self.own_sender {
+            return Validity::Valid;
+        }
+        let round = changed.max(self.redated);
+        match self.journal.inspect(|journal| journal.outbox().is_cancelled(letter.number)) {
+            Some(true) => Validity::Cancelled,
+            Some(false) if !self.owner.is_settled(round) => Validity::After(round),
+            Some(false) | None => Validity::Valid,
+        }
+    }
+
+    /// At the start of a tenure, sets reminders anew that have a date: the log's time stood still while the shard had no leader.
+    pub(super) fn redate(&mut self) {
+        let now_ms = u64::try_from(self.host.system.env().clock.wall().as_millis()).unwrap_or(u64::MAX);
+        let late: Vec<_> = self.journal.inspect(|journal| {
+            let dated = journal.outbox().dated().filter_map(|((entity, name), due, posted, date_ms)| {
+                let after_ms = date_ms.saturating_sub(now_ms);
+                let is_late = journal.time().after(Duration::from_millis(after_ms) + LATE) < due;
+                let remind = || Deed::Remind {
+                    name: name.clone(),
+                    after_ms,
+                    posted: posted.clone(),
+                    date_ms: Some(date_ms),
+                };
+                is_late.then(|| (entity.clone(), remind()))
+            });
+            dated.collect()
+        });
+        for (entity, deed) in late {
+            let changes: Vec<Change> = changes_of(&entity, deed).collect();
+            if size_of_all(&changes) <= self.round_bytes_max {
+                self.redated = self.gather(changes);
+            }
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! Gathers a region's changes into rounds that each fit into one entry of the shard's log.
+
+use crate::services::entities::backlog::Backlog;
+use crate::services::entities::change::Change;
+use crate::services::entities::region::Region;
+
+impl Region {
+    /// Adds changes that take effect together, and fit into one round. Gives the number of their round.
+    pub(super) fn gather(&mut self, changes: impl AsRef<[Change]> + IntoIterator<Item = Change>) -> u64 {
+        let size = size_of_all(changes.as_ref());
+        let Backlog { rounds, bytes } = &mut self.backlog;
+        // The backlog's last round is the open one, because rounds go to the log in order.
+        let round = match rounds.back_mut() {
+            Some((round, gathered)) if *gathered + size <= self.round_bytes_max => {
+                *gathered += size;
+                *round
+            }
+            Some(_) | None => {
+                let round = self.owner.begin_round();
+                rounds.push_back((round, size));
+                round
+            }
+        };
+        *bytes += size;
+        self.owner.change(changes);
+        round
+    }
+
+    /// Adds the messages of entities that were answered.
+    pub(super) fn gather_arrived(&mut self) {
+        for number in std::mem::take(&mut self.arrived) {
+            self.gather([Change::Arrived(number)]);
+        }
+    }
+}
+
+pub(super) fn size_of_all(changes: &[Change]) -> usize {
+    changes.iter().map(Change::size).sum()
+}

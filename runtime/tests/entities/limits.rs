@@ -1,0 +1,172 @@
+//! A message that crosses a limit, or stores what cannot be read, fails. No other message does.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use serde_json::Value;
+use synod::prelude::*;
+use synod::services::entities::{Entity, Kinds, Live, Receive};
+use tokio::time::sleep;
+
+use crate::entities::world::{PATIENCE, World, run_with};
+
+#[derive(Default, Serialize, Deserialize)]
+struct Store {
+    texts: Vec<String>,
+    tree: Value,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+#[serde(tag = "type")]
+enum Tagged {
+    Wide { number: u128 },
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "type")]
+enum Stored {
+    Pushed { bytes: usize },
+    Popped,
+    Nested { levels: usize },
+    Tree { tree: Value },
+    Address { address: IpAddr },
+    Nothing,
+}
+
+/// The answer is the number of the last event.
+#[derive(Clone, Debug, Message, Wire, Serialize, Deserialize)]
+#[rtype(result = "u64")]
+#[wire(id = "test.store.Do")]
+enum Do {
+    Push(usize),
+    Pop,
+    /// Makes the state so deep, by a flat event.
+    Nest(usize),
+    /// Persists an event that is so deep.
+    Tree(usize),
+    Address,
+    Events(usize),
+    /// Sends `Sink` with so many bytes to a kind that nobody has.
+    SendAstray(usize),
+    SendWide,
+    RemindWide,
+    Sink(String),
+    Wide(Tagged),
+}
+
+interface!(Stores = "test.stores" { Do });
+
+fn tree(levels: usize) -> Value {
+    (0..levels).fold(Value::Null, |inner, _| vec![inner].into())
+}
+
+impl Entity for Store {
+    type Event = Stored;
+
+    fn apply(&mut self, event: Stored) {
+        match event {
+            Stored::Pushed { bytes } => self.texts.push("x".repeat(bytes)),
+            Stored::Popped => drop(self.texts.pop()),
+            Stored::Nested { levels } => self.tree = tree(levels),
+            Stored::Tree { .. } | Stored::Address { .. } | Stored::Nothing => {}
+        }
+    }
+}
+
+impl Receive<Do> for Store {
+    fn receive(store: &mut Live<'_, Self>, message: Do) -> u64 {
+        let wide = Do::Wide(Tagged::Wide { number: u128::MAX });
+        match message {
+            Do::Push(bytes) => store.persist(Stored::Pushed { bytes }),
+            Do::Pop => store.persist(Stored::Popped),
+            Do::Nest(levels) => store.persist(Stored::Nested { levels }),
+            Do::Tree(levels) => store.persist(Stored::Tree { tree: tree(levels) }),
+            Do::Address => store.persist(Stored::Address { address: [127, 0, 0, 1].into() }),
+            Do::Events(events) => (0..events).for_each(|_| store.persist(Stored::Nothing)),
+            Do::SendAstray(bytes) => store.send::<Stores, _>("stroe", "one", Do::Sink("x".repeat(bytes))),
+            Do::SendWide => store.send::<Stores, _>("store", "other", wide),
+            Do::RemindWide => store.remind("wide", Duration::ZERO, wide),
+            Do::Sink(_) | Do::Wide(_) => {}
+        }
+        store.event_number()
+    }
+}
+
+fn run<F: Future<Output = ()>>(entry_bytes_max: usize, test: impl FnOnce(World) -> F) {
+    run_with(Kinds::default().with::<Store, Stores>("store"), entry_bytes_max, 1, test);
+}
+
+async fn ask(world: &World, id: &str, message: Do) -> Result<u64, Cause> {
+    let answer = world.entity::<Stores>("writer", "store", id).ask(message).deadline(PATIENCE).await;
+    answer.inspect_err(|error| assert_eq!(error.outcome, Outcome::NotExecuted)).map_err(|error| error.cause)
+}
+
+#[test]
+fn what_does_not_read_back_is_not_stored() {
+    run(8 << 20, |world| async move {
+        for message in [Do::Tree(64), Do::Address, Do::SendWide, Do::RemindWide] {
+            assert_eq!(ask(&world, "one", message.clone()).await, Err(Cause::Encode), "{message:?}");
+        }
+        assert_eq!(ask(&world, "one", Do::Tree(63)).await, Ok(1));
+        // The state is too deep to replace its events.
+        assert_eq!(ask(&world, "one", Do::Nest(64)).await, Ok(2));
+        assert_eq!(ask(&world, "one", Do::Events(200)).await, Ok(202));
+        world.restart(None).await;
+        assert_eq!(ask(&world, "one", Do::Nest(1)).await, Ok(203));
+    });
+}
+
+#[test]
+fn a_state_above_its_limit_takes_every_message_that_does_not_enlarge_it() {
+    run(8 << 20, |world| async move {
+        assert_eq!(ask(&world, "one", Do::Push(1_000_000)).await, Ok(1));
+        assert_eq!(ask(&world, "one", Do::Events(99)).await, Ok(100));
+        // Small events make the state much larger, which shows only when it is to be saved.
+        for number in 101..200 {
+            assert_eq!(ask(&world, "one", Do::Push(2_000)).await, Ok(number));
+        }
+        assert_eq!(ask(&world, "one", Do::Pop).await, Ok(200));
+        assert_eq!(ask(&world, "one", Do::Push(1)).await, Err(Cause::TooLarge));
+        assert_eq!(ask(&world, "one", Do::Events(1)).await, Ok(201));
+        for number in 202..300 {
+            assert_eq!(ask(&world, "one", Do::Pop).await, Ok(number));
+        }
+        assert_eq!(ask(&world, "one", Do::Push(1)).await, Ok(300));
+    });
+}
+
+#[test]
+fn a_message_too_large_for_the_log_fails_alone() {
+    run(8 << 20, |world| async move {
+        let id = "x".repeat(1024);
+        assert_eq!(ask(&world, &id, Do::Events(8_000)).await, Err(Cause::TooLarge));
+        assert_eq!(ask(&world, &id, Do::Events(1)).await, Ok(1));
+    });
+}
+
+#[test]
+fn a_burst_is_written_in_rounds_that_the_log_takes() {
+    run(32 << 10, |world| async move {
+        let id = "x".repeat(1000);
+        let answers = join_all((0..300).map(|_| ask(&world, &id, Do::Push(200)))).await;
+        assert_eq!(answers, (1..=300).map(Ok).collect::<Vec<_>>());
+        assert_eq!(ask(&world, &id, Do::Events(40)).await, Err(Cause::TooLarge));
+        world.restart(None).await;
+        assert_eq!(ask(&world, &id, Do::Pop).await, Ok(301));
+    });
+}
+
+#[test]
+fn a_full_outbox_refuses_only_messages_that_send() {
+    run(8 << 20, |world| async move {
+        let mut sent = 0;
+        while ask(&world, "one", Do::SendAstray(1_000_000)).await.is_ok() {
+            sent += 1;
+            assert!(sent < 70, "the outbox has no limit");
+        }
+        sleep(Duration::from_secs(1)).await;
+        assert_eq!(ask(&world, "one", Do::SendAstray(1)).await, Err(Cause::MailboxFull));
+        assert_eq!((sent, ask(&world, "one", Do::Events(1)).await), (68, Ok(1)));
+    });
+}

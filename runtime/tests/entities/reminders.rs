@@ -1,0 +1,132 @@
+//! When reminders come, and what else a handler reads from `Live`.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use synod::prelude::*;
+use synod::services::entities::{Entity, Kinds, Live, Receive};
+use tokio::time::sleep;
+
+use crate::entities::tape::fail;
+use crate::entities::world::{NAMES, PATIENCE, World, run_with};
+
+struct Hold(Duration);
+
+/// When it was set, and when it rang.
+#[derive(Default, Serialize, Deserialize)]
+struct Alarm(Vec<SystemTime>);
+
+/// The answer is the seconds between its events.
+#[derive(Clone, Debug, Message, Wire, Serialize, Deserialize)]
+#[rtype(result = "Vec<u64>")]
+#[wire(id = "test.alarm.Do")]
+enum Do {
+    After,
+    At,
+    /// Sets a reminder that fails until there is another event.
+    Failing,
+    Ring,
+    RingIfRung,
+    Forget,
+    Delete,
+    Look,
+}
+
+interface!(Alarms = "test.alarms" { Do });
+
+impl Entity for Alarm {
+    type Event = SystemTime;
+
+    fn apply(&mut self, at: SystemTime) {
+        self.0.push(at);
+    }
+}
+
+impl Receive<Do> for Alarm {
+    fn receive(alarm: &mut Live<'_, Self>, message: Do) -> Vec<u64> {
+        let (now, hold) = (alarm.now(), alarm.settings::<Hold>().0);
+        match message {
+            Do::After => alarm.remind("ring", hold, Do::Ring),
+            Do::At => alarm.remind_at("ring", now + hold, Do::Ring),
+            Do::Failing => alarm.remind("ring", Duration::ZERO, Do::RingIfRung),
+            Do::RingIfRung if alarm.0.len() == 1 => fail(),
+            Do::Forget => alarm.forget("ring"),
+            Do::Delete => alarm.delete(),
+            Do::Ring | Do::RingIfRung | Do::Look => {}
+        }
+        if !matches!(message, Do::Look | Do::Delete) {
+            alarm.persist(now);
+        }
+        alarm.0.iter().map(|at| at.duration_since(alarm.0[0]).unwrap().as_secs()).collect()
+    }
+}
+
+fn run<F: Future<Output = ()>>(test: impl FnOnce(World) -> F) {
+    let kinds = Kinds::default().with_settings(Arc::new(Hold(Duration::ZERO))).with::<Alarm, Alarms>("alarm");
+    run_with(kinds.with_settings(Arc::new(Hold(Duration::from_secs(100)))), 8 << 20, 1, test);
+}
+
+async fn ask(world: &World, id: &str, message: Do) -> Vec<u64> {
+    world.entity::<Alarms>("writer", "alarm", id).ask(message).deadline(PATIENCE).await.unwrap()
+}
+
+/// Writes so much that every replica takes a snapshot.
+async fn outdate_logs(world: &World) {
+    for number in 0..400 {
+        ask(world, &format!("other {}", number % 40), Do::Ring).await;
+    }
+}
+
+#[test]
+fn a_reminder_is_late_by_the_downtime_at_most_and_a_date_stays() {
+    run(|world| async move {
+        ask(&world, "after", Do::After).await;
+        ask(&world, "at", Do::At).await;
+        outdate_logs(&world).await;
+        sleep(Duration::from_secs(50)).await;
+        NAMES.iter().for_each(|name| world.kill(name));
+        sleep(Duration::from_secs(20)).await;
+        for name in NAMES {
+            world.start(name).await;
+        }
+        sleep(Duration::from_secs(200)).await;
+        // In virtual time. An election and the time since the last entry come on top of the downtime.
+        let (after, at) = (ask(&world, "after", Do::Look).await, ask(&world, "at", Do::Look).await);
+        assert!(matches!(after[..], [0, 100..=128]), "{after:?}");
+        assert!(matches!(at[..], [0, 100..=101]), "{at:?}");
+    });
+}
+
+#[test]
+fn a_reminder_that_is_due_and_fails_can_be_cancelled() {
+    run(|world| async move {
+        let cases = [
+            ("forget", Do::Forget, 2),
+            ("delete", Do::Delete, 0),
+            ("anew", Do::After, 2),
+            ("kept", Do::Ring, 3),
+        ];
+        for (id, ..) in &cases {
+            ask(&world, id, Do::Failing).await;
+        }
+        sleep(Duration::from_secs(1)).await;
+        outdate_logs(&world).await;
+        world.restart(None).await;
+        for (id, message, _) in &cases {
+            ask(&world, id, message.clone()).await;
+        }
+        sleep(PATIENCE).await;
+        for (id, _, events) in cases {
+            assert_eq!(ask(&world, id, Do::Look).await.len(), events, "{id}");
+        }
+        assert!(world.entities().shards().await.iter().all(|shard| shard.sending == 0));
+    });
+}
+
+#[test]
+fn a_message_that_needs_missing_settings_fails() {
+    run_with(Kinds::default().with::<Alarm, Alarms>("alarm"), 8 << 20, 1, |world| async move {
+        let answer = world.entity::<Alarms>("a", "alarm", "one").ask(Do::Look).deadline(PATIENCE).await;
+        assert_eq!(answer, Err(AskError::not_executed(Cause::Panicked)));
+    });
+}
