@@ -1,5 +1,7 @@
 //! The smallest whole application: one entity, one route, three nodes.
 
+#![allow(unreachable_pub, reason = "a public function of an entity is a message")]
+
 use synod_app::prelude::*;
 
 #[derive(Default, Serialize, Deserialize)]
