@@ -3,6 +3,7 @@
 //! Answers are local futures: a handler runs to its end on the thread that took its connection.
 
 use std::convert::Infallible;
+use std::future::ready;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -81,19 +82,29 @@ pub trait Service: Send + Sync + 'static {
     ) -> Answer<bool, GroupError>;
 
     /// A store of registers, if this node reaches one of the name.
-    fn registers(&self, store: &str) -> Option<Registers>;
+    fn registers(&self, _store: &str) -> Option<Registers> {
+        None
+    }
 
     /// The cluster's entities, if this node hosts or reaches them.
-    fn entities(&self) -> Option<Arc<Entities>>;
+    fn entities(&self) -> Option<Arc<Entities>> {
+        None
+    }
 
-    /// How the cluster stands, once its view is later than `after` or the time is up.
-    fn nodes(&self, after: u64, deadline: Duration) -> Answer<ClusterStatus, Infallible>;
+    /// How the cluster stands, once its view is later than `after` or the time is up. By default it has no members.
+    fn nodes(&self, _after: u64, _deadline: Duration) -> Answer<ClusterStatus, Infallible> {
+        ready(Ok(ClusterStatus::default())).boxed_local()
+    }
 
     /// Lets a running node leave the cluster.
-    fn drain_node(&self, name: String) -> Answer<ClusterMember, DepartureError>;
+    fn drain_node(&self, name: String) -> Answer<ClusterMember, DepartureError> {
+        ready(Err(DepartureError::Unknown(name))).boxed_local()
+    }
 
     /// Strikes off a node that is down.
-    fn remove_node(&self, name: String) -> Answer<ClusterMember, DepartureError>;
+    fn remove_node(&self, name: String) -> Answer<ClusterMember, DepartureError> {
+        ready(Err(DepartureError::Unknown(name))).boxed_local()
+    }
 
     /// Where the gateway counts, and what `/metrics` prints.
     fn metrics(&self) -> &Metrics;

@@ -11,13 +11,11 @@ use futures_util::stream::{self, LocalBoxStream};
 use futures_util::{FutureExt, StreamExt};
 use synod::node::{Founders, GroupError, Listed};
 use synod::protocols::{LogIndex, NodeId};
-use synod::services::entities::Entities;
 use synod::services::kv::{
     Call, Consistency, DeleteOutcome, Event, EventKind, Expect, KeyValue, KvCause, KvError, LeaseId,
     Operation, OperationResult, Put, PutOutcome, Range, Read, Txn, TxnOutcome, Versioned,
 };
 use synod::services::members::{ClusterMember, ClusterStatus, DepartureError, MemberState};
-use synod::services::registers::Registers;
 use synod::services::replicated::{NoSuccessor, ReplicaCause, ReplicaError, Unfit};
 use synod::telemetry::Metrics;
 use synod::transport::PeerName;
@@ -272,20 +270,8 @@ impl Service for Memory {
         ready(Ok(found.map(|memory| memory as Arc<dyn Service>))).boxed_local()
     }
 
-    fn registers(&self, _: &str) -> Option<Registers> {
-        None
-    }
-
-    fn entities(&self) -> Option<Arc<Entities>> {
-        None
-    }
-
     fn nodes(&self, _after: u64, _deadline: Duration) -> Answer<ClusterStatus, Infallible> {
         ready(Ok(self.state.lock().unwrap().cluster.clone())).boxed_local()
-    }
-
-    fn drain_node(&self, name: String) -> Answer<ClusterMember, DepartureError> {
-        ready(Err(DepartureError::Unknown(name))).boxed_local()
     }
 
     fn remove_node(&self, name: String) -> Answer<ClusterMember, DepartureError> {

@@ -31,6 +31,7 @@ mod replicas;
 mod request;
 mod search;
 mod shared;
+mod single_requests;
 mod standing;
 #[cfg(test)]
 mod tests;

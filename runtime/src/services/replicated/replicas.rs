@@ -346,7 +346,7 @@ fn has_place(status: &Status) -> bool {
 }
 
 /// The answer to a query as it travels.
-fn encoded<A: Serialize>((answer, index): (A, LogIndex)) -> Result<Queried, ReplicaError> {
+pub(super) fn encoded<A: Serialize>((answer, index): (A, LogIndex)) -> Result<Queried, ReplicaError> {
     let mut out = BytesMut::new();
     encode(&answer, Form::Compact, &mut out).map_err(|error| {
         tracing::error!(%error, "an answer cannot be encoded");

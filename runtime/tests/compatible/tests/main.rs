@@ -4,5 +4,6 @@ mod guide;
 mod manual;
 mod readme;
 mod register;
+mod replica;
 mod rolling;
 mod samples;
