@@ -1,3 +1,5 @@
+//! The example in the README of 815b648. That of dea9174 differs only in comments and layout.
+
 use synod::prelude::*;
 
 #[derive(Message, Wire, Serialize, Deserialize)] // a plain actix message that can travel
