@@ -160,6 +160,20 @@ pub trait Receiver: Send + Sync + 'static {
 
     /// An address that could not be dialled leads to this peer now. Comes once after such refusals.
     fn reached(&self, _address: &Address, _peer: &PeerName) {}
+
+    /// The bytes that this end adds to its hello for `peer`. Maximum 900; a longer greeting is not sent.
+    fn greeting(&self, _peer: &PeerName) -> Vec<u8> {
+        Vec::new()
+    }
+
+    /// Checks the greeting of an authenticated peer, before its connection can replace or carry a link. Earlier versions send an empty
+    /// one. The peer receives this end's greeting in either case, and should come to the same result.
+    ///
+    /// # Errors
+    /// Why the two must not be linked.
+    fn check_greeting(&self, _peer: &Peer, _at: SocketAddr, _greeting: &[u8]) -> Result<(), String> {
+        Ok(())
+    }
 }
 
 /// The sending end of a bulk stream.

@@ -10,6 +10,7 @@ mod conditions;
 mod connections;
 mod conveyance;
 mod event;
+mod greeting;
 mod link;
 mod network;
 mod pipe;

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -13,7 +13,8 @@ use tokio::time::Instant;
 
 use super::conditions::{Conditions, DialVerdict, Verdict};
 use super::event::{Event, Inbox, Told};
-use crate::contract::{CloseReason, Link as _, Refusal, TransportError};
+use super::greeting::{Greeter, exchange};
+use crate::contract::{CloseReason, Link as _, Receiver, Refusal, TransportError};
 use crate::error::StartError;
 use crate::peer::{Address, Peer, PeerName, Role};
 use crate::pool::{Admission, admit};
@@ -84,6 +85,8 @@ pub(crate) struct Entry {
     pub(crate) links: BTreeMap<PeerName, (u64, Peer)>,
     /// Whose peers are awaited while they have no link.
     pub(crate) sessions: Arc<Sessions>,
+    /// Gives and checks greetings. The station owns it.
+    pub(crate) receiver: Weak<dyn Receiver>,
 }
 
 struct End {
@@ -171,12 +174,21 @@ impl Hub {
 
     /// Lets a dial come about: checks both identities, settles which link survives, and tells both ends. Gives the peer's name.
     pub(crate) fn establish(&self, station: u64, address: &Address) -> Result<PeerName, TransportError> {
-        let mut state = self.state.lock();
+        let state = self.state.lock();
         let target = state.resolve(&address.endpoint).map_err(TransportError::Unreachable)?;
         if target == station {
             return Err(TransportError::Myself);
         }
         state.authenticate(station, target, address)?;
+        let ends = [state.entry(station)?.greeter()?, state.entry(target)?.greeter()?];
+        // Receivers may call the network.
+        drop(state);
+        let (at_dialer, at_target) = exchange(&ends[0], &ends[1]);
+        let mut state = self.state.lock();
+        if let Err(error) = &at_target {
+            state.entry(target)?.refuse(state.entry(station)?, error.clone());
+        }
+        at_dialer.and(at_target)?;
         let name = state.entry(target)?.peer.name.clone();
         if state.settle(station, target)? {
             state.open(station, target)?;
@@ -365,6 +377,12 @@ impl State {
 }
 
 impl Entry {
+    fn greeter(&self) -> Result<Greeter, TransportError> {
+        let stopped = || TransportError::Unreachable("it stopped".to_owned());
+        let receiver = self.receiver.upgrade().ok_or_else(stopped)?;
+        Ok(Greeter { peer: self.peer.clone(), address: self.address, receiver })
+    }
+
     /// That two living processes bear one name.
     fn beside(&self, later: &Self) -> TransportError {
         TransportError::Namesakes {

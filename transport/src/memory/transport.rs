@@ -63,6 +63,7 @@ impl MemoryTransport {
             address: config.bind,
             links: BTreeMap::new(),
             sessions: sessions.clone(),
+            receiver: Arc::downgrade(&receiver),
         };
         let (station, address) = network.hub.register(config.bind, entry)?;
         let counters = Arc::<Counters>::default();

@@ -33,6 +33,8 @@ struct Exchange<'a> {
     subject: Subject,
     /// This end's own when the handshake began.
     incarnation: u64,
+    /// This end's greeting when the handshake began, so that both ends check the same two.
+    greeting: Vec<u8>,
     /// Whether it has come to an end; one that is dropped before has taken too long.
     concluded: bool,
 }
@@ -68,17 +70,19 @@ impl<'a> Exchange<'a> {
         let chain = certificates_of(connection).unwrap_or_default();
         let certificate = chain.first().ok_or(TransportError::NoCertificate)?;
         let (subject, incarnation) = (subject_of(certificate)?, hub.table.incarnation());
-        Ok(Self { hub, connection, subject, incarnation, concluded: false })
+        let greeting = hub.receiver.greeting(&subject.name);
+        Ok(Self { hub, connection, subject, incarnation, greeting, concluded: false })
     }
 
     async fn dial(&self) -> Result<Outcome, Halt> {
         let mut send = self.connection.open_uni().await.map_err(|_| Halt::Gone)?;
         self.say_hello(&mut send, None).await?;
-        let (mut recv, hello) = self.hear_hello().await?;
+        let (mut recv, hello, greeting) = self.hear_hello().await?;
         let peer = self.peer(&hello);
         if peer.name == self.hub.name {
             return Err(Halt::Refuse(self.namesake(&peer)));
         }
+        self.check_greeting(&peer, &greeting)?;
         let number = self.hub.table.birth();
         if self.is_arbiter() {
             let reservation = self.reserve(&peer, &hello)?;
@@ -97,7 +101,7 @@ impl<'a> Exchange<'a> {
     }
 
     async fn accept(&self) -> Result<Outcome, Halt> {
-        let (mut recv, hello) = self.hear_hello().await?;
+        let (mut recv, hello, greeting) = self.hear_hello().await?;
         let peer = self.peer(&hello);
         let mut send = self.connection.open_uni().await.map_err(|_| Halt::Gone)?;
         if peer.name == self.hub.name {
@@ -108,6 +112,12 @@ impl<'a> Exchange<'a> {
                 TransportError::Myself => Halt::Duplicate,
                 error => Halt::Refuse(error),
             });
+        }
+        if let Err(refusal) = self.check_greeting(&peer, &greeting) {
+            // The dialer needs this end's greeting to refuse as well, and then hangs up.
+            self.say_hello(&mut send, None).await?;
+            self.connection.closed().await;
+            return Err(refusal);
         }
         let number = self.hub.table.birth();
         if !self.is_arbiter() {
@@ -128,6 +138,11 @@ impl<'a> Exchange<'a> {
         }
         let link = self.link(peer, &hello, number, (self.incarnation, number))?;
         Ok(Outcome::Open(link, send, recv))
+    }
+
+    fn check_greeting(&self, peer: &Peer, greeting: &[u8]) -> Result<(), Halt> {
+        let checked = self.hub.receiver.check_greeting(peer, self.connection.remote_address(), greeting);
+        checked.map_err(|reason| Halt::Refuse(TransportError::RefusedByPeer(reason)))
     }
 
     /// As the one that is not the arbiter, and keeps no place: refuses who comes too late, at the hello and again at the end, since a later
@@ -187,7 +202,7 @@ impl<'a> Exchange<'a> {
             version: VERSION,
         };
         let mut bytes = vec![Lane::Control.number()];
-        bytes.extend_from_slice(&hello.encode());
+        bytes.extend_from_slice(&hello.encode_with(&self.greeting));
         if let Some(id) = link_id {
             bytes.extend_from_slice(&id.to_le_bytes());
         }
@@ -195,7 +210,7 @@ impl<'a> Exchange<'a> {
     }
 
     /// The peer's first stream is its control stream.
-    async fn hear_hello(&self) -> Result<(RecvStream, Hello), Halt> {
+    async fn hear_hello(&self) -> Result<(RecvStream, Hello, Vec<u8>), Halt> {
         let mut stream = self.connection.accept_uni().await.map_err(|_| Halt::Gone)?;
         let mut kind = [0];
         stream.read_exact(&mut kind).await.map_err(HelloError::Stream)?;
@@ -203,8 +218,8 @@ impl<'a> Exchange<'a> {
             let error = TransportError::Handshake("the first stream is not the control lane".to_owned());
             return Err(Halt::Refuse(error));
         }
-        let hello = Hello::read(&mut stream).await?;
-        Ok((stream, hello))
+        let (hello, greeting) = Hello::read(&mut stream).await?;
+        Ok((stream, hello, greeting))
     }
 
     fn peer(&self, hello: &Hello) -> Peer {

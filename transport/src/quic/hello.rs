@@ -23,6 +23,8 @@ const HEAD: usize = MAGIC.len() + 2 + 2;
 const BODY: usize = 8 + 4 + 8 + 8 + 2;
 /// Later versions may say more; this much is skipped.
 const BODY_MAX: usize = 1024;
+/// Maximum length of the receiver's greeting, which follows those fields after its own length.
+const GREETING_MAX: usize = 900;
 
 /// What each end says about itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,14 +62,27 @@ impl Hello {
         bytes
     }
 
-    /// Reads a hello; the version is looked at before anything that depends on it.
-    pub(crate) async fn read(stream: &mut RecvStream) -> Result<Self, HelloError> {
+    /// The hello with a greeting, which earlier versions skip.
+    pub(crate) fn encode_with(&self, greeting: &[u8]) -> Vec<u8> {
+        let mut bytes = self.encode();
+        if (1..=GREETING_MAX).contains(&greeting.len()) {
+            let body = (BODY + 2 + greeting.len()) as u16;
+            bytes[HEAD - 2..HEAD].copy_from_slice(&body.to_le_bytes());
+            bytes.extend_from_slice(&(greeting.len() as u16).to_le_bytes());
+            bytes.extend_from_slice(greeting);
+        }
+        bytes
+    }
+
+    /// Reads a hello and its greeting; the version is looked at before anything that depends on it.
+    pub(crate) async fn read(stream: &mut RecvStream) -> Result<(Self, Vec<u8>), HelloError> {
         let mut head = [0; HEAD];
         stream.read_exact(&mut head).await.map_err(HelloError::Stream)?;
         let (version, length) = Self::check(&head).map_err(HelloError::Refused)?;
         let mut body = [0; BODY_MAX];
         stream.read_exact(&mut body[..length]).await.map_err(HelloError::Stream)?;
-        Self::decode(version, &body).map_err(HelloError::Refused)
+        let hello = Self::decode(version, &body).map_err(HelloError::Refused)?;
+        Ok((hello, greeting(&body[BODY..length]).to_vec()))
     }
 
     /// Reads a hello and tells how long it is; `None` when it is not whole.
@@ -119,6 +134,12 @@ impl Hello {
     }
 }
 
+/// The greeting at the start of what follows a hello's fields. Empty if there is no whole one.
+fn greeting(rest: &[u8]) -> &[u8] {
+    let Some((length, rest)) = rest.split_first_chunk() else { return &[] };
+    rest.get(..usize::from(u16::from_le_bytes(*length))).unwrap_or_default()
+}
+
 /// Reads the number that the arbiter gave the link.
 pub(crate) async fn read_link_id(stream: &mut RecvStream) -> Result<u64, HelloError> {
     let mut bytes = [0; 8];
@@ -145,6 +166,16 @@ mod tests {
         longer[MAGIC.len() + 2] += 3;
         longer.extend_from_slice(&[1, 2, 3]);
         assert_eq!(read(&longer), Ok(HELLO));
+    }
+
+    #[test]
+    fn a_greeting_follows_the_fields_and_is_read_whole_or_not_at_all() {
+        let bytes = HELLO.encode_with(&[7; GREETING_MAX]);
+        assert_eq!(read(&bytes), Ok(HELLO));
+        assert_eq!(greeting(&bytes[HEAD + BODY..]), [7; GREETING_MAX]);
+        assert!(greeting(&bytes[HEAD + BODY..bytes.len() - 1]).is_empty());
+        assert_eq!(HELLO.encode_with(&[]), HELLO.encode());
+        assert_eq!(HELLO.encode_with(&[7; GREETING_MAX + 1]), HELLO.encode());
     }
 
     #[test]
