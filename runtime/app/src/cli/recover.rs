@@ -20,6 +20,9 @@ use crate::cli::table::{Align, Table};
 /// The store of registers that every cluster has.
 pub(crate) const STORE: &str = "default";
 
+/// What a node may keep beside its maps and the registers of [`STORE`].
+const LEFT_OUT: [&str; 3] = ["entities", "other stores of registers", "other replicated services"];
+
 /// Makes one surviving node the only voter, after most voters were lost for good.
 ///
 /// Stop the node first, and copy its directory if you may want to go back. The command shows what the node has and what may be
@@ -171,6 +174,8 @@ impl Plan<'_> {
              If another voter still has its disk, run this command there too. Go on where the term is highest, and of those the last index.\n\
              There is no way back but a copy of the directory: cp -a {directory} {directory}.before\n"
         );
+        let _ =
+            writeln!(text, "Not recovered: {}. They stop answering or lose their data.", LEFT_OUT.join(", "));
         if maps.iter().any(|map| map.may_lack_the_end) {
             let _ = writeln!(
                 text,
@@ -208,7 +213,7 @@ impl Plan<'_> {
         }
         let _ = writeln!(
             text,
-            "\nNever start the other voters on their old directories. Together they are the old cluster again, and take writes that {node} never gets."
+            "\nDo not start the other voters on their old directories. They stop when they reach {node}, but until then they take writes that {node} never gets."
         );
         text
     }
@@ -236,6 +241,7 @@ impl Plan<'_> {
             "node": self.node.node.as_str(),
             "directory": self.directory,
             "maps": self.maps.iter().map(map).collect::<Vec<_>>(),
+            "left_out": LEFT_OUT,
         })
     }
 }

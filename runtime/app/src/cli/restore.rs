@@ -10,7 +10,7 @@ use indicatif::{ProgressBar, ProgressBarIter};
 use synod::node::{KV, NodeConfig};
 use synod::storage::{BackupHeader, BackupReader};
 
-use crate::cli::backup::{bar, described, reading};
+use crate::cli::backup::{bar, described, left_out, reading};
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json};
 
@@ -157,10 +157,15 @@ fn tell(form: Form, header: &BackupHeader, nodes: &[NodeConfig]) -> Result<(), F
             for node in nodes {
                 text.push_str(&format!("  {}  {}\n", node.node, node.directory.display()));
             }
+            text.push_str(&format!(
+                "Not restored: {}.\nThe new cluster begins without them, and versions of registers begin at 1 again.\n",
+                left_out(header).join(", ")
+            ));
             print(text)
         }
         Form::Programs => print_json(&serde_json::json!({
             "service": header.service, "index": header.index.0, "from": header.cluster, "nodes": names,
+            "left_out": left_out(header),
         })),
     }
 }

@@ -7,5 +7,5 @@ mod target;
 
 pub use copy::{bar, reading};
 pub use options::BackupOptions;
-pub(crate) use report::described;
+pub(crate) use report::{described, left_out};
 pub use target::Target;
