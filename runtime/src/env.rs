@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use synod_protocols::{Incarnation, Timestamp};
 use synod_transport::{PeerName, Receiver, Role, Transport};
+use tokio::sync::oneshot;
 
 use crate::storage::{Disk, Worker};
 
@@ -26,6 +27,21 @@ pub struct Env {
     pub network: Arc<dyn Network>,
     /// What the node keeps; `None` for a node that keeps nothing.
     pub disk: Option<Arc<dyn Disk>>,
+}
+
+impl Env {
+    /// Runs a blocking job on the disk, on a worker of its own. `None` without a disk.
+    pub(crate) async fn on_disk<T: Send + 'static>(
+        &self,
+        name: &str,
+        job: impl FnOnce(&dyn Disk) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<Option<T>> {
+        let Some(disk) = self.disk.clone() else { return Ok(None) };
+        let (worker, (sender, done)) = (self.spawner.worker(name)?, oneshot::channel());
+        // The caller may have stopped waiting.
+        worker.submit(Box::new(move || drop(sender.send(job(&*disk)))));
+        done.await.map_err(|_| io::Error::other("the disk worker stopped"))?.map(Some)
+    }
 }
 
 /// Time as the node sees it.

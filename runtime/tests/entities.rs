@@ -2,7 +2,7 @@
 
 mod copies;
 mod keeping;
-mod ledger;
+pub(crate) mod ledger;
 mod limits;
 mod moving;
 mod order;

@@ -8,6 +8,7 @@ mod groups;
 mod lifetime;
 mod local_cache;
 mod nodes;
+mod operator;
 mod ownership;
 mod quic_nodes;
 mod readback;

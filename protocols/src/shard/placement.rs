@@ -50,7 +50,7 @@ pub struct ShardPlace {
     pub replicas: Vec<ShardReplica>,
     /// Grows whenever the shard is to have other voters. Zero while it is where it was founded.
     pub epoch: u64,
-    /// Whether a move has ended. Until then the shard may never have had a leader.
+    /// Whether the shard is known to have had a leader, because a move has ended or its leader said so. Empty replicas do not found it then.
     pub has_moved: bool,
     /// Why it moves, while it does.
     pub moving: Option<MoveReason>,

@@ -5,7 +5,8 @@ use std::thread;
 
 use clap::Args;
 use serde::Serialize;
-use synod_gateway::{Role, Status, Uncounted};
+use synod::node::Problem;
+use synod_gateway::{Role, Status, StatusReport, Uncounted};
 use ureq::Agent;
 
 use crate::client::{Connection, Endpoint, Path, Request, Whose, attempt};
@@ -17,7 +18,8 @@ use crate::table::{Align, Table, printable};
 ///
 /// Asks the nodes in --addr, and other members whose HTTP address these nodes know.
 ///
-/// Exits with 1 if a member does not answer or lost its disk, if there is no leader, or if the leader's disk is full.
+/// Exits with 1 if a member does not answer or lost its disk, if there is no leader, if the leader's disk is full, if nodes
+/// belong to different clusters, or if a service of a node reports a problem.
 #[derive(Args, Debug)]
 pub(crate) struct StatusCommand {
     #[command(flatten)]
@@ -31,9 +33,16 @@ pub(crate) struct StatusCommand {
 struct Answered {
     address: Endpoint,
     #[serde(skip_serializing_if = "Option::is_none")]
-    status: Option<Status>,
+    status: Option<StatusReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
+}
+
+impl Answered {
+    /// How the node's map stands, if the node answered.
+    fn map(&self) -> Option<&Status> {
+        self.status.as_ref().map(|report| &report.status)
+    }
 }
 
 impl StatusCommand {
@@ -77,7 +86,7 @@ pub(crate) fn ask_uncounted(connection: &Connection) -> Result<Vec<Uncounted>, F
 
 /// Who counts for nothing by the word of the newest leader, or by its own.
 fn uncounted(answers: &[Answered]) -> Vec<Uncounted> {
-    let told = answers.iter().flat_map(|answer| &answer.status).flat_map(|status| &status.uncounted);
+    let told = answers.iter().flat_map(Answered::map).flat_map(|status| &status.uncounted);
     let led = leader(answers).into_iter().flat_map(|leader| &leader.uncounted);
     let each: BTreeMap<&str, &Uncounted> = told.chain(led).map(|it| (it.member.as_str(), it)).collect();
     each.into_values().cloned().collect()
@@ -103,7 +112,7 @@ fn ask(agent: &Agent, endpoint: &Endpoint) -> Answered {
     let status = attempt(agent, endpoint, &Request::read(Path::new("/status")), &[])
         .map_err(|none| none.reason)
         .and_then(|answer| match answer.status {
-            200 => serde_json::from_slice::<Status>(&answer.body).map_err(|error| error.to_string()),
+            200 => serde_json::from_slice::<StatusReport>(&answer.body).map_err(|error| error.to_string()),
             status => Err(format!("status {status}: {}", answer.error())),
         });
     let address = endpoint.clone();
@@ -115,9 +124,8 @@ fn ask(agent: &Agent, endpoint: &Endpoint) -> Answered {
 
 /// Where members listen that nobody asked yet; they are reached as the node is that told of them.
 fn unasked(answers: &[Answered]) -> Vec<Endpoint> {
-    let known =
-        |peer: &str| answers.iter().flat_map(|answer| &answer.status).any(|status| status.node == peer);
-    let told = answers.iter().filter_map(|answer| Some((&answer.address, answer.status.as_ref()?)));
+    let known = |peer: &str| answers.iter().flat_map(Answered::map).any(|status| status.node == peer);
+    let told = answers.iter().filter_map(|answer| Some((&answer.address, answer.map()?)));
     let others: BTreeMap<&str, Endpoint> = told
         .flat_map(|(teller, status)| status.links.iter().map(move |link| (teller, link)))
         .filter(|(_, link)| !known(&link.peer))
@@ -142,7 +150,7 @@ fn text(answers: &[Answered]) -> String {
     ]);
     let mut silences = String::new();
     for Answered { address, status, error } in answers {
-        let Some(status) = status else {
+        let Some(StatusReport { status, .. }) = status else {
             let mut row = vec!["?".to_owned(), address.to_string(), "-".to_owned(), "silent".to_owned()];
             row.resize(10, "-".to_owned());
             table.row(row);
@@ -169,7 +177,7 @@ fn text(answers: &[Answered]) -> String {
 /// What operators have to see to, a line each.
 fn troubles(answers: &[Answered]) -> String {
     let mut troubles = String::new();
-    for status in answers.iter().flat_map(|answer| &answer.status) {
+    for status in answers.iter().flat_map(Answered::map) {
         if status.disk_full {
             let effect = without_room(part(status, answers));
             troubles.push_str(&format!("{}: the disk is full: {effect}\n", status.node));
@@ -178,7 +186,27 @@ fn troubles(answers: &[Answered]) -> String {
             troubles.push_str(&format!("{}: a damaged log is kept in {}\n", status.node, printable(aside)));
         }
     }
-    troubles
+    let problems = problems(answers)
+        .map(|(node, problem)| format!("{}: {}\n", printable(node), printable(&problem.text)));
+    troubles + &problems.collect::<String>()
+}
+
+/// The problems that the nodes report, each with its node.
+fn problems(answers: &[Answered]) -> impl Iterator<Item = (&str, &Problem)> {
+    let reports = answers.iter().flat_map(|answer| &answer.status);
+    reports.flat_map(|report| report.problems.iter().map(|problem| (report.status.node.as_str(), problem)))
+}
+
+/// Names two nodes that belong to different clusters, if there are any.
+fn two_clusters(answers: &[Answered]) -> Option<String> {
+    let reports = answers.iter().flat_map(|answer| &answer.status);
+    let mut known = reports.filter_map(|report| Some((&report.status.node, report.identity.as_ref()?)));
+    let (one, first) = known.next()?;
+    let (other, second) = known.find(|(_, identity)| *identity != first)?;
+    Some(
+        printable(&format!("{one} belongs to cluster {first}, but {other} belongs to cluster {second}"))
+            .to_string(),
+    )
 }
 
 /// What follows from a full disk, by the part that the node plays.
@@ -204,20 +232,26 @@ fn is_outside(node: &str, answers: &[Answered]) -> bool {
 
 /// The newest leader.
 fn leader(answers: &[Answered]) -> Option<&Status> {
-    let leaders =
-        answers.iter().flat_map(|answer| &answer.status).filter(|status| status.role == Role::Leader);
+    let leaders = answers.iter().flat_map(Answered::map).filter(|status| status.role == Role::Leader);
     leaders.max_by_key(|leader| leader.term)
 }
 
 /// Who is known to listen at an address.
 fn listener<'a>(address: &Endpoint, answers: &'a [Answered]) -> Option<&'a str> {
-    let links = answers.iter().flat_map(|answer| &answer.status).flat_map(|status| &status.links);
+    let links = answers.iter().flat_map(Answered::map).flat_map(|status| &status.links);
     let listens = |http: &str| http.parse().is_ok_and(|known: Endpoint| known.is_at(address));
     links.filter(|link| link.http.as_deref().is_some_and(listens)).map(|link| link.peer.as_str()).next()
 }
 
 /// What is wrong with the cluster, as far as was asked. Who is no member may be silent and alone.
 fn complaint(answers: &[Answered]) -> Option<String> {
+    two_clusters(answers).or_else(|| complaint_of_map(answers)).or_else(|| {
+        let (node, problem) = problems(answers).next()?;
+        Some(format!("{} has a problem with its {}", printable(node), printable(&problem.service)))
+    })
+}
+
+fn complaint_of_map(answers: &[Answered]) -> Option<String> {
     let is_missed = |answer: &&Answered| {
         !listener(&answer.address, answers).is_some_and(|node| is_outside(node, answers))
     };
@@ -230,7 +264,7 @@ fn complaint(answers: &[Answered]) -> Option<String> {
     if !silent.is_empty() {
         return Some(format!("no status from {}", silent.join(", ")));
     }
-    let standing = || answers.iter().flat_map(|answer| &answer.status);
+    let standing = || answers.iter().flat_map(Answered::map);
     let Some(alone) =
         standing().find(|status| status.leader.is_none() && part(status, answers) != Role::Outsider)
     else {
@@ -275,7 +309,7 @@ mod tests {
             uptime_ms: 61_500,
             links: links.iter().map(link).collect(),
         };
-        Answered { address: "127.0.0.1:8080".parse().unwrap(), status: Some(status), error: None }
+        Answered { address: "127.0.0.1:8080".parse().unwrap(), status: Some(status.into()), error: None }
     }
 
     #[test]
@@ -297,33 +331,52 @@ mod tests {
     #[test]
     fn who_was_removed_is_an_outsider_also_when_nobody_told_it() {
         let (mut leader, removed) = (answered("node-1", Some("node-1"), &[]), answered("node-2", None, &[]));
-        let of = |answers: &[Answered]| part(answers[1].status.as_ref().unwrap(), answers);
+        let of = |answers: &[Answered]| part(answers[1].map().unwrap(), answers);
         assert_eq!(of(&[leader.clone(), removed.clone()]), Role::Follower, "nobody leads who would know");
-        let status = leader.status.as_mut().unwrap();
+        let status = &mut leader.status.as_mut().unwrap().status;
         status.role = Role::Leader;
         assert_eq!(of(&[leader.clone(), removed.clone()]), Role::Outsider);
-        leader.status.as_mut().unwrap().members.push("node-2".into());
+        leader.status.as_mut().unwrap().status.members.push("node-2".into());
         assert_eq!(of(&[leader, removed]), Role::Follower);
     }
 
     #[test]
     fn who_is_no_member_may_be_silent_and_know_no_leader() {
         let mut leader = answered("node-1", Some("node-1"), &[("node-2", Some("127.0.0.1:9"))]);
-        leader.status.as_mut().unwrap().role = Role::Leader;
+        leader.status.as_mut().unwrap().status.role = Role::Leader;
         let address = "127.0.0.1:9".parse().unwrap();
         let ended = Answered { address, status: None, error: Some("refused".into()) };
         for removed in [answered("node-2", None, &[]), ended] {
             assert_eq!(complaint(&[leader.clone(), removed.clone()]), None);
             let mut leader = leader.clone();
-            leader.status.as_mut().unwrap().members.push("node-2".into());
+            leader.status.as_mut().unwrap().status.members.push("node-2".into());
             assert!(complaint(&[leader, removed]).is_some());
         }
     }
 
     #[test]
+    fn two_clusters_and_problems_of_services_need_an_operator() {
+        let of = |node, identity: Option<&str>| {
+            let mut answer = answered(node, Some("node-1"), &[]);
+            answer.status.as_mut().unwrap().identity = identity.map(str::to_owned);
+            answer
+        };
+        let mut answers = vec![of("node-1", Some("aa")), of("node-2", None), of("node-3", Some("aa"))];
+        assert_eq!(complaint(&answers), None, "an earlier version has no identity");
+        answers[1].status.as_mut().unwrap().problems.push(Problem::new("shards", "3 have no host"));
+        assert_eq!(complaint(&answers).unwrap(), "node-2 has a problem with its shards");
+        assert!(text(&answers).ends_with("node-2: 3 have no host\n"));
+        answers.push(of("node-4", Some("bb")));
+        assert_eq!(
+            complaint(&answers).unwrap(),
+            "node-1 belongs to cluster aa, but node-4 belongs to cluster bb"
+        );
+    }
+
+    #[test]
     fn full_disks_and_damaged_logs_are_told() {
         let mut full = answered("node-1", None, &[]);
-        let status = full.status.as_mut().unwrap();
+        let status = &mut full.status.as_mut().unwrap().status;
         (status.disk_full, status.set_aside) = (true, vec!["data/log.damaged".into()]);
         let text = text(std::slice::from_ref(&full));
         assert!(text.contains("node-1: the disk is full") && text.contains("data/log.damaged"), "{text}");
@@ -338,10 +391,10 @@ mod tests {
             mend: Some("synod member replace node-3".into()),
         };
         let mut leader = answered("node-1", Some("node-1"), &[]);
-        let status = leader.status.as_mut().unwrap();
+        let status = &mut leader.status.as_mut().unwrap().status;
         (status.role, status.uncounted) = (Role::Leader, vec![lost("has no vote")]);
         let mut other = answered("node-3", Some("node-1"), &[]);
-        other.status.as_mut().unwrap().uncounted = vec![lost("has lost something")];
+        other.status.as_mut().unwrap().status.uncounted = vec![lost("has lost something")];
         let answers = [leader, other.clone()];
         assert_eq!(
             mends(&uncounted(&answers), " --addr 127.0.0.1:8081"),
@@ -354,14 +407,14 @@ mod tests {
     #[test]
     fn a_leader_without_room_is_what_is_wrong_with_the_cluster() {
         let mut leader = answered("node-1", Some("node-1"), &[]);
-        let status = leader.status.as_mut().unwrap();
+        let status = &mut leader.status.as_mut().unwrap().status;
         (status.role, status.disk_full) = (Role::Leader, true);
         let told = text(std::slice::from_ref(&leader));
         assert!(told.contains("no writes until most"), "{told}");
         let complaint = complaint(&[leader]).unwrap();
         assert_eq!(complaint, "node-1 leads and its disk is full: the cluster takes no writes");
         let mut follower = answered("node-2", Some("node-1"), &[]);
-        follower.status.as_mut().unwrap().disk_full = true;
+        follower.status.as_mut().unwrap().status.disk_full = true;
         assert_eq!(super::complaint(&[follower]), None, "the others take writes");
     }
 

@@ -8,13 +8,14 @@ use std::time::Duration;
 use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
+use synod::node::Problem;
 use synod::services::kv::Consistency;
 
 use crate::fault::Fault;
 use crate::gate::Gate;
 use crate::patience::Patience;
 use crate::query::Query;
-use crate::status::Role;
+use crate::status::{Role, StatusReport};
 
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -27,13 +28,16 @@ pub(crate) async fn healthz() -> HttpResponse {
 /// How long one probe waits for a node that catches up.
 const PROOF: Duration = Duration::from_secs(1);
 
-/// `GET /readyz`: the node knows a leader and has applied what was committed when it first asked that one. What the node itself knows to
+/// `GET /readyz`: all services are ready. The node knows a leader and has applied what was committed when it first asked that one. What the node itself knows to
 /// be committed says little: one that was away for long has no more than it had, and a snapshot before it.
 pub(crate) async fn readyz(gate: Data<Gate>) -> Result<HttpResponse, Fault> {
     let patience = Patience::new(gate.config.timeout);
     let status = patience.wait(gate.first.status()).await?.map_err(Fault::NotReady)?;
     if gate.stopping.has_begun() {
         return Err(Fault::NotReady("the node shuts down".to_owned()));
+    }
+    if let Some(node) = gate.first.node() {
+        node.readiness().await.map_err(|problem| Fault::NotReady(problem.text))?;
     }
     if status.role == Role::Outsider && !is_voter(&gate, &status.node).await {
         // It holds nothing, and serves requests by asking the others.
@@ -67,7 +71,15 @@ pub(crate) async fn status(request: HttpRequest, gate: Data<Gate>) -> Result<Htt
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let service = gate.service(&request, patience).await?;
     let status = patience.wait(service.status()).await?.map_err(Fault::NotReady)?;
-    Ok(HttpResponse::Ok().json(status))
+    let identity = gate.first.node().and_then(|node| node.cluster().ok()?.identity());
+    Ok(HttpResponse::Ok().json(StatusReport { status, identity, problems: problems(&gate).await }))
+}
+
+async fn problems(gate: &Gate) -> Vec<Problem> {
+    match gate.first.node() {
+        Some(node) => node.problems().await,
+        None => Vec::new(),
+    }
 }
 
 /// `GET /metrics` in the Prometheus text format, or as OpenMetrics for those who ask for it.

@@ -64,6 +64,6 @@ pub use roster::{Leads, Members, MembersChanged, Roster, SnapshotTaken};
 pub use server::{Gateway, GatewayError};
 pub use service::{Answer, Backup, Map, Service, Unchanged};
 pub use shards::{Shard, Shards};
-pub use status::{Link, Role, Status, Uncounted};
+pub use status::{Link, Role, Status, StatusReport, Uncounted};
 pub use tls::TlsError;
 pub use txn::{Condition, Found, Step, StepResult, Transacted, Transaction};

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::{FutureExt, StreamExt, stream};
 use synod::address::node_id;
-use synod::node::{Founders, GroupError, Groups, Listed};
+use synod::node::{Founders, GroupError, Groups, Listed, Node};
 use synod::protocols::roll::Roll;
 use synod::protocols::{LogIndex, NodeId};
 use synod::services;
@@ -321,6 +321,10 @@ impl Service for Member {
 
     fn metrics(&self) -> &Metrics {
         &self.metrics
+    }
+
+    fn node(&self) -> Option<Node> {
+        self.members.node()
     }
 }
 

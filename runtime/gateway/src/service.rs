@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::LocalBoxStream;
 use futures_util::{FutureExt, StreamExt};
-use synod::node::{Founders, GroupError, Listed};
+use synod::node::{Founders, GroupError, Listed, Node};
 use synod::protocols::{LogIndex, NodeId};
 use synod::services::entities::Entities;
 use synod::services::kv::{
@@ -108,6 +108,11 @@ pub trait Service: Send + Sync + 'static {
 
     /// Where the gateway counts, and what `/metrics` prints.
     fn metrics(&self) -> &Metrics;
+
+    /// The node itself, whose services report their problems to `/readyz` and `/status`.
+    fn node(&self) -> Option<Node> {
+        None
+    }
 }
 
 /// A change of members or of the leader that was refused or cut short, told by the names of nodes.

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
+use synod::node::Problem;
 
 /// A node at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +39,27 @@ pub struct Status {
     pub uptime_ms: u64,
     /// One for each other member, in the order of their names.
     pub links: Vec<Link>,
+}
+
+/// The body of `/status`: how a node's map stands, and how the node stands as a whole.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StatusReport {
+    /// The map.
+    #[serde(flatten)]
+    pub status: Status,
+    /// The identity of the node's cluster. `None` until the node knows it, and in earlier versions.
+    #[serde(default)]
+    pub identity: Option<String>,
+    /// What is wrong with the node's services.
+    #[serde(default)]
+    pub problems: Vec<Problem>,
+}
+
+impl From<Status> for StatusReport {
+    fn from(status: Status) -> Self {
+        Self { status, identity: None, problems: Vec::new() }
+    }
 }
 
 /// A member that is there and counts for nothing: without it, the group has one node less to lose.

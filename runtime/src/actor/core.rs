@@ -26,7 +26,7 @@ use super::postman::PostOffice;
 use super::registry::{Registry, Watcher};
 use super::settings::Settings;
 use super::terminated::{Reason, Terminated};
-use crate::cluster::{Links, SendError, Session, Unsent, put};
+use crate::cluster::{Admission, Greetings, Links, Origin, SendError, Session, Unsent, put};
 use crate::error::{AskError, Cause};
 use crate::telemetry::{Counter, CounterFamily, Gauge};
 use crate::wire::{Gathered, Head, encode_body};
@@ -42,6 +42,7 @@ pub(crate) struct Core {
     pub(crate) catalogue: Catalogue,
     pub(crate) bonds: Bonds,
     pub(crate) links: Arc<Links>,
+    pub(crate) greetings: Arc<Greetings>,
     /// When the deadlines of asks to actors of this node pass.
     pub(crate) patience: Patience,
     /// Told when a request with an earlier deadline than all others was entered, and at shutdown.
@@ -96,7 +97,7 @@ impl Counters {
 }
 
 impl Core {
-    pub(crate) fn new(settings: Settings, me: Weak<Self>) -> Self {
+    pub(crate) fn new(settings: Settings, origin: Origin, me: Weak<Self>) -> Self {
         let metrics = &settings.metrics;
         let counters = Counters {
             dead_letters: metrics
@@ -134,6 +135,7 @@ impl Core {
         }
         Self {
             me,
+            greetings: Arc::new(Greetings::new(Admission::new(settings.name.clone(), origin))),
             present: Present::new(settings.incarnation.0),
             settings,
             registry: Registry::default(),

@@ -22,6 +22,7 @@ mod entity;
 mod factory;
 mod farewell;
 mod feed;
+mod greeting;
 mod incarnation;
 mod interface;
 mod invocation;

@@ -11,19 +11,20 @@ use synod_transport::{BulkSender, Lane, LinkError};
 
 use super::core::Core;
 use super::whereabouts;
-use crate::address::ProtocolId;
-use crate::cluster::{Courier, Encode, Inbox, Links, Session, Spoken};
+use crate::address::{MachineId, ProtocolId, node_id};
+use crate::cluster::{Courier, Encode, Greetings, Inbox, Links, Session, Spoken};
 use crate::wire::{Form, Head, Manifest, encode_body};
 
 /// The courier of one actor system, which it does not keep alive.
 pub(crate) struct Post {
     links: Arc<Links>,
+    greetings: Arc<Greetings>,
     core: Weak<Core>,
 }
 
 impl Post {
     pub(crate) fn of(core: &Arc<Core>) -> Self {
-        Self { links: core.links.clone(), core: Arc::downgrade(core) }
+        Self { links: core.links.clone(), greetings: core.greetings.clone(), core: Arc::downgrade(core) }
     }
 
     /// The link to a member, and the form in which it reads the protocol. A member that nobody has told this node of is looked for.
@@ -84,6 +85,14 @@ impl Courier for Post {
 
     fn name_of(&self, peer: NodeId) -> String {
         self.links.name_of(peer).map_or_else(|| peer.to_string(), |name| name.to_string())
+    }
+
+    fn holds_back(&self, from: NodeId, machine: MachineId) -> bool {
+        self.greetings.may_hold_back(machine) && {
+            let linked = self.links.member_peers();
+            let sender = linked.iter().find(|peer| node_id(&peer.name) == from);
+            sender.is_none_or(|sender| self.greetings.with(|admission| admission.holds_back(sender, &linked)))
+        }
     }
 
     fn subscribe(&self, protocol: Spoken, inbox: Arc<dyn Inbox>) {

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use synod_protocols::{NodeId, Protocol, SessionId};
 use synod_transport::{BulkReceiver, BulkSender, LinkError};
 
-use crate::address::ProtocolId;
+use crate::address::{MachineId, ProtocolId};
 use crate::wire::{Form, Shape, traced};
 
 /// Writes the body of a frame in the form that the peer reads. It may be called again.
@@ -44,6 +44,11 @@ pub trait Courier: Send + Sync + 'static {
     /// What people call a peer: its name, or its number while it was never linked.
     fn name_of(&self, peer: NodeId) -> String {
         peer.to_string()
+    }
+
+    /// Whether the driver has to drop a message that arrived for a machine that keeps records. Founders of a cluster wait for each other in this way.
+    fn holds_back(&self, _from: NodeId, _machine: MachineId) -> bool {
+        false
     }
 
     /// Lets `inbox` hear what arrives for a protocol, beginning with the connections that are up already, and tells the peers which

@@ -254,6 +254,11 @@ impl Links {
         state.sessions.values().filter(up).cloned().collect()
     }
 
+    /// The processes at the other ends of those links.
+    pub(crate) fn member_peers(&self) -> Vec<Peer> {
+        self.members().iter().map(|session| session.peer().clone()).collect()
+    }
+
     /// The members that are dialled or linked, and whether a connection to each is up.
     pub(crate) fn peers(&self) -> BTreeMap<PeerName, bool> {
         let state = self.state.read();

@@ -2,6 +2,7 @@
 //!
 //! Knows neither actors nor machines. The transport carries the bytes; `inbound` hands over what arrives.
 
+mod admission;
 mod answer;
 mod arrivals;
 mod cancelled;
@@ -9,6 +10,8 @@ mod courier;
 mod flow;
 mod framed;
 mod graves;
+mod greetings;
+mod identity;
 mod line;
 mod links;
 mod manifests;
@@ -24,11 +27,14 @@ mod view;
 mod waiting;
 mod way;
 
+pub(crate) use admission::{Admission, Eviction, Origin};
 pub(crate) use answer::{Answer, Body};
 pub(crate) use arrivals::{Opened, Taken};
 pub use courier::{Courier, Encode, Inbox, Spoken};
 pub(crate) use flow::Flow;
 pub(crate) use framed::{put, put_value};
+pub(crate) use greetings::Greetings;
+pub(crate) use identity::{ClusterIdentity, GREETING_BYTES_MAX, GREETINGS};
 pub(crate) use line::Line;
 pub(crate) use links::Links;
 pub(crate) use manifests::Agreement;

@@ -55,6 +55,11 @@ impl<P: Protocol> Links<P> {
         self.courier.name_of(peer)
     }
 
+    /// Whether a message that arrived has to be dropped.
+    pub(crate) fn holds_back(&self, from: NodeId, machine: MachineId) -> bool {
+        self.courier.holds_back(from, machine)
+    }
+
     /// Lets a message go with this turn's frame.
     pub(crate) fn send(&mut self, to: NodeId, machine: MachineId, message: P::Message) {
         self.outgoing.entry(to).or_default().push((machine, message));

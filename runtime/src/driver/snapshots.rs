@@ -256,7 +256,7 @@ impl<P: Protocol> Driver<P> {
                     | ThawFault::Application(_) => {}
                     ThawFault::Snapshot(fault) => self.store.give_up(StoreFailure::Replica {
                         name: hosted.name.to_string(),
-                        reason: fault.to_string(),
+                        reason: format!("could not install a snapshot and has stopped: {fault}"),
                     }),
                 }
                 self.fail(now, machine);

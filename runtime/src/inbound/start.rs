@@ -8,6 +8,7 @@ use synod_transport::Transport;
 use super::sweeper::sweep;
 use super::switchboard::Switchboard;
 use crate::actor::{ActorSystem, Core, Settings};
+use crate::cluster::Origin;
 use crate::env::{Env, NetworkError, Open};
 
 /// Why an actor system did not start; nothing runs.
@@ -27,10 +28,15 @@ impl ActorSystem {
     /// # Errors
     /// [`SystemError`]; nothing runs then.
     pub fn start(settings: Settings) -> Result<Self, SystemError> {
+        Self::start_from(settings, Origin::default())
+    }
+
+    /// The same for a node that may belong to a cluster already.
+    pub(crate) fn start_from(settings: Settings, origin: Origin) -> Result<Self, SystemError> {
         if cfg!(panic = "abort") {
             return Err(SystemError::PanicAborts);
         }
-        let core = Arc::new_cyclic(|core| Core::new(settings, core.clone()));
+        let core = Arc::new_cyclic(|core| Core::new(settings, origin, core.clone()));
         let request = Open {
             name: core.settings.name.clone(),
             cluster: core.settings.cluster.clone(),

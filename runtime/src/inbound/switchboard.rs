@@ -4,6 +4,7 @@
 //! What it cannot read is counted and passed over; nothing a peer sends makes it panic.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -24,7 +25,7 @@ use super::pieces::{Peeked, Piece, Pieces};
 use super::unpacking::{answered, collect, dead_letter, inner_head, let_go, place, sort, turn_away};
 use crate::actor::{Core, Reason, Terminated, Watcher, answer_lookup, enter_watch, leave_watch};
 use crate::address::ProtocolId;
-use crate::cluster::{Inbox, Links, Quarantine, Session};
+use crate::cluster::{GREETINGS, Inbox, Links, Quarantine, Session};
 use crate::error::{AskError, Cause, Outcome};
 use crate::wire::{Head, MANIFEST_BYTES_MAX, Manifest, Row, decode, encode_body};
 
@@ -73,6 +74,8 @@ impl Receiver for Switchboard {
         if core.links.is_quarantined(peer) {
             core.warn_of(&peer.name, peer.incarnation);
         }
+        // The greeting may have changed since the hello.
+        core.greet(&session);
         for manifest in core.catalogue.manifests() {
             core.send(session.clone(), Lane::Control, Head::Announce, encode_body(&manifest));
         }
@@ -196,6 +199,16 @@ impl Receiver for Switchboard {
         if self.told.lock().missed.clear(&dialled(&address.endpoint, address.name.as_ref())) {
             tracing::info!(node = %core.name(), %peer, address = address.endpoint, "reached the peer");
         }
+    }
+
+    fn greeting(&self, peer: &PeerName) -> Vec<u8> {
+        let member = self.core.upgrade().filter(|core| core.settings.role == Role::Member);
+        member.map(|core| core.greetings.for_peer(peer).to_vec()).unwrap_or_default()
+    }
+
+    fn check_greeting(&self, peer: &Peer, at: SocketAddr, greeting: &[u8]) -> Result<(), String> {
+        let member = self.core.upgrade().filter(|core| core.settings.role == Role::Member);
+        member.map_or(Ok(()), |core| core.greetings.check(core.now(), peer, Some(at), greeting))
     }
 }
 
@@ -321,17 +334,21 @@ fn take(core: &Core, session: &Arc<Session>, peeked: Peeked, mut frame: Bytes, s
         Head::Announce => {
             decode::<Manifest>(&body, MANIFEST_BYTES_MAX).is_ok_and(|manifest| learn(core, session, manifest))
         }
-        Head::Protocol(protocol) => match inbox_of(&core.links, session, protocol) {
-            Some((inbox, carrier)) => {
-                inbox.frame(session.node(), carrier, body);
-                true
-            }
-            None => false,
-        },
+        Head::Protocol(protocol) => take_protocol(core, session, protocol, body),
     };
     if !understood {
         core.hostile(session, "body");
     }
+}
+
+/// Hands a frame to its protocol; `false` when this node has none of that name.
+fn take_protocol(core: &Core, session: &Session, protocol: u64, body: Bytes) -> bool {
+    match inbox_of(&core.links, session, protocol) {
+        Some((inbox, carrier)) => inbox.frame(session.node(), carrier, body),
+        None if ProtocolId(protocol) == ProtocolId::of(GREETINGS) => core.receive_greeting(session, &body),
+        None => return false,
+    }
+    true
 }
 
 fn be_down(core: &Core, session: &Arc<Session>, correlation: u64) -> bool {

@@ -188,6 +188,12 @@ impl Drivers {
         self.store.failed()
     }
 
+    /// Lets [`Drivers::failed`] complete, because the node met another cluster.
+    pub(crate) fn evict(&self, reason: &str) {
+        let (name, reason) = ("this node".to_owned(), format!("has stopped, because {reason}"));
+        self.store.give_up(StoreFailure::Replica { name, reason });
+    }
+
     /// Ends every driver after its writes are durable.
     pub(crate) async fn shutdown(&self) {
         let running: Vec<_> = self.running.lock().values().cloned().collect();

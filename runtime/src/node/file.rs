@@ -197,6 +197,9 @@ struct Kv {
 struct Members {
     voters: Vec<String>,
     witnesses: Vec<String>,
+    /// `NodeConfig` has no field for it. Programs read it as a section.
+    #[serde(rename = "found_with_majority")]
+    _found_with_majority: bool,
 }
 
 #[derive(Deserialize)]

@@ -7,11 +7,13 @@ use std::path::Path;
 use rustix::fs::statvfs;
 
 use crate::cluster::Links;
+use crate::node::health::Problem;
 use crate::telemetry::{Gauge, GaugeFamily, Metrics};
 
 /// The gauges of one node.
 pub(super) struct Gauges {
     peers: GaugeFamily,
+    problems: GaugeFamily,
     free: Gauge,
     size: Gauge,
 }
@@ -20,8 +22,18 @@ impl Gauges {
     pub(super) fn new(metrics: &Metrics) -> Self {
         Self {
             peers: metrics.gauges("synod_peer_linked", "Whether a connection is up, by peer"),
+            problems: metrics.gauges("synod_problems", "Problems that `synod status` lists, by service"),
             free: metrics.gauge("synod_disk_free_bytes", "Room on the file system of the data directory"),
             size: metrics.gauge("synod_disk_size_bytes", "Size of the file system of the data directory"),
+        }
+    }
+
+    /// Shows how many problems each service has. The series `node` is always there.
+    pub(super) fn count(&self, problems: &[Problem]) {
+        self.problems.clear();
+        self.problems.get_or_create(&vec![("service", "node".to_owned())]).set(0);
+        for problem in problems {
+            self.problems.get_or_create(&vec![("service", problem.service.clone())]).inc();
         }
     }
 

@@ -24,6 +24,7 @@ use crate::node::config::RaftConfig;
 use crate::node::drivers::Drivers;
 use crate::node::error::NodeFailure;
 use crate::node::gauges::Gauges;
+use crate::node::health::Problem;
 use crate::node::service::{Service, Services};
 use crate::telemetry::Metrics;
 
@@ -90,8 +91,10 @@ impl Node {
         inner.system.metrics().source(move || {
             let measured = measured.clone();
             Box::pin(async move {
-                if let Some(Inner { gauges, system, drivers, directory, .. }) = measured.upgrade().as_deref()
+                if let Some(Inner { gauges, system, drivers, directory, services, .. }) =
+                    measured.upgrade().as_deref()
                 {
+                    gauges.count(&services.problems().await);
                     gauges.measure(&system.core.links, drivers.is_some().then_some(&**directory));
                 }
             })
@@ -190,6 +193,19 @@ impl Node {
         self.inner.services.find()
     }
 
+    /// Whether all services of this node are ready for requests.
+    ///
+    /// # Errors
+    /// The problem of the first one that is not.
+    pub async fn readiness(&self) -> Result<(), Problem> {
+        self.inner.services.readiness().await
+    }
+
+    /// What is wrong with the services of this node now, in the order in which they were added.
+    pub async fn problems(&self) -> Vec<Problem> {
+        self.inner.services.problems().await
+    }
+
     /// What runs protocols here; `None` on a node without a directory.
     pub(crate) fn drivers(&self) -> Option<&Drivers> {
         self.inner.drivers.as_ref()
@@ -256,7 +272,7 @@ impl Node {
     }
 
     /// Completes when the node can keep nothing any more, for a write or sync of its log has failed, or when a replica could not install
-    /// its leader's snapshot for a fault of the disk and has stopped, or when all replicas have ended by a fault of synod. Whoever runs a process for the node ends it then; the rest of the cluster goes on without it. Never, for a node that keeps nothing.
+    /// its leader's snapshot for a fault of the disk and has stopped, or when all replicas have ended by a fault of synod or because the node met another cluster. Whoever runs a process for the node ends it then; the rest of the cluster goes on without it. Never, for a node that keeps nothing.
     pub fn failed(&self) -> impl Future<Output = NodeFailure> + Send + use<> {
         let directory = self.inner.directory.clone();
         let failed = self.inner.drivers.as_ref().map(Drivers::failed);

@@ -10,6 +10,7 @@ mod file;
 mod founders;
 mod gauges;
 mod handle;
+mod health;
 mod kind;
 mod machine;
 mod overrides;
@@ -37,6 +38,7 @@ pub use config::{
 pub use error::NodeFailure;
 pub use founders::Founders;
 pub use handle::Node;
+pub use health::Problem;
 pub use machine::Machine;
 pub use profile::Profile;
 pub use service::Service;

@@ -9,7 +9,7 @@ use crate::node::config::{ConfigError, Override};
 use crate::node::kind::Kind;
 
 /// Every key there is, but for those that name peers.
-pub(super) const KEYS: [&str; 57] = [
+pub(super) const KEYS: [&str; 58] = [
     "cluster",
     "node",
     "directory",
@@ -39,6 +39,7 @@ pub(super) const KEYS: [&str; 57] = [
     "redis.connections_max",
     "members.voters",
     "members.witnesses",
+    "members.found_with_majority",
     "tls.authority",
     "tls.certificate",
     "tls.key",

@@ -2,9 +2,16 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures_util::future::{BoxFuture, ready};
+use futures_util::future::{BoxFuture, join, join_all, ready};
 use parking_lot::Mutex;
+use tokio::time::timeout;
+
+use crate::node::health::Problem;
+
+/// How long a service may take to report its problems.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Something that a node runs until the node ends. [`Node::add_service`](crate::Node::add_service) takes it, and
 /// [`Node::service`](crate::Node::service) finds it by its type.
@@ -15,6 +22,16 @@ pub trait Service: Any + Send + Sync {
     /// Gives its duties to other nodes, because this node is shutting down. Actors, links and the log still work.
     fn hand_over(&self) -> BoxFuture<'_, ()> {
         Box::pin(ready(()))
+    }
+
+    /// Why the node is not ready for requests, if this service is the reason. Probes ask often, so answer from what the service knows.
+    fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
+        Box::pin(ready(Ok(())))
+    }
+
+    /// What else is wrong with the service, for `synod status` and the metrics. Answer within two seconds.
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        Box::pin(ready(Vec::new()))
     }
 
     /// The node has ended, by a shutdown or without one. The service releases everybody who waits for it.
@@ -53,8 +70,32 @@ impl Services {
         })
     }
 
+    pub(super) async fn readiness(&self) -> Result<(), Problem> {
+        for service in self.all() {
+            timeout(REPORT_TIMEOUT, service.readiness()).await.map_err(|_late| silent())??;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn problems(&self) -> Vec<Problem> {
+        let report = |service: Arc<dyn Service>| async move {
+            let both = timeout(REPORT_TIMEOUT, join(service.readiness(), service.problems())).await;
+            both.map_or_else(
+                |_late| vec![silent()],
+                |(ready, others)| ready.err().into_iter().chain(others).collect(),
+            )
+        };
+        let mut problems = join_all(self.all().into_iter().map(report)).await.concat();
+        problems.dedup();
+        problems
+    }
+
     pub(super) fn end(&self) {
         self.0.lock().has_ended = true;
         self.all().iter().for_each(|service| service.end());
     }
+}
+
+fn silent() -> Problem {
+    Problem::new("node", "a service did not report its state in time: the node may be overloaded")
 }

@@ -13,6 +13,7 @@ use synod_protocols::Incarnation;
 use synod_transport::{Address, Identity, PeerName, Role, check_endpoint};
 
 use crate::actor::{ActorSystem, Callers, DeadLetterHook, Limits, Policy, Settings, SystemError};
+use crate::cluster::Origin;
 use crate::env::{Env, NetworkError};
 use crate::node::{Drivers, KV, LinkConfig, Node, NodeConfig, Opened, RaftConfig};
 use crate::services::start_all;
@@ -21,6 +22,7 @@ use crate::start::identity::watch_certificates;
 use crate::start::incarnation::next;
 use crate::start::link_thread::LinkThread;
 use crate::start::network::{QuicNetwork, check_identity};
+use crate::start::origin;
 use crate::start::production::{Arbiters, SystemClock, entropy};
 use crate::storage::{DamagedLog, LogOptions, OpenReport, OpenStore, RealDisk, SetAside, Store};
 use crate::telemetry::Metrics;
@@ -43,6 +45,7 @@ pub struct NodeBuilder {
     open: BTreeSet<String>,
     log: Option<LogOptions>,
     damaged: DamagedLog,
+    founds_with_majority: bool,
     limits: Limits,
     policy: Policy,
     dead_letters: DeadLetterHook,
@@ -86,6 +89,7 @@ impl NodeBuilder {
             open: BTreeSet::new(),
             log: None,
             damaged: DamagedLog::Repair,
+            founds_with_majority: false,
             limits: Limits::default(),
             policy: Policy::default(),
             dead_letters: DeadLetterHook::default(),
@@ -210,6 +214,14 @@ impl NodeBuilder {
         self
     }
 
+    /// Lets a majority of the founders found the cluster while the others do not answer. By default they wait for all.
+    ///
+    /// Use it for the first start only. Two founders that lose their disks while the third is down would found a second, empty cluster.
+    pub fn found_with_majority(mut self) -> Self {
+        self.founds_with_majority = true;
+        self
+    }
+
     /// Bounds and waits of the actor system.
     pub fn limits(mut self, limits: Limits) -> Self {
         self.limits = limits;
@@ -238,6 +250,7 @@ impl NodeBuilder {
             None => self.production(&name, &metrics)?,
         };
         let drivers = self.open(&env, &metrics).await?;
+        let origin = self.origin(&env, drivers.as_ref(), &name).await?;
         let incarnation = next(&env, Incarnation(0)).await.map_err(StartError::Threads)?;
         let settings = Settings {
             cluster: self.cluster,
@@ -253,7 +266,7 @@ impl NodeBuilder {
             dead_letters: self.dead_letters,
         };
         let directory = self.directory.unwrap_or_default();
-        let system = ActorSystem::start(settings)?;
+        let system = ActorSystem::start_from(settings, origin)?;
         if self.role == Role::Member {
             system.open_bonds().await.map_err(StartError::Bonds)?;
         }
@@ -310,6 +323,26 @@ impl NodeBuilder {
         self.tell(&directory, &store, &report);
         let (damaged, set_aside) = (self.damaged, report.set_aside);
         Ok(Some(Drivers::new(Opened { store, disk, damaged, set_aside }, metrics, self.raft)))
+    }
+
+    async fn origin(
+        &self,
+        env: &Env,
+        drivers: Option<&Drivers>,
+        name: &PeerName,
+    ) -> Result<Origin, StartError> {
+        let Some(drivers) = drivers else { return Ok(Origin::default()) };
+        let (store, name) = (drivers.store().clone(), name.clone());
+        match env.on_disk("identity", move |disk| origin::read(disk, &store, &name)).await {
+            Ok(found) => {
+                Ok(Origin { founds_with_majority: self.founds_with_majority, ..found.unwrap_or_default() })
+            }
+            Err(source) => {
+                // This gives the directory back. Nothing was written to the log.
+                let _ = drivers.close().await;
+                Err(StartError::Directory { directory: self.directory.clone().unwrap_or_default(), source })
+            }
+        }
     }
 
     /// Says what was found on the disk.

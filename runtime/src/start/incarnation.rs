@@ -3,7 +3,6 @@
 use std::io;
 
 use synod_protocols::Incarnation;
-use tokio::sync::oneshot;
 
 use crate::actor::ActorSystem;
 use crate::env::Env;
@@ -13,14 +12,7 @@ use crate::storage::next_incarnation;
 pub(super) async fn next(env: &Env, last: Incarnation) -> io::Result<Incarnation> {
     let wall = Incarnation(u64::try_from(env.clock.wall().as_nanos()).unwrap_or(u64::MAX));
     let wall = wall.max(Incarnation(last.0.saturating_add(1)));
-    let Some(disk) = env.disk.clone() else { return Ok(wall) };
-    let worker = env.spawner.worker("incarnation")?;
-    let (sender, next) = oneshot::channel();
-    worker.submit(Box::new(move || {
-        // It is waited for below.
-        let _ = sender.send(next_incarnation(&*disk, wall));
-    }));
-    Ok(next.await.unwrap_or(wall))
+    Ok(env.on_disk("incarnation", move |disk| Ok(next_incarnation(disk, wall))).await?.unwrap_or(wall))
 }
 
 impl ActorSystem {

@@ -8,6 +8,7 @@ mod identity;
 mod incarnation;
 mod link_thread;
 mod network;
+mod origin;
 mod production;
 mod recovery;
 mod resting;

@@ -29,8 +29,8 @@ pub enum StoreFailure {
     /// Nothing is kept any more.
     #[error("the log has failed: {0}")]
     Log(LogFailure),
-    /// One replica has ended; the others go on. Its leader's snapshot could not take the place of its state.
-    #[error("{name} could not install a snapshot and has stopped: {reason}")]
+    /// A replica could not install its leader's snapshot and has ended. Or all replicas have, because the node met another cluster.
+    #[error("{name} {reason}")]
     Replica {
         /// Whose.
         name: String,
@@ -137,6 +137,11 @@ impl Store {
                 failure = lost => failure,
             }
         }
+    }
+
+    /// The last index that was found in the log of a machine that has not been recovered yet.
+    pub(crate) fn last_found(&self, machine: MachineId) -> LogIndex {
+        self.log.recovered_last(machine)
     }
 
     /// Something has ended although the log goes on.

@@ -4,6 +4,7 @@ use std::path::{PathBuf, absolute};
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::Deserialize;
 use synod::node::{Node, NodeBuilder, NodeConfig, TlsConfig};
 
 use crate::app::App;
@@ -43,7 +44,7 @@ fn run_logged(app: App, path: PathBuf, options: NodeOptions, log: &Log) -> Resul
     actix_rt::System::with_tokio_rt(|| runtime).block_on(async {
         let uncaught = |error| Failure::new(format!("cannot catch signals: {error}"));
         let mut ends = Ends::listen(input).map_err(uncaught)?;
-        let builder = (app.configure)(NodeBuilder::from_config(&config).map_err(Failure::of)?);
+        let builder = (app.configure)(builder(&file, &config)?);
         let renewals = Renewals::catch().map_err(uncaught)?;
         let node = tokio::select! {
             started = builder.start() => started.map_err(Failure::of)?,
@@ -77,6 +78,18 @@ fn run_logged(app: App, path: PathBuf, options: NodeOptions, log: &Log) -> Resul
             }
         }
     })
+}
+
+fn builder(file: &NodeFile, config: &NodeConfig) -> Result<NodeBuilder, Failure> {
+    /// The key of `[members]` for which `NodeConfig` has no field.
+    #[derive(Deserialize)]
+    struct Members {
+        #[serde(default)]
+        found_with_majority: bool,
+    }
+    let builder = NodeBuilder::from_config(config).map_err(Failure::of)?;
+    let Members { found_with_majority } = file.section("members")?;
+    Ok(if found_with_majority { builder.found_with_majority() } else { builder })
 }
 
 /// Starts the services and listeners, and serves until the node leaves its cluster. The caller stops the listeners.

@@ -7,6 +7,7 @@
 //! The placement stands in the first map (`places`). On each host, `controller` starts and erases replicas and `steering` changes their voters.
 
 mod annotations;
+mod availability;
 mod backlog;
 mod batch;
 mod change;

@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::actor::{ActorRef, ActorSystem, EntityLetter, Interface, Postman};
 use crate::node::{Node, Service};
+use crate::services::entities::availability::monitor;
 use crate::services::entities::compass::Compass;
 use crate::services::entities::controller::control;
 use crate::services::entities::entity::checked_name;
@@ -96,14 +97,16 @@ impl Node {
         let (pages, hosted) =
             (Pages::new(self.keys().await?.clone(), store, self.metrics()), AtomicUsize::new(0));
         let host = Host { system, kinds, options, places: places.clone(), pages, hosted };
-        let stays = Stays::new(self.clone(), Arc::new(host));
+        let stays = Arc::new(Stays::new(self.clone(), Arc::new(host)));
         if cluster.is_none() {
             stays.open_missing(&founding).await?;
         }
+        let monitoring = monitor(stays.clone());
         self.begin_entities(places, async move {
+            let leading = join(steer(&stays), monitoring);
             match cluster {
-                Some(cluster) => join(control(&stays, &cluster), steer(&stays)).await.0,
-                None => steer(&stays).await,
+                Some(cluster) => join(control(&stays, &cluster), leading).await.0,
+                None => leading.await.0,
             }
         })
     }

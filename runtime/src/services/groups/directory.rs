@@ -10,6 +10,7 @@ use std::collections::BTreeSet;
 
 use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
+use synod_protocols::raft::Restoration;
 use synod_protocols::{LogIndex, StoreId};
 use synod_transport::PeerName;
 
@@ -25,6 +26,8 @@ use crate::wire::{Form, decode, encode};
 const LISTED: &str = "synod/groups/listed/";
 const ENDED: &str = "synod/groups/ended/";
 const LOGS: &str = "synod/groups/logs/";
+/// The groups that have had a leader. Clients that list keys do not see these rows.
+const FOUNDED: &str = "synod/names/founded/";
 const ROW_LIMIT: usize = 1 << 20;
 const PAGE: usize = 1000;
 
@@ -120,7 +123,8 @@ impl Directory {
         let told =
             |node| Operation::Put { key: ended(node, &group.service()), value: Bytes::new(), lease: None };
         let compare = vec![Compare { key: key.clone(), expect: Expect::Index(group.index) }];
-        let then = [Operation::Delete { key }].into_iter().chain(nodes.iter().map(told)).collect();
+        let deleted = [key, format!("{FOUNDED}{}", group.service())].map(|key| Operation::Delete { key });
+        let then = deleted.into_iter().chain(nodes.iter().map(told)).collect();
         let outcome = self.first.txn(Txn { compare, then, otherwise: Vec::new() }, call).await?;
         Ok(outcome.succeeded)
     }
@@ -135,6 +139,22 @@ impl Directory {
     pub(super) async fn groups(&self) -> Result<Vec<Listed>, KvError> {
         let rows = self.rows(LISTED).await?;
         Ok(rows.iter().filter_map(|(name, row)| Listed::read(name, &row.value, row.index)).collect())
+    }
+
+    /// The services of the groups that have had a leader since the first map was founded, restored or recovered.
+    pub(super) async fn founded(&self) -> Result<BTreeSet<String>, KvError> {
+        let rows = self.rows(FOUNDED).await?;
+        let index = self.first.get(FOUNDED, Consistency::Linearizable).await?.index;
+        let present = rows.into_iter().filter(|(_, row)| !Restoration::parts(row.index, index));
+        Ok(present.map(|(service, _)| service).collect())
+    }
+
+    /// Notes that a group has had a leader, unless it was removed.
+    pub(super) async fn mark_founded(&self, group: &Listed, call: Call) -> Result<(), KvError> {
+        let compare = vec![Compare { key: Listed::key(&group.name), expect: Expect::Index(group.index) }];
+        let key = format!("{FOUNDED}{}", group.service());
+        let then = vec![Operation::Put { key, value: Bytes::new(), lease: None }];
+        self.first.txn(Txn { compare, then, otherwise: Vec::new() }, call).await.map(drop)
     }
 
     /// The services of which a node still has to remove what it has.

@@ -44,6 +44,7 @@ impl Groups {
         let told = peers.into_iter().chain([own.clone()]).collect();
         let candidates = Candidates::new(told, node.cluster().ok());
         let (directory, running) = (Directory::new(first.clone()), Arc::<Running>::default());
+        node.add_service(running.clone());
         let keeper = Keeper {
             node: node.clone(),
             first: first.clone(),
@@ -83,7 +84,13 @@ impl Groups {
         let (group, made) = self.directory.add(name, &founders, within(until)).await?;
         self.running.ask();
         match timeout_at(until, self.running.begun(&group)).await {
-            Ok(Begun { kv: Some(kv), .. }) if serves(&kv, until).await => Ok((group, made)),
+            Ok(Begun { kv: Some(kv), .. }) if serves(&kv, until).await => {
+                if made {
+                    // Otherwise the keepers of its founders do that a little later.
+                    let _ = self.directory.mark_founded(&group, within(until)).await;
+                }
+                Ok((group, made))
+            }
             Ok(_) | Err(_) => Err(GroupError::Silent(name.to_owned())),
         }
     }

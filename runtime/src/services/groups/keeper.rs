@@ -2,12 +2,14 @@
 //!
 //! It looks when the list changes. A node that hears of no changes, because the first map's data is on others, looks from time to time.
 
+use std::collections::BTreeSet;
 use std::future::{pending, ready};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 use synod_protocols::LogIndex;
+use synod_protocols::raft::Config;
 use synod_transport::PeerName;
 use tokio::time::sleep;
 
@@ -16,8 +18,8 @@ use crate::node::Node;
 use crate::node::ServiceError;
 use crate::services::groups::candidates::Candidates;
 use crate::services::groups::directory::{Directory, Listed};
-use crate::services::groups::running::Running;
-use crate::services::kv::{GROUP_KEYS, Kv, KvCause, KvError, KvLimits, Map, WatchStream, is_told};
+use crate::services::groups::running::{Begun, Running};
+use crate::services::kv::{Call, GROUP_KEYS, Kv, KvCause, KvError, KvLimits, Map, WatchStream, is_told};
 
 /// How often a node looks that hears of no changes.
 const LOOK: Duration = Duration::from_secs(5);
@@ -93,31 +95,58 @@ impl Keeper {
         };
         let listed = self.directory.groups().await?;
         self.running.retain(&listed);
+        let founded = if listed.is_empty() { BTreeSet::new() } else { self.directory.founded().await? };
         let missing = listed.iter().filter(|group| !self.running.has(group));
-        stream::iter(missing).for_each_concurrent(AT_ONCE, |group| self.begin(group, known)).await;
+        stream::iter(missing).for_each_concurrent(AT_ONCE, |group| self.begin(group, known, &founded)).await;
+        let unmarked = listed.iter().filter(|group| !founded.contains(&group.service()));
+        let marks: Vec<_> = unmarked.map(|group| self.mark(group)).collect();
+        let are_marked =
+            stream::iter(marks).buffer_unordered(AT_ONCE).fold(true, |all, done| ready(all && done)).await;
         // Read last: a group that was taken out meanwhile may just have been begun.
         let ended = self.directory.ended(self.node.name()).await?;
         stream::iter(ended)
             .map(|service| async move { self.end(&service).await })
             .buffer_unordered(AT_ONCE)
-            .try_fold(true, |all, done| ready(Ok(all && done)))
+            .try_fold(are_marked, |all, done| ready(Ok(all && done)))
             .await
+    }
+
+    /// Notes that a group has a leader, if this node is that leader. `false` if this node may have to do that later.
+    async fn mark(&self, group: &Listed) -> bool {
+        let Some(Begun { kv: Some(kv), is_founder, .. }) = self.running.named(&group.name) else {
+            return true;
+        };
+        let Some(standing) = kv.replicated().map(|it| it.replica().shared.standing().get()) else {
+            return true;
+        };
+        match standing.leader {
+            Some(leader) if leader == self.node.id() => {
+                self.directory.mark_founded(group, Call::default()).await.is_ok()
+            }
+            Some(_) => false,
+            None => !is_founder,
+        }
     }
 
     /// Runs a group, in which this node waits to be taken in unless it is a founder. It is tried once: a replica does not begin twice in
     /// the life of a process. `known` is the index from which on the list knows this node's log, if that replaces a lost one.
-    async fn begin(&self, group: &Listed, known: Option<LogIndex>) {
-        let begun = self.replica(group, known).await;
+    async fn begin(&self, group: &Listed, known: Option<LogIndex>, founded: &BTreeSet<String>) {
+        let begun = self.replica(group, known, founded).await;
         match &begun {
             Ok(_) => tracing::info!(node = %self.node.name(), group = group.name, "the group runs here"),
             Err(error) => {
                 tracing::error!(node = %self.node.name(), group = group.name, %error, "the group does not run here");
             }
         }
-        self.running.insert(group, begun.ok());
+        self.running.insert(group, self.node.name(), begun.ok());
     }
 
-    async fn replica(&self, group: &Listed, known: Option<LogIndex>) -> Result<Kv, ServiceError> {
+    async fn replica(
+        &self,
+        group: &Listed,
+        known: Option<LogIndex>,
+        founded: &BTreeSet<String>,
+    ) -> Result<Kv, ServiceError> {
         let (voters, witnesses) = (&group.founders.voters, &group.founders.witnesses);
         let everybody = self.candidates.names();
         let others = everybody.iter().filter(|name| !voters.contains(name) && !witnesses.contains(name));
@@ -125,7 +154,14 @@ impl Keeper {
             .witnesses(witnesses.iter().map(PeerName::as_str))
             .others(others.map(PeerName::as_str));
         members.is_younger_than_log = known.is_some_and(|known| known < group.index);
-        let replicated = self.node.replicated_by(&group.service(), &members, Map::default()).await?;
+        let (service, is_founded) = (group.service(), founded.contains(&group.service()));
+        // Founders that lost their disks would found the group again. A replica with a log takes its voters from there.
+        let adjust = move |config: &mut Config| {
+            if is_founded && !config.witness {
+                (config.voters, config.witnesses) = Default::default();
+            }
+        };
+        let replicated = self.node.replicated_with(&service, &members, Map::default(), adjust).await?;
         Ok(Kv::new(replicated, self.limits))
     }
 

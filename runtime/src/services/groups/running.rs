@@ -1,11 +1,19 @@
 //! The groups that this node runs, for those who ask it for one and for the keeper that begins and ends them.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
+use futures_util::future::{BoxFuture, join_all};
+use synod_transport::PeerName;
 use tokio::sync::{Notify, watch};
+use tokio::time::timeout;
 
+use crate::node::{Problem, Service};
 use crate::services::groups::directory::Listed;
-use crate::services::kv::Kv;
+use crate::services::kv::{Consistency, Kv};
+
+/// How long a group without a known leader may take to answer a read before it is reported.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The groups of one node, by name.
 #[derive(Debug, Default)]
@@ -20,11 +28,42 @@ pub(super) struct Begun {
     service: String,
     /// `None` when it could not.
     pub(super) kv: Option<Kv>,
+    pub(super) is_founder: bool,
+}
+
+impl Service for Running {
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        let groups = self.groups.borrow().clone();
+        let report = |(name, begun): (String, Begun)| async move {
+            Some(Problem::new("groups", format!("the group {name} {}", begun.trouble().await?)))
+        };
+        Box::pin(
+            async move { join_all(groups.into_iter().map(report)).await.into_iter().flatten().collect() },
+        )
+    }
+}
+
+impl Begun {
+    /// What is wrong with the group. Nodes that never were its members leave that to the others.
+    async fn trouble(&self) -> Option<&'static str> {
+        let Some(kv) = &self.kv else { return Some("does not run on this node: the node's log says why") };
+        if kv.replicated()?.replica().shared.standing().get().leader.is_some() {
+            return None;
+        }
+        let status = kv.status().await.ok()?;
+        if !self.is_founder && status.membership.member(status.id).is_none() {
+            return None;
+        }
+        // A node that was removed knows no leader either.
+        let answers = timeout(PROBE_TIMEOUT, kv.get("ready", Consistency::Linearizable)).await;
+        (!answers.is_ok_and(|read| read.is_ok()))
+            .then_some("has no leader: most of its voters are down or lost their disks")
+    }
 }
 
 impl Running {
-    pub(super) fn insert(&self, group: &Listed, kv: Option<Kv>) {
-        let begun = Begun { service: group.service(), kv };
+    pub(super) fn insert(&self, group: &Listed, own: &PeerName, kv: Option<Kv>) {
+        let begun = Begun { service: group.service(), kv, is_founder: group.founders.voters.contains(own) };
         self.groups.send_modify(|groups| drop(groups.insert(group.name.clone(), begun)));
     }
 

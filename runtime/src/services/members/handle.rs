@@ -3,17 +3,21 @@
 use std::fmt;
 use std::sync::Arc;
 
+use futures_util::future::{BoxFuture, ready};
 use tokio::sync::watch;
 
 use crate::actor::ActorSystem;
-use crate::node::{Founders, Node, Profile, Service};
+use crate::node::{Founders, Node, Problem, Profile, Service};
 use crate::services::error::ServiceError;
 use crate::services::kv::Kv;
 use crate::services::members::announcer::announce;
 use crate::services::members::chronicle::chronicle;
 use crate::services::members::follower::follow;
+use crate::services::members::founding::prepare;
+use crate::services::members::identification::{agree, await_entries, maintain};
 use crate::services::members::known::Known;
 use crate::services::members::memory::remember;
+use crate::services::members::problems::{foreign_members, readiness, remind};
 use crate::services::members::registrar::{Registrar, name_on};
 use crate::services::members::relief::relieve;
 use crate::services::members::steward::look_after;
@@ -29,6 +33,14 @@ pub struct Cluster {
 }
 
 impl Service for Cluster {
+    fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
+        Box::pin(readiness(&self.known))
+    }
+
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        Box::pin(ready(foreign_members(&self.known)))
+    }
+
     fn end(&self) {
         self.known.end();
     }
@@ -40,6 +52,7 @@ impl Cluster {
     /// # Errors
     /// [`ServiceError`]; the node is no member then.
     pub async fn start(node: &Node, map: Kv) -> Result<Self, ServiceError> {
+        prepare(node.system(), &Founders::default(), None);
         Self::begin(node, map, Founders::default(), Profile::default()).await
     }
 
@@ -63,6 +76,10 @@ impl Cluster {
             let known = known.clone();
             system.core.run(0, async move { known.until_end(task).await });
         };
+        run(Box::pin(maintain(known.clone())));
+        run(Box::pin(agree(known.clone())));
+        run(Box::pin(await_entries(known.clone())));
+        run(Box::pin(remind(known.clone())));
         run(Box::pin(follow(known.clone())));
         run(Box::pin(announce(known.clone(), profile)));
         run(Box::pin(look_after(known.clone())));
@@ -82,6 +99,18 @@ impl Cluster {
     #[must_use]
     pub fn founders(&self) -> &Founders {
         self.known.founders()
+    }
+
+    /// The identity of this founding, restore or recovery of the cluster: 16 hexadecimal digits. `None` until the node knows it.
+    #[must_use]
+    pub fn identity(&self) -> Option<String> {
+        self.known.system.core.greetings.with(|it| it.origin().identity.as_ref().map(ToString::to_string))
+    }
+
+    /// The node that is this member. `None` once it is shut down.
+    #[must_use]
+    pub fn node(&self) -> Option<Node> {
+        Node::around(&self.known.system)
     }
 
     pub(crate) fn system(&self) -> &ActorSystem {

@@ -10,7 +10,9 @@ use crate::address::node_id;
 use crate::node::{Founders, Group, KV, Node, Profile};
 use crate::services::error::ServiceError;
 use crate::services::kv::{Kv, KvLimits, Map};
+use crate::services::members::founding::{has_lost_its_cluster, prepare};
 use crate::services::members::handle::Cluster;
+use crate::services::members::identification::check_first_map;
 use crate::services::members::memory::{Memory, recall};
 use crate::services::members::registrar::ask as known_by;
 use crate::services::members::words::{Bulletin, Core};
@@ -35,6 +37,9 @@ pub struct Entry {
 
 impl Cluster {
     /// Founds a cluster with these nodes, of which `node` is one. Each of them calls this with the same names, after every start.
+    ///
+    /// It returns at once. A new cluster begins to work when all founders run, unless the node was started with
+    /// [`NodeBuilder::found_with_majority`](crate::node::NodeBuilder::found_with_majority).
     ///
     /// # Errors
     /// [`ServiceError`]; the node is no member then.
@@ -75,9 +80,11 @@ impl Cluster {
     pub async fn enter(node: &Node, entry: Entry) -> Result<Self, ServiceError> {
         let Entry { founders, others, limits, profile } = entry;
         profile.check().map_err(ServiceError::Settings)?;
-        let joins = founders.voters.is_empty();
+        let memory = recall(node).await;
+        prepare(node.system(), &founders, memory.as_ref());
+        let joins = founders.voters.is_empty() || has_lost_its_cluster(node, &founders).await?;
         let (founders, others) = if joins {
-            let memory = match recall(node).await {
+            let memory = match memory {
                 Some(memory) => memory,
                 None => ask(node).await,
             };
@@ -95,6 +102,7 @@ impl Cluster {
             let group = group(node.name(), &founders, others);
             Kv::new(node.replicated_by(KV, &group, Map::default()).await?, limits)
         };
+        check_first_map(node, &map).await?;
         Self::begin(node, map, founders, profile).await
     }
 }

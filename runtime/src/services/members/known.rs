@@ -15,7 +15,7 @@ use crate::actor::ActorSystem;
 use crate::address::node_id;
 use crate::node::Founders;
 use crate::services::kv::Kv;
-use crate::services::members::view::View;
+use crate::services::members::view::{MemberState, View};
 use crate::services::members::words::{Bulletin, Core};
 
 /// After this time without a report from a node, its last one no longer counts.
@@ -81,6 +81,9 @@ impl Known {
                 // First, so that who acts on the view finds those ended who are no members any more.
                 let processes = view.present().map(|(name, member)| (name.clone(), member.incarnation));
                 self.system.set_members(processes.collect());
+                let members = view.members.iter().filter(|(_, member)| member.state != MemberState::Removed);
+                let members = members.map(|(name, _)| name.clone()).collect();
+                self.system.core.greetings.with(|admission| admission.members = members);
                 *present = Arc::new(view);
             }
             is_later
@@ -125,6 +128,13 @@ impl Known {
 
     /// Another node told who holds the first map.
     pub(super) fn set_core(&self, core: Core, leader: Option<String>) {
+        let is_only_voter = core.is_only(self.system.name());
+        let is_outsider =
+            !core.voters.iter().chain(&core.witnesses).any(|it| it == self.system.name().as_str());
+        self.system
+            .core
+            .greetings
+            .with(|it| (it.is_only_voter, it.is_outsider) = (is_only_voter, is_outsider));
         let mut state = self.state.lock();
         let is_news = state.core != core;
         (state.core, state.leader) = (core, leader);
@@ -146,6 +156,7 @@ impl Known {
     /// Notes whether this node's replica of the first map receives changes.
     pub(super) fn set_told(&self, is_told: bool) {
         self.state.lock().is_told = is_told;
+        self.system.core.greetings.with(|admission| admission.has_leader = is_told);
     }
 
     /// This node's replica of the first map tells who holds it.

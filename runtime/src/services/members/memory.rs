@@ -34,15 +34,8 @@ pub(super) struct Memory {
 
 /// What this node remembers; `None` if it was never a member, or its disk does not tell.
 pub(super) async fn recall(node: &Node) -> Option<Memory> {
-    let disk = node.env().disk.clone()?;
-    let worker = node.env().spawner.worker("members").ok()?;
-    let (sender, read) = oneshot::channel();
-    worker.submit(Box::new(move || {
-        // It is waited for below.
-        let _ = sender.send(read_page(&*disk, Path::new(FILE), LIMIT));
-    }));
-    match read.await.ok()? {
-        Ok(page) => decode(&page?, LIMIT).ok(),
+    match node.env().on_disk("members", |disk| read_page(disk, Path::new(FILE), LIMIT)).await {
+        Ok(page) => decode(&page??, LIMIT).ok(),
         Err(error) => {
             tracing::warn!(node = %node.name(), %error, "cannot read which members the cluster had");
             None

@@ -76,6 +76,11 @@ impl Core {
         Founders { voters: names(&self.voters), witnesses: names(&self.witnesses) }
     }
 
+    /// Whether `node` is the only member.
+    pub(super) fn is_only(&self, node: &PeerName) -> bool {
+        self.voters == [node.as_str()] && self.witnesses.is_empty()
+    }
+
     pub(super) fn of(founders: &Founders) -> Self {
         let names = |names: &[PeerName]| names.iter().map(ToString::to_string).collect();
         Self { voters: names(&founders.voters), witnesses: names(&founders.witnesses) }

@@ -14,11 +14,12 @@ use synod_protocols::{LogTime, NodeId, Protocol};
 use synod_transport::PeerName;
 
 use crate::address::{MachineId, node_id};
+use crate::cluster::{ClusterIdentity, GREETING_BYTES_MAX};
 use crate::driver::Host;
 use crate::node::KV;
 use crate::services::groups::Listed;
 use crate::services::kv::{Answer, Command, KeyValue, MEMBER_KEYS, Map, Operation, Query, Range, Txn};
-use crate::services::members::{ClusterMember, MemberState};
+use crate::services::members::{ClusterMember, IDENTITY_KEY, MemberState};
 use crate::services::offline::fault::OfflineFault;
 use crate::services::offline::rest::{Replayed, replay};
 use crate::services::offline::restore::put;
@@ -35,7 +36,7 @@ const ROW_BYTES: usize = 1 << 20;
 pub struct Remains {
     /// The first map, then its groups.
     pub maps: Vec<MapRemains>,
-    lost: BTreeSet<NodeId>,
+    pub(crate) lost: BTreeSet<NodeId>,
 }
 
 /// What a disk has of one map.
@@ -119,7 +120,7 @@ pub(crate) async fn survey(
 }
 
 /// Makes `own` the only voter of the maps of which `remains` says so. The first map comes last: until then the disk is as it was for every node
-/// that starts on it. `now_ms` is the time for people.
+/// that starts on it. `now_ms` is the time for people. Gives the identity that the cluster had.
 ///
 /// # Errors
 /// [`OfflineFault`]; asked for again, it goes on.
@@ -128,8 +129,11 @@ pub(crate) async fn recover(
     own: &PeerName,
     remains: &Remains,
     now_ms: u64,
-) -> Result<(), OfflineFault> {
+) -> Result<Option<ClusterIdentity>, OfflineFault> {
     let mut first = read(store, KV).await?;
+    // A row from before a restore names the cluster that the backup was taken of.
+    let row = rows(&first, IDENTITY_KEY).pop().filter(|row| !Restoration::parts(row.index, first.meta.index));
+    let identity = row.and_then(|row| decode(&row.value, GREETING_BYTES_MAX).ok());
     let restoration = restoration(store, own, &first);
     let meta = restoration.meta.clone();
     let mut steps = members(&first, &remains.lost, now_ms);
@@ -152,7 +156,8 @@ pub(crate) async fn recover(
         steps.extend(group.refounded(own).map_err(|error| OfflineFault::Record(error.to_string()))?);
     }
     change(&mut first, &meta, steps)?;
-    place(store, MachineId::of(Raft::NAME, KV), restoration, first).await
+    place(store, MachineId::of(Raft::NAME, KV), restoration, first).await?;
+    Ok(identity)
 }
 
 async fn read(store: &Store, service: &str) -> Result<Replayed<Map>, OfflineFault> {

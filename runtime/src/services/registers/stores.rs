@@ -2,13 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
+use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use synod_protocols::NodeId;
+use tokio::time::timeout;
 
-use crate::node::{Node, Service};
+use crate::node::{Node, Problem, Service};
 use crate::services::registers::handle::Registers;
 use crate::telemetry::GaugeFamily;
+
+/// The register that is read to see whether a store answers, and how long that may take.
+const PROBE_KEY: &str = "synod-probe";
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The stores in which a node takes part, by name.
 pub(crate) struct Stores {
@@ -18,7 +25,24 @@ pub(crate) struct Stores {
     pub(super) marks: GaugeFamily,
 }
 
-impl Service for Stores {}
+impl Service for Stores {
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        let report = move |(name, registers): (String, Registers)| async move {
+            let members = registers.stand().await.ok().filter(|status| status.standing.is_some())?.members;
+            // A read that a majority answers writes nothing.
+            let answers =
+                timeout(PROBE_TIMEOUT, registers.get(PROBE_KEY)).await.is_ok_and(|read| read.is_ok());
+            (!answers && members.nodes().any(|member| member == self.node)).then(|| {
+                let text = format!("the registers of {name} do not answer: most of their members are down or lost their disks");
+                Problem::new("registers", text)
+            })
+        };
+        let stores = self.stores.lock().clone();
+        Box::pin(
+            async move { join_all(stores.into_iter().map(report)).await.into_iter().flatten().collect() },
+        )
+    }
+}
 
 impl Stores {
     /// Those of a node.

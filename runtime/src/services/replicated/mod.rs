@@ -24,6 +24,7 @@ mod node;
 mod one_copy;
 mod overview;
 mod payload;
+mod problems;
 mod proof;
 mod readback;
 mod replica;

@@ -20,7 +20,7 @@ use synod_transport::PeerName;
 use tokio::time::timeout;
 
 use crate::actor::{ActorSystem, Remote, Served, SpawnError};
-use crate::node::{KV, Service};
+use crate::node::{KV, Problem, Service};
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::change::Change;
 use crate::services::replicated::door::{
@@ -31,8 +31,10 @@ use crate::services::replicated::forward::LeaderAnswer;
 use crate::services::replicated::gauges::Gauges;
 use crate::services::replicated::names::SHARD_GROUPS;
 use crate::services::replicated::one_copy::OneCopy;
+use crate::services::replicated::problems;
 use crate::services::replicated::replica::Replica;
 use crate::services::replicated::request::{Executed, LeaderReply, LeaderRequest, Queried};
+use crate::services::replicated::standing::Standing;
 use crate::services::state_machine::StateMachine;
 use crate::wire::{Form, encode};
 
@@ -74,6 +76,7 @@ struct OpenReplica {
 trait Answers: Send + Sync {
     fn answer(&self, from: Audience, request: LeaderRequest) -> LeaderAnswer;
     fn status(&self) -> BoxFuture<'static, Result<Status, ReplicaError>>;
+    fn standing(&self) -> Standing;
 }
 
 impl Replicas {
@@ -214,6 +217,23 @@ impl Replicas {
 }
 
 impl Service for Replicas {
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        let opened = self.services.0.lock().clone();
+        let report = move |(service, OpenReplica { replica, .. }): (Arc<str>, OpenReplica)| async move {
+            let standing = replica.standing();
+            if standing.has_stopped {
+                return vec![problems::stopped(&service)];
+            }
+            // `/status` has the flaws of the first map, and shards mend their own.
+            if standing.role != Role::Leader || *service == *KV || service.starts_with(SHARD_GROUPS) {
+                return Vec::new();
+            }
+            let flaws = replica.status().await.map(|status| status.flaws).unwrap_or_default();
+            problems::of_flaws(&service, &flaws, &self.system.core.links)
+        };
+        Box::pin(async move { join_all(opened.into_iter().map(report)).await.concat() })
+    }
+
     fn hand_over(&self) -> BoxFuture<'_, ()> {
         let hand_over = move |service: String| async move { self.yield_leadership(&service).await };
         Box::pin(futures_util::stream::iter(self.services()).for_each_concurrent(HANDOVERS, hand_over))
@@ -248,6 +268,10 @@ impl<S: StateMachine> Answers for Replica<S> {
     fn status(&self) -> BoxFuture<'static, Result<Status, ReplicaError>> {
         let replica = self.clone();
         Box::pin(async move { Self::status(&replica).await })
+    }
+
+    fn standing(&self) -> Standing {
+        self.shared.standing().get()
     }
 }
 

@@ -1,0 +1,257 @@
+//! Decides which members this node links with, when founders may found, and when a node has to stop because it met another cluster.
+//!
+//! A value without I/O. Both ends of a link check the same two greetings, and refuse or admit alike.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+
+use synod_protocols::LogIndex;
+use synod_transport::{Peer, PeerName};
+
+use super::identity::{ClusterIdentity, Greeting};
+use crate::address::node_id;
+
+/// What a node finds in its directory, and in its settings, before it opens a link.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Origin {
+    pub(crate) identity: Option<ClusterIdentity>,
+    /// Where the log of the first map ends.
+    pub(crate) last_index: LogIndex,
+    /// Whether that log has entries.
+    pub(crate) has_entries: bool,
+    /// A hash of the restored snapshot that it begins with, or zero.
+    pub(crate) backup: u64,
+    /// Whether the founders that answer may found without the others.
+    pub(crate) founds_with_majority: bool,
+}
+
+/// Why a node must not serve any longer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Eviction {
+    /// Its cluster was recovered without it.
+    Recovered { peer: PeerName, at: Option<SocketAddr>, successor: ClusterIdentity },
+    /// It is a member of another cluster, and founded a second one on an empty or restored directory.
+    Duplicate { peer: PeerName, at: Option<SocketAddr>, other: ClusterIdentity },
+}
+
+/// What one node knows of its own cluster and of those of its peers.
+pub(crate) struct Admission {
+    name: PeerName,
+    origin: Origin,
+    version: u64,
+    /// Whether the node is entering a cluster or has entered one. Other nodes take no identity, and never stop.
+    has_entered: bool,
+    /// The other founders, if this node is one.
+    founders: Option<BTreeSet<PeerName>>,
+    pub(crate) members: BTreeSet<PeerName>,
+    pub(crate) is_only_voter: bool,
+    pub(crate) has_leader: bool,
+    /// Whether a cluster that exists has other voters than this node.
+    pub(crate) is_outsider: bool,
+    /// The latest greeting of each member that was admitted, with its incarnation. Earlier versions send none.
+    greetings: BTreeMap<PeerName, (u64, Greeting)>,
+    eviction: Option<Eviction>,
+}
+
+impl Admission {
+    pub(crate) fn new(name: PeerName, origin: Origin) -> Self {
+        Self {
+            name,
+            origin,
+            version: 0,
+            has_entered: false,
+            founders: None,
+            members: BTreeSet::new(),
+            is_only_voter: false,
+            has_leader: false,
+            is_outsider: false,
+            greetings: BTreeMap::new(),
+            eviction: None,
+        }
+    }
+
+    pub(crate) const fn origin(&self) -> &Origin {
+        &self.origin
+    }
+
+    /// Grows whenever linked peers need a new greeting. Zero at a node that has entered no cluster.
+    pub(crate) const fn version(&self) -> u64 {
+        self.version
+    }
+
+    pub(crate) const fn eviction(&self) -> Option<&Eviction> {
+        self.eviction.as_ref()
+    }
+
+    /// The node enters a cluster, as a founder if it is one of `founders`.
+    pub(crate) fn enter(&mut self, mut founders: BTreeSet<PeerName>) {
+        self.founders = founders.remove(&self.name).then_some(founders);
+        self.has_entered = true;
+        self.version += 1;
+    }
+
+    pub(crate) fn identify(&mut self, identity: ClusterIdentity) {
+        self.origin.identity = Some(identity);
+        self.version += 1;
+    }
+
+    /// The node's replica of the first map has entries now.
+    pub(crate) fn fill(&mut self) {
+        self.origin.has_entries = true;
+        self.version += 1;
+    }
+
+    pub(crate) fn greeting(&self, receiver: &PeerName) -> Greeting {
+        Greeting {
+            version: self.version,
+            identity: self.origin.identity.clone(),
+            is_empty: !self.origin.has_entries,
+            backup: self.origin.backup,
+            lists_receiver: self.members.contains(receiver),
+            has_leader: self.has_leader,
+        }
+    }
+
+    /// The latest greeting of this process of a peer.
+    pub(crate) fn greeting_of(&self, peer: &Peer) -> Option<&Greeting> {
+        let (incarnation, greeting) = self.greetings.get(&peer.name)?;
+        (*incarnation == peer.incarnation).then_some(greeting)
+    }
+
+    /// Checks a member's greeting. The node may take its identity, or find that it has to stop.
+    ///
+    /// # Errors
+    /// Which two clusters met.
+    pub(crate) fn check(
+        &mut self,
+        peer: &Peer,
+        at: Option<SocketAddr>,
+        theirs: Greeting,
+    ) -> Result<(), String> {
+        let theirs = match self.greeting_of(peer) {
+            Some(known) if known.version > theirs.version => known.clone(),
+            Some(_) | None => theirs,
+        };
+        let ours = self.greeting(&peer.name);
+        let mismatch = is_mismatch(&ours, &theirs).then(|| {
+            format!(
+                "{} belongs to {}, but {} belongs to {}",
+                self.name,
+                cluster(&ours),
+                peer.name,
+                cluster(&theirs)
+            )
+        });
+        if self.has_entered
+            && let Some(other) = &theirs.identity
+        {
+            if let Some(eviction) = self.eviction_by(&peer.name, at, other, &theirs) {
+                self.eviction.get_or_insert(eviction);
+            } else if self.is_succeeded_by(other) || mismatch.is_none() && self.adopts(&peer.name, &theirs) {
+                self.identify(other.clone());
+            }
+        }
+        if let Some(mismatch) = mismatch {
+            return Err(mismatch);
+        }
+        if self.greetings.get(&peer.name).is_none_or(|(known, _)| *known <= peer.incarnation) {
+            self.greetings.insert(peer.name.clone(), (peer.incarnation, theirs));
+        }
+        Ok(())
+    }
+
+    /// Whether this node is an empty founder that other empty founders could elect, or the other way round.
+    pub(crate) fn may_hold_back(&self) -> bool {
+        !self.origin.has_entries && self.founders.as_ref().is_some_and(|others| !others.is_empty())
+    }
+
+    /// Whether this node ignores the messages that `sender` has for its replicas. Two empty founders would found a cluster with them.
+    pub(crate) fn holds_back(&self, sender: &Peer, linked: &[Peer]) -> bool {
+        let may_found = self.origin.identity.is_none() && self.missing_founders(linked).is_empty();
+        self.may_hold_back() && self.is_as_empty(sender) && !may_found
+    }
+
+    /// The founders that have not confirmed that they are empty too. Restored founders need no confirmation: a lost disk is not restored.
+    pub(crate) fn missing_founders(&self, linked: &[Peer]) -> Vec<PeerName> {
+        if !self.may_hold_back() || self.origin.backup != 0 {
+            return Vec::new();
+        }
+        let is_missing = |founder: &&PeerName| match linked.iter().find(|peer| peer.name == **founder) {
+            Some(peer) => !self.is_as_empty(peer),
+            None => !self.origin.founds_with_majority,
+        };
+        self.founders.iter().flatten().filter(is_missing).cloned().collect()
+    }
+
+    fn is_as_empty(&self, peer: &Peer) -> bool {
+        self.greeting_of(peer).is_some_and(|theirs| theirs.is_empty && theirs.backup == self.origin.backup)
+    }
+
+    /// A node with entries learns its identity from them. A founder ignores a cluster that has nothing to do with it.
+    fn adopts(&self, peer: &PeerName, theirs: &Greeting) -> bool {
+        let is_related = match &self.founders {
+            None => true,
+            // Its snapshot makes it the only voter, so it would lead a second cluster under that identity.
+            Some(others) if others.is_empty() && self.origin.backup != 0 => false,
+            Some(others) => theirs.lists_receiver || others.contains(peer),
+        };
+        self.origin.identity.is_none() && !self.origin.has_entries && is_related
+    }
+
+    fn is_succeeded_by(&self, other: &ClusterIdentity) -> bool {
+        self.origin.identity.as_ref().is_some_and(|own| other.predecessors.contains(&own.number))
+    }
+
+    fn eviction_by(
+        &self,
+        peer: &PeerName,
+        at: Option<SocketAddr>,
+        other: &ClusterIdentity,
+        theirs: &Greeting,
+    ) -> Option<Eviction> {
+        let Origin { identity, last_index, has_entries, .. } = &self.origin;
+        if identity.as_ref().is_some_and(|own| own.number == other.number) {
+            return None;
+        }
+        // A cluster of an earlier version may be recovered before it has an identity.
+        let is_unnamed_successor = (identity.is_none() || other.predecessors.is_empty())
+            && other.is_later_than(identity.as_ref().map_or(*last_index, |own| own.index));
+        if self.is_succeeded_by(other) || is_unnamed_successor && other.lost.contains(&node_id(&self.name)) {
+            let is_lost = *has_entries && other.lost.contains(&node_id(&self.name));
+            return is_lost.then(|| Eviction::Recovered { peer: peer.clone(), at, successor: other.clone() });
+        }
+        let own = identity.as_ref()?;
+        let is_predecessor = own.predecessors.contains(&other.number) || own.lost.contains(&node_id(peer));
+        // One forgotten node of a dead cluster must not stop the voters of a new one.
+        let is_younger = *has_entries && theirs.has_leader && other.since_ms < own.since_ms;
+        let is_duplicate = theirs.lists_receiver && !self.members.contains(peer) && !is_predecessor;
+        (is_duplicate && (self.is_only_voter || is_younger)).then(|| Eviction::Duplicate {
+            peer: peer.clone(),
+            at,
+            other: other.clone(),
+        })
+    }
+}
+
+/// Whether two nodes are known to belong to different clusters.
+fn is_mismatch(one: &Greeting, other: &Greeting) -> bool {
+    let restored = |it: &Greeting| (it.is_empty && it.backup != 0).then_some(it.backup);
+    match (&one.identity, &other.identity) {
+        (Some(one), Some(other)) => one.number != other.number,
+        (Some(known), None) => restored(other).is_some_and(|backup| backup != known.backup),
+        (None, Some(known)) => restored(one).is_some_and(|backup| backup != known.backup),
+        (None, None) => restored(one).zip(restored(other)).is_some_and(|(one, other)| one != other),
+    }
+}
+
+/// The sender's cluster in words.
+fn cluster(greeting: &Greeting) -> String {
+    match &greeting.identity {
+        Some(identity) => format!("cluster {identity}"),
+        None => format!("a new cluster from backup {:016x}", greeting.backup),
+    }
+}
+
+#[cfg(test)]
+#[path = "admission_tests.rs"]
+mod tests;

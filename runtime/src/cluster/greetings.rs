@@ -1,0 +1,130 @@
+//! The [`Admission`] of a node, shared by its links, its drivers and its cluster, and the members that it refused lately.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use parking_lot::Mutex;
+use synod_protocols::Timestamp;
+use synod_transport::{Peer, PeerName, Role};
+use tokio::sync::watch;
+
+use super::admission::Admission;
+use super::identity::GREETING_BYTES_MAX;
+use crate::address::MachineId;
+use crate::wire::{Form, decode, encode};
+
+/// How long a refusal is reported. A node that runs dials again sooner.
+const REFUSALS_LAST: Duration = Duration::from_secs(10);
+
+/// Greets members and checks their greetings.
+pub(crate) struct Greetings {
+    admission: Mutex<Admission>,
+    refused: Mutex<BTreeMap<PeerName, (Timestamp, String)>>,
+    /// Told when the greeting changes, and when the node has to stop.
+    changed: watch::Sender<()>,
+    /// The machine of the first map.
+    pub(crate) first_map: OnceLock<MachineId>,
+    /// A copy of [`Admission::may_hold_back`], read for each message of a protocol.
+    may_hold_back: AtomicBool,
+}
+
+impl Greetings {
+    pub(crate) fn new(admission: Admission) -> Self {
+        Self {
+            admission: Mutex::new(admission),
+            refused: Mutex::default(),
+            changed: watch::Sender::default(),
+            first_map: OnceLock::new(),
+            may_hold_back: AtomicBool::new(false),
+        }
+    }
+
+    /// Reads or changes the admission.
+    pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Admission) -> T) -> T {
+        let mut admission = self.admission.lock();
+        let state = |admission: &Admission| (admission.version(), admission.eviction().is_some());
+        let before = state(&admission);
+        let result = work(&mut admission);
+        if state(&admission) != before {
+            self.may_hold_back.store(admission.may_hold_back(), Ordering::Release);
+            // Receivers read the admission while they hold the channel.
+            drop(admission);
+            self.changed.send_replace(());
+        }
+        result
+    }
+
+    pub(crate) fn changes(&self) -> watch::Receiver<()> {
+        self.changed.subscribe()
+    }
+
+    /// Whether [`Admission::holds_back`] has to be asked about the messages of this machine. A founder that was removed stays empty for good, and
+    /// its other replicas have to work.
+    pub(crate) fn may_hold_back(&self, machine: MachineId) -> bool {
+        self.may_hold_back.load(Ordering::Acquire)
+            && (self.first_map.get() == Some(&machine) || !self.admission.lock().is_outsider)
+    }
+
+    /// This node's greeting, encoded.
+    pub(crate) fn for_peer(&self, peer: &PeerName) -> Bytes {
+        let mut bytes = BytesMut::new();
+        let greeting = self.with(|admission| admission.greeting(peer));
+        encode(&greeting, Form::Named, &mut bytes).expect("a greeting is numbers");
+        bytes.freeze()
+    }
+
+    /// Checks an encoded greeting. Clients and earlier versions have none, and are admitted.
+    ///
+    /// # Errors
+    /// Why the two must not be linked.
+    pub(crate) fn check(
+        &self,
+        now: Timestamp,
+        peer: &Peer,
+        at: Option<SocketAddr>,
+        greeting: &[u8],
+    ) -> Result<(), String> {
+        if greeting.is_empty() || peer.role == Role::Client {
+            return Ok(());
+        }
+        let unreadable = |error| format!("the greeting of {} cannot be read: {error}", peer.name);
+        let greeting = decode(greeting, GREETING_BYTES_MAX).map_err(unreadable)?;
+        self.record(now, peer, self.with(|admission| admission.check(peer, at, greeting)))
+    }
+
+    /// Checks the latest greeting of a linked peer again, because this node's own has changed.
+    ///
+    /// # Errors
+    /// Why the link has to end.
+    pub(crate) fn check_again(
+        &self,
+        now: Timestamp,
+        peer: &Peer,
+        at: Option<SocketAddr>,
+    ) -> Result<(), String> {
+        let checked = self.with(|admission| match admission.greeting_of(peer).cloned() {
+            Some(greeting) => admission.check(peer, at, greeting),
+            None => Ok(()),
+        });
+        self.record(now, peer, checked)
+    }
+
+    /// The members that were refused lately, each with the reason.
+    pub(crate) fn refused(&self, now: Timestamp) -> Vec<(PeerName, String)> {
+        let mut refused = self.refused.lock();
+        refused.retain(|_, (when, _)| now.since(*when) < REFUSALS_LAST);
+        refused.iter().map(|(peer, (_, reason))| (peer.clone(), reason.clone())).collect()
+    }
+
+    fn record(&self, now: Timestamp, peer: &Peer, checked: Result<(), String>) -> Result<(), String> {
+        match &checked {
+            Ok(()) => self.refused.lock().remove(&peer.name),
+            Err(reason) => self.refused.lock().insert(peer.name.clone(), (now, reason.clone())),
+        };
+        checked
+    }
+}

@@ -1,0 +1,117 @@
+//! The identity of a cluster, and the greeting that carries it over a link.
+//!
+//! Not the cluster's name, which certificates prove and several foundings may share. `admission` compares greetings.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use synod_protocols::raft::Restoration;
+use synod_protocols::{LogIndex, NodeId};
+
+/// Maximum number of predecessors and of lost nodes, so that a greeting fits into a hello.
+const PREDECESSORS_MAX: usize = 16;
+const LOST_MAX: usize = 48;
+
+/// The name of the protocol whose frames carry a changed greeting over a link that is up.
+pub(crate) const GREETINGS: &str = "synod.greeting";
+
+/// Maximum size of an encoded greeting or identity, in bytes.
+pub(crate) const GREETING_BYTES_MAX: usize = 900;
+
+/// Tells one founding, restore or recovery of a cluster from every other.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ClusterIdentity {
+    /// Random.
+    pub(crate) number: u64,
+    /// An index of the first map from the time when the cluster got it. A later restore or recovery skips far beyond it.
+    pub(crate) index: LogIndex,
+    /// The wall clock at that time, in milliseconds after the Unix epoch.
+    pub(crate) since_ms: u64,
+    /// A hash of the backup that the cluster began with, or zero.
+    pub(crate) backup: u64,
+    /// The numbers of the clusters that this one was recovered from, latest first.
+    pub(crate) predecessors: Vec<u64>,
+    /// The nodes that those recoveries gave up.
+    pub(crate) lost: Vec<NodeId>,
+}
+
+/// What a member tells another one about its cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Greeting {
+    /// Grows with each change during the life of a process. Hellos and frames overtake each other.
+    pub(crate) version: u64,
+    /// `None` until the sender knows it.
+    pub(crate) identity: Option<ClusterIdentity>,
+    /// Whether the sender has no entry of the first map. It may have a restored snapshot.
+    pub(crate) is_empty: bool,
+    /// A hash of the backup that the sender's directory was restored from, or zero.
+    pub(crate) backup: u64,
+    /// Whether the sender's cluster has the receiver as a member.
+    pub(crate) lists_receiver: bool,
+    /// Whether the sender follows a leader of its first map, or is one.
+    pub(crate) has_leader: bool,
+}
+
+impl ClusterIdentity {
+    /// Makes this the successor of `predecessor`, if that is known, after a recovery without the nodes in `lost`.
+    pub(crate) fn recovered_from(
+        self,
+        predecessor: Option<Self>,
+        lost: impl Iterator<Item = NodeId>,
+    ) -> Self {
+        let (numbers, earlier) = predecessor.map_or_else(Default::default, |before| {
+            ([vec![before.number], before.predecessors].concat(), before.lost)
+        });
+        let predecessors = numbers.into_iter().take(PREDECESSORS_MAX).collect();
+        let mut lost: Vec<NodeId> = lost.collect();
+        let earlier: Vec<NodeId> = earlier.into_iter().filter(|node| !lost.contains(node)).collect();
+        lost.extend(earlier);
+        lost.truncate(LOST_MAX);
+        Self { predecessors, lost, ..self }
+    }
+
+    /// Whether a restore or recovery lies between the first map at `index` and this cluster.
+    pub(crate) fn is_later_than(&self, index: LogIndex) -> bool {
+        index < self.index && Restoration::parts(index, self.index)
+    }
+
+    /// Whether a restore or recovery lies between this cluster and the first map at `index`.
+    pub(crate) fn is_earlier_than(&self, index: LogIndex) -> bool {
+        self.index < index && Restoration::parts(self.index, index)
+    }
+}
+
+impl fmt::Display for ClusterIdentity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.number)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::BytesMut;
+
+    use super::*;
+    use crate::wire::{Form, encode};
+
+    #[test]
+    fn a_greeting_fits_into_a_hello_after_any_number_of_recoveries() {
+        let large = |number: u64| u64::MAX - number;
+        let fresh = |number| ClusterIdentity {
+            number: large(number),
+            index: LogIndex(u64::MAX),
+            since_ms: u64::MAX,
+            backup: u64::MAX,
+            ..ClusterIdentity::default()
+        };
+        let lost = |round: u64| (0..5).map(move |node| NodeId(large(5 * round + node)));
+        let identity =
+            (1..100).fold(fresh(0), |before, round| fresh(round).recovered_from(Some(before), lost(round)));
+        assert_eq!((identity.predecessors[0], identity.lost[0]), (large(98), NodeId(large(495))));
+        let greeting =
+            Greeting { version: u64::MAX, identity: Some(identity), backup: u64::MAX, ..Greeting::default() };
+        let mut bytes = BytesMut::new();
+        encode(&greeting, Form::Named, &mut bytes).unwrap();
+        assert!(bytes.len() <= GREETING_BYTES_MAX, "{}", bytes.len());
+    }
+}

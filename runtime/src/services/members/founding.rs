@@ -1,0 +1,84 @@
+//! Prepares a node's entry into its cluster: whom it may found with, and whether a lone founder founds at all.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use synod_protocols::prng::Prng;
+use synod_protocols::raft::Raft;
+use synod_protocols::{LogIndex, Protocol};
+use synod_transport::PeerName;
+use tokio::time::timeout;
+
+use crate::actor::ActorSystem;
+use crate::address::MachineId;
+use crate::cluster::ClusterIdentity;
+use crate::node::{Founders, KV, Node};
+use crate::services::error::ServiceError;
+use crate::services::members::labels::write_identity;
+use crate::services::members::memory::Memory;
+
+/// How long an empty lone founder waits for the addresses that it dials. A cluster may exist there.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Tells the links who founds, and whom the node remembers as members.
+pub(super) fn prepare(system: &ActorSystem, founders: &Founders, memory: Option<&Memory>) {
+    let greetings = &system.core.greetings;
+    greetings.first_map.get_or_init(|| MachineId::of(Raft::NAME, KV));
+    let all: BTreeSet<PeerName> = founders.voters.iter().chain(&founders.witnesses).cloned().collect();
+    greetings.with(|admission| {
+        if let Some(memory) = memory {
+            admission.members = memory.endpoints.keys().filter_map(|name| PeerName::new(name)).collect();
+            admission.is_only_voter = memory.core.is_only(system.name());
+        }
+        admission.enter(all);
+    });
+    system.core.greet_all();
+}
+
+/// Whether this node is the only founder, has an empty directory, and is a member of a cluster that exists. It then joins that one.
+/// Otherwise an empty lone founder stores the identity of its new cluster before it writes an entry.
+///
+/// # Errors
+/// [`ServiceError::Settings`] if the identity cannot be stored.
+pub(super) async fn has_lost_its_cluster(node: &Node, founders: &Founders) -> Result<bool, ServiceError> {
+    let (system, greetings) = (node.system(), &node.system().core.greetings);
+    let origin = || greetings.with(|admission| admission.origin().clone());
+    let is_alone = founders.voters == [node.name().clone()] && founders.witnesses.is_empty();
+    // A log that replaces a damaged one does not lead by itself.
+    let Some(log) = node.log().ok().filter(|log| is_alone && log.replaces().is_none()) else {
+        return Ok(false);
+    };
+    if origin().has_entries {
+        return Ok(false);
+    }
+    let (is_restored, mut changes) = (origin().backup != 0, greetings.changes());
+    if !is_restored && system.core.links.dialled() > 0 {
+        let _no_cluster = timeout(DIAL_TIMEOUT, changes.wait_for(|()| origin().identity.is_some())).await;
+    }
+    // The number of the log, so that a restart before the first entry recognises the identity as its own.
+    let number = log.store_id().0;
+    let own = ClusterIdentity { number, ..new_identity(system, origin().last_index) };
+    let (identity, founds) = greetings.with(|admission| {
+        let identity = admission.origin().identity.clone().unwrap_or(own);
+        let founds = is_restored || identity.number == number;
+        admission.is_only_voter = founds;
+        admission.identify(identity.clone());
+        (identity, founds)
+    });
+    let stored = system.env().on_disk("identity", move |disk| write_identity(disk, &identity)).await;
+    stored
+        .map_err(|error| ServiceError::Settings(format!("cannot store the cluster's identity: {error}")))?;
+    Ok(!founds)
+}
+
+/// An identity for the cluster whose first map is at `index`.
+pub(super) fn new_identity(system: &ActorSystem, index: LogIndex) -> ClusterIdentity {
+    let env = system.env();
+    ClusterIdentity {
+        number: Prng::fork(env.seed, index.0).next_u64(),
+        index,
+        since_ms: u64::try_from(env.clock.wall().as_millis()).unwrap_or(u64::MAX),
+        backup: system.core.greetings.with(|admission| admission.origin().backup),
+        ..ClusterIdentity::default()
+    }
+}

@@ -1,0 +1,75 @@
+//! The small files that say whose a directory is: its node's name, its cluster's identity, and why the node must not start on it.
+//!
+//! Earlier versions ignore them. All functions block.
+
+use std::io;
+use std::path::Path;
+
+use bytes::BytesMut;
+use synod_transport::PeerName;
+
+use crate::cluster::{ClusterIdentity, GREETING_BYTES_MAX};
+use crate::storage::{Disk, read_page, write_page};
+use crate::wire::{Form, decode, encode};
+
+const NODE: &str = "node";
+const CLUSTER: &str = "cluster";
+/// The file that keeps a node from starting. An operator deletes it to overrule that.
+pub(super) const STOPPED: &str = "stopped";
+const TEXT_BYTES_MAX: usize = 4096;
+
+/// Checks that the directory is not another node's. Says whether it has a node's name at all.
+///
+/// # Errors
+/// It is another node's, or cannot be read.
+pub(crate) fn check_owner(disk: &dyn Disk, node: &PeerName) -> io::Result<bool> {
+    match read_text(disk, NODE)? {
+        Some(owner) if owner != node.as_str() => Err(io::Error::other(belongs_to(&owner, node))),
+        owner => Ok(owner.is_some()),
+    }
+}
+
+/// The refusal of a directory that is `owner`'s.
+pub(super) fn belongs_to(owner: &str, node: &PeerName) -> String {
+    format!(
+        "it belongs to {owner}, and this node is {node}: give each node its own directory, or an empty one"
+    )
+}
+
+pub(crate) fn write_owner(disk: &dyn Disk, node: &PeerName) -> io::Result<()> {
+    write_page(disk, Path::new(NODE), node.as_str().as_bytes())
+}
+
+/// Checks that the node has not stopped on this directory because it met another cluster.
+///
+/// # Errors
+/// It has, or the directory cannot be read.
+pub(crate) fn check_stopped(disk: &dyn Disk) -> io::Result<()> {
+    read_text(disk, STOPPED)?.map_or(Ok(()), |reason| Err(io::Error::other(reason)))
+}
+
+pub(super) fn write_stopped(disk: &dyn Disk, reason: &str) -> io::Result<()> {
+    write_page(disk, Path::new(STOPPED), reason.as_bytes())
+}
+
+/// The cluster's identity. A node whose file is missing or damaged learns it again from the first map.
+pub(crate) fn read_identity(disk: &dyn Disk) -> io::Result<Option<ClusterIdentity>> {
+    let page = read_page(disk, Path::new(CLUSTER), GREETING_BYTES_MAX)?;
+    Ok(page.and_then(|page| decode(&page, GREETING_BYTES_MAX).ok()))
+}
+
+pub(crate) fn write_identity(disk: &dyn Disk, identity: &ClusterIdentity) -> io::Result<()> {
+    write_page(disk, Path::new(CLUSTER), &encoded(identity))
+}
+
+/// An identity as its file and its row have it.
+pub(super) fn encoded(identity: &ClusterIdentity) -> BytesMut {
+    let mut bytes = BytesMut::new();
+    encode(identity, Form::Named, &mut bytes).expect("an identity is numbers");
+    bytes
+}
+
+fn read_text(disk: &dyn Disk, file: &str) -> io::Result<Option<String>> {
+    let page = read_page(disk, Path::new(file), TEXT_BYTES_MAX)?;
+    Ok(page.map(|page| String::from_utf8_lossy(&page).into_owned()))
+}

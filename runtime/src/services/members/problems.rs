@@ -1,0 +1,80 @@
+//! The problems of a node's membership: founders that are missing, other clusters, and a first map from before a recovery.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_transport::PeerName;
+use tokio::time::sleep;
+
+use crate::node::Problem;
+use crate::services::members::known::Known;
+
+const SERVICE: &str = "cluster";
+/// How often the log says that the cluster is not founded yet.
+const REMINDER_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(super) async fn readiness(known: &Known) -> Result<(), Problem> {
+    let reason = unfounded(known).or(outdated(known).await);
+    reason.map_or(Ok(()), |reason| Err(Problem::new(SERVICE, reason)))
+}
+
+/// The members of other clusters that this node met lately.
+pub(super) fn foreign_members(known: &Known) -> Vec<Problem> {
+    let core = &known.system.core;
+    let problem = |(peer, reason)| {
+        let advice = "stop the one that is wrong, or move its directory aside so that it joins the other";
+        Problem::new(SERVICE, format!("no link to {peer}, because {reason}: {advice}"))
+    };
+    core.greetings.refused(core.now()).into_iter().map(problem).collect()
+}
+
+/// Logs which founders are missing, until this node's replica has entries.
+pub(super) async fn remind(known: Arc<Known>) {
+    while known.system.core.greetings.with(|admission| admission.may_hold_back()) {
+        sleep(REMINDER_INTERVAL).await;
+        if let Some(reason) = unfounded(&known) {
+            tracing::warn!(node = %known.system.name(), reason, "this node is not ready");
+        }
+    }
+}
+
+/// Why an empty founder does not found.
+fn unfounded(known: &Known) -> Option<String> {
+    let core = &known.system.core;
+    let linked = core.links.member_peers();
+    let (identity, missing) = core.greetings.with(|admission| {
+        let origin = admission.origin();
+        admission.may_hold_back().then(|| (origin.identity.clone(), admission.missing_founders(&linked)))
+    })?;
+    if let Some(identity) = identity {
+        // A node that was removed gets no entries, and serves through the others.
+        let is_voter = known.core().voters.iter().any(|voter| voter == known.system.name().as_str());
+        return is_voter.then(|| {
+            format!(
+                "this node has none of the data of cluster {identity}, and waits for a leader. \
+                 If most voters lost their disks, run `synod recover` at one that kept its own"
+            )
+        });
+    }
+    let names: Vec<&str> = missing.iter().map(PeerName::as_str).collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "the cluster is founded once every founder has answered that it is empty, and {} did not. \
+             Start all founders. For a new cluster only, you can set members.found_with_majority = true",
+            names.join(", ")
+        )
+    })
+}
+
+/// A node that outlived a recovery with a replica of the first map, which the recovered map never continues.
+async fn outdated(known: &Known) -> Option<String> {
+    let origin = known.system.core.greetings.with(|admission| admission.origin().clone());
+    let identity = origin.identity.filter(|_| origin.has_entries)?;
+    let status = known.map.status().await.ok()?;
+    identity.is_later_than(status.last_index).then(|| {
+        format!(
+            "this node's first map is from before the recovery of cluster {identity}: \
+             move its groups and shards to other nodes, then empty its directory"
+        )
+    })
+}

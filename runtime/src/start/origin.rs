@@ -1,0 +1,62 @@
+//! Finds out whose directory a node starts on, and which cluster it belongs to, before the node opens a link.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use synod_protocols::raft::{Raft, Restoration};
+use synod_protocols::{LogIndex, NodeId, Protocol};
+use synod_transport::PeerName;
+
+use crate::address::{MachineId, stable_hash};
+use crate::cluster::{ClusterIdentity, Origin};
+use crate::node::KV;
+use crate::services::members::{check_owner, check_stopped, read_identity, write_identity, write_owner};
+use crate::storage::{Disk, Store};
+
+/// Reads the origin, and writes the node's name into a directory that has none. Blocking.
+///
+/// # Errors
+/// The directory is another node's, the node has stopped on it for good, or it cannot be read.
+pub(super) fn read(disk: &dyn Disk, store: &Store, node: &PeerName) -> io::Result<Origin> {
+    let has_owner = check_owner(disk, node)?;
+    check_stopped(disk)?;
+    let origin = of_first_map(store);
+    // The first map of an earlier version may be another node's. The cluster checks that, and writes the name then.
+    if !has_owner
+        && !origin.has_entries
+        && let Err(error) = write_owner(disk, node)
+    {
+        tracing::warn!(%node, %error, "cannot write the node's name into its directory");
+    }
+    // An earlier version recovers a cluster without changing this file.
+    let identity = read_identity(disk)?.filter(|identity| !identity.is_earlier_than(origin.last_index));
+    Ok(Origin { identity, ..origin })
+}
+
+/// Stores the identity of a cluster that was just recovered. `agreed` is the one that its first map had. Blocking.
+pub(super) fn write_successor(
+    disk: &dyn Disk,
+    store: &Store,
+    identity: ClusterIdentity,
+    agreed: Option<ClusterIdentity>,
+    lost: &BTreeSet<NodeId>,
+) -> io::Result<()> {
+    let identity = ClusterIdentity { index: of_first_map(store).last_index, ..identity };
+    write_identity(disk, &identity.recovered_from(read_identity(disk)?.or(agreed), lost.iter().copied()))
+}
+
+/// What the log and the snapshot of the first map tell.
+fn of_first_map(store: &Store) -> Origin {
+    let machine = MachineId::of(Raft::NAME, KV);
+    let snapshot = store.snapshots().newest(machine);
+    let covered = snapshot.as_ref().map_or(LogIndex::ZERO, |meta| meta.index);
+    let last_index = store.last_found(machine).max(covered);
+    let restored =
+        snapshot.filter(|meta| Restoration::parts(LogIndex(meta.index.0.saturating_sub(1)), meta.index));
+    let start = restored.as_ref().map_or(LogIndex::ZERO, |meta| meta.index);
+    let backup = restored.map_or(0, |meta| {
+        let numbers = [meta.index.0, meta.term.0, meta.time.0].map(u64::to_le_bytes);
+        stable_hash(&[numbers.as_flattened(), &meta.configuration].concat())
+    });
+    Origin { last_index, has_entries: last_index > start, backup, ..Origin::default() }
+}
