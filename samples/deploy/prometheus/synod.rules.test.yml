@@ -19,7 +19,16 @@ tests:
       - { series: 'synod_log_corruptions_total{instance="b:8080"}', values: "0x20" }
       - { series: 'synod_keys_corruptions_total{instance="b:8080"}', values: "1x20" }
       - { series: 'synod_keys_space_refusals_total{instance="c:8080"}', values: "0+1x20" }
+      - { series: 'synod_problems{instance="b:8080", service="node"}', values: "0x20" }
+      - { series: 'synod_problems{instance="b:8080", service="shards"}', values: "3x20" }
     alert_rule_test:
+      - eval_time: 4m
+        alertname: SynodProblem
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: "b:8080", service: shards }
+            exp_annotations:
+              summary: "b:8080 has a problem with its shards"
+              action: "Run synod status. It says what is wrong and what to do."
       - eval_time: 4m
         alertname: SynodDiskFails
         exp_alerts:

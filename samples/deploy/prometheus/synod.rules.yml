@@ -19,6 +19,14 @@ groups:
           summary: "{{ $labels.instance }} knows no leader of {{ $labels.service }}"
           action: "Run synod status at several nodes: is a majority of the voters up, do they reach each other, and do their disks have room?"
 
+      - alert: SynodProblem
+        expr: synod_problems > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} has a problem with its {{ $labels.service }}"
+          action: "Run synod status. It says what is wrong and what to do."
+
       - alert: SynodReplicaStopped
         expr: synod_service_stopped == 1
         for: 1m
