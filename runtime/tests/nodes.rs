@@ -14,6 +14,7 @@ mod reach;
 mod records;
 mod registers;
 mod service;
+mod stuck;
 mod talk;
 mod topics;
 mod values;

@@ -23,7 +23,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 /// The list shows the state and vote of each node, which nodes it cannot reach, and how many more voters may fail. With --json
 /// it includes nodes that were removed during the last day.
 ///
-/// Exits with 1 while a voter is down.
+/// Exits with 1 while a voter is down or the cluster has no leader.
 #[derive(Args, Debug)]
 pub(crate) struct NodesCommand {
     #[command(subcommand)]
@@ -41,6 +41,9 @@ enum Deed {
     Drain {
         /// Name of the node.
         node: String,
+        /// Call the drain off. The node keeps the votes that it has not given away yet.
+        #[arg(long)]
+        cancel: bool,
         #[command(flatten)]
         connection: Connection,
     },
@@ -62,8 +65,11 @@ impl NodesCommand {
     /// One sentence on what was refused, that nobody answered in time, or that a voter is down.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
         match self.deed {
-            Some(Deed::Drain { node, connection }) => drain(&connection, &node, form),
-            Some(Deed::Remove { node, connection }) => remove(&connection, &node, form),
+            Some(Deed::Drain { node, cancel: false, connection }) => drain(&connection, &node, form),
+            Some(Deed::Drain { node, cancel: true, connection }) => {
+                delete(&connection, Path::of_node(&node).below("drain"), form)
+            }
+            Some(Deed::Remove { node, connection }) => delete(&connection, Path::of_node(&node), form),
             None if self.watch => watch(&self.connection, form),
             None => {
                 let client = Client::new(&self.connection)?;
@@ -71,6 +77,7 @@ impl NodesCommand {
                 show(&nodes, form)?;
                 match down(&nodes) {
                     Some(down) => Err(Failure::new(format!("voters that are down: {down}"))),
+                    None if nodes.spare.is_none() => Err(Failure::new("the cluster has no leader")),
                     None => Ok(()),
                 }
             }
@@ -112,21 +119,40 @@ fn drain(connection: &Connection, node: &str, form: Form) -> Result<(), Failure>
         note(format_args!("{node} gives its duties to others"));
     }
     while member.state == MemberState::Leaving {
-        if begun.elapsed() > patience {
-            let words = format!("{node} still leaves after {patience:?}; it goes on: see `synod nodes`");
-            return Err(Failure::new(words));
-        }
         std::thread::sleep(Duration::from_millis(200));
         let nodes = ask(&client, Path::new("/nodes"), Patience::of(connection))?;
+        let is_leaving = |found: &MemberNode| found.name == node && found.state == MemberState::Leaving;
+        if begun.elapsed() > patience && nodes.nodes.iter().any(is_leaving) {
+            return Err(Failure::new(format!(
+                "{node} still leaves after {patience:?}, because {}. The drain goes on; `synod nodes drain {node} --cancel` calls it off",
+                obstacle(&nodes)
+            )));
+        }
         let found = nodes.nodes.into_iter().find(|found| found.name == node);
         member = found.ok_or_else(|| Failure::new(format!("the cluster has no member {node}")))?;
     }
     told(&member, form)
 }
 
-fn remove(connection: &Connection, node: &str, form: Form) -> Result<(), Failure> {
+/// Why a drain may take long.
+fn obstacle(nodes: &Nodes) -> String {
+    let down = nodes.nodes.iter().filter(|node| node.state == MemberState::Down);
+    let down: Vec<&str> = down.map(|node| node.name.as_str()).collect();
+    match (nodes.spare, down.as_slice()) {
+        (None, _) => "the cluster has no leader".to_owned(),
+        (Some(_), []) => {
+            "its groups or shards are still moving, or no other node can take them (see `synod shards`)"
+                .to_owned()
+        }
+        (Some(_), down) => {
+            format!("its groups or shards may need nodes that are down: start or remove {}", down.join(", "))
+        }
+    }
+}
+
+fn delete(connection: &Connection, path: Path, form: Form) -> Result<(), Failure> {
     let client = Client::new(connection)?;
-    let answer = client.call(&change(Method::DELETE, Path::of_node(node)), Patience::of(connection))?;
+    let answer = client.call(&change(Method::DELETE, path), Patience::of(connection))?;
     told(&read(&answer)?, form)
 }
 

@@ -39,7 +39,8 @@ pub(crate) async fn readyz(gate: Data<Gate>) -> Result<HttpResponse, Fault> {
     if let Some(node) = gate.first.node() {
         node.readiness().await.map_err(|problem| Fault::NotReady(problem.text))?;
     }
-    if status.role == Role::Outsider && !is_voter(&gate, &status.node).await {
+    // A voter that was removed while it was down never learns that from a leader.
+    if (status.role == Role::Outsider || status.leader.is_none()) && !is_voter(&gate, &status.node).await {
         // It holds nothing, and serves requests by asking the others.
         let read =
             gate.first.map().get("ready".to_owned(), Consistency::Linearizable, patience.left().min(PROOF));
@@ -60,10 +61,11 @@ pub(crate) async fn readyz(gate: Data<Gate>) -> Result<HttpResponse, Fault> {
     Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })))
 }
 
-/// Whether the cluster counts on a node's vote. A voter that lost its disk takes itself for an outsider, and is not ready.
+/// Whether the cluster may count on a node's vote. A voter that lost its disk takes itself for an outsider, and is not ready.
 async fn is_voter(gate: &Gate, node: &str) -> bool {
     let Ok(cluster) = gate.first.nodes(0, Duration::ZERO).await;
-    cluster.voters.iter().chain(&cluster.witnesses).any(|voter| voter.as_str() == node)
+    cluster.leader.is_none()
+        || cluster.voters.iter().chain(&cluster.witnesses).any(|voter| voter.as_str() == node)
 }
 
 /// `GET /status`

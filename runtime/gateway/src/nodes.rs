@@ -77,6 +77,15 @@ pub(crate) async fn drain(request: HttpRequest, gate: Data<Gate>) -> Result<Http
     Ok(HttpResponse::Ok().json(MemberNode::of(&name, &member)))
 }
 
+/// `DELETE /nodes/{node}/drain`
+pub(crate) async fn cancel_drain(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
+    let (patience, name) = (admitted(&request, &gate)?, named(&request));
+    let cluster = gate.first.node().and_then(|node| node.cluster().ok());
+    let cluster = cluster.ok_or_else(|| Fault::NoRoute(request.path().to_owned()))?;
+    let member = patience.wait(cluster.cancel_drain(&name)).await??;
+    Ok(HttpResponse::Ok().json(MemberNode::of(&name, &member)))
+}
+
 /// `DELETE /nodes/{node}`
 pub(crate) async fn remove(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
     let patience = admitted(&request, &gate)?;
@@ -115,7 +124,7 @@ impl Nodes {
         };
         Self {
             view: status.view.number,
-            spare: status.spare(),
+            spare: status.leader.as_ref().and(status.spare()),
             summary: summary(status),
             nodes: status.view.members.iter().map(node).collect(),
         }
@@ -160,6 +169,9 @@ fn summary(status: &ClusterStatus) -> String {
     match status.spare() {
         _ if voters == 0 => "This node does not know who votes.".to_owned(),
         None => format!("The cluster has lost its majority: start the missing voters{down}."),
+        Some(_) if status.leader.is_none() => {
+            "The cluster has no leader, so this list may be out of date: start the missing voters.".to_owned()
+        }
         Some(0) => format!("No voter may fail: there are {voters}{down}."),
         Some(1) => format!("One more voter may fail: there are {voters}{down}."),
         Some(spare) => format!("{spare} more voters may fail: there are {voters}{down}."),

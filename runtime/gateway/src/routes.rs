@@ -36,6 +36,7 @@ pub(crate) fn configure(app: &mut ServiceConfig, gate: Data<Gate>) {
         web::resource(REGISTER).route(read(registers::get)).put(registers::put).delete(registers::delete);
     let store = web::resource(STORE).route(read(registers::status));
     let drained = web::resource("/shards/drained/{node}").put(shards::drained).delete(shards::drained);
+    let leaving = web::resource("/nodes/{node}/drain").put(nodes::drain).delete(nodes::cancel_drain);
     // First, as a fixed beginning costs less to compare than the patterns of the others.
     let registers = web::scope(REGISTERS)
         .service(others(store, "GET, HEAD, OPTIONS"))
@@ -52,7 +53,7 @@ pub(crate) fn configure(app: &mut ServiceConfig, gate: Data<Gate>) {
         .service(others(web::resource("/shards/plan").route(read(shards::plan)), "GET, HEAD, OPTIONS"))
         .service(others(drained, "PUT, DELETE, OPTIONS"))
         .service(others(web::resource("/nodes/{node}").delete(nodes::remove), "DELETE, OPTIONS"))
-        .service(others(web::resource("/nodes/{node}/drain").put(nodes::drain), "PUT, OPTIONS"))
+        .service(others(leaving, "PUT, DELETE, OPTIONS"))
         .service(others(web::resource("/healthz").route(read(health::healthz)), "GET, HEAD, OPTIONS"))
         .service(others(web::resource("/readyz").route(read(health::readyz)), "GET, HEAD, OPTIONS"))
         .service(others(web::resource("/metrics").route(read(health::metrics)), "GET, HEAD, OPTIONS"))

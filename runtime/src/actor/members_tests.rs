@@ -227,7 +227,7 @@ fn a_member_that_takes_this_node_for_dead_is_not_dead() {
         tokio::pin!(watched);
         assert!(timeout(LONG, &mut watched).await.is_err(), "it lives");
         // As another incarnation this node is welcome again, and the watch is entered.
-        pair.nodes[0].system().renew_incarnation().await.expect("there are threads");
+        pair.nodes[0].system().renew_incarnation_after(0).await.expect("there are threads");
         let there = pair.nodes[1].system().lookup::<Counting>("b").await.expect("it is there");
         assert!(pair.nodes[1].system().kill(&there));
         assert_eq!(watched.await, Some(Reason::Killed));
@@ -242,7 +242,7 @@ fn a_later_incarnation_keeps_its_actors_and_what_others_hold_of_them_is_stale() 
         let named = ActorRef::<Counting>::new(own.target(), Some(system.core.clone()));
         pair.actors[1].ask(Swap(Some(own.clone()))).await.expect("it is kept");
         let before = system.incarnation();
-        let later = system.renew_incarnation().await.expect("there are threads");
+        let later = system.renew_incarnation_after(0).await.expect("there are threads");
         assert!(later > before);
         assert_eq!([system.incarnation(), own.incarnation(), named.incarnation()], [later; 3]);
         assert_eq!([own.ask(Count).await, named.ask(Count).await], [Ok(1), Ok(2)]);
@@ -257,7 +257,7 @@ fn a_later_incarnation_keeps_its_actors_and_what_others_hold_of_them_is_stale() 
         assert_eq!((found.incarnation(), found.ask(Count).await), (later, Ok(4)));
 
         // As a node that starts: what comes next is later, whatever the clock shows.
-        assert!(system.renew_incarnation().await.expect("there are threads") > later);
+        assert!(system.renew_incarnation_after(0).await.expect("there are threads") > later);
     });
 }
 
@@ -280,7 +280,7 @@ fn watches_of_a_later_incarnation_go_on_and_its_bonds_with_other_nodes_end() {
         let (watched, watching) = (pair.end(LONG * 2), b.system().watch(&pair.actors[0]));
         tokio::pin!(watched);
         assert!(timeout(AT_ONCE, &mut watched).await.is_err());
-        let (_, end) = tokio::join!(a.system().renew_incarnation(), timeout(LONG, watching));
+        let (_, end) = tokio::join!(a.system().renew_incarnation_after(0), timeout(LONG, watching));
         assert_eq!(end.expect("it is over").reason, Reason::NodeDown);
         for (node, bound) in [(a, &three), (a, &four), (b, &mute)] {
             let end = timeout(LONG, node.system().watch(bound)).await;
@@ -334,7 +334,7 @@ fn services_go_on_when_a_node_is_removed_and_comes_back_as_another_incarnation()
             sleep(LONG).await;
             // Each in turn: one of them leads the map.
             for renewed in 0..3 {
-                nodes[renewed].system().renew_incarnation().await.expect("there are threads");
+                nodes[renewed].system().renew_incarnation_after(0).await.expect("there are threads");
                 tell(&[0, 1, 2], &[0, 1, 2]);
                 write("after a node has taken another incarnation").await;
                 sender.send(renewed as u64).await.expect("there is room");
@@ -373,7 +373,7 @@ fn after_cuts_and_later_incarnations_all_members_talk_again() {
                 for _ in 0..2 {
                     sleep(chance.duration(Duration::ZERO, Duration::from_secs(12))).await;
                     let renewed = &nodes[chance.below(3) as usize];
-                    renewed.system().renew_incarnation().await.expect("there are threads");
+                    renewed.system().renew_incarnation_after(0).await.expect("there are threads");
                 }
                 sleep(chance.duration(Duration::ZERO, Duration::from_secs(12))).await;
                 simulation.weather(NetworkConfig::calm());

@@ -16,14 +16,14 @@ pub(super) async fn next(env: &Env, last: Incarnation) -> io::Result<Incarnation
 }
 
 impl ActorSystem {
-    /// Takes a later incarnation, as if the process had started again, and gives it. Actors live on, and references to them that this node
+    /// Takes an incarnation later than `listed` and the present one, as if the process had started again, and gives it. Actors live on, and references to them that this node
     /// holds go on working. References that other nodes hold are stale. All links end and come up anew. Watches of other nodes' actors go on,
     /// bonds with them end.
     ///
     /// # Errors
     /// When there is no thread to ask the disk; nothing has changed then.
-    pub(crate) async fn renew_incarnation(&self) -> io::Result<u64> {
-        let next = next(self.env(), Incarnation(self.incarnation())).await?;
+    pub(crate) async fn renew_incarnation_after(&self, listed: u64) -> io::Result<u64> {
+        let next = next(self.env(), Incarnation(self.incarnation().max(listed))).await?;
         // First, so that no new link brings references of the incarnation before.
         self.core.present.renew(next.0);
         tracing::info!(node = %self.name(), incarnation = next.0, "goes on as a later incarnation");

@@ -22,13 +22,18 @@ use crate::ground::{Disturbance, PORT, disturb};
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// A node that knows nobody.
-fn bare(name: &PeerName, env: Env) -> NodeBuilder {
+pub(super) fn bare(name: &PeerName, env: Env) -> NodeBuilder {
     let builder = Node::builder("test", name.as_str()).env(env).log(LogOptions::sim());
     builder.bind(([0, 0, 0, 0], PORT).into())
 }
 
 /// A founder, which knows the other founders.
-async fn found(simulation: &Simulation, founders: &[PeerName], name: &PeerName, env: Env) -> (Node, Cluster) {
+pub(super) async fn found(
+    simulation: &Simulation,
+    founders: &[PeerName],
+    name: &PeerName,
+    env: Env,
+) -> (Node, Cluster) {
     let mut builder = bare(name, env);
     for other in founders.iter().filter(|other| *other != name) {
         builder = builder.peer(other.as_str(), simulation.endpoint(other, PORT)).expect("a proper name");
@@ -39,7 +44,12 @@ async fn found(simulation: &Simulation, founders: &[PeerName], name: &PeerName, 
 }
 
 /// A node that knows one address.
-async fn join(simulation: &Simulation, name: &PeerName, member: &PeerName, env: Env) -> (Node, Cluster) {
+pub(super) async fn join(
+    simulation: &Simulation,
+    name: &PeerName,
+    member: &PeerName,
+    env: Env,
+) -> (Node, Cluster) {
     let builder = bare(name, env).join([simulation.endpoint(member, PORT)]);
     let node = builder.start().await.expect("it starts");
     let cluster = timeout(PATIENCE, Cluster::join(&node)).await.expect("a member answers").expect("it joins");
@@ -47,7 +57,7 @@ async fn join(simulation: &Simulation, name: &PeerName, member: &PeerName, env: 
 }
 
 /// Waits until a node sees these members in this state.
-async fn sees(cluster: &Cluster, names: &[PeerName], state: MemberState) {
+pub(super) async fn sees(cluster: &Cluster, names: &[PeerName], state: MemberState) {
     let is_so = |view: &View| {
         names.iter().all(|name| view.members.get(name).is_some_and(|member| member.state == state))
     };

@@ -20,6 +20,9 @@ use crate::startup::{Program, Services, entry};
 /// How long each phase of an end may take.
 const GRACE: Duration = Duration::from_secs(2);
 
+/// How long a node that has left still answers, so that a drain that was asked of it sees the end.
+const LINGER: Duration = Duration::from_secs(2);
+
 /// Runs a node with this configuration file to its end.
 ///
 /// # Errors
@@ -111,6 +114,7 @@ async fn serve(
         failed = serving => failed,
         () = cluster.left() => {
             tracing::info!("shutting down: this node is no member of the cluster any more");
+            tokio::time::sleep(LINGER).await;
             Ok(())
         }
     }

@@ -3,6 +3,7 @@
 //! Not the map itself; a clone of the handle costs a few reference counts.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use synod_protocols::raft::Status;
@@ -205,6 +206,9 @@ impl Kv {
     /// [`KvError`]: a member in a minority, or one that does not catch up in time, gives none, and neither does a client or a witness.
     pub async fn backup(&self, cluster: &str, deadline: Duration) -> Result<Backup, KvError> {
         let (replicated, until) = (self.state_here()?, Instant::now() + deadline);
+        if replicated.status().await.is_ok_and(|status| status.membership.member(status.id).is_none()) {
+            return Err(KvError::not_executed(KvCause::NoReplica));
+        }
         // An empty page: what counts is the index that the answer reflects.
         let nothing = Query::Range(Range { prefix: String::new(), after: None, limit: 0 });
         // A long deadline is for the writing, not for a node that cannot learn what there is to write.
@@ -322,10 +326,14 @@ impl Kv {
             Consistency::Confirmed => Proof::Round,
         };
         let (value, index) = match &self.service {
-            Service::Here(replicated) if consistency == Consistency::Stale && !replicated.is_witness() => {
+            Service::Here(replicated)
+                if consistency == Consistency::Stale && holds_data(replicated).await =>
+            {
                 replicated.query_stale(query)
             }
-            Service::Here(replicated) if consistency == Consistency::Follower => {
+            Service::Here(replicated)
+                if consistency == Consistency::Follower && holds_data(replicated).await =>
+            {
                 replicated.query_here_by(proof, query, deadline).await?
             }
             service => service.caller().query_by(proof, &query, deadline).await?,
@@ -341,6 +349,20 @@ impl Service {
             Self::Elsewhere(remote) => remote,
         }
     }
+}
+
+/// Whether a replica's state may answer reads. That of a node without a vote is empty or outdated for good. After a start, it lacks what
+/// the log has until a leader says that this is committed.
+async fn holds_data(replicated: &Replicated<Map>) -> bool {
+    let shared = &replicated.replica().shared;
+    if replicated.is_witness() || shared.standing().get().leader.is_some() {
+        return !replicated.is_witness();
+    }
+    // A replica that has stopped keeps the state that it had.
+    let Ok(status) = replicated.status().await else { return true };
+    let is_whole = status.last_index > LogIndex::ZERO && status.applied >= status.last_index;
+    status.membership.member(status.id).is_some()
+        && (is_whole || shared.has_had_leader.load(Ordering::Relaxed))
 }
 
 fn refusal(reply: &Reply) -> KvError {

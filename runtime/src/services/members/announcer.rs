@@ -27,7 +27,7 @@ enum Task {
     Nothing,
     /// It has to be written.
     Write,
-    /// It says that the others took this process for dead. It comes back.
+    /// It says that the others took this process for dead, or a later one that has gone since. This one comes back.
     Revive,
     /// It says that this process has left for good.
     Leave,
@@ -57,7 +57,8 @@ pub(super) async fn announce(known: Arc<Known>, profile: Profile) {
             Ok(Task::Yield) => {
                 let node = known.system.name();
                 tracing::error!(%node, "a node that started later has the same name, and is the member");
-                return;
+                // That one may have had a clock that was ahead, and be dead.
+                drop(views.changed().await);
             }
             Err(error) => {
                 tracing::debug!(node = %known.system.name(), %error, "the node is not announced yet");
@@ -85,7 +86,8 @@ async fn settle(known: &Known, profile: &Profile, falls: &mut Falls) -> Result<T
         Task::Revive => {
             falls.add(known.system.core.now());
             // The others are done with the present one: its actors were told dead.
-            if let Err(error) = known.system.renew_incarnation().await {
+            let listed = present.as_ref().map_or(process, |(member, _)| member.incarnation);
+            if let Err(error) = known.system.renew_incarnation_after(listed).await {
                 tracing::warn!(node = %own, %error, "cannot come back yet");
                 sleep(PAUSE).await;
                 return Ok(task);
@@ -129,7 +131,7 @@ impl Falls {
 /// What to do about a row that says this of the node whose present process is `process`.
 fn task(member: &ClusterMember, process: u64) -> Task {
     if member.incarnation > process {
-        return Task::Yield;
+        return if member.state.is_present() { Task::Yield } else { Task::Revive };
     }
     match member.state {
         _ if member.incarnation < process => Task::Write,
@@ -205,7 +207,8 @@ mod tests {
             (4, MemberState::Up, Task::Write),
             (4, MemberState::Removed, Task::Write),
             (6, MemberState::Up, Task::Yield),
-            (6, MemberState::Removed, Task::Yield),
+            (6, MemberState::Down, Task::Revive),
+            (6, MemberState::Removed, Task::Revive),
         ] {
             assert_eq!(task(&row(incarnation, state), 5), expected, "{incarnation} {state:?}");
         }

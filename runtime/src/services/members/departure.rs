@@ -1,10 +1,13 @@
 //! How members leave for good: a running one gives its duties to others first, one that is down is struck off.
 
+use std::collections::BTreeSet;
+
 use synod_transport::PeerName;
 
 use crate::services::kv::KvError;
 use crate::services::members::handle::Cluster;
 use crate::services::members::rows;
+use crate::services::members::status::ClusterStatus;
 use crate::services::members::view::{ClusterMember, MemberState};
 
 /// Why a member does not leave.
@@ -16,8 +19,8 @@ pub enum DepartureError {
     /// It runs, and may hold data that nobody else has. Nothing changed.
     #[error("{0} runs: drain it, or stop it and wait until it is down")]
     Running(PeerName),
-    /// It is down and cannot give its duties away. Nothing changed.
-    #[error("{0} is down: remove it")]
+    /// It is down and cannot give its duties away, or the voters would have no majority without it. Nothing changed.
+    #[error("{0} is down: remove it, or start it first")]
     Down(PeerName),
     /// Nobody would be left. Nothing changed.
     #[error("{0} is the last member that runs")]
@@ -39,13 +42,25 @@ impl Cluster {
             };
             !self.view().members.iter().any(runs)
         };
+        let status = self.status().await;
         self.change(name, |name, state| match state {
             MemberState::Joining | MemberState::Up if alone(name) => Err(DepartureError::Last(name.clone())),
-            MemberState::Joining | MemberState::Up => Ok(Some(MemberState::Leaving)),
+            MemberState::Joining | MemberState::Up => match needed_without(name, &status) {
+                Some(down) => Err(DepartureError::Down(down.clone())),
+                None => Ok(Some(MemberState::Leaving)),
+            },
             MemberState::Leaving | MemberState::Removed => Ok(None),
             MemberState::Down => Err(DepartureError::Down(name.clone())),
         })
         .await
+    }
+
+    /// Calls a drain off. The member keeps what it has not given away yet, and takes shards again. Gives the member as it is now.
+    ///
+    /// # Errors
+    /// [`DepartureError`].
+    pub async fn cancel_drain(&self, name: &str) -> Result<ClusterMember, DepartureError> {
+        self.change(name, |_, state| Ok((state == MemberState::Leaving).then_some(MemberState::Up))).await
     }
 
     /// Strikes off a member that is down. If it is started again, it joins again. Gives the member as it is now; asking again does no harm.
@@ -53,9 +68,15 @@ impl Cluster {
     /// # Errors
     /// [`DepartureError`].
     pub async fn remove(&self, name: &str) -> Result<ClusterMember, DepartureError> {
+        // Of two members neither takes the other down, so there the operator's word decides.
+        let is_unreached = |name: &PeerName| {
+            let reported = self.known.unreachable().remove(self.known.system.name()).unwrap_or_default();
+            self.view().present().count() <= 2 && reported.contains(name)
+        };
         self.change(name, |name, state| match state {
             MemberState::Joining | MemberState::Up | MemberState::Leaving => {
-                Err(DepartureError::Running(name.clone()))
+                let running = || DepartureError::Running(name.clone());
+                is_unreached(name).then_some(Some(MemberState::Removed)).ok_or_else(running)
             }
             MemberState::Down => Ok(Some(MemberState::Removed)),
             MemberState::Removed => Ok(None),
@@ -79,4 +100,17 @@ impl Cluster {
             }
         }
     }
+}
+
+/// A voter that is down and that the others need for a majority once `leaving` has gone, with nobody to take its place.
+fn needed_without<'a>(leaving: &PeerName, status: &'a ClusterStatus) -> Option<&'a PeerName> {
+    let electors: BTreeSet<&PeerName> = status.voters.iter().chain(&status.witnesses).collect();
+    let state = |name: &PeerName| status.view.members.get(name).map(|member| member.state);
+    let is_spare = |name: &PeerName| !electors.contains(name) && state(name) == Some(MemberState::Up);
+    if !electors.contains(leaving) || status.view.members.keys().any(is_spare) {
+        return None;
+    }
+    let down: Vec<&PeerName> =
+        electors.iter().copied().filter(|name| state(name) == Some(MemberState::Down)).collect();
+    down.first().copied().filter(|_| 2 * down.len() >= electors.len() - 1)
 }

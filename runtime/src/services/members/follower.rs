@@ -10,7 +10,7 @@ use synod_transport::{Address, PeerName};
 use tokio::time::{sleep, timeout};
 
 use crate::address::node_id;
-use crate::services::kv::{Consistency, MEMBER_KEYS, is_told};
+use crate::services::kv::{Consistency, MEMBER_KEYS};
 use crate::services::members::known::Known;
 use crate::services::members::registrar::ask;
 use crate::services::members::rows;
@@ -23,15 +23,14 @@ const AGAIN: Duration = Duration::from_millis(500);
 /// How long to wait when nobody could be asked.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Follows the views until the node ends.
-pub(super) async fn follow(known: Arc<Known>) {
+/// Follows the views until the node ends. `learned` are the addresses that the node dials without being configured to.
+pub(super) async fn follow(known: Arc<Known>, mut learned: BTreeMap<PeerName, String>) {
     let mut chance = Prng::fork(known.system.env().seed, node_id(known.system.name()).0);
-    let mut learned = BTreeMap::new();
     loop {
         // Before the look, so that no change falls between the two.
         let changes = known.map.watch(MEMBER_KEYS, None).ok();
         let told = match changes {
-            Some(_) => receives_changes(&known).await,
+            Some(_) => known.receives_changes().await,
             None => false,
         };
         let view = if told {
@@ -57,21 +56,11 @@ pub(super) async fn follow(known: Arc<Known>) {
     }
 }
 
-/// Whether this node's replica is told the changes of the first map. Notes who holds that.
-async fn receives_changes(known: &Known) -> bool {
-    let status = known.map.status().await.ok().filter(is_told);
-    if let Some(status) = &status {
-        known.read_core(status);
-    }
-    known.set_told(status.is_some());
-    status.is_some()
-}
-
 /// Completes when this node's replica is told the changes.
 async fn until_told(known: &Known) {
     loop {
         sleep(AGAIN).await;
-        if receives_changes(known).await {
+        if known.receives_changes().await {
             return;
         }
     }

@@ -1,6 +1,6 @@
 //! How a node finds its cluster: by the founders it was told of, by what it remembers, or by asking the members it reaches.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use synod_transport::{Address, PeerName};
@@ -83,12 +83,13 @@ impl Cluster {
         let memory = recall(node).await;
         prepare(node.system(), &founders, memory.as_ref());
         let joins = founders.voters.is_empty() || has_lost_its_cluster(node, &founders).await?;
+        let mut dialled = BTreeMap::new();
         let (founders, others) = if joins {
             let memory = match memory {
                 Some(memory) => memory,
                 None => ask(node).await,
             };
-            memory.connect(node);
+            dialled = memory.connect(node);
             (memory.others_than(node.name())?, memory.everybody())
         } else {
             (founders, others)
@@ -103,7 +104,7 @@ impl Cluster {
             Kv::new(node.replicated_by(KV, &group, Map::default()).await?, limits)
         };
         check_first_map(node, &map).await?;
-        Self::begin(node, map, founders, profile).await
+        Self::begin(node, map, founders, profile, dialled).await
     }
 }
 
@@ -169,16 +170,19 @@ impl Memory {
         without(&self.founders).or_else(|| without(&self.core)).ok_or_else(nobody)
     }
 
-    /// Keeps links to those it tells of and this node does not dial.
-    fn connect(&self, node: &Node) {
+    /// Keeps links to those it tells of and this node does not dial. Gives their addresses, which later views may replace.
+    fn connect(&self, node: &Node) -> BTreeMap<PeerName, String> {
+        let mut dialled = BTreeMap::new();
         for (name, endpoint) in &self.endpoints {
             let name = PeerName::new(name).filter(|name| name != node.name() && !endpoint.is_empty());
             if let Some(name) = name
                 && !node.system().core.links.is_dialled(&name)
             {
-                node.system().connect(Address { endpoint: endpoint.clone(), name: Some(name) });
+                node.system().connect(Address { endpoint: endpoint.clone(), name: Some(name.clone()) });
+                dialled.insert(name, endpoint.clone());
             }
         }
+        dialled
     }
 
     fn everybody(&self) -> Vec<PeerName> {

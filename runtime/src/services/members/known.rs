@@ -14,7 +14,7 @@ use tokio::sync::{Notify, watch};
 use crate::actor::ActorSystem;
 use crate::address::node_id;
 use crate::node::Founders;
-use crate::services::kv::Kv;
+use crate::services::kv::{Kv, is_told};
 use crate::services::members::view::{MemberState, View};
 use crate::services::members::words::{Bulletin, Core};
 
@@ -38,8 +38,6 @@ pub(super) struct Known {
 struct State {
     core: Core,
     leader: Option<String>,
-    /// Whether this node's replica of the first map receives changes.
-    is_told: bool,
     /// What each node reported last, and when.
     reports: BTreeMap<PeerName, (Timestamp, BTreeSet<PeerName>)>,
     accusations: Accusations,
@@ -148,19 +146,19 @@ impl Known {
         }
     }
 
-    /// Whether this node's replica of the first map receives changes.
-    pub(super) fn is_told(&self) -> bool {
-        self.state.lock().is_told
-    }
-
-    /// Notes whether this node's replica of the first map receives changes.
-    pub(super) fn set_told(&self, is_told: bool) {
-        self.state.lock().is_told = is_told;
-        self.system.core.greetings.with(|admission| admission.has_leader = is_told);
+    /// Whether this node's replica of the first map receives changes. Notes who holds and leads the map if it does.
+    pub(super) async fn receives_changes(&self) -> bool {
+        let status = self.map.status().await.ok().filter(is_told);
+        match &status {
+            Some(status) => self.read_core(status),
+            None => self.state.lock().leader = None,
+        }
+        self.system.core.greetings.with(|admission| admission.has_leader = status.is_some());
+        status.is_some()
     }
 
     /// This node's replica of the first map tells who holds it.
-    pub(super) fn read_core(&self, status: &Status) {
+    fn read_core(&self, status: &Status) {
         let view = self.view();
         let name_of = |node: NodeId| {
             let known = view.members.keys().chain([self.system.name()]).find(|name| node_id(name) == node);

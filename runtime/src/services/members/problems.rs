@@ -14,7 +14,7 @@ const SERVICE: &str = "cluster";
 const REMINDER_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) async fn readiness(known: &Known) -> Result<(), Problem> {
-    let reason = unfounded(known).or(outdated(known).await);
+    let reason = unfounded(known).or_else(|| superseded(known)).or(outdated(known).await);
     reason.map_or(Ok(()), |reason| Err(Problem::new(SERVICE, reason)))
 }
 
@@ -64,6 +64,15 @@ fn unfounded(known: &Known) -> Option<String> {
             names.join(", ")
         )
     })
+}
+
+fn superseded(known: &Known) -> Option<String> {
+    let (view, own) = (known.view(), known.system.name());
+    let member = view.members.get(own).filter(|member| member.incarnation > known.system.incarnation())?;
+    Some(format!(
+        "a process at {} that started later is {own}: this one joins once that one is down",
+        member.endpoint
+    ))
 }
 
 /// A node that outlived a recovery with a replica of the first map, which the recovered map never continues.

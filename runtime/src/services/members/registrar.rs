@@ -49,6 +49,8 @@ impl Handler<AskMembers> for Registrar {
             let mut views = known.views();
             // An answer without news shows that this node is there.
             let _ = timeout(WAIT, views.wait_for(|view| view.number > question.after)).await;
+            // A leader that this node only remembers may be gone.
+            known.receives_changes().await;
             known.bulletin(&question.name)
         })
     }

@@ -28,22 +28,17 @@ impl Cluster {
     /// How the cluster stands. A node without the first map's data asks one that has it.
     pub async fn status(&self) -> ClusterStatus {
         let known = &self.known;
-        if known.is_told() {
-            // The voters may have changed without a new view.
-            if let Ok(status) = self.map().status().await {
-                known.read_core(&status);
-            }
-        } else {
-            for voter in known.core().voters.iter().filter_map(|name| PeerName::new(name)) {
-                if &voter != known.system.name()
-                    && known.system.members().contains(&voter)
-                    && let Some(bulletin) = ask(&known.system, &voter, 0).await
-                {
-                    return ClusterStatus::of(&bulletin);
+        let mut best = None;
+        if !known.receives_changes().await {
+            let (voters, linked) = (known.core().voters, known.system.members());
+            for voter in linked.iter().filter(|name| voters.iter().any(|voter| voter == name.as_str())) {
+                best = ask(&known.system, voter, 0).await.or(best);
+                if best.as_ref().is_some_and(|bulletin| bulletin.leader.is_some()) {
+                    break;
                 }
             }
         }
-        ClusterStatus::of(&known.bulletin(""))
+        ClusterStatus::of(&best.unwrap_or_else(|| known.bulletin("")))
     }
 }
 

@@ -100,9 +100,11 @@ fn unreachable(known: &Known, view: &View) -> Vec<PeerName> {
         return Vec::new();
     };
     let leaving = leaving.iter().filter_map(|node| probed.get(node));
-    // One that was not let in yet waits.
+    // One that was not let in yet waits, as long as it runs.
+    let linked = known.system.members();
+    let runs = |name: &PeerName| name == known.system.name() || linked.contains(name);
     leaving
-        .filter(|name| view.members[**name].state != MemberState::Joining)
+        .filter(|name| view.members[**name].state != MemberState::Joining || !runs(name))
         .map(|name| (*name).clone())
         .collect()
 }

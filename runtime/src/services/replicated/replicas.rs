@@ -178,7 +178,8 @@ impl Replicas {
             let runs_everywhere = service.split('/').next() == Some(KV);
             let free = if runs_everywhere { free } else { &BTreeSet::new() };
             if status.role == Role::Leader
-                && status.membership.goal().is_none()
+                // A change that waits for a node that goes would never end.
+                && status.membership.goal().is_none_or(|goal| goal.keys().any(|node| going.contains(node)))
                 && let Some(change) =
                     Change::relieving((&status.membership, status.membership_index), going, free)
             {

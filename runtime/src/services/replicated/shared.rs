@@ -2,6 +2,7 @@
 //!
 //! Written by the driver's thread only; readers on other threads hold it for the length of one query.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -32,6 +33,8 @@ pub(crate) struct Shared<S> {
     /// As in the state, for those who wait for it: they must not hold up the replica that is to get there.
     applied: Watched<LogIndex>,
     standing: Watched<Standing>,
+    /// Whether the replica has known a leader since it started.
+    pub(crate) has_had_leader: AtomicBool,
     /// Whether there is no replica any more.
     ended: Watched<bool>,
     /// Who leads besides what this replica knows, from the first request on.
@@ -67,6 +70,7 @@ impl<S> Shared<S> {
             state: Mutex::new(state),
             applied: Watched::new(LogIndex::ZERO),
             standing: Watched::new(standing),
+            has_had_leader: AtomicBool::new(false),
             ended: Watched::new(false),
             others: OnceLock::new(),
         }
@@ -137,6 +141,7 @@ impl<S> Shared<S> {
     }
 
     pub(crate) fn stand(&self, standing: Standing) {
+        self.has_had_leader.fetch_or(standing.leader.is_some(), Ordering::Relaxed);
         self.standing.set(standing);
     }
 }

@@ -1,0 +1,116 @@
+//! Real processes that meet another cluster, start on a wrong directory, or return after their removal.
+
+use std::fs;
+use std::process::Command;
+
+use super::{BINARY, Cluster, NAMES, synod, until};
+
+impl Cluster {
+    /// Runs a command in the folder of the nodes. Gives whether it succeeded, and all that it printed.
+    fn run(&self, line: &str) -> (bool, String) {
+        let output =
+            Command::new(BINARY).args(line.split(' ')).current_dir(self.root.path()).output().unwrap();
+        (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+    }
+
+    fn identity(&self, place: usize) -> String {
+        until("the node knows its cluster", || Some(self.status(place)?["identity"].as_str()?.to_owned()))
+    }
+
+    /// Waits until a node has failed, and gives its log.
+    fn failure(&mut self, place: usize) -> String {
+        let child = self.running[place].as_mut().expect("it was started");
+        assert!(!until("the node ends", || child.try_wait().unwrap()).success());
+        self.running[place] = None;
+        fs::read_to_string(self.root.path().join(format!("{}.log", NAMES[place]))).unwrap()
+    }
+
+    /// Three voters that have stored their identity and are killed.
+    fn stopped() -> (Self, String) {
+        let mut cluster = Self::start("");
+        cluster.put(&[0], "old");
+        let is_stored = |name: &&str| cluster.root.path().join(name).join("cluster").exists();
+        until("all have the identity", || NAMES.iter().all(is_stored).then_some(()));
+        let identity = cluster.identity(0);
+        (0..3).for_each(|place| cluster.kill(place));
+        (cluster, identity)
+    }
+}
+
+#[test]
+fn lost_voters_stop_when_they_meet_the_recovered_cluster() {
+    let (mut cluster, old) = Cluster::stopped();
+    let (done, said) = cluster.run("recover --config node-3.toml --yes");
+    assert!(done && said.contains("Not recovered: entities"), "{said}");
+    (0..3).for_each(|place| cluster.begin(place));
+    let new = cluster.identity(2);
+    assert_ne!(new, old);
+    for place in [0, 1, 0] {
+        let log = cluster.failure(place);
+        assert!(
+            log.contains(&format!("cluster {old} was recovered without this node")) && log.contains(&new),
+            "{log}"
+        );
+        cluster.begin(place);
+    }
+    cluster.put(&[2], "the survivor serves");
+}
+
+#[test]
+fn swapped_directories_are_refused_with_both_names_also_those_of_earlier_versions() {
+    let (mut cluster, identity) = Cluster::stopped();
+    let root = cluster.root.path().to_owned();
+    let swap = || {
+        for (from, to) in [("node-1", "aside"), ("node-2", "node-1"), ("aside", "node-2")] {
+            fs::rename(root.join(from), root.join(to)).unwrap();
+        }
+    };
+    swap();
+    let (done, said) = cluster.run("recover --config node-1.toml --yes");
+    assert!(!done && said.contains("it belongs to node-2, and this node is node-1"), "{said}");
+    for label in ["node", "cluster"] {
+        cluster.begin(0);
+        let log = cluster.failure(0);
+        assert!(log.contains("it belongs to node-2, and this node is node-1"), "{log}");
+        // Earlier versions wrote neither file.
+        fs::remove_file(root.join("node-1").join(label)).unwrap();
+    }
+    swap();
+    (0..3).for_each(|place| cluster.begin(place));
+    assert_eq!(cluster.identity(1), identity);
+}
+
+#[test]
+fn a_backup_restored_into_one_voter_does_not_replace_the_cluster() {
+    let (mut cluster, identity) = Cluster::stopped();
+    let (done, said) = cluster.run("backup kv.backup --config node-1.toml");
+    assert!(done && said.contains("not in this backup: entities, registers"), "{said}");
+    fs::remove_dir_all(cluster.root.path().join("node-1")).unwrap();
+    let (done, said) = cluster.run("restore kv.backup --config node-1.toml --partly");
+    assert!(done && said.contains("Not restored: entities, registers"), "{said}");
+    (0..3).for_each(|place| cluster.begin(place));
+    cluster.put(&[1, 2], "new");
+    until("status names both clusters", || {
+        let (done, said) = cluster.run(&format!("status --addr 127.0.0.1:{}", cluster.http(1)));
+        (!done && said.contains(&identity) && said.contains("node-1 belongs to a new cluster")).then_some(())
+    });
+    assert_eq!(cluster.request(0, "GET", "/readyz", "").unwrap().0, 503);
+}
+
+#[test]
+fn a_removed_voter_returns_as_a_node_without_a_vote_and_drains_itself() {
+    let mut cluster = Cluster::start("");
+    let [first, last] = [0, 2].map(|place| format!("127.0.0.1:{}", cluster.http(place)));
+    let is_listed =
+        |cluster: &Cluster| cluster.run(&format!("nodes --addr {first}")).1.contains("node-3  up");
+    until("node-3 is up", || is_listed(&cluster).then_some(()));
+    cluster.kill(2);
+    until("it is removed", || cluster.run(&format!("nodes remove node-3 --addr {first}")).0.then_some(()));
+    until("it has no vote", || (cluster.status(0)?["members"].as_array()?.len() == 2).then_some(()));
+    cluster.put(&[0], "later");
+    cluster.begin(2);
+    until("it is ready", || cluster.request(2, "GET", "/readyz", "").filter(|(status, _)| *status == 200));
+    assert_eq!(cluster.request(2, "GET", "/kv/k?consistency=stale", ""), Some((200, "later".to_owned())));
+    until("node-3 is up again", || is_listed(&cluster).then_some(()));
+    synod(&["nodes", "drain", "node-3", "--addr", &last, "--timeout", "120"]);
+}
