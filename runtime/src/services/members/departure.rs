@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use synod_transport::PeerName;
 
-use crate::services::kv::KvError;
+use crate::services::kv::{Consistency, KvError};
 use crate::services::members::handle::Cluster;
 use crate::services::members::rows;
 use crate::services::members::status::ClusterStatus;
@@ -36,11 +36,13 @@ impl Cluster {
     /// # Errors
     /// [`DepartureError`].
     pub async fn drain(&self, name: &str) -> Result<ClusterMember, DepartureError> {
+        // This node's own view may lack members that have just joined.
+        let view = rows::read(self.map(), Consistency::Linearizable).await?;
         let alone = |name: &PeerName| {
             let runs = |(other, member): (&PeerName, &ClusterMember)| {
-                other != name && member.state == MemberState::Up
+                other != name && matches!(member.state, MemberState::Up | MemberState::Joining)
             };
-            !self.view().members.iter().any(runs)
+            !view.members.iter().any(runs)
         };
         let status = self.status().await;
         self.change(name, |name, state| match state {
