@@ -8,6 +8,7 @@ mod audience;
 mod backup;
 mod caller;
 mod change;
+mod decommission;
 mod door;
 mod error;
 mod forward;

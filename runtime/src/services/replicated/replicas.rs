@@ -13,8 +13,7 @@ use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use serde::Serialize;
-use synod_protocols::raft::{Config, Member, Role, Status};
-use synod_protocols::roll::Roll;
+use synod_protocols::raft::{Config, Role, Status};
 use synod_protocols::{LogIndex, NodeId};
 use synod_transport::PeerName;
 use tokio::time::timeout;
@@ -22,7 +21,6 @@ use tokio::time::timeout;
 use crate::actor::{ActorSystem, Remote, Served, SpawnError};
 use crate::node::{KV, Problem, Service};
 use crate::services::replicated::audience::Audience;
-use crate::services::replicated::change::Change;
 use crate::services::replicated::door::{
     ChangeHere, ExecuteHere, QueryHere, ReadIndexHere, ReplicaApi, TransferHere, Ways, desk,
 };
@@ -47,7 +45,7 @@ const PATIENCE: Duration = Duration::from_secs(1);
 
 /// The replicas of one node, and what it has once for all of them.
 pub(crate) struct Replicas {
-    system: ActorSystem,
+    pub(super) system: ActorSystem,
     services: Arc<Opened>,
     /// The actors that were brought to life, one after another.
     desks: tokio::sync::Mutex<BTreeSet<String>>,
@@ -73,7 +71,7 @@ struct OpenReplica {
 }
 
 /// A replica without its type.
-trait Answers: Send + Sync {
+pub(super) trait Answers: Send + Sync {
     fn answer(&self, from: Audience, request: LeaderRequest) -> LeaderAnswer;
     fn status(&self) -> BoxFuture<'static, Result<Status, ReplicaError>>;
     fn standing(&self) -> Standing;
@@ -151,7 +149,7 @@ impl Replicas {
     }
 
     /// The services that are open, in order.
-    fn services(&self) -> Vec<String> {
+    pub(super) fn services(&self) -> Vec<String> {
         self.services.0.lock().keys().map(ToString::to_string).collect()
     }
 
@@ -161,35 +159,9 @@ impl Replicas {
         Some(found.replica.status().await)
     }
 
-    /// Lets others take the places of nodes that go, in every group that this node leads. The maps of the command line run on every node, so any
-    /// `free` one can take a place there. Gives the number of groups in which this node has a place itself.
-    pub(crate) async fn relieve(&self, going: &BTreeSet<NodeId>, free: &BTreeSet<NodeId>) -> usize {
-        let mut places = 0;
-        for service in self.services() {
-            // Their placement moves shards, and ends a replica when its group can do without it.
-            if service.starts_with(SHARD_GROUPS) {
-                places += 1;
-                continue;
-            }
-            let found = self.services.0.lock().get(&*service).cloned();
-            let Some(replica) = found.map(|found| found.replica) else { continue };
-            let Ok(status) = replica.status().await else { continue };
-            places += usize::from(has_place(&status));
-            let runs_everywhere = service.split('/').next() == Some(KV);
-            let free = if runs_everywhere { free } else { &BTreeSet::new() };
-            if status.role == Role::Leader
-                // A change that waits for a node that goes would never end.
-                && status.membership.goal().is_none_or(|goal| goal.keys().any(|node| going.contains(node)))
-                && let Some(change) =
-                    Change::relieving((&status.membership, status.membership_index), going, free)
-            {
-                tracing::info!(node = %self.system.name(), service, "other nodes take the places of those that leave");
-                if let Err(error) = replica.answer(Audience::Members, LeaderRequest::Change(change)).await {
-                    tracing::warn!(node = %self.system.name(), service, %error, "the members stay as they are");
-                }
-            }
-        }
-        places
+    /// This node's replica of a service, if it is open.
+    pub(super) fn replica(&self, service: &str) -> Option<Arc<dyn Answers>> {
+        self.services.0.lock().get(service).map(|found| found.replica.clone())
     }
 
     /// Hands leadership of a service over, if this node has it and somebody takes it.
@@ -360,14 +332,6 @@ impl<const CLIENTS: bool> Handler<ReadIndexHere> for Desk<CLIENTS> {
     fn handle(&mut self, message: ReadIndexHere, _context: &mut Context<Self>) -> Self::Result {
         self.answer(&message.service, LeaderRequest::ReadIndex(message.proof), LeaderReply::index)
     }
-}
-
-/// Whether a replica is a member, or is needed until its group has left the old members behind. A group that has done so tells it nothing, so
-/// that it knows no leader.
-fn has_place(status: &Status) -> bool {
-    let is_in = |members: &Roll<NodeId, Member>| members.contains_key(&status.id);
-    let membership = &status.membership;
-    is_in(membership.members()) || status.leader.is_some() && membership.outgoing().is_some_and(is_in)
 }
 
 /// The answer to a query as it travels.
