@@ -1,5 +1,4 @@
 //! What one version of a type finds unknown in the values of another.
-#![expect(clippy::disallowed_types, reason = "users' states have hash maps")]
 
 use std::collections::{HashMap, HashSet};
 

@@ -81,8 +81,8 @@ impl Receive<Step> for Tape {
     fn receive(tape: &mut Live<'_, Self>, step: Step) -> (u32, bool) {
         let before = tape.notes.len() as u32;
         match step {
-            Step::Offer(note) if (before + note.number) % 2 == 0 => {}
-            Step::Risk(note) if (before + note.number) % 3 == 0 => fail(),
+            Step::Offer(note) if (before + note.number).is_multiple_of(2) => {}
+            Step::Risk(note) if (before + note.number).is_multiple_of(3) => fail(),
             Step::Add(note) | Step::Offer(note) | Step::Risk(note) => tape.persist(Taped::Note(note)),
             Step::Poison if tape.confirmed.is_empty() => fail(),
             Step::Poison => tape.persist(Taped::Rung(Note { writer: u32::MAX, number: 0 })),

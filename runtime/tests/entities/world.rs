@@ -160,7 +160,7 @@ impl World {
         let (peer, known) = (named(name), if self.core.is_empty() { &ALL } else { self.core });
         let mut env = self.simulation.boot(&peer);
         env.disk.take_if(|_| name == "writer" && self.core == NAMES);
-        let builder = Node::builder("test", name).env(env).log(self.log.clone()).raft(self.raft.clone());
+        let builder = Node::builder("test", name).env(env).log(self.log.clone()).raft(self.raft);
         let known: Vec<PeerName> = known.iter().copied().map(named).collect();
         let builder = among(&self.simulation, &known, &peer, builder.bind(([0, 0, 0, 0], PORT).into()));
         builder.start().await.expect("the node starts")
