@@ -21,6 +21,7 @@ mod metrics;
 mod peer;
 mod pool;
 pub mod quic;
+mod refusal;
 mod replay;
 mod resolver;
 mod session;

@@ -3,11 +3,13 @@
 //! A frame is closed early once it holds 256 KiB, so that it stays below the transport's limit; a single message above that
 //! limit travels as a stream of its own.
 
+use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_protocols::protocol::DATAGRAM_BYTES;
+use synod_protocols::protocol::NoRecord;
 use synod_protocols::{NodeId, Protocol, SessionId};
 use synod_transport::LinkError;
 
@@ -57,7 +59,7 @@ impl<P: Protocol> Links<P> {
 
     /// Whether a message that arrived has to be dropped.
     pub(crate) fn holds_back(&self, from: NodeId, machine: MachineId) -> bool {
-        self.courier.holds_back(from, machine)
+        TypeId::of::<P::Record>() != TypeId::of::<NoRecord>() && self.courier.holds_back(from, machine)
     }
 
     /// Lets a message go with this turn's frame.

@@ -3,11 +3,8 @@
 //! What may go before the write is durable leaves before the write begins; what may not leaves in the turn in which it ends. What
 //! was committed takes effect after both: nobody waits for the application who need not.
 
-use std::any::TypeId;
-
 use actix::{Actor, ActorContext, AsyncContext, Context, StreamHandler};
 use bytes::Bytes;
-use synod_protocols::protocol::NoRecord;
 use synod_protocols::{Input, LogIndex, NodeId, Protocol, RequestId, SessionId, Timestamp};
 use tokio::task::yield_now;
 
@@ -179,11 +176,8 @@ impl<P: Protocol> Driver<P> {
                 self.meters.dropped("no_such_machine");
                 continue;
             }
-            if TypeId::of::<P::Record>() != TypeId::of::<NoRecord>() && self.links.holds_back(from, machine) {
-                self.meters.dropped("not_founded");
-                continue;
-            }
             match frame::message::<P>(&bytes) {
+                Ok(_) if self.links.holds_back(from, machine) => self.meters.dropped("not_founded"),
                 Ok(message) => {
                     self.meters.messages_received.inc();
                     self.step(now, machine, Input::Message { from, session, message });
