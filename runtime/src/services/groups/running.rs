@@ -13,7 +13,7 @@ use crate::services::groups::directory::Listed;
 use crate::services::kv::{Consistency, Kv};
 
 /// How long a group without a known leader may take to answer a read before it is reported.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The groups of one node, by name.
 #[derive(Debug, Default)]

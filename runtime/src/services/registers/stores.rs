@@ -7,19 +7,22 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use synod_protocols::NodeId;
+use synod_protocols::paxos::registers::Standing;
 use tokio::time::timeout;
 
+use crate::cluster::Links;
 use crate::node::{Node, Problem, Service};
 use crate::services::registers::handle::Registers;
 use crate::telemetry::GaugeFamily;
 
 /// The register that is read to see whether a store answers, and how long that may take.
 const PROBE_KEY: &str = "synod-probe";
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The stores in which a node takes part, by name.
 pub(crate) struct Stores {
     node: NodeId,
+    links: Arc<Links>,
     stores: Mutex<BTreeMap<String, Registers>>,
     /// Marks of deleted keys, by store.
     pub(super) marks: GaugeFamily,
@@ -28,11 +31,18 @@ pub(crate) struct Stores {
 impl Service for Stores {
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let report = move |(name, registers): (String, Registers)| async move {
-            let members = registers.stand().await.ok().filter(|status| status.standing.is_some())?.members;
+            let status = registers.stand().await.ok()?;
+            let nodes: BTreeSet<NodeId> = status.members.nodes().collect();
+            let linked =
+                self.links.members().iter().filter(|session| nodes.contains(&session.node())).count();
+            let has_majority = linked + 1 > nodes.len() / 2;
+            if !nodes.contains(&self.node) || has_majority && status.standing == Some(Standing::Voter) {
+                return None;
+            }
             // A read that a majority answers writes nothing.
             let answers =
                 timeout(PROBE_TIMEOUT, registers.get(PROBE_KEY)).await.is_ok_and(|read| read.is_ok());
-            (!answers && members.nodes().any(|member| member == self.node)).then(|| {
+            (!answers).then(|| {
                 let text = format!("the registers of {name} do not answer: most of their members are down or lost their disks");
                 Problem::new("registers", text)
             })
@@ -50,7 +60,12 @@ impl Stores {
         node.service::<Self>().unwrap_or_else(|| {
             let help = "Marks of deleted registers on the disk of this node, by store";
             let marks = node.metrics().gauges("synod_register_marks", help);
-            let stores = Arc::new(Self { node: node.id(), stores: Mutex::default(), marks });
+            let stores = Arc::new(Self {
+                node: node.id(),
+                links: node.system().core.links.clone(),
+                stores: Mutex::default(),
+                marks,
+            });
             node.add_service(stores.clone());
             stores
         })
