@@ -147,7 +147,9 @@ impl Admission {
         {
             if let Some(eviction) = self.eviction_by(&peer.name, at, other, &theirs) {
                 self.eviction.get_or_insert(eviction);
-            } else if self.is_succeeded_by(other) || mismatch.is_none() && self.adopts(&peer.name, &theirs) {
+            } else if self.is_succeeded_by(other) && (theirs.has_leader || !self.origin.has_entries)
+                || mismatch.is_none() && self.adopts(&peer.name, &theirs)
+            {
                 self.identify(other.clone());
             }
         }
@@ -168,7 +170,9 @@ impl Admission {
     /// Whether this node ignores the messages that `sender` has for its replicas. Two empty founders would found a cluster with them.
     pub(crate) fn holds_back(&self, sender: &Peer, linked: &[Peer]) -> bool {
         let may_found = self.origin.identity.is_none() && self.missing_founders(linked).is_empty();
-        self.may_hold_back() && self.is_as_empty(sender) && !may_found
+        // A node that enters no cluster would never say that it has entries.
+        let has_entered = self.greeting_of(sender).is_some_and(|theirs| theirs.version > 0);
+        self.may_hold_back() && has_entered && self.is_as_empty(sender) && !may_found
     }
 
     /// The founders that have not confirmed that they are empty too. Restored founders need no confirmation: a lost disk is not restored.
@@ -217,7 +221,8 @@ impl Admission {
         let is_unnamed_successor = (identity.is_none() || other.predecessors.is_empty())
             && other.is_later_than(identity.as_ref().map_or(*last_index, |own| own.index));
         if self.is_succeeded_by(other) || is_unnamed_successor && other.lost.contains(&node_id(&self.name)) {
-            let is_lost = *has_entries && other.lost.contains(&node_id(&self.name));
+            // A recovery may have been rolled back, and only a node without a vote remembers it.
+            let is_lost = theirs.has_leader && *has_entries && other.lost.contains(&node_id(&self.name));
             return is_lost.then(|| Eviction::Recovered { peer: peer.clone(), at, successor: other.clone() });
         }
         let own = identity.as_ref()?;

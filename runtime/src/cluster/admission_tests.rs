@@ -82,8 +82,9 @@ fn outcome(node: &Admission) -> String {
 fn two_nodes_link_take_an_identity_or_stop_as_their_pasts_say() {
     let old = |own| voter(own, Some(founding(1)), "a b c");
     let new = |own, members| voter(own, Some(founding(2)), members);
-    let survivor = |members| voter("c", Some(recovery(2, Some(1), "a b")), members);
-    let unnamed = || voter("c", Some(recovery(2, None, "a b")), "c");
+    let survivor = |members| led(voter("c", Some(recovery(2, Some(1), "a b")), members));
+    let remembers = || joined("d", recovery(2, Some(1), "a b"), "a b c");
+    let unnamed = || led(voter("c", Some(recovery(2, None, "a b")), "c"));
     let of_backup = |backup| voter("a", Some(ClusterIdentity { backup, ..founding(1) }), "a b c");
     for (case, mut one, mut other, expected) in [
         ("one cluster", old("a"), old("b"), "link 1 1"),
@@ -105,6 +106,8 @@ fn two_nodes_link_take_an_identity_or_stop_as_their_pasts_say() {
             survivor("c"),
             "refuse 2 2",
         ),
+        ("a recovery was rolled back", old("a"), remembers(), "refuse 1 2"),
+        ("the same at its survivor", old("c"), remembers(), "refuse 1 2"),
         ("an emptied lost voter", empty("a", ""), survivor("c"), "link 2 2"),
         ("recovered before the upgrade ended", voter("a", None, "a b c"), unnamed(), "link recovered 2"),
         ("the lost voters got an identity since", led(old("a")), unnamed(), "refuse recovered 2"),

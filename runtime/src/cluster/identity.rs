@@ -4,9 +4,12 @@
 
 use std::fmt;
 
+use bytes::{Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 use synod_protocols::raft::Restoration;
 use synod_protocols::{LogIndex, NodeId};
+
+use crate::wire::{Form, encode};
 
 /// Maximum number of predecessors and of lost nodes, so that a greeting fits into a hello.
 const PREDECESSORS_MAX: usize = 16;
@@ -70,6 +73,13 @@ impl ClusterIdentity {
         Self { predecessors, lost, ..self }
     }
 
+    /// The identity as its file and its row have it.
+    pub(crate) fn encoded(&self) -> Bytes {
+        let mut bytes = BytesMut::new();
+        encode(self, Form::Named, &mut bytes).expect("an identity is numbers");
+        bytes.freeze()
+    }
+
     /// Whether a restore or recovery lies between the first map at `index` and this cluster.
     pub(crate) fn is_later_than(&self, index: LogIndex) -> bool {
         index < self.index && Restoration::parts(index, self.index)
@@ -89,10 +99,7 @@ impl fmt::Display for ClusterIdentity {
 
 #[cfg(test)]
 mod tests {
-    use bytes::BytesMut;
-
     use super::*;
-    use crate::wire::{Form, encode};
 
     #[test]
     fn a_greeting_fits_into_a_hello_after_any_number_of_recoveries() {

@@ -1,16 +1,15 @@
 //! Finds out whose directory a node starts on, and which cluster it belongs to, before the node opens a link.
 
-use std::collections::BTreeSet;
 use std::io;
 
 use synod_protocols::raft::{Raft, Restoration};
-use synod_protocols::{LogIndex, NodeId, Protocol};
+use synod_protocols::{LogIndex, Protocol};
 use synod_transport::PeerName;
 
 use crate::address::{MachineId, stable_hash};
-use crate::cluster::{ClusterIdentity, Origin};
+use crate::cluster::Origin;
 use crate::node::KV;
-use crate::services::members::{check_owner, check_stopped, read_identity, write_identity, write_owner};
+use crate::services::members::{check_owner, check_stopped, read_identity, write_owner};
 use crate::storage::{Disk, Store};
 
 /// Reads the origin, and writes the node's name into a directory that has none. Blocking.
@@ -28,21 +27,9 @@ pub(super) fn read(disk: &dyn Disk, store: &Store, node: &PeerName) -> io::Resul
     {
         tracing::warn!(%node, %error, "cannot write the node's name into its directory");
     }
-    // An earlier version recovers a cluster without changing this file.
+    // A recovery leaves this file as it was if it is interrupted, or done by an earlier version.
     let identity = read_identity(disk)?.filter(|identity| !identity.is_earlier_than(origin.last_index));
     Ok(Origin { identity, ..origin })
-}
-
-/// Stores the identity of a cluster that was just recovered. `agreed` is the one that its first map had. Blocking.
-pub(super) fn write_successor(
-    disk: &dyn Disk,
-    store: &Store,
-    identity: ClusterIdentity,
-    agreed: Option<ClusterIdentity>,
-    lost: &BTreeSet<NodeId>,
-) -> io::Result<()> {
-    let identity = ClusterIdentity { index: of_first_map(store).last_index, ..identity };
-    write_identity(disk, &identity.recovered_from(read_identity(disk)?.or(agreed), lost.iter().copied()))
 }
 
 /// What the log and the snapshot of the first map tell.

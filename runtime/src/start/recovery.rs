@@ -10,9 +10,8 @@ use crate::address::node_id;
 use crate::cluster::ClusterIdentity;
 use crate::env::Clock;
 use crate::node::NodeConfig;
-use crate::services::members::check_owner;
+use crate::services::members::{check_owner, read_identity, write_identity};
 use crate::services::offline::{self, OfflineFault, Remains};
-use crate::start::origin;
 use crate::start::production::{SystemClock, entropy};
 use crate::start::resting::{RestingFault, refused};
 use crate::storage::{Keys, KeysOptions, OpenKeys, RealDisk, Store, ThreadWorker};
@@ -41,15 +40,21 @@ impl NodeConfig {
     /// [`RestingFault`]; call it again to go on.
     pub async fn recover(&self, remains: &Remains) -> Result<(), RestingFault> {
         let store = self.own_store().await?;
-        let now_ms = u64::try_from(SystemClock::default().wall().as_millis()).unwrap_or(u64::MAX);
-        let recovered = offline::recover(&store, &self.node, remains, now_ms).await;
-        let recovered = recovered.map_err(|source| self.state(source)).and_then(|agreed| {
-            let disk = RealDisk::new(&self.directory).map_err(refused("use", &self.directory))?;
-            let number = entropy().map_err(refused("name the cluster in", &self.directory))?;
-            let identity = ClusterIdentity { number, since_ms: now_ms, ..ClusterIdentity::default() };
-            origin::write_successor(&disk, &store, identity, agreed, &remains.lost)
-                .map_err(refused("store the cluster's identity in", &self.directory))
-        });
+        let recovered = async {
+            let unusable = || refused("use", &self.directory);
+            let disk = RealDisk::new(&self.directory).map_err(unusable())?;
+            let since_ms = u64::try_from(SystemClock::default().wall().as_millis()).unwrap_or(u64::MAX);
+            let identity = ClusterIdentity {
+                number: entropy().map_err(unusable())?,
+                since_ms,
+                ..ClusterIdentity::default()
+            };
+            let identities = (identity, read_identity(&disk).map_err(unusable())?);
+            let successor = offline::recover(&store, &self.node, remains, identities).await;
+            // After a crash here, the node reads the identity from its first map.
+            write_identity(&disk, &successor.map_err(|source| self.state(source))?).map_err(unusable())
+        };
+        let recovered = recovered.await;
         recovered.and(store.close().await.map_err(|fault| self.state(fault.into())))
     }
 

@@ -338,6 +338,9 @@ impl Kv {
             }
             service => service.caller().query_by(proof, &query, deadline).await?,
         };
+        if let (Service::Here(replicated), Consistency::Stale) = (&self.service, consistency) {
+            replicated.replica().shared.shown.fetch_max(index.0, Ordering::Relaxed);
+        }
         Ok(Read { value, index })
     }
 }
@@ -355,12 +358,16 @@ impl Service {
 /// the log has until a leader says that this is committed.
 async fn holds_data(replicated: &Replicated<Map>) -> bool {
     let shared = &replicated.replica().shared;
-    if replicated.is_witness() || shared.standing().get().leader.is_some() {
-        return !replicated.is_witness();
+    let (applied, standing) = (shared.state().applied, shared.standing().get());
+    if replicated.is_witness() || applied.0 < shared.shown.load(Ordering::Relaxed).max(1) {
+        return false;
+    }
+    if standing.leader.is_some() {
+        return true;
     }
     // A replica that has stopped keeps the state that it had.
     let Ok(status) = replicated.status().await else { return true };
-    let is_whole = status.last_index > LogIndex::ZERO && status.applied >= status.last_index;
+    let is_whole = status.applied >= status.last_index;
     status.membership.member(status.id).is_some()
         && (is_whole || shared.has_had_leader.load(Ordering::Relaxed))
 }

@@ -3,22 +3,27 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::Raft;
 use synod_protocols::{LogIndex, Protocol};
 use synod_transport::PeerName;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::actor::ActorSystem;
 use crate::address::MachineId;
 use crate::cluster::ClusterIdentity;
 use crate::node::{Founders, KV, Node};
 use crate::services::error::ServiceError;
+use crate::services::kv::Kv;
 use crate::services::members::labels::write_identity;
 use crate::services::members::memory::Memory;
+use crate::services::members::registrar::ask;
+use crate::services::members::view::MemberState;
 
 /// How long an empty lone founder waits for the addresses that it dials. A cluster may exist there.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Tells the links who founds, and whom the node remembers as members.
 pub(super) fn prepare(system: &ActorSystem, founders: &Founders, memory: Option<&Memory>) {
@@ -51,9 +56,12 @@ pub(super) async fn has_lost_its_cluster(node: &Node, founders: &Founders) -> Re
     if origin().has_entries {
         return Ok(false);
     }
-    let (is_restored, mut changes) = (origin().backup != 0, greetings.changes());
-    if !is_restored && system.core.links.dialled() > 0 {
-        let _no_cluster = timeout(DIAL_TIMEOUT, changes.wait_for(|()| origin().identity.is_some())).await;
+    let is_restored = origin().backup != 0;
+    if !is_restored && system.core.links.dialled() > 0 && origin().identity.is_none() {
+        let is_member = timeout(DIAL_TIMEOUT, until_listed(system)).await.is_ok();
+        if is_member {
+            return Ok(true);
+        }
     }
     // The number of the log, so that a restart before the first entry recognises the identity as its own.
     let number = log.store_id().0;
@@ -69,6 +77,33 @@ pub(super) async fn has_lost_its_cluster(node: &Node, founders: &Founders) -> Re
     stored
         .map_err(|error| ServiceError::Settings(format!("cannot store the cluster's identity: {error}")))?;
     Ok(!founds)
+}
+
+/// Completes when a peer's cluster has this node as a member. Peers of earlier versions send no identity, and have to be asked.
+async fn until_listed(system: &ActorSystem) {
+    let lists = |peer: PeerName| async move {
+        let bulletin = timeout(DIAL_TIMEOUT / 2, ask(system, &peer, 0)).await.ok().flatten()?;
+        (bulletin.members.get(system.name().as_str())?.state != MemberState::Removed).then_some(())
+    };
+    while system.core.greetings.with(|admission| admission.origin().identity.is_none())
+        && join_all(system.members().into_iter().map(lists)).await.iter().all(Option::is_none)
+    {
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// The same as [`prepare`] for a first map that the program has started itself, under any name.
+pub(super) async fn prepare_for(system: &ActorSystem, map: &Kv) {
+    let mut founders = Founders::default();
+    if let (Some(replicated), Ok(status)) = (map.replicated(), map.status().await) {
+        let is_restored = system.core.greetings.with(|admission| admission.origin().backup != 0);
+        if status.last_index == LogIndex::ZERO {
+            founders.voters = status.voters.iter().filter_map(|voter| replicated.name_of(*voter)).collect();
+        } else if !is_restored {
+            system.core.greetings.with(|admission| admission.fill());
+        }
+    }
+    prepare(system, &founders, None);
 }
 
 /// An identity for the cluster whose first map is at `index`.

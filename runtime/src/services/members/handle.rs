@@ -15,7 +15,7 @@ use crate::services::kv::Kv;
 use crate::services::members::announcer::announce;
 use crate::services::members::chronicle::chronicle;
 use crate::services::members::follower::follow;
-use crate::services::members::founding::prepare;
+use crate::services::members::founding::prepare_for;
 use crate::services::members::identification::{agree, await_entries, maintain};
 use crate::services::members::known::Known;
 use crate::services::members::memory::remember;
@@ -54,7 +54,7 @@ impl Cluster {
     /// # Errors
     /// [`ServiceError`]; the node is no member then.
     pub async fn start(node: &Node, map: Kv) -> Result<Self, ServiceError> {
-        prepare(node.system(), &Founders::default(), None);
+        prepare_for(node.system(), &map).await;
         Self::begin(node, map, Founders::default(), Profile::default(), BTreeMap::new()).await
     }
 

@@ -96,7 +96,7 @@ async fn read_or_propose(known: &Known) -> Result<Option<ClusterIdentity>, KvErr
     }
     if known.map.status().await.is_ok_and(|status| status.role == Role::Leader) {
         let own = known.system.core.greetings.with(|admission| admission.origin().identity.clone());
-        let value = labels::encoded(&own.unwrap_or_else(|| new_identity(&known.system, index))).freeze();
+        let value = own.unwrap_or_else(|| new_identity(&known.system, index)).encoded();
         let expect = row.map_or(Expect::Absent, |row| Expect::Index(row.index));
         known.map.put(Put { expect, ..Put::new(IDENTITY_KEY, value) }, Call::default()).await?;
     }

@@ -5,12 +5,11 @@
 use std::io;
 use std::path::Path;
 
-use bytes::BytesMut;
 use synod_transport::PeerName;
 
 use crate::cluster::{ClusterIdentity, GREETING_BYTES_MAX};
 use crate::storage::{Disk, read_page, write_page};
-use crate::wire::{Form, decode, encode};
+use crate::wire::decode;
 
 const NODE: &str = "node";
 const CLUSTER: &str = "cluster";
@@ -59,14 +58,7 @@ pub(crate) fn read_identity(disk: &dyn Disk) -> io::Result<Option<ClusterIdentit
 }
 
 pub(crate) fn write_identity(disk: &dyn Disk, identity: &ClusterIdentity) -> io::Result<()> {
-    write_page(disk, Path::new(CLUSTER), &encoded(identity))
-}
-
-/// An identity as its file and its row have it.
-pub(super) fn encoded(identity: &ClusterIdentity) -> BytesMut {
-    let mut bytes = BytesMut::new();
-    encode(identity, Form::Named, &mut bytes).expect("an identity is numbers");
-    bytes
+    write_page(disk, Path::new(CLUSTER), &identity.encoded())
 }
 
 fn read_text(disk: &dyn Disk, file: &str) -> io::Result<Option<String>> {

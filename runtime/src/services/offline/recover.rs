@@ -36,7 +36,7 @@ const ROW_BYTES: usize = 1 << 20;
 pub struct Remains {
     /// The first map, then its groups.
     pub maps: Vec<MapRemains>,
-    pub(crate) lost: BTreeSet<NodeId>,
+    lost: BTreeSet<NodeId>,
 }
 
 /// What a disk has of one map.
@@ -120,7 +120,7 @@ pub(crate) async fn survey(
 }
 
 /// Makes `own` the only voter of the maps of which `remains` says so. The first map comes last: until then the disk is as it was for every node
-/// that starts on it. `now_ms` is the time for people. Gives the identity that the cluster had.
+/// that starts on it. `identity` is new, and `stored` that of the directory. Gives the successor, which the recovered map holds too.
 ///
 /// # Errors
 /// [`OfflineFault`]; asked for again, it goes on.
@@ -128,15 +128,18 @@ pub(crate) async fn recover(
     store: &Store,
     own: &PeerName,
     remains: &Remains,
-    now_ms: u64,
-) -> Result<Option<ClusterIdentity>, OfflineFault> {
+    (identity, stored): (ClusterIdentity, Option<ClusterIdentity>),
+) -> Result<ClusterIdentity, OfflineFault> {
     let mut first = read(store, KV).await?;
     // A row from before a restore names the cluster that the backup was taken of.
     let row = rows(&first, IDENTITY_KEY).pop().filter(|row| !Restoration::parts(row.index, first.meta.index));
-    let identity = row.and_then(|row| decode(&row.value, GREETING_BYTES_MAX).ok());
+    let predecessor = row.and_then(|row| decode(&row.value, GREETING_BYTES_MAX).ok()).or(stored);
     let restoration = restoration(store, own, &first);
     let meta = restoration.meta.clone();
-    let mut steps = members(&first, &remains.lost, now_ms);
+    let mut steps = members(&first, &remains.lost, identity.since_ms);
+    let identity = ClusterIdentity { index: meta.index, ..identity }
+        .recovered_from(predecessor, remains.lost.iter().copied());
+    steps.push(Operation::Put { key: IDENTITY_KEY.to_owned(), value: identity.encoded(), lease: None });
     for map in &remains.maps {
         let Some(group) = &map.group else {
             check(map, &first)?;

@@ -272,7 +272,7 @@ async fn a_survivor_keeps_what_it_has_and_is_the_only_voter_of_it() {
     assert_eq!(found.maps[0].voters, ["a", "b", "c"]);
 
     let store = open(&disk).await;
-    recover(&store, &own, &found, 0).await.unwrap();
+    recover(&store, &own, &found, Default::default()).await.unwrap();
     let disk = disk.crash(5);
     let after = remains(&disk, None).await;
     assert_eq!((fates(&after), &after.maps[1].voters), (vec![MapFate::Alone; 2], &vec!["a".to_owned()]));
@@ -288,6 +288,6 @@ async fn a_survivor_keeps_what_it_has_and_is_the_only_voter_of_it() {
         assert!(matches!(answer, Answer::Value(Some(_))), "{service} {key}");
         store.close().await.expect("it closes");
     }
-    let stale = recover(&open(&disk).await, &own, &found, 0).await.unwrap_err();
+    let stale = recover(&open(&disk).await, &own, &found, Default::default()).await.unwrap_err();
     assert!(matches!(stale, OfflineFault::Changed), "{stale}");
 }

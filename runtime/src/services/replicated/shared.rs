@@ -2,7 +2,7 @@
 //!
 //! Written by the driver's thread only; readers on other threads hold it for the length of one query.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -35,6 +35,8 @@ pub(crate) struct Shared<S> {
     standing: Watched<Standing>,
     /// Whether the replica has known a leader since it started.
     pub(crate) has_had_leader: AtomicBool,
+    /// The highest index that a stale read has shown, also one that the leader answered. Later ones must not go back.
+    pub(crate) shown: AtomicU64,
     /// Whether there is no replica any more.
     ended: Watched<bool>,
     /// Who leads besides what this replica knows, from the first request on.
@@ -71,6 +73,7 @@ impl<S> Shared<S> {
             applied: Watched::new(LogIndex::ZERO),
             standing: Watched::new(standing),
             has_had_leader: AtomicBool::new(false),
+            shown: AtomicU64::new(0),
             ended: Watched::new(false),
             others: OnceLock::new(),
         }
