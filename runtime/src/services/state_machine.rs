@@ -52,15 +52,17 @@ pub trait StateMachine: Sized + Send + 'static {
     /// The answer to a query.
     type Answer: Serialize + DeserializeOwned + Send + 'static;
 
-    /// Whether the node protects the log from what this type could not read again. By default it does:
+    /// Whether a command is proposed only if it decodes. By default it is.
+    const VERIFIES: bool = true;
+
+    /// Whether the node protects the log from snapshots that would lose data. Set it if [`StateMachine::restore`] has no side effects.
     ///
-    /// - A command is proposed only if it decodes.
-    /// - A snapshot is written only if [`StateMachine::restore`] reads it. That takes the memory of a second state and of the snapshot.
+    /// - A snapshot is written only if `restore` reads it. That takes the memory of a second state and of the snapshot.
     /// - No snapshot replaces one with a field that this version does not know. That is seen in MessagePack and JSON; in other formats, only
-    ///   at the end of the snapshot.
+    ///   at the end of the snapshot, and only while [`StateMachine::REMOVED`] is empty.
     ///
     /// Without a snapshot the log grows, and the node logs why.
-    const VERIFIES: bool = true;
+    const VERIFIES_SNAPSHOTS: bool = false;
 
     /// Fields that earlier versions wrote into snapshots, and that this one drops on purpose.
     const REMOVED: &'static [&'static str] = &[];

@@ -46,20 +46,30 @@ pub(crate) fn unknown_name(
     if is_alike(stored, rewritten) || check(stored).is_err() || check(rewritten).is_err() {
         return None;
     }
-    let mut search =
-        Search { stored, removed, texts: BTreeSet::new(), seen: BTreeSet::new(), suspects: Vec::new() };
+    let mut search = Search {
+        stored,
+        removed,
+        texts: BTreeSet::new(),
+        field: None,
+        seen: BTreeSet::new(),
+        suspects: Vec::new(),
+    };
     search.collect_texts(rewritten);
     search.compare(stored, Some(rewritten));
     let Search { mut suspects, texts, .. } = search;
     // A name that the type writes elsewhere is more likely a key of a map in another place.
     suspects.sort_by_key(|suspect| texts.contains(suspect.name));
     let is_lost = |suspect: &Suspect<'_>| {
-        let with = |value| rewrite(&[&stored[..suspect.at.start], value, &stored[suspect.at.end..]].concat());
-        let is_same = |value| with(value).is_some_and(|probed| is_alike(&probed, rewritten));
-        match suspect.is_variant {
-            false => is_same(GARBAGE),
-            true => with(GARBAGE).is_none() && is_same(NO_VARIANT),
-        }
+        let with =
+            |at: &Range<usize>, value| rewrite(&[&stored[..at.start], value, &stored[at.end..]].concat());
+        let is_same =
+            |at: &Range<usize>, value| with(at, value).is_some_and(|probed| is_alike(&probed, rewritten));
+        let is_ignored = match suspect.is_variant {
+            false => is_same(&suspect.at, GARBAGE),
+            true => with(&suspect.at, GARBAGE).is_none() && is_same(&suspect.at, NO_VARIANT),
+        };
+        // The type may write a field and never read it, as with `skip_deserializing`.
+        is_ignored && !suspect.field.as_ref().is_some_and(|field| is_same(field, GARBAGE))
     };
     suspects.into_iter().take(PROBES_MAX).find(is_lost).map(|suspect| suspect.name.to_owned())
 }
@@ -81,6 +91,8 @@ struct Suspect<'a> {
     at: Range<usize>,
     /// Whether it may be a variant that `#[serde(other)]` takes.
     is_variant: bool,
+    /// The value of the innermost field around it that both values have.
+    field: Option<Range<usize>>,
 }
 
 struct Search<'a> {
@@ -88,6 +100,8 @@ struct Search<'a> {
     removed: &'a [&'a str],
     /// All texts in the rewritten value.
     texts: BTreeSet<&'a str>,
+    /// The value of the innermost field that both values have and that is being compared.
+    field: Option<Range<usize>>,
     /// The suspects' names, each with the size of its map: a field of many like structs is probed once.
     seen: BTreeSet<(&'a str, usize)>,
     suspects: Vec<Suspect<'a>>,
@@ -107,7 +121,8 @@ impl<'a> Search<'a> {
         if is_map(stored) {
             return self.compare_maps(stored, rewritten.filter(|rewritten| is_map(rewritten)));
         }
-        if let Some(name) = text(stored).filter(|name| !self.texts.contains(name)) {
+        let is_replaced = rewritten.and_then(text).is_some();
+        if let Some(name) = text(stored).filter(|name| is_replaced || !self.texts.contains(name)) {
             self.suspect(name, stored, 0);
         }
         let mut others = rewritten.into_iter().flat_map(parts);
@@ -126,16 +141,24 @@ impl<'a> Search<'a> {
                 Some(name) => self.suspect(name, value, size),
                 None => self.compare(key, None),
             }
+            let outer = self.field.clone();
+            self.field = other.map(|_| self.range_of(value)).or_else(|| outer.clone());
             self.compare(value, other);
+            self.field = outer;
         }
     }
 
     /// `map_size` is zero for a text that is no field's name.
     fn suspect(&mut self, name: &'a str, value: &[u8], map_size: usize) {
         if !self.removed.contains(&name) && self.seen.insert((name, map_size)) {
-            let start = value.as_ptr().addr() - self.stored.as_ptr().addr();
-            self.suspects.push(Suspect { name, at: start..start + value.len(), is_variant: map_size == 0 });
+            let (at, field) = (self.range_of(value), self.field.clone());
+            self.suspects.push(Suspect { name, at, is_variant: map_size == 0, field });
         }
+    }
+
+    fn range_of(&self, part: &[u8]) -> Range<usize> {
+        let start = part.as_ptr().addr() - self.stored.as_ptr().addr();
+        start..start + part.len()
     }
 }
 

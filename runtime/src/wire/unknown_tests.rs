@@ -52,6 +52,8 @@ struct State {
     any: Value,
     #[serde(skip_deserializing)]
     derived: String,
+    #[serde(skip_deserializing)]
+    index: HashMap<String, Item>,
     #[serde(flatten)]
     flat: Item,
 }
@@ -71,6 +73,8 @@ fn a_field_or_variant_is_unknown_only_if_the_type_ignores_it() {
         (json!({"things": items("note"), "tiers": ["Basic", "Other"]}), None),
         (json!({"any": null, "note": null, "derived": "from the rest"}), None),
         (json!({"any": {"whatever": [{"it": "holds"}]}}), None),
+        (json!({"index": {"apple": {"id": 3}}}), None),
+        (json!({"words": ["Gold"], "tiers": ["Gold"]}), Some("Gold")),
         (json!({"points": 0}), Some("points")),
         (json!({"list": items("points")}), Some("points")),
         (json!({"things": items("points")}), Some("points")),

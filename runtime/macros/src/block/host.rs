@@ -42,6 +42,12 @@ impl Host<'_> {
         let (synod, ty, api) = (root(), self.ty, self.api());
         let entities = quote!(#synod::services::entities);
         let is_open = !self.options.hosting.is_empty();
+        if let Some(removed) = self.removed.as_ref().filter(|_| self.hooks.is_empty()) {
+            return Err(Error::new_spanned(
+                removed,
+                "move `REMOVED` into your `impl Entity`, beside `apply`",
+            ));
+        }
         let state = self.hooks.iter().map(|apply| {
             let inputs: Vec<_> = apply.sig.inputs.iter().collect();
             let [FnArg::Receiver(_), FnArg::Typed(event)] = inputs[..] else {

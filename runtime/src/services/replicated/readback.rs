@@ -13,7 +13,7 @@ use crate::wire::{Form, decode, encode, unknown_name};
 
 /// A snapshot of `machine` that fails unless it may replace the log. `unknown` is what [`restore`] found.
 pub(super) fn snapshot<S: StateMachine>(machine: &S, service: &str, unknown: Option<Arc<str>>) -> Frozen {
-    if !S::VERIFIES {
+    if !S::VERIFIES_SNAPSHOTS {
         return machine.snapshot();
     }
     let refusal = format!("the log of {service} is kept and grows, because");
@@ -38,7 +38,7 @@ pub(super) fn snapshot<S: StateMachine>(machine: &S, service: &str, unknown: Opt
 
 /// The state in a snapshot, and a part of it that this version would lose, in words.
 pub(super) fn restore<S: StateMachine>(reader: &mut dyn Read) -> io::Result<(S, Option<Arc<str>>)> {
-    if !S::VERIFIES {
+    if !S::VERIFIES_SNAPSHOTS {
         return Ok((S::restore(reader)?, None));
     }
     let mut stored = Vec::new();
@@ -51,7 +51,8 @@ pub(super) fn restore<S: StateMachine>(reader: &mut dyn Read) -> io::Result<(S, 
 /// The format is the program's own. MessagePack and JSON have names; of any other, only a lost end can be seen.
 fn unknown_part<S: StateMachine>(stored: &[u8], rewritten: &[u8]) -> Option<String> {
     if let Some(end) = stored.strip_prefix(rewritten) {
-        return (!end.is_empty() && end != b"\n").then(|| format!("{} more bytes at its end", end.len()));
+        let is_lost = !end.is_empty() && end != b"\n" && S::REMOVED.is_empty();
+        return is_lost.then(|| format!("{} more bytes at its end", end.len()));
     }
     let rewrite = |bytes: &[u8]| written(&read::<S>(bytes).ok()?);
     let name = match from_json(stored) {
@@ -103,7 +104,8 @@ mod tests {
         type Reply = ();
         type Query = ();
         type Answer = ();
-        const REMOVED: &'static [&'static str] = &["old"];
+        const VERIFIES_SNAPSHOTS: bool = true;
+        const REMOVED: &'static [&'static str] = if FORMAT == RAW { &[] } else { &["old"] };
 
         fn apply(&mut self, _: Applied, (): ()) {}
 
