@@ -62,7 +62,7 @@ for name in "$@"; do
         'registers sweep' | 'coherence sweep') run=(tests --test protocols "${by% *}::no_seed") ;;
         'shards sweep') SYNOD_SEEDS=0..$((20 * seeds)) run=(tests --test protocols shards::) ;;
         'placement tests') run=(tests --test protocols placement::) ;;
-        tests) unset SYNOD_SEEDS && run=(tests --test unit) ;;
+        tests) unset SYNOD_SEEDS && run=(tests --test protocols scenarios::) ;;
         'runtime '*) unset SYNOD_SEEDS && run=(tests --test runtime "${by#* }::") ;;
         *) echo "$patch does not say what has to notice" >&2 && exit 2 ;;
     esac
@@ -71,7 +71,7 @@ for name in "$@"; do
         row "$name" "$by" - 'DOES NOT BUILD'
         tail -n 30 log
         status=1
-    elif "${run[@]}" >log 2>&1 && { [ "$by" != tests ] || tests --test protocols scenarios:: >log 2>&1; }; then
+    elif "${run[@]}" >log 2>&1 && { [ "$by" != tests ] || tests --test unit >log 2>&1; }; then
         row "$name" "$by" - SURVIVED
         status=1
     elif ! grep -q '^error: test failed' log; then
