@@ -47,7 +47,7 @@ pub enum Cause {
 
 /// A message that was not delivered or not answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
-#[error("{cause}, {}: {}; {}", outcome_text(*outcome), cause.explanation(), consequence(*outcome))]
+#[error("{cause}, {}", outcome_text(*outcome))]
 pub struct AskError {
     /// Why.
     pub cause: Cause,
@@ -75,13 +75,6 @@ pub const fn outcome_text(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::NotExecuted => "not_executed",
         Outcome::Unknown => "unknown",
-    }
-}
-
-const fn consequence(outcome: Outcome) -> &'static str {
-    match outcome {
-        Outcome::NotExecuted => "the message had no effect",
-        Outcome::Unknown => "the message may have taken effect",
     }
 }
 
@@ -127,35 +120,6 @@ impl Cause {
     #[must_use]
     pub fn as_str(self) -> &'static str {
         Self::ALL[usize::from(self.code()) - 1].2
-    }
-
-    const fn explanation(self) -> &'static str {
-        match self {
-            Self::Unreachable => {
-                "there is no link to the receiver's node (check its address and this node's log)"
-            }
-            Self::Timeout => "no answer came before the deadline",
-            Self::MailboxFull => "too many messages wait at the receiver (retry later)",
-            Self::LinkFull => "too many bytes wait for the receiver's node (retry later)",
-            Self::NoSuchActor => "the receiver's node has no such actor (look it up again)",
-            Self::Stopped => "the receiver has stopped (look it up again)",
-            Self::StaleIncarnation => "the receiver's node has restarted (look the actor up again)",
-            Self::Unsupported => {
-                "the receiver does not know the message or the entity's kind (an entity's host logs which)"
-            }
-            Self::Decode => {
-                "the message, its answer or the entity's stored data does not fit this version's types"
-            }
-            Self::Encode => "a value cannot be encoded, or does not read back",
-            Self::Denied => "the interface or kind is not open to this caller",
-            Self::Panicked => "the handler panicked (see the log of its node)",
-            Self::LinkLost => "the link broke before the answer came",
-            Self::TooLarge => "the message, its answer or what it stores is above a size limit",
-            Self::Cancelled => "the request was dropped without an answer",
-            Self::Unbound => "the reference belongs to no node (call ActorSystem::bind)",
-            Self::Quarantined => "the receiver's node was declared dead (restart it)",
-            Self::Other => "the receiver's node has a later version, and gave an unknown cause",
-        }
     }
 
     pub(crate) const fn code(self) -> u8 {
@@ -220,14 +184,6 @@ impl fmt::Display for Cause {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn an_error_says_what_happened_and_whether_the_message_took_effect() {
-        assert_eq!(
-            AskError::unknown(Cause::Timeout).to_string(),
-            "timeout, unknown: no answer came before the deadline; the message may have taken effect"
-        );
-    }
 
     #[test]
     fn codes_name_their_cause() {
