@@ -70,6 +70,7 @@ impl Keeper {
                 }
             };
             tokio::select! {
+                biased;
                 () = change => return,
                 () = self.running.asked() => return,
                 () = sleep(LOOK) => {

@@ -37,6 +37,7 @@ pub(super) async fn follow(known: Arc<Known>, mut learned: BTreeMap<PeerName, St
             rows::read(&known.map, Consistency::Stale).await.ok()
         } else {
             tokio::select! {
+                biased;
                 view = ask_around(&known, &mut chance) => view,
                 // A node that has just started knows no leader yet, and others may take long to answer.
                 () = until_told(&known) => None,

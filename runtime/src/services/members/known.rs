@@ -26,7 +26,9 @@ pub(super) struct Known {
     pub(super) system: ActorSystem,
     pub(super) map: Kv,
     founders: Founders,
-    views: watch::Sender<Arc<View>>,
+    view: Mutex<Arc<View>>,
+    /// One channel for each subscriber. A shared one wakes its receivers in random order, and a simulation would not repeat.
+    subscribers: Mutex<Vec<watch::Sender<Arc<View>>>>,
     ended: watch::Sender<bool>,
     left: watch::Sender<bool>,
     state: Mutex<State>,
@@ -55,7 +57,8 @@ impl Known {
             system,
             map,
             founders,
-            views: watch::Sender::default(),
+            view: Mutex::default(),
+            subscribers: Mutex::default(),
             ended: watch::Sender::new(false),
             left: watch::Sender::new(false),
             state: Mutex::new(state),
@@ -64,28 +67,38 @@ impl Known {
     }
 
     pub(super) fn view(&self) -> Arc<View> {
-        self.views.borrow().clone()
+        self.view.lock().clone()
     }
 
     pub(super) fn views(&self) -> watch::Receiver<Arc<View>> {
-        self.views.subscribe()
+        let mut subscribers = self.subscribers.lock();
+        let (sender, receiver) = watch::channel(self.view());
+        subscribers.retain(|subscriber| !subscriber.is_closed());
+        subscribers.push(sender);
+        receiver
     }
 
     /// Takes a view if it is later than the present one. Says whether it is.
     pub(super) fn learn(&self, view: View) -> bool {
-        self.views.send_if_modified(|present| {
-            let is_later = view.number > present.number;
-            if is_later {
-                // First, so that who acts on the view finds those ended who are no members any more.
-                let processes = view.present().map(|(name, member)| (name.clone(), member.incarnation));
-                self.system.set_members(processes.collect());
-                let members = view.members.iter().filter(|(_, member)| member.state != MemberState::Removed);
-                let members = members.map(|(name, _)| name.clone()).collect();
-                self.system.core.greetings.with(|admission| admission.members = members);
-                *present = Arc::new(view);
+        let subscribers = self.subscribers.lock();
+        let view = {
+            let mut present = self.view.lock();
+            if view.number <= present.number {
+                return false;
             }
-            is_later
-        })
+            // First, so that who acts on the view finds those ended who are no members any more.
+            let processes = view.present().map(|(name, member)| (name.clone(), member.incarnation));
+            self.system.set_members(processes.collect());
+            let members = view.members.iter().filter(|(_, member)| member.state != MemberState::Removed);
+            let members = members.map(|(name, _)| name.clone()).collect();
+            self.system.core.greetings.with(|admission| admission.members = members);
+            *present = Arc::new(view);
+            present.clone()
+        };
+        for subscriber in subscribers.iter() {
+            subscriber.send_replace(view.clone());
+        }
+        true
     }
 
     /// The node has ended.

@@ -46,11 +46,11 @@ impl Handler<AskMembers> for Registrar {
     fn handle(&mut self, question: AskMembers, _: &mut Context<Self>) -> Self::Result {
         let known = self.0.clone();
         Box::pin(async move {
+            // A leader that this node only remembers may be gone.
+            known.receives_changes().await;
             let mut views = known.views();
             // An answer without news shows that this node is there.
             let _ = timeout(WAIT, views.wait_for(|view| view.number > question.after)).await;
-            // A leader that this node only remembers may be gone.
-            known.receives_changes().await;
             known.bulletin(&question.name)
         })
     }

@@ -62,6 +62,7 @@ pub(super) async fn watch_over(known: Arc<Known>, detector: Machine<Detector>) {
         loop {
             report(&known, &unreachable).await;
             tokio::select! {
+                biased;
                 changed = views.changed() => match changed {
                     Ok(()) => break,
                     Err(_ended) => return,
