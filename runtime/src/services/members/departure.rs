@@ -1,14 +1,19 @@
 //! How members leave for good: a running one gives its duties to others first, one that is down is struck off.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use synod_transport::PeerName;
+use tokio::time::{Instant, sleep};
 
 use crate::services::kv::{Consistency, KvError};
 use crate::services::members::handle::Cluster;
 use crate::services::members::rows;
 use crate::services::members::status::ClusterStatus;
-use crate::services::members::view::{ClusterMember, MemberState};
+use crate::services::members::view::{ClusterMember, MemberState, View};
+
+/// How long a drain waits for members that are joining.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why a member does not leave.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -36,11 +41,10 @@ impl Cluster {
     /// # Errors
     /// [`DepartureError`].
     pub async fn drain(&self, name: &str) -> Result<ClusterMember, DepartureError> {
-        // This node's own view may lack members that have just joined.
-        let view = rows::read(self.map(), Consistency::Linearizable).await?;
+        let view = self.settled_view().await?;
         let alone = |name: &PeerName| {
             let runs = |(other, member): (&PeerName, &ClusterMember)| {
-                other != name && matches!(member.state, MemberState::Up | MemberState::Joining)
+                other != name && member.state == MemberState::Up
             };
             !view.members.iter().any(runs)
         };
@@ -84,6 +88,20 @@ impl Cluster {
             MemberState::Removed => Ok(None),
         })
         .await
+    }
+
+    /// The leader's view, after a short wait for members that are joining. They can take the votes of one that leaves.
+    async fn settled_view(&self) -> Result<View, KvError> {
+        let until = Instant::now() + JOIN_TIMEOUT;
+        loop {
+            let view = rows::read(self.map(), Consistency::Linearizable).await?;
+            if Instant::now() >= until
+                || view.members.values().all(|member| member.state != MemberState::Joining)
+            {
+                return Ok(view);
+            }
+            sleep(JOIN_TIMEOUT / 10).await;
+        }
     }
 
     async fn change(

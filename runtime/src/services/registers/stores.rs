@@ -87,6 +87,10 @@ impl Stores {
             let is_changing = !status.is_settled && status.members.epoch() > 0;
             places += usize::from(nodes.contains(&self.node) || is_changing);
             let stay: BTreeSet<NodeId> = nodes.difference(going).copied().collect();
+            if stay.is_empty() && !nodes.contains(&self.node) {
+                // Only a request tells this node who the next members are, and only while the present ones answer.
+                let _unanswered = timeout(PROBE_TIMEOUT, registers.get(PROBE_KEY)).await;
+            }
             if stay.len() < nodes.len() && !stay.is_empty() && status.is_settled {
                 tracing::info!(store = name, "the store goes on without members that leave the cluster");
                 if let Err(error) = registers.begin_replacement(stay).await {
