@@ -68,6 +68,7 @@ impl Version for Counted {
 }
 
 impl<V: Version> StateMachine for Document<V> {
+    const VERIFIES_SNAPSHOTS: bool = true;
     type Command = Edit;
     type Reply = u32;
     type Query = ();

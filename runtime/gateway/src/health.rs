@@ -15,7 +15,7 @@ use crate::fault::Fault;
 use crate::gate::Gate;
 use crate::patience::Patience;
 use crate::query::Query;
-use crate::status::{Role, StatusReport};
+use crate::status::{Role, Status, StatusReport};
 
 const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -40,7 +40,7 @@ pub(crate) async fn readyz(gate: Data<Gate>) -> Result<HttpResponse, Fault> {
         node.readiness().await.map_err(|problem| Fault::NotReady(problem.text))?;
     }
     // A voter that was removed while it was down never learns that from a leader.
-    if (status.role == Role::Outsider || status.leader.is_none()) && !is_voter(&gate, &status.node).await {
+    if (status.role == Role::Outsider || status.leader.is_none()) && !is_voter(&gate, &status).await {
         // It holds nothing, and serves requests by asking the others.
         let read =
             gate.first.map().get("ready".to_owned(), Consistency::Linearizable, patience.left().min(PROOF));
@@ -62,10 +62,10 @@ pub(crate) async fn readyz(gate: Data<Gate>) -> Result<HttpResponse, Fault> {
 }
 
 /// Whether the cluster may count on a node's vote. A voter that lost its disk takes itself for an outsider, and is not ready.
-async fn is_voter(gate: &Gate, node: &str) -> bool {
+async fn is_voter(gate: &Gate, status: &Status) -> bool {
     let Ok(cluster) = gate.first.nodes(0, Duration::ZERO).await;
-    cluster.leader.is_none()
-        || cluster.voters.iter().chain(&cluster.witnesses).any(|voter| voter.as_str() == node)
+    let is_unknown = cluster.leader.is_none() && status.role != Role::Outsider;
+    is_unknown || cluster.voters.iter().chain(&cluster.witnesses).any(|voter| voter.as_str() == status.node)
 }
 
 /// `GET /status`

@@ -49,12 +49,12 @@ fn unfounded(known: &Known) -> Option<String> {
     if let Some(identity) = identity {
         // A node that was removed gets no entries, and serves through the others.
         let is_voter = known.core().voters.iter().any(|voter| voter == known.system.name().as_str());
-        return is_voter.then(|| {
-            format!(
-                "this node has none of the data of cluster {identity}, and waits for a leader. \
-                 If most voters lost their disks, run `synod recover` at one that kept its own"
-            )
-        });
+        let advice = if known.map.replicated()?.replica().shared.standing().get().leader.is_some() {
+            format!("If it lost its disk, run `synod member replace {}`", known.system.name())
+        } else {
+            "It waits for a leader. Check that the volumes of all voters are mounted".to_owned()
+        };
+        return is_voter.then(|| format!("this node has none of the data of cluster {identity}. {advice}"));
     }
     let names: Vec<&str> = missing.iter().map(PeerName::as_str).collect();
     (!names.is_empty()).then(|| {
