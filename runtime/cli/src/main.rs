@@ -9,6 +9,7 @@ mod chaos;
 mod check;
 mod client;
 mod command;
+mod delimited;
 mod demo;
 mod duration;
 mod group;
@@ -19,6 +20,7 @@ mod member;
 mod node;
 mod nodes;
 mod register;
+mod ring_nodes;
 mod scenario;
 #[cfg(test)]
 mod scripted;

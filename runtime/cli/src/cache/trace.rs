@@ -7,6 +7,7 @@ use std::path::Path;
 
 use flate2::read::MultiGzDecoder;
 
+use crate::delimited;
 use crate::failure::Failure;
 use crate::text;
 
@@ -40,7 +41,7 @@ impl KeyTrace {
             Failure::new(format!("{}: cannot decompress it: {error}", text::name(file))).with_code(DATA)
         })?;
         let text = text::decode(&bytes).map_err(|fault| fault.in_file(file).with_code(DATA))?;
-        let trace = Self::of(&text);
+        let trace = Self::of(delimited::keys(file, &text));
         if trace.accesses.is_empty() {
             let sentence = format!("{}: there are no keys in it, one on each line", text::name(file));
             return Err(Failure::new(sentence).with_code(DATA));
@@ -48,9 +49,9 @@ impl KeyTrace {
         Ok(trace)
     }
 
-    fn of(text: &str) -> Self {
-        let mut numbers: HashMap<&str, u32> = HashMap::new();
-        let keys = text.lines().map(str::trim).filter(|key| !key.is_empty() && *key != BREAKPOINT);
+    fn of<'a>(keys: impl Iterator<Item = Cow<'a, str>>) -> Self {
+        let mut numbers: HashMap<Cow<str>, u32> = HashMap::new();
+        let keys = keys.filter(|key| key != BREAKPOINT);
         let number = |key| {
             let next =
                 u32::try_from(numbers.len()).expect("a text in memory has fewer than 2^32 different lines");
@@ -76,7 +77,7 @@ mod tests {
 
     #[test]
     fn keys_are_numbered_and_what_is_no_key_is_skipped() {
-        let trace = KeyTrace::of("b\n\n a \n*\nb\nc d\n");
+        let trace = KeyTrace::of(delimited::keys(Path::new("-"), "b\n\n a \n*\n\"b\"\nc d\n"));
         assert_eq!(trace, KeyTrace { accesses: vec![0, 1, 0, 2], keys: 3 });
     }
 }

@@ -2,7 +2,6 @@
 
 mod command;
 mod delete;
-mod fields;
 mod get;
 mod import;
 mod lease;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 
-use super::fields::{Record, records};
+use crate::delimited::{Delimited, Record, parse_delimiter};
 use crate::failure::Failure;
 use crate::output::note;
 use crate::text::{self, Fault};
@@ -16,9 +16,9 @@ pub(crate) struct RowFile {
     ///
     /// The text is UTF-8 or UTF-16. Quotes around a field that needs none are not part of the value.
     pub(crate) file: std::path::PathBuf,
-    /// Character between fields, `\t` for a tab. Default: the one in a first line such as `sep=,`, or else `;`. If the first
-    /// row has no `;`, a tab or comma.
-    #[arg(long, value_name = "CHARACTER", value_parser = delimiter)]
+    /// Character between fields, `\t` for a tab. Default: the one in a first line such as `sep=,`, or else the
+    /// semicolon, tab or comma that every row has outside of quotes. A file that can be read in two ways is refused.
+    #[arg(long, value_name = "CHARACTER", value_parser = parse_delimiter)]
     pub(crate) delimiter: Option<char>,
 }
 
@@ -56,30 +56,13 @@ impl RowFile {
     }
 }
 
-fn delimiter(text: &str) -> Result<char, &'static str> {
-    let mut characters = text.chars();
-    match (characters.next(), characters.next()) {
-        (Some('\\'), Some('t')) if text == "\\t" => Ok('\t'),
-        (Some('"' | '\n' | '\r'), None) => Err("quotes and ends of lines have a meaning of their own"),
-        (Some(character), None) => Ok(character),
-        _ => Err("write one character, or \\t for a tab"),
-    }
-}
-
-/// The rows, and the first one that has not as many fields as those before: it is as the file says, and may be a line that broke.
+/// The rows, and the first one that has not as many fields as those before: it is as the file says, and may be a title or a line that broke.
 fn parse(bytes: &[u8], delimiter: Option<char>) -> Result<(Vec<Row>, Option<Fault>), Fault> {
     let text = text::decode(bytes)?;
-    let (said, text, first_line) = match separator(&text) {
-        Some((said, rest)) => (Some(said), rest, 2),
-        None => (None, &*text, 1),
-    };
-    let delimiter = delimiter.or(said).unwrap_or_else(|| usual(text));
+    let Delimited { delimiter, records } = Delimited::read(&text, delimiter)?;
     let (mut rows, mut lines) = (Vec::new(), BTreeMap::new());
-    let (mut columns, mut uneven) = (None, None);
-    for record in records(text, delimiter, first_line)? {
-        if record.is_blank() {
-            continue;
-        }
+    let (mut columns, mut uneven) = (None, title(&records));
+    for record in records {
         let line = record.line;
         let fault = |reason| Fault { line, reason };
         let key = key(&record, delimiter).map_err(fault)?;
@@ -97,32 +80,18 @@ fn parse(bytes: &[u8], delimiter: Option<char>) -> Result<(Vec<Row>, Option<Faul
     Ok((rows, uneven))
 }
 
-/// What separates the fields of a file that does not say.
-fn usual(text: &str) -> char {
-    let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
-    if first.contains(';') {
-        ';'
-    } else if first.contains('\t') {
-        '\t'
-    } else if first.contains(',') && !text.contains(';') {
-        ','
-    } else {
-        // A title above the rows may have a comma.
-        ';'
-    }
-}
-
-/// What a first line says of the delimiter, as Excel writes and reads it, and the text below that line.
-fn separator(text: &str) -> Option<(char, &str)> {
-    let (first, rest) = text.split_once('\n')?;
-    let said = first.trim_matches('"').strip_prefix("sep=")?;
-    Some((delimiter(said).ok()?, rest))
+/// A first row with nothing but a key, above a row with more. Spreadsheets save a title so.
+fn title(records: &[Record]) -> Option<Fault> {
+    let is_bare = |record: &Record| record.fields.iter().skip(1).all(|field| field.text.trim().is_empty());
+    let [first, second, ..] = records else { return None };
+    let reason = "this row has only a key, and is taken as it stands; if it is a title, remove it";
+    (is_bare(first) && !is_bare(second)).then(|| Fault { line: first.line, reason: reason.to_owned() })
 }
 
 fn key(record: &Record, delimiter: char) -> Result<String, String> {
     let [key, _, ..] = &record.fields[..] else {
         let other = [';', ',', '\t', '|'].into_iter().find(|&other| record.text.contains(other));
-        let way = other.map_or(String::new(), |other| {
+        let way = other.map_or("; remove lines that are no rows, such as a title".to_owned(), |other| {
             format!("; if {other:?} separates the fields, say --delimiter '{}'", other.escape_default())
         });
         return Err(format!("there is no {delimiter:?} after the key{way}"));
@@ -170,7 +139,7 @@ mod tests {
     #[test]
     fn a_bad_row_is_named_by_its_line() {
         let cases: [(&[u8], usize, &str); 6] = [
-            (b"a;1\nb\n", 2, "there is no ';' after the key"),
+            (b"a;1\nb\n", 2, "there is no ';' after the key; remove lines that are no rows, such as a title"),
             (
                 b"People, 2026\n1;x\n",
                 1,
@@ -194,7 +163,7 @@ mod tests {
     fn tabs_and_commas_separate_where_no_semicolon_does() {
         assert_eq!(rows(b"a\t1\nb\t2;3\n").unwrap(), [row(1, "a", "a\t1"), row(2, "b", "b\t2;3")]);
         assert_eq!(rows(b"a,1\nb,2\n").unwrap(), [row(1, "a", "a,1"), row(2, "b", "b,2")]);
-        assert_eq!(rows(b"a,1;2\nb,3;4\n").unwrap(), [row(1, "a,1", "a,1;2"), row(2, "b,3", "b,3;4")]);
+        assert_eq!(rows(b"1,\"red;blue\"\n").unwrap(), [row(1, "1", "1,red;blue")]);
     }
 
     #[test]
@@ -204,16 +173,6 @@ mod tests {
         let uneven = uneven.unwrap();
         assert_eq!((uneven.line, uneven.reason.split(',').next()), (2, Some("this row has 2 fields")));
         assert_eq!(parse(b"a;1\n\nb;2\n", None).unwrap().1, None);
-    }
-
-    #[test]
-    fn a_delimiter_is_one_character_or_a_tab_by_its_name() {
-        assert_eq!(
-            [delimiter("\\t"), delimiter("\t"), delimiter("\\"), delimiter("→")],
-            [Ok('\t'), Ok('\t'), Ok('\\'), Ok('→')]
-        );
-        for bad in ["", "ab", "\"", "\n"] {
-            assert!(delimiter(bad).is_err(), "{bad:?}");
-        }
+        assert!(parse(b"Report;\n;\na;1\n", None).unwrap().1.is_some_and(|it| it.reason.contains("title")));
     }
 }

@@ -13,20 +13,20 @@ const SHOWN: usize = 40;
 
 /// One row, which may take several lines.
 #[derive(Debug)]
-pub(super) struct Record<'a> {
+pub(crate) struct Record<'a> {
     /// The line with which it begins, from 1.
-    pub(super) line: usize,
+    pub(crate) line: usize,
     /// All of it, as it stands in the file, without its last line feed.
-    pub(super) text: &'a str,
-    pub(super) fields: Vec<Field<'a>>,
+    pub(crate) text: &'a str,
+    pub(crate) fields: Vec<Field<'a>>,
 }
 
 /// What stands between two delimiters.
 #[derive(Debug)]
-pub(super) struct Field<'a> {
+pub(crate) struct Field<'a> {
     /// What it says: without the quotes around it, and with one for every two inside.
-    pub(super) text: Cow<'a, str>,
-    pub(super) quoted: bool,
+    pub(crate) text: Cow<'a, str>,
+    pub(crate) quoted: bool,
 }
 
 /// The rows of a text whose lines end with line feeds.
@@ -114,12 +114,12 @@ fn unclosed(rest: &str) -> String {
 
 impl Record<'_> {
     /// Whether nothing stands in it, as in the rows that spreadsheets save below the last one.
-    pub(super) fn is_blank(&self) -> bool {
+    pub(crate) fn is_blank(&self) -> bool {
         self.fields.iter().all(|field| field.text.trim().is_empty())
     }
 
     /// The row with quotes around only those fields that need them. Every program's file gives the same.
-    pub(super) fn plain(&self, delimiter: char) -> String {
+    pub(crate) fn plain(&self, delimiter: char) -> String {
         if !self.fields.iter().any(|field| field.quoted) {
             return self.text.to_owned();
         }
