@@ -59,6 +59,9 @@ enum Deed {
         /// Key: 1 to 1,024 bytes.
         #[arg(allow_negative_numbers = true)]
         key: String,
+        /// Delete only if the register has this version. `get --json`, `put` and `cas` print it.
+        #[arg(long)]
+        version: Option<u64>,
     },
     /// Shows which nodes keep the registers.
     Status,
@@ -100,7 +103,10 @@ impl RegisterCommand {
                 let request = Request::write(path(&key), bytes(value)?);
                 (key, Request { condition: Some(condition), ..request }, "set")
             }
-            Deed::Delete { key } => (key.clone(), Request::erase(path(&key)), "deleted"),
+            Deed::Delete { key, version } => {
+                let condition = version.map(|version| ("If-Match", format!("\"{version}\"")));
+                (key.clone(), Request { condition, ..Request::erase(path(&key)) }, "deleted")
+            }
         };
         let answer = client.call(&request, patience)?;
         if !matches!(answer.status, 200 | 201 | 204) {

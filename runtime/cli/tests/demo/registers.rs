@@ -32,6 +32,8 @@ fn registers_answer_while_a_node_is_dead_and_after_a_second_start() {
     let demo = Demo::start(directory.path());
     let read = json(&demo.synod(&["register", "get", "a/ä", "--json"]));
     assert_eq!((&read["value"], &read["version"]), (&"Mg==".into(), &2.into()));
-    assert_eq!(run(&demo, "delete a/ä"), (true, "deleted a/ä, version 3".to_owned()));
+    let (succeeded, told) = run(&demo, "delete a/ä --version 1");
+    assert!(!succeeded && told.ends_with("its version is 2"), "{told}");
+    assert_eq!(run(&demo, "delete a/ä --version 2"), (true, "deleted a/ä, version 3".to_owned()));
     assert_eq!(run(&demo, "get a/ä"), (false, "synod: a/ä has no value".to_owned()));
 }
