@@ -1,6 +1,7 @@
 //! Three `synod node` processes as an operator runs them: leases under suspension, a log that its disk has changed, groups that come and go.
 
 mod identity;
+mod outsider;
 
 use std::fs::{self, File};
 use std::hash::{BuildHasher, Hasher, RandomState};

@@ -1,21 +1,27 @@
 //! What holds for every route: strangers are kept out, nothing of a node is cached, HEAD has no body, and a condition that a write does not know
 //! stops it.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
-use actix_web::body::{BodySize, EitherBody, MessageBody};
+use actix_web::body::{BodySize, BoxBody, MessageBody};
 use actix_web::dev::{ServiceRequest, ServiceResponse};
-use actix_web::http::Method;
-use actix_web::http::header::{CACHE_CONTROL, CONTENT_RANGE, HeaderValue, IF_MATCH, IF_NONE_MATCH};
+use actix_web::http::header::{
+    CACHE_CONTROL, CONTENT_RANGE, HeaderValue, IF_MATCH, IF_NONE_MATCH, WWW_AUTHENTICATE,
+};
+use actix_web::http::{Method, StatusCode};
 use actix_web::middleware::Next;
 use actix_web::web::{Bytes, Data};
 
+use crate::connections::Busy;
 use crate::fault::Fault;
 use crate::gate::Gate;
+use crate::guard::Caller;
 use crate::key::KEYS;
 use crate::registers::{REGISTER, REGISTERS};
+
+/// The challenge for a known client that is refused (RFC 6750 §3.1).
+const INSUFFICIENT_SCOPE: &str = r#"Bearer realm="synod", error="insufficient_scope""#;
 
 /// Checks a request, and completes its answer.
 pub(crate) async fn complete(
@@ -23,14 +29,18 @@ pub(crate) async fn complete(
     next: Next<impl MessageBody + 'static>,
 ) -> Result<ServiceResponse<impl MessageBody>, actix_web::Error> {
     let is_head = request.method() == Method::HEAD;
+    let busy = Busy::of(&request);
     let mut answer = match check(&request) {
         Ok(()) => next.call(request).await?.map_into_boxed_body(),
         Err(fault) => request.error_response(fault),
     };
     answer.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-    Ok(answer.map_body(|_, body| {
-        if is_head { EitherBody::right(Omitted(body.size())) } else { EitherBody::left(body) }
-    }))
+    if answer.status() == StatusCode::FORBIDDEN
+        && matches!(Caller::of(answer.request()), Ok(Caller::Known(_)))
+    {
+        answer.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static(INSUFFICIENT_SCOPE));
+    }
+    Ok(answer.map_body(|_, body| Sent { size: body.size(), body: (!is_head).then_some(body), _busy: busy }))
 }
 
 /// Refuses strangers, and what would be carried out otherwise than it is meant.
@@ -54,17 +64,25 @@ fn check(request: &ServiceRequest) -> Result<(), Fault> {
     Ok(())
 }
 
-/// The body that GET would have had: its length is told.
-struct Omitted(BodySize);
+/// The body of an answer on its way to the client.
+struct Sent {
+    size: BodySize,
+    /// `None` for HEAD, which tells only the size.
+    body: Option<BoxBody>,
+    _busy: Option<Busy>,
+}
 
-impl MessageBody for Omitted {
-    type Error = Infallible;
+impl MessageBody for Sent {
+    type Error = <BoxBody as MessageBody>::Error;
 
     fn size(&self) -> BodySize {
-        self.0
+        self.size
     }
 
-    fn poll_next(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Result<Bytes, Infallible>>> {
-        Poll::Ready(None)
+    fn poll_next(
+        mut self: Pin<&mut Self>,
+        task: &mut Context<'_>,
+    ) -> Poll<Option<Result<Bytes, Self::Error>>> {
+        self.body.as_mut().map_or(Poll::Ready(None), |body| Pin::new(body).poll_next(task))
     }
 }

@@ -33,9 +33,9 @@ pub(crate) async fn post(
 ) -> Result<HttpResponse, Fault> {
     // A page of another site may send such a request without a question.
     page::check_origin(&request)?;
-    let entities = entities(&gate)?;
     let (kind, id, message) = parts(request.uri().path())?;
     guard::check(&request, [Need::Write(&format!("entities/{kind}/{id}"))])?;
+    let entities = entities(&gate)?;
     refuse_idempotency_key(&request)?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let body = body::read(&request, payload, gate.config.body_limit, patience).await?;
@@ -55,7 +55,7 @@ pub(crate) async fn post(
 /// The cluster's entities, if this node reaches them.
 pub(crate) fn entities(gate: &Gate) -> Result<Arc<Entities>, Fault> {
     let missing = "this node neither hosts nor reaches entities";
-    gate.first.entities().ok_or_else(|| Fault::NotReady(missing.to_owned()))
+    gate.first.entities().ok_or(Fault::Elsewhere(missing))
 }
 
 /// Kind, id and message. The id may contain slashes.

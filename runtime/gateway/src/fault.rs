@@ -31,6 +31,9 @@ pub(crate) enum Fault {
     /// Nobody knows who asks; nothing changed.
     #[error("{0}")]
     Stranger(&'static str),
+    /// The token is not in the file; nothing changed.
+    #[error("{0}")]
+    InvalidToken(&'static str),
     /// Who asks may not have it; nothing changed.
     #[error("{0}")]
     Forbidden(String),
@@ -60,9 +63,15 @@ pub(crate) enum Fault {
     /// A read was not answered in time; nothing changed.
     #[error("no answer within {0:?}")]
     Late(Duration),
+    /// A write was not answered in time, and may still take effect.
+    #[error("no answer within {0:?}: the change may still take effect")]
+    Unfinished(Duration),
     /// The node cannot say how it stands, or is not ready.
     #[error("{0}")]
     NotReady(String),
+    /// This node lacks what the request needs, and waiting does not help; nothing changed.
+    #[error("{0}")]
+    Elsewhere(&'static str),
     /// Another watch would take a connection that is kept for other requests.
     #[error("this node has {limit} watches, and lets no more begin (http.connections_max): ask another one")]
     ManyWatches {
@@ -120,6 +129,9 @@ struct Body {
     /// The group's last index, where a client knows a higher one.
     #[serde(skip_serializing_if = "Option::is_none")]
     last: Option<u64>,
+    /// Whether only another node can serve the request.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    elsewhere: bool,
 }
 
 impl Fault {
@@ -133,9 +145,11 @@ impl Fault {
             }
             Self::Register(error) => error.outcome,
             Self::Entity(error) => error.outcome,
+            Self::Unfinished(_) => Outcome::Unknown,
             Self::Malformed(_)
             | Self::NoRoute(_)
             | Self::Stranger(_)
+            | Self::InvalidToken(_)
             | Self::Forbidden(_)
             | Self::Method { .. }
             | Self::UnknownMethod(_)
@@ -144,6 +158,7 @@ impl Fault {
             | Self::SlowBody(_)
             | Self::Late(_)
             | Self::NotReady(_)
+            | Self::Elsewhere(_)
             | Self::ManyWatches { .. }
             | Self::Replaced { .. }
             | Self::Departure(_)
@@ -179,13 +194,17 @@ impl ResponseError for Fault {
                 Cause::Panicked => StatusCode::INTERNAL_SERVER_ERROR,
                 _ => StatusCode::SERVICE_UNAVAILABLE,
             },
-            Self::Stranger(_) => StatusCode::UNAUTHORIZED,
+            Self::Stranger(_) | Self::InvalidToken(_) => StatusCode::UNAUTHORIZED,
             Self::Forbidden(_) => StatusCode::FORBIDDEN,
             Self::Method { .. } => StatusCode::METHOD_NOT_ALLOWED,
             Self::UnknownMethod(_) => StatusCode::NOT_IMPLEMENTED,
             Self::Replaced { .. } => StatusCode::GONE,
             Self::TooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
-            Self::Late(_) | Self::NotReady(_) | Self::ManyWatches { .. } => StatusCode::SERVICE_UNAVAILABLE,
+            Self::Late(_)
+            | Self::Unfinished(_)
+            | Self::NotReady(_)
+            | Self::Elsewhere(_)
+            | Self::ManyWatches { .. } => StatusCode::SERVICE_UNAVAILABLE,
             Self::Members(unchanged) => match unchanged.error.cause {
                 ReplicaCause::Members(_) | ReplicaCause::Successor(_) => StatusCode::BAD_REQUEST,
                 ReplicaCause::ChangeInProgress => StatusCode::CONFLICT,
@@ -212,6 +231,9 @@ impl ResponseError for Fault {
             Self::Stranger(_) => {
                 response.insert_header((WWW_AUTHENTICATE, "Bearer realm=\"synod\""));
             }
+            Self::InvalidToken(_) => {
+                response.insert_header((WWW_AUTHENTICATE, r#"Bearer realm="synod", error="invalid_token""#));
+            }
             Self::Method { allowed, .. } => {
                 response.insert_header((ALLOW, *allowed));
             }
@@ -231,6 +253,8 @@ impl ResponseError for Fault {
             | Self::SlowBody(_)
             | Self::Late(_)
             | Self::NotReady(_)
+            | Self::Elsewhere(_)
+            | Self::Unfinished(_)
             | Self::ManyWatches { .. }
             | Self::Members(_)
             | Self::NoGroup(_)
@@ -242,7 +266,15 @@ impl ResponseError for Fault {
             | Self::Placement(_)
             | Self::Map(_) => {}
         }
-        response.json(Body { error: self.to_string(), outcome: outcome_text(self.outcome()), oldest, last })
+        let elsewhere =
+            matches!(self, Self::Elsewhere(_) | Self::Map(KvError { cause: KvCause::NoReplica, .. }));
+        response.json(Body {
+            error: self.to_string(),
+            outcome: outcome_text(self.outcome()),
+            oldest,
+            last,
+            elsewhere,
+        })
     }
 }
 

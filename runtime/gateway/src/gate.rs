@@ -3,15 +3,18 @@
 use std::sync::Arc;
 
 use actix_web::HttpRequest;
+use synod::services::members::{ClusterMember, MemberState};
 use tokio::sync::Semaphore;
 
 use crate::config::Config;
 use crate::fault::Fault;
-use crate::guard::Guard;
+use crate::guard::{Caller, Guard};
 use crate::measures::Measures;
 use crate::page;
 use crate::patience::Patience;
+use crate::query;
 use crate::readiness::CaughtUp;
+use crate::rights::token_hash;
 use crate::service::Service;
 use crate::stopping::Stopping;
 use crate::whose;
@@ -43,5 +46,26 @@ impl Gate {
         let Some(name) = whose::group(request) else { return Ok(self.first.clone()) };
         let found = patience.wait(self.first.group(name.clone(), patience.left())).await?;
         found?.ok_or(Fault::NoGroup(name))
+    }
+
+    /// What a write and its retries have in common, and no request of another client has.
+    pub(crate) fn idempotency_key(&self, request: &HttpRequest) -> Result<Option<String>, Fault> {
+        let Some(key) = query::idempotency_key(request)? else { return Ok(None) };
+        Ok(Some(match Caller::of(request)? {
+            // The map's own hash is weak enough for one client to hit the key of another.
+            Caller::Known(client) if !self.has_earlier_member() => {
+                token_hash(&format!("{key}\n{}", client.name))
+            }
+            Caller::Known(_) | Caller::Anybody => key,
+        }))
+    }
+
+    /// Whether a member runs a release in which all clients share their idempotency keys. A retry there has to find its first attempt.
+    /// A member that is down counts as it was, so the answer changes only with an upgrade.
+    fn has_earlier_member(&self) -> bool {
+        let Some(cluster) = self.first.node().and_then(|node| node.cluster().ok()) else { return false };
+        let is_earlier =
+            |member: &ClusterMember| member.state != MemberState::Removed && member.version == "0.1.0";
+        cluster.view().members.values().any(is_earlier)
     }
 }

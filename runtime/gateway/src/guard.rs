@@ -1,7 +1,7 @@
 //! The present file of `http.tokens`: read at the start, and again whenever it changes. Who asks is found here, once for each request.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use actix_web::HttpRequest;
@@ -9,6 +9,8 @@ use actix_web::dev::ServiceRequest;
 use actix_web::http::Method;
 use actix_web::http::header::AUTHORIZATION;
 use actix_web::{HttpMessage, rt};
+use futures_util::future::BoxFuture;
+use synod::node::{Node, Problem, Service};
 use tokio::sync::watch;
 
 use crate::fault::Fault;
@@ -24,7 +26,12 @@ const OPEN: [&str; 2] = ["/healthz", "/readyz"];
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Guard {
     clients: Option<watch::Receiver<Arc<Clients>>>,
+    health: Arc<FileHealth>,
 }
+
+/// What is wrong with the file, as a problem of the node.
+#[derive(Debug, Default)]
+struct FileHealth(Mutex<Option<Problem>>);
 
 /// The file at the start cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -53,9 +60,18 @@ impl Guard {
     /// [`TokensError`] when it cannot be read or is wrong.
     pub(crate) fn start(path: PathBuf, look: Duration) -> Result<Self, TokensError> {
         let (text, clients) = read(&path)?;
+        let health = Arc::<FileHealth>::default();
+        health.judge(&path, Ok(&clients));
         let (sender, receiver) = watch::channel(Arc::new(clients));
-        rt::spawn(follow(path, text, sender, look));
-        Ok(Self { clients: Some(receiver) })
+        rt::spawn(follow(path, text, sender, health.clone(), look));
+        Ok(Self { clients: Some(receiver), health })
+    }
+
+    /// Shows a file that is empty or invalid among the node's problems.
+    pub(crate) fn report_to(&self, node: &Node) {
+        if !self.is_open() {
+            node.add_service(self.health.clone());
+        }
     }
 
     /// Finds out who asks, and keeps it with the request. Strangers get no further than to what is open.
@@ -105,6 +121,42 @@ impl Guard {
     }
 }
 
+impl FileHealth {
+    /// Records and logs what is wrong with a new content of the file.
+    fn judge(&self, path: &Path, content: Result<&Clients, &String>) {
+        let path = path.display();
+        let problem = match content {
+            Ok(clients) if clients.clients.is_empty() => {
+                let text = format!(
+                    "{path} lists no client, so all clients are refused: add one with `synod token create`"
+                );
+                tracing::warn!("{text}");
+                Some(text)
+            }
+            Ok(_) => None,
+            Err(reason) => {
+                let text = format!(
+                    "{path} cannot be used ({reason}): repair it. Until then the earlier rights apply"
+                );
+                tracing::error!("{text}");
+                Some(text)
+            }
+        };
+        self.set(problem.map(|text| Problem::new("tokens", text)));
+    }
+
+    fn set(&self, problem: Option<Problem>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = problem;
+    }
+}
+
+impl Service for FileHealth {
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        let problem = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        Box::pin(std::future::ready(problem.into_iter().collect()))
+    }
+}
+
 impl Caller {
     /// Who makes this request.
     pub(crate) fn of(request: &HttpRequest) -> Result<Self, Fault> {
@@ -143,21 +195,29 @@ pub(crate) fn check<'a>(
 const NO_TOKEN: &str =
     "this needs a token: `Authorization: Bearer TOKEN`, or --token-file of synod's commands";
 
+/// No client can read the problems of such a node, so each refusal tells it.
+const NO_CLIENTS: &str =
+    "the token file of this node lists no client, so all are refused: add one with `synod token create`";
+
 /// A token goes before a certificate: who sends one wants to be judged by it.
 fn find(clients: &Clients, request: &ServiceRequest) -> Result<Arc<Client>, Fault> {
+    let unless_empty = |reason| if clients.clients.is_empty() { NO_CLIENTS } else { reason };
+    let no_token = || Fault::Stranger(unless_empty(NO_TOKEN));
     let found = match request.headers().get(AUTHORIZATION) {
         Some(value) => {
             let scheme = value.to_str().ok().and_then(|text| text.split_once(' '));
             let token = scheme.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-            let (_, token) = token.ok_or(Fault::Stranger(NO_TOKEN))?;
-            clients.find(Proof::Token(token.trim())).ok_or(Fault::Stranger("the token is not known here"))?
+            let (_, token) = token.ok_or_else(no_token)?;
+            let unknown = Fault::InvalidToken(unless_empty("the token is not known here"));
+            clients.find(Proof::Token(token.trim())).ok_or(unknown)?
         }
         None => match request.conn_data::<Names>() {
             Some(Names(names)) => {
-                let unknown = Fault::Stranger("the names in the client's certificate are not known here");
+                let unknown =
+                    Fault::Stranger(unless_empty("the names in the client's certificate are not known here"));
                 clients.find(Proof::Certificate(names)).ok_or(unknown)?
             }
-            None => return Err(Fault::Stranger(NO_TOKEN)),
+            None => return Err(no_token()),
         },
     };
     Ok(Arc::new(found.clone()))
@@ -172,23 +232,24 @@ pub(crate) fn read(path: &Path) -> Result<(String, Clients), TokensError> {
 }
 
 /// Takes what the file says whenever it says something else.
-async fn follow(path: PathBuf, text: String, sender: watch::Sender<Arc<Clients>>, look: Duration) {
+async fn follow(
+    path: PathBuf,
+    text: String,
+    sender: watch::Sender<Arc<Clients>>,
+    health: Arc<FileHealth>,
+    look: Duration,
+) {
     let mut looks = Looks { last: Ok(text.clone()), judged: Ok(text) };
     loop {
         tokio::time::sleep(look).await;
         if sender.is_closed() {
-            return;
+            return health.set(None);
         }
-        match looks.next(look_at(path.clone()).await) {
-            Some(Ok(clients)) => {
-                tracing::info!(path = %path.display(), clients = clients.clients.len(), "http.tokens was read again");
-                sender.send_replace(Arc::new(clients));
-            }
-            Some(Err(reason)) => tracing::error!(
-                path = %path.display(), reason,
-                "http.tokens cannot be used: what it said before stays in force until it is mended"
-            ),
-            None => {}
+        let Some(content) = looks.next(look_at(path.clone()).await) else { continue };
+        health.judge(&path, content.as_ref());
+        if let Ok(clients) = content {
+            tracing::info!(path = %path.display(), clients = clients.clients.len(), "http.tokens was read again");
+            sender.send_replace(Arc::new(clients));
         }
     }
 }
@@ -225,6 +286,18 @@ async fn look_at(path: PathBuf) -> Found {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[actix_web::test]
+    async fn an_empty_or_invalid_file_is_a_problem_until_it_is_repaired() {
+        let health = FileHealth::default();
+        for (text, problem) in
+            [("", "lists no client"), ("[", "cannot be used"), ("[[client]]\nname='a'\ncertificate='a'", "")]
+        {
+            health.judge(Path::new("tokens.toml"), Clients::parse(text).as_ref());
+            let told: String = health.problems().await.into_iter().map(|problem| problem.text).collect();
+            assert!(told.contains(problem) && told.is_empty() == problem.is_empty(), "{told}");
+        }
+    }
 
     #[test]
     fn a_file_counts_once_it_is_whole_and_what_is_wrong_is_told_once() {

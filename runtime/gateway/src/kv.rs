@@ -13,8 +13,9 @@ use crate::gate::Gate;
 use crate::guard;
 use crate::json::Item;
 use crate::key;
+use crate::owner::Owners;
 use crate::precondition::{Plan, Preconditions, Verdict, entity_tag};
-use crate::query::{self, Query};
+use crate::query::Query;
 use crate::rights::Need;
 use crate::watch;
 
@@ -33,12 +34,13 @@ pub(crate) async fn put(
     let key = key::to_write(&request)?;
     let query = Query::of(&request, PUT)?;
     let patience = query.patience(&request, &gate.config)?;
-    let retried = query::idempotency_key(&request)?;
+    let retried = gate.idempotency_key(&request)?;
     let (expect, ttl, lease) = (query.expect()?, query.ttl()?, query.lease()?);
     let plan = plan(&request, &query)?;
-    check_write(&request, &query, &key)?;
+    check_write(&request, &query, plan.as_ref(), &key)?;
     let service = gate.service(&request, patience).await?;
     let value = body::read(&request, payload, gate.config.body_limit, patience).await?;
+    Owners::new(&request, service.map(), patience).check_use(lease).await?;
     let put = Put { key, value, expect, lease };
     if let Some(plan) = plan {
         let calls = Calls::new(patience, retried);
@@ -56,9 +58,9 @@ pub(crate) async fn delete(request: HttpRequest, gate: Data<Gate>) -> Result<Htt
     let key = key::to_write(&request)?;
     let query = Query::of(&request, WRITE)?;
     let patience = query.patience(&request, &gate.config)?;
-    let retried = query::idempotency_key(&request)?;
+    let retried = gate.idempotency_key(&request)?;
     let (expect, plan) = (query.expect()?, plan(&request, &query)?);
-    check_write(&request, &query, &key)?;
+    check_write(&request, &query, plan.as_ref(), &key)?;
     let service = gate.service(&request, patience).await?;
     if let Some(plan) = plan {
         let calls = Calls::new(patience, retried);
@@ -131,9 +133,14 @@ fn plan(request: &HttpRequest, query: &Query<'_>) -> Result<Option<Plan>, Fault>
     Ok(plan)
 }
 
-/// A condition of the query is answered with the value that did not fit, hence needs the right to read it.
-fn check_write(request: &HttpRequest, query: &Query<'_>, key: &str) -> Result<(), Fault> {
-    let reads = query.has_expectation().then_some(Need::Read(key));
+/// The answer to a condition tells the value or the index of the key, hence needs the right to read it.
+fn check_write(
+    request: &HttpRequest,
+    query: &Query<'_>,
+    plan: Option<&Plan>,
+    key: &str,
+) -> Result<(), Fault> {
+    let reads = (query.has_expectation() || plan.is_some()).then_some(Need::Read(key));
     guard::check(request, reads.into_iter().chain([Need::Write(key)]))
 }
 

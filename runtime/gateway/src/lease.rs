@@ -10,8 +10,9 @@ use synod::services::kv::{KvCause, KvError, LeaseId};
 use crate::fault::Fault;
 use crate::gate::Gate;
 use crate::guard;
+use crate::owner::Owners;
 use crate::patience::Patience;
-use crate::query::{self, Query, malformed};
+use crate::query::{Query, malformed};
 use crate::rights::Need;
 
 /// The answer to `POST /leases`.
@@ -25,12 +26,13 @@ pub struct Granted {
 pub(crate) async fn grant(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
     let query = Query::of(&request, &["ttl", "timeout_ms"])?;
     let patience = query.patience(&request, &gate.config)?;
-    let retried = query::idempotency_key(&request)?;
+    let retried = gate.idempotency_key(&request)?;
     let ttl = query.ttl()?.ok_or_else(|| malformed("ttl", "it has to be there: seconds"))?;
     guard::check(&request, [Need::WriteSome])?;
     let service = gate.service(&request, patience).await?;
-    let LeaseId(lease) = service.map().grant(ttl, patience.call(retried)).await?;
-    Ok(HttpResponse::Created().json(Granted { lease }))
+    let lease = service.map().grant(ttl, patience.call(retried)).await?;
+    Owners::new(&request, service.map(), patience).record(lease).await?;
+    Ok(HttpResponse::Created().json(Granted { lease: lease.0 }))
 }
 
 /// `PUT /leases/{lease}`
@@ -38,15 +40,18 @@ pub(crate) async fn keep_alive(request: HttpRequest, gate: Data<Gate>) -> Result
     let (lease, patience, retried) = meant(&request, &gate)?;
     guard::check(&request, [Need::WriteSome])?;
     let service = gate.service(&request, patience).await?;
+    Owners::new(&request, service.map(), patience).check_use([lease]).await?;
     done(service.map().keep_alive(lease, patience.call(retried)).await)
 }
 
 /// `DELETE /leases/{lease}`
 pub(crate) async fn revoke(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
     let (lease, patience, retried) = meant(&request, &gate)?;
-    // Its keys vanish, whichever they are.
-    guard::check(&request, [Need::Write("")])?;
+    guard::check(&request, [Need::WriteSome])?;
     let service = gate.service(&request, patience).await?;
+    if !Owners::new(&request, service.map(), patience).check_end(lease).await? {
+        return done(Err(KvError::not_executed(KvCause::LeaseUnknown)));
+    }
     done(service.map().revoke(lease, patience.call(retried)).await)
 }
 
@@ -58,7 +63,7 @@ fn meant(request: &HttpRequest, gate: &Gate) -> Result<(LeaseId, Patience, Optio
         .query("lease")
         .parse()
         .map_err(|_| malformed("lease", "it is no whole number"))?;
-    Ok((LeaseId(lease), query.patience(request, &gate.config)?, query::idempotency_key(request)?))
+    Ok((LeaseId(lease), query.patience(request, &gate.config)?, gate.idempotency_key(request)?))
 }
 
 fn done(outcome: Result<(), KvError>) -> Result<HttpResponse, Fault> {

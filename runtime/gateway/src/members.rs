@@ -14,6 +14,7 @@ use crate::gate::Gate;
 use crate::patience::Patience;
 use crate::query::Query;
 use crate::roster::{MembersChanged, Roster};
+use crate::status::Role;
 
 const PARAMETERS: &[&str] = &["timeout_ms"];
 const BODY_LIMIT: usize = 64 << 10;
@@ -25,6 +26,12 @@ pub(crate) async fn get(request: HttpRequest, gate: Data<Gate>) -> Result<HttpRe
     let patience = Query::of(&request, PARAMETERS)?.patience(&request, &gate.config)?;
     let service = gate.service(&request, patience).await?;
     let members = patience.wait(service.members()).await?.map_err(Fault::NotReady)?;
+    // Such a node knows only the founders, or the members up to its removal.
+    if patience.wait(service.status()).await?.map_err(Fault::NotReady)?.role == Role::Outsider {
+        return Err(Fault::Elsewhere(
+            "this node is no member of the map's group and does not know who is: ask a member",
+        ));
+    }
     Ok(HttpResponse::Ok().json(members))
 }
 

@@ -73,7 +73,7 @@ pub(crate) async fn list(request: HttpRequest, gate: Data<Gate>) -> Result<HttpR
 pub(crate) async fn drain(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
     let patience = admitted(&request, &gate)?;
     let name = named(&request);
-    let member = patience.wait(gate.first.drain_node(name.clone())).await??;
+    let member = patience.finish(gate.first.drain_node(name.clone())).await??;
     Ok(HttpResponse::Ok().json(MemberNode::of(&name, &member)))
 }
 
@@ -82,7 +82,7 @@ pub(crate) async fn cancel_drain(request: HttpRequest, gate: Data<Gate>) -> Resu
     let (patience, name) = (admitted(&request, &gate)?, named(&request));
     let cluster = gate.first.node().and_then(|node| node.cluster().ok());
     let cluster = cluster.ok_or_else(|| Fault::NoRoute(request.path().to_owned()))?;
-    let member = patience.wait(cluster.cancel_drain(&name)).await??;
+    let member = patience.finish(cluster.cancel_drain(&name)).await??;
     Ok(HttpResponse::Ok().json(MemberNode::of(&name, &member)))
 }
 
@@ -90,7 +90,7 @@ pub(crate) async fn cancel_drain(request: HttpRequest, gate: Data<Gate>) -> Resu
 pub(crate) async fn remove(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
     let patience = admitted(&request, &gate)?;
     let name = named(&request);
-    let member = patience.wait(gate.first.remove_node(name.clone())).await??;
+    let member = patience.finish(gate.first.remove_node(name.clone())).await??;
     Ok(HttpResponse::Ok().json(MemberNode::of(&name, &member)))
 }
 

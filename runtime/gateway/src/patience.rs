@@ -40,4 +40,9 @@ impl Patience {
     pub(crate) async fn wait<T>(&self, answer: impl Future<Output = T>) -> Result<T, Fault> {
         timeout_at(self.until, answer).await.map_err(|_| Fault::Late(self.whole))
     }
+
+    /// The answer to a write, if it comes in time. Otherwise its outcome is unknown.
+    pub(crate) async fn finish<T>(&self, answer: impl Future<Output = T>) -> Result<T, Fault> {
+        timeout_at(self.until, answer).await.map_err(|_| Fault::Unfinished(self.whole))
+    }
 }

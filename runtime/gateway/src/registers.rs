@@ -4,9 +4,11 @@ use actix_web::http::header::{CONTENT_TYPE, ETAG};
 use actix_web::web::{Data, Payload};
 use actix_web::{HttpRequest, HttpResponse, HttpResponseBuilder};
 use serde::{Deserialize, Serialize};
-use synod::protocols::LogIndex;
+use synod::protocols::{LogIndex, Outcome};
 use synod::services::kv::Expect;
-use synod::services::registers::{Condition, Register, Registers, Standing, StoreStatus, Written};
+use synod::services::registers::{
+    Condition, Register, RegisterCause, RegisterError, Registers, Standing, StoreStatus, Written,
+};
 
 use crate::body;
 use crate::fault::Fault;
@@ -14,6 +16,7 @@ use crate::gate::Gate;
 use crate::guard;
 use crate::key;
 use crate::page;
+use crate::patience::Patience;
 use crate::precondition::{Plan, Preconditions, Verdict, entity_tag};
 use crate::query::{Query, refuse_idempotency_key};
 use crate::rights::Need;
@@ -42,8 +45,8 @@ pub(crate) const STORE: &str = "/{store}";
 
 /// `GET /registers/{store}`: who keeps the registers.
 pub(crate) async fn status(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    let store = store(&request, &gate)?;
     guard::check(&request, [Need::Read(&right(&request, ""))])?;
+    let store = store(&request, &gate)?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let StoreStatus { members, is_changing: changing, standing, marks } =
         patience.wait(store.status()).await??;
@@ -53,8 +56,9 @@ pub(crate) async fn status(request: HttpRequest, gate: Data<Gate>) -> Result<Htt
 
 /// `GET /registers/{store}/{key}`
 pub(crate) async fn get(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    let (store, key) = (store(&request, &gate)?, key::of_register(&request)?);
+    let key = key::of_register(&request)?;
     guard::check(&request, [Need::Read(&right(&request, &key))])?;
+    let store = store(&request, &gate)?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let preconditions = Preconditions::of(&request)?;
     let Register { version, value } = patience.wait(store.get(&key)).await??;
@@ -75,15 +79,16 @@ pub(crate) async fn put(
     gate: Data<Gate>,
 ) -> Result<HttpResponse, Fault> {
     page::check_origin(&request)?;
-    let (store, key) = (store(&request, &gate)?, key::of_register(&request)?);
+    let key = key::of_register(&request)?;
     guard::check(&request, [Need::Write(&right(&request, &key))])?;
+    let store = store(&request, &gate)?;
     refuse_idempotency_key(&request)?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let conditions = conditions(&request)?;
     let value = body::read(&request, payload, gate.config.body_limit, patience).await?;
     let mut last = Register::default();
     for condition in conditions {
-        match store.compare_and_set(&key, condition, value.clone()).await? {
+        match in_time(patience, store.compare_and_set(&key, condition, value.clone())).await? {
             Written::Changed { version, had_value: true } => {
                 return Ok(tagged(&mut HttpResponse::Ok(), version).finish());
             }
@@ -99,13 +104,14 @@ pub(crate) async fn put(
 /// `DELETE /registers/{store}/{key}`
 pub(crate) async fn delete(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
     page::check_origin(&request)?;
-    let (store, key) = (store(&request, &gate)?, key::of_register(&request)?);
+    let key = key::of_register(&request)?;
     guard::check(&request, [Need::Write(&right(&request, &key))])?;
+    let store = store(&request, &gate)?;
     refuse_idempotency_key(&request)?;
-    Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
+    let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let mut last = Register::default();
     for condition in conditions(&request)? {
-        match store.delete(&key, condition).await? {
+        match in_time(patience, store.delete(&key, condition)).await? {
             Written::Changed { version, .. } => {
                 return Ok(tagged(&mut HttpResponse::NoContent(), version).finish());
             }
@@ -113,6 +119,15 @@ pub(crate) async fn delete(request: HttpRequest, gate: Data<Gate>) -> Result<Htt
         }
     }
     Ok(if last.value.is_none() { absent(last.version) } else { failed(last.version) })
+}
+
+/// A write, if the store decides it before the request's deadline.
+async fn in_time(
+    patience: Patience,
+    write: impl Future<Output = Result<Written, RegisterError>>,
+) -> Result<Written, RegisterError> {
+    let late = RegisterError { cause: RegisterCause::NoMajority, outcome: Outcome::Unknown };
+    patience.finish(write).await.unwrap_or(Err(late))
 }
 
 /// The store that the path names.

@@ -2,16 +2,22 @@
 
 use std::future::poll_fn;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, TcpListener};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
-use actix_web::dev::{Server, ServerHandle};
+use actix_http::HttpService;
+use actix_service::map_config;
+use actix_tls::accept::rustls_0_23::TlsStream;
+use actix_web::dev::{AppConfig, Server, ServerHandle};
 use actix_web::middleware::from_fn;
+use actix_web::rt::net::{TcpSocket, TcpStream};
 use actix_web::web::Data;
-use actix_web::{App, HttpServer, rt};
+use actix_web::{App, rt};
+use rustls::ServerConfig;
 use synod::telemetry::Purpose;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
@@ -19,6 +25,7 @@ use tokio::task::JoinHandle;
 use crate::access;
 use crate::answer::complete;
 use crate::config::Config;
+use crate::connections::Connections;
 use crate::count::count;
 use crate::gate::Gate;
 use crate::guard::{self, Guard, TokensError};
@@ -28,6 +35,11 @@ use crate::routes::configure;
 use crate::service::Service;
 use crate::stopping::Stop;
 use crate::tls::{self, TlsError};
+
+/// Maximum number of connections that wait to be accepted.
+const BACKLOG: u32 = 1024;
+/// How long a client has to close its end of a connection.
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A node's HTTP, being served.
 pub struct Gateway {
@@ -88,6 +100,7 @@ impl Gateway {
         let tls = tls.map(|tls| {
             if let Some(certificates) = service.metrics().certificates() {
                 certificates.hold(Purpose::Http, [&tls.certificate]);
+                certificates.hold_setting("http.client_authority", "http_clients", &tls.client_authorities);
             }
             config.names.extend(tls.certificate.dns_names);
             tls.config
@@ -97,8 +110,9 @@ impl Gateway {
             None => Guard::default(),
         };
         let is_open = config.tokens.is_none();
-        let (workers, grace) = (config.workers.get(), config.grace);
-        let connections_each = config.connections_each();
+        if let Some(node) = service.node() {
+            guard.report_to(&node);
+        }
         let stop = Stop::new();
         let watches = Arc::new(Semaphore::new(config.watches_max().min(Semaphore::MAX_PERMITS)));
         let gate = Data::new(Gate {
@@ -110,22 +124,9 @@ impl Gateway {
             stopping: stop.stopping(),
             watches,
         });
-        let app = move || {
-            let gate = gate.clone();
-            App::new().wrap(from_fn(complete)).wrap(from_fn(count)).configure(|app| configure(app, gate))
-        };
-        let builder = HttpServer::new(app)
-            .on_connect(access::note)
-            .workers(workers)
-            .max_connections(connections_each)
-            .disable_signals()
-            .shutdown_timeout(grace.as_secs().max(1));
-        let builder = match tls {
-            Some(tls) => builder.bind_rustls_0_23(address, tls).map_err(bind)?,
-            None => builder.bind(address).map_err(bind)?,
-        };
-        let address = builder.addrs().first().copied().unwrap_or(address);
-        let mut server = builder.run();
+        let listener = listen(address).map_err(bind)?;
+        let address = listener.local_addr().map_err(bind)?;
+        let mut server = server(listener, tls, gate).map_err(bind)?;
         let handle = server.handle();
         begin(&mut server).await.map_err(|reason| GatewayError::Serve { address, reason })?;
         tracing::info!(%address, "serving HTTP");
@@ -169,6 +170,59 @@ impl Gateway {
     }
 }
 
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)?.into_std()
+}
+
+/// Not actix's `HttpServer`, which cannot close an idle connection for a new one.
+fn server(listener: TcpListener, tls: Option<ServerConfig>, gate: Data<Gate>) -> io::Result<Server> {
+    let limit = gate.config.connections_each();
+    let builder = Server::build()
+        .workers(gate.config.workers.get())
+        .max_concurrent_connections(limit)
+        .disable_signals()
+        .shutdown_timeout(gate.config.grace.as_secs().max(1));
+    let (signal, stopping) = (builder.graceful_shutdown_signal(), gate.stopping.clone());
+    let shutdown = move || {
+        let signal = signal.clone();
+        async move { signal.notified().await }
+    };
+    let app = move || {
+        let app = App::new().wrap(from_fn(complete)).wrap(from_fn(count));
+        map_config(app.configure(|app| configure(app, gate.clone())), |()| AppConfig::default())
+    };
+    let builder = match tls {
+        None => builder.listen("http", listener, move || {
+            let connections = Connections::new(limit, stopping.clone());
+            let noted = connections.clone();
+            let http = HttpService::build()
+                .graceful_shutdown_signal(shutdown.clone())
+                .client_disconnect_timeout(DISCONNECT_TIMEOUT)
+                .on_connect_ext(move |stream: &TcpStream, kept| {
+                    access::note(stream, kept);
+                    noted.note(stream, kept);
+                });
+            connections.serve_by(http.finish(app()).tcp())
+        }),
+        Some(tls) => builder.listen("https", listener, move || {
+            let connections = Connections::new(limit, stopping.clone());
+            let noted = connections.clone();
+            let http = HttpService::build()
+                .graceful_shutdown_signal(shutdown.clone())
+                .client_disconnect_timeout(DISCONNECT_TIMEOUT)
+                .on_connect_ext(move |stream: &TlsStream<TcpStream>, kept| {
+                    access::note(stream, kept);
+                    noted.note(stream.get_ref().0, kept);
+                });
+            connections.serve_by(http.finish(app()).rustls_0_23(tls.clone()))
+        }),
+    };
+    Ok(builder?.run())
+}
+
 /// Polls a server for the first time, which starts its threads. It panics when there are none.
 async fn begin(server: &mut Server) -> Result<(), String> {
     let begun = poll_fn(|context| {
@@ -188,6 +242,8 @@ async fn begin(server: &mut Server) -> Result<(), String> {
 
 #[cfg(test)]
 mod tests {
+    use actix_web::HttpServer;
+
     use super::*;
 
     #[actix_web::test]

@@ -63,9 +63,9 @@ pub(crate) async fn drained(request: HttpRequest, gate: Data<Gate>) -> Result<Ht
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let (entities, node) = (entities(&gate)?, request.match_info().query("node"));
     let plan = if request.method() == Method::PUT {
-        patience.wait(entities.drain(node)).await??
+        patience.finish(entities.drain(node)).await??
     } else {
-        patience.wait(entities.undrain(node)).await??
+        patience.finish(entities.undrain(node)).await??
     };
     Ok(HttpResponse::Ok().json(plan))
 }

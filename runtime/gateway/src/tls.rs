@@ -27,6 +27,8 @@ pub(crate) struct Https {
     pub(crate) config: ServerConfig,
     /// The server's own certificate: the first one of its chain.
     pub(crate) certificate: Certificate,
+    /// The authorities of clients' certificates.
+    pub(crate) client_authorities: Vec<Certificate>,
 }
 
 /// TLS 1.2 and 1.3 with the credential's certificate.
@@ -44,7 +46,9 @@ pub(crate) fn server(credential: &Credential) -> Result<Https, TlsError> {
         .with_safe_default_protocol_versions()
         .and_then(|builder| builder.with_client_cert_verifier(clients).with_single_cert(chain, private))
         .map_err(|error| at(key, error))?;
-    Ok(Https { config, certificate })
+    let authorities = client_authority.as_deref().map(certificates).transpose()?;
+    let client_authorities = authorities.map(|(_, contents)| contents).unwrap_or_default();
+    Ok(Https { config, certificate, client_authorities })
 }
 
 /// The certificates of a file, and what they say; at least one.

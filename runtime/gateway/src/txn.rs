@@ -1,5 +1,7 @@
 //! `POST /txn`: several conditions, and what to do with several keys when they hold or do not, as one step.
 
+use std::collections::BTreeSet;
+
 use actix_web::web::{Data, Payload};
 use actix_web::{HttpRequest, HttpResponse};
 use base64::Engine;
@@ -15,7 +17,8 @@ use crate::fault::Fault;
 use crate::gate::Gate;
 use crate::guard;
 use crate::key;
-use crate::query::{self, Query};
+use crate::owner::Owners;
+use crate::query::Query;
 use crate::rights::Need;
 
 /// What the names of a transaction's fields may take beside its values.
@@ -135,7 +138,7 @@ pub(crate) async fn post(
 ) -> Result<HttpResponse, Fault> {
     let query = Query::of(&request, &["timeout_ms"])?;
     let patience = query.patience(&request, &gate.config)?;
-    let retried = query::idempotency_key(&request)?;
+    let retried = gate.idempotency_key(&request)?;
     let service = gate.service(&request, patience).await?;
     // The values are a third longer in base64, and more when it has line breaks; the map itself checks how long they are.
     let limit = gate.config.body_limit.saturating_mul(3) / 2 + WORDS_LIMIT;
@@ -148,6 +151,8 @@ pub(crate) async fn post(
     // Whichever branch is taken, and whether or not a condition would have held.
     let conditions = txn.compare.iter().map(|compare| Need::Read(&compare.key));
     guard::check(&request, conditions.chain(steps().map(need)))?;
+    let leases: BTreeSet<LeaseId> = steps().filter_map(lease_of).collect();
+    Owners::new(&request, service.map(), patience).check_use(leases).await?;
     let outcome = service.map().txn(txn, patience.call(retried)).await?;
     Ok(HttpResponse::Ok().json(Transacted::from(outcome)))
 }
@@ -156,6 +161,13 @@ fn need(operation: &Operation) -> Need<'_> {
     match operation {
         Operation::Put { key, .. } | Operation::Delete { key } => Need::Write(key),
         Operation::Get { key } => Need::Read(key),
+    }
+}
+
+const fn lease_of(operation: &Operation) -> Option<LeaseId> {
+    match operation {
+        Operation::Put { lease, .. } => *lease,
+        Operation::Delete { .. } | Operation::Get { .. } => None,
     }
 }
 

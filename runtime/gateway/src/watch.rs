@@ -144,7 +144,7 @@ async fn begin(request: &HttpRequest, gate: &Data<Gate>) -> Result<HttpResponse,
         }
     };
     if status.role == Role::Outsider {
-        return Err(Fault::NotReady(REMOVED.to_owned()));
+        return Err(Fault::Elsewhere(REMOVED));
     }
     // Nor does a node that was removed while it was down know that it was.
     if status.leader.is_none() {

@@ -19,19 +19,23 @@ use tokio::time::Instant;
 use ureq::http::{Request, Response};
 use ureq::{Agent, Body};
 
-struct Served {
-    node: Node,
+pub(crate) struct Served {
+    pub(crate) node: Node,
     gateway: Gateway,
     agent: Agent,
 }
 
 impl Served {
-    async fn start(directory: &Path) -> Self {
+    pub(crate) async fn start(directory: &Path) -> Self {
         Self::among(directory, &["only"]).await
     }
 
     /// One of these members; the others never come.
     async fn among(directory: &Path, members: &[&str]) -> Self {
+        Self::with(directory, members, Config::loopback(0)).await
+    }
+
+    pub(crate) async fn with(directory: &Path, members: &[&str], config: Config) -> Self {
         let name = PeerName::new("only").unwrap();
         let authority = Authority::create("test", Validity::days(1)).unwrap();
         let credential = authority.issue(&name, Role::Member, Validity::days(1)).unwrap();
@@ -56,7 +60,7 @@ impl Served {
             set_aside: node.set_aside(),
             started: Instant::now(),
         };
-        let gateway = Gateway::start(Config::loopback(0), Arc::new(member)).await.unwrap();
+        let gateway = Gateway::start(config, Arc::new(member)).await.unwrap();
         let config = Agent::config_builder().http_status_as_error(false).proxy(None);
         let agent = config.timeout_global(Some(Duration::from_secs(30))).build().new_agent();
         Self { node, gateway, agent }
@@ -69,13 +73,14 @@ impl Served {
 
     /// Asks on a thread of its own, as a client would, while this thread's actors go on.
     #[expect(clippy::disallowed_methods, reason = "a client's thread is none of the node's")]
-    async fn send(
+    pub(crate) async fn send(
         &self,
         method: &str,
         path: &str,
         headers: &[(&str, &str)],
-        body: &'static str,
+        body: &str,
     ) -> Response<Body> {
+        let body = body.to_owned();
         let url = format!("http://{}{path}", self.gateway.address());
         let request = Request::builder().method(method).uri(url);
         let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
@@ -87,7 +92,7 @@ impl Served {
         asked.await.unwrap().unwrap()
     }
 
-    async fn stop(self) {
+    pub(crate) async fn stop(self) {
         self.gateway.stop().await;
         self.node.shutdown(Duration::from_secs(5)).await;
     }
@@ -263,6 +268,19 @@ async fn groups_are_refused_within_the_time_given_when_nobody_leads() {
         assert_eq!(refused.status(), 503, "{method}");
         // Whoever looks into the list without a deadline of his own waits for five seconds.
         assert!(begun.elapsed() < Duration::from_secs(4), "{method} took {:?}", begun.elapsed());
+    }
+    served.stop().await;
+}
+
+#[actix_web::test]
+async fn a_write_without_a_majority_ends_at_its_timeout_with_an_unknown_outcome() {
+    let directory = tempfile::tempdir().unwrap();
+    let served = Served::among(directory.path(), &["only", "absent"]).await;
+    for method in ["PUT", "DELETE"] {
+        let mut answer = served.ask(method, "/registers/default/a?timeout_ms=20", None, "").await;
+        let text = answer.body_mut().read_to_string().unwrap();
+        // At its own deadline, the store would know that nothing was executed.
+        assert!(answer.status() == 503 && text.contains("no majority") && text.contains("unknown"), "{text}");
     }
     served.stop().await;
 }

@@ -26,6 +26,6 @@ pub use crate::driver::Frozen;
 pub use crate::node::Service;
 pub use error::ServiceError;
 pub(crate) use standard::start_all;
-pub use state_machine::{Applied, Objection, StateMachine, decode_command};
+pub use state_machine::{Applied, ClientCheck, Objection, StateMachine, decode_command};
 pub use synod_protocols::Outcome;
 pub use synod_protocols::raft::{Duty, Flaw, Member, Membership, Role, Status};

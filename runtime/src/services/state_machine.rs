@@ -33,6 +33,9 @@ pub enum Objection {
     Forbidden(String),
 }
 
+/// A query, and the function that decides by its answer whether a client's command is proposed.
+pub type ClientCheck<Query, Answer> = (Query, fn(Answer) -> Result<(), Objection>);
+
 /// The command that `command` encodes, if this version can read it.
 #[must_use]
 pub fn decode_command<C: DeserializeOwned>(command: &[u8]) -> Option<C> {
@@ -86,6 +89,13 @@ pub trait StateMachine: Sized + Send + 'static {
     fn admit_of_client(command: &[u8]) -> Result<(), Objection> {
         let _ = command; // The default trusts clients as it does members.
         Ok(())
+    }
+
+    /// What the leader reads before it proposes a client's command, if the client's right depends on the state. The read is linearizable,
+    /// but other commands may come between it and the command. By default there is no such check.
+    fn client_check(command: &[u8]) -> Option<ClientCheck<Self::Query, Self::Answer>> {
+        let _ = command;
+        None
     }
 
     /// A command that changes nothing, whatever the state, and has a short reply. The sessions of plain requests begin with it: what comes after the first

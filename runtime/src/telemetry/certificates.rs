@@ -18,6 +18,7 @@ const WARNED: i64 = 30 * DAY;
 /// How often.
 pub(crate) const PERIOD: Duration = Duration::from_secs(DAY.unsigned_abs());
 const DAY: i64 = 86_400;
+const RESTART: &str = "put another one there, and start the node again";
 
 /// What a certificate is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,10 +43,21 @@ pub struct Certificates {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Held {
-    purpose: Purpose,
+    usage: Usage,
     serial: String,
     /// In seconds since the Unix epoch.
     end: i64,
+}
+
+/// What a held certificate is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Usage {
+    Purpose(Purpose),
+    /// It is in the file that a key of the node's configuration names.
+    Setting {
+        key: &'static str,
+        label: &'static str,
+    },
 }
 
 impl Certificates {
@@ -55,14 +67,29 @@ impl Certificates {
 
     /// Lets these certificates take the place of those for the same purpose, and warns of those that end soon.
     pub fn hold<'a>(&self, purpose: Purpose, certificates: impl IntoIterator<Item = &'a Certificate>) {
+        self.replace(Usage::Purpose(purpose), certificates);
+    }
+
+    /// As [`Certificates::hold`], for a file that the node reads only at its start. Warnings name the setting `key`, and the metric has
+    /// `label` as its purpose.
+    pub fn hold_setting<'a>(
+        &self,
+        key: &'static str,
+        label: &'static str,
+        certificates: impl IntoIterator<Item = &'a Certificate>,
+    ) {
+        self.replace(Usage::Setting { key, label }, certificates);
+    }
+
+    fn replace<'a>(&self, usage: Usage, certificates: impl IntoIterator<Item = &'a Certificate>) {
         let hold = |certificate: &Certificate| {
             let end = certificate.not_after.duration_since(UNIX_EPOCH).unwrap_or_default();
-            Held { purpose, serial: certificate.serial.clone(), end: seconds(end) }
+            Held { usage, serial: certificate.serial.clone(), end: seconds(end) }
         };
         let new: Vec<Held> = certificates.into_iter().map(hold).collect();
         self.warn_of(&new);
         let mut held = self.held.lock();
-        held.retain(|held| held.purpose != purpose);
+        held.retain(|held| held.usage != usage);
         held.extend(new);
     }
 
@@ -105,7 +132,11 @@ impl Held {
             DAY.. if left < 2 * DAY => "expires tomorrow".to_owned(),
             _ => format!("expires in {} days", left / DAY),
         };
-        let (what, way) = match self.purpose {
+        let purpose = match self.usage {
+            Usage::Purpose(purpose) => purpose,
+            Usage::Setting { key, .. } => return Some(format!("a certificate in {key} {end}: {RESTART}")),
+        };
+        let (what, way) = match purpose {
             Purpose::Node => (
                 "the node's certificate",
                 "issue another one with `synod ca issue`, and send the node SIGUSR1",
@@ -118,20 +149,19 @@ impl Held {
                 "an authority in tls.authority",
                 "make another one with `synod ca init`, and trust both until every node has a certificate of the new one",
             ),
-            Purpose::Http => {
-                ("the certificate in http.certificate", "put another one there, and start the node again")
-            }
+            Purpose::Http => ("the certificate in http.certificate", RESTART),
         };
         Some(format!("{what} {end}: {way}"))
     }
 }
 
-impl Purpose {
+impl Usage {
     const fn word(self) -> &'static str {
         match self {
-            Self::Node => "node",
-            Self::Authority => "authority",
-            Self::Http => "http",
+            Self::Purpose(Purpose::Node) => "node",
+            Self::Purpose(Purpose::Authority) => "authority",
+            Self::Purpose(Purpose::Http) => "http",
+            Self::Setting { label, .. } => label,
         }
     }
 }
@@ -141,8 +171,8 @@ impl Collector for Certificates {
         let help = "Time until a certificate expires; below zero when it has";
         let mut left =
             encoder.encode_descriptor("synod_certificate_left_seconds", help, None, MetricType::Gauge)?;
-        for Held { purpose, serial, end } in self.held() {
-            let labels = [("purpose", purpose.word()), ("serial", serial.as_str())];
+        for Held { usage, serial, end } in self.held() {
+            let labels = [("purpose", usage.word()), ("serial", serial.as_str())];
             ConstGauge::new(end - self.now()).encode(left.encode_family(&labels)?)?;
         }
         Ok(())
@@ -165,7 +195,8 @@ mod tests {
     #[test]
     fn the_end_of_a_certificate_is_told_a_month_before() {
         let warning = |purpose, left| {
-            Held { purpose, serial: "1".into(), end: 1_000 * DAY + left }.warning(1_000 * DAY)
+            Held { usage: Usage::Purpose(purpose), serial: "1".into(), end: 1_000 * DAY + left }
+                .warning(1_000 * DAY)
         };
         assert_eq!(warning(Purpose::Node, 30 * DAY + 1), None);
         for (purpose, left, words) in [
@@ -205,6 +236,10 @@ mod tests {
             text.contains(&line("node", &old, 60)) && text.contains(&line("authority", &old, 60)),
             "{text}"
         );
+        certificates.hold_setting("redis.certificate", "redis", [&old]);
+        assert!(metrics.render().contains(&line("redis", &old, 60)));
+        let warning = certificates.held().pop().and_then(|held| held.warning(certificates.now())).unwrap();
+        assert!(warning.contains("redis.certificate expires within a day"), "{warning}");
         certificates.hold(Purpose::Node, [&new]);
         let text = metrics.render();
         assert!(!text.contains(&line("node", &old, 60)) && text.contains(&new.serial), "{text}");

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::{FaultKind, NetworkConfig, Tally};
-use synod::services::kv::{Call, Operation, Txn};
+use synod::services::kv::{Call, Consistency, Operation, Put, Txn};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::ownership::world::{LEASE, NAMES, Pauses, World, named, run, trouble};
@@ -39,6 +39,32 @@ fn a_lock_has_one_owner_and_a_later_one_has_a_larger_token() {
         drop((second, other));
         world.until_row(&a, ROW, false).await;
         assert!(a.lock("x").await.expect("it is free").token() > token);
+    });
+}
+
+#[test]
+fn a_client_cannot_end_keep_or_fill_the_lease_under_a_lock() {
+    run(1, |world| async move {
+        let lock = world.node("a").lock("x").await.expect("it is free");
+        let client = world.client().await;
+        let map = client.remote_kv("kv", NAMES).expect("proper names");
+        let row = async || {
+            let rows = map.several_within(LEASE, vec![ROW.to_owned()], Consistency::Linearizable).await;
+            rows.expect("the map answers").value.remove(0)
+        };
+        let of_node = row().await.and_then(|row| row.lease).expect("a lock has a lease").id;
+        let own = map.grant(LEASE, Call::default()).await.expect("the map answers");
+        for (lease, is_allowed) in [(of_node, false), (own, true)] {
+            let step = Operation::Put { key: "k".to_owned(), value: "v".into(), lease: Some(lease) };
+            let results = [
+                map.keep_alive(lease, Call::default()).await,
+                map.put(Put { lease: Some(lease), ..Put::new("k", "v") }, Call::default()).await.map(drop),
+                map.txn(Txn { then: vec![step], ..Txn::default() }, Call::default()).await.map(drop),
+                map.revoke(lease, Call::default()).await,
+            ];
+            assert!(results.iter().all(|result| result.is_ok() == is_allowed), "{results:?}");
+        }
+        assert!(lock.is_held() && row().await.is_some());
     });
 }
 

@@ -85,4 +85,4 @@ tests:
           - exp_labels: { severity: warning, instance: "b:8080", purpose: node }
             exp_annotations:
               summary: "A certificate of b:8080 (node) ends in 11d 13h 46m 40s"
-              action: "Replace the files. Then send the node SIGUSR1, or restart it if the purpose is http."
+              action: "Replace the files. Then send the node SIGUSR1, or restart it if the purpose is http, http_clients or redis."

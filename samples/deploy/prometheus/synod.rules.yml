@@ -103,4 +103,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A certificate of {{ $labels.instance }} ({{ $labels.purpose }}) ends in {{ $value | humanizeDuration }}"
-          action: "Replace the files. Then send the node SIGUSR1, or restart it if the purpose is http."
+          action: "Replace the files. Then send the node SIGUSR1, or restart it if the purpose is http, http_clients or redis."

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 
 use serde::Deserialize;
-use synod::node::{HttpConfig, Node, NodeConfig};
+use synod::node::{HttpConfig, Node, NodeConfig, RedisConfig};
 use synod::transport::PeerName;
 use synod_gateway::{Config, Gateway, Member, RedisListener};
 use tokio::time::Instant;
@@ -28,6 +28,8 @@ pub(crate) struct Listeners {
     bound: Option<(Server, TcpListener)>,
     /// Maximum number of connections to the program's routes.
     connections_max: usize,
+    /// Maximum number of Redis clients that leaves files for the log and for `/healthz`.
+    redis_connections_max: usize,
     gateway: Option<Gateway>,
     redis: Option<RedisListener>,
     program: Option<Serving>,
@@ -64,7 +66,8 @@ impl Listeners {
             }
             (None, _) => None,
         };
-        Ok(Self { http, bound, connections_max: CONNECTIONS_MAX.min(files / 4), ..Self::default() })
+        let (connections_max, redis_connections_max) = (CONNECTIONS_MAX.min(files / 4), files / 4);
+        Ok(Self { http, bound, connections_max, redis_connections_max, ..Self::default() })
     }
 
     /// Starts all listeners. The operator's is the last, so that `/readyz` also covers the others.
@@ -79,6 +82,7 @@ impl Listeners {
             self.program = Some(server.start(listener, node, settings, self.connections_max)?);
         }
         if let Some(redis) = &config.redis {
+            let redis = &limit_redis(redis, self.redis_connections_max);
             let (map, groups) = (services.cluster.map().clone(), services.groups.clone());
             self.redis = Some(RedisListener::start(redis, node, map, groups).await.map_err(Failure::of)?);
         }
@@ -126,6 +130,16 @@ fn limit_connections(http: &mut Config, asked: Option<usize>, files: usize) {
         tracing::warn!(most, "http.connections_max is more than half of the files that may be open");
     }
     http.connections_max = asked.unwrap_or(CONNECTIONS_MAX).min(most);
+}
+
+fn limit_redis(redis: &RedisConfig, most: usize) -> RedisConfig {
+    if redis.connections_max > most {
+        tracing::warn!(
+            most,
+            "redis.connections_max is lowered to a quarter of the files that may be open: raise `ulimit -n`"
+        );
+    }
+    RedisConfig { connections_max: redis.connections_max.min(most), ..redis.clone() }
 }
 
 fn member(node: &Node, config: &NodeConfig, http: &HttpConfig, services: Services) -> Member {

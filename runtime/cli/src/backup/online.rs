@@ -11,7 +11,7 @@ use synod_app::cli::backup::{Target, bar, reading};
 use ureq::Agent;
 use ureq::http;
 
-use crate::client::{Connection, Endpoint};
+use crate::client::{Connection, Endpoint, Refusals, is_for_another_node};
 use crate::failure::Failure;
 use crate::output::note;
 
@@ -28,6 +28,8 @@ const GRACE: Duration = Duration::from_millis(300);
 enum End {
     /// Another one, or the same one later, may.
     Passing(String),
+    /// Only another one may.
+    Elsewhere(String),
     /// No other attempt can do better.
     Final(Failure),
 }
@@ -39,7 +41,7 @@ enum End {
 pub(super) fn take(connection: &Connection, target: &Target) -> Result<(BackupHeader, u64), Failure> {
     let patience = connection.timeout.unwrap_or(PATIENCE);
     let mut deadline = Instant::now() + patience;
-    let mut furthest = 0;
+    let (mut furthest, mut refusals) = (0, Refusals::default());
     for endpoint in connection.addr.0.iter().cycle() {
         let begun = target.begin()?;
         let left = deadline.saturating_duration_since(Instant::now());
@@ -49,6 +51,7 @@ pub(super) fn take(connection: &Connection, target: &Target) -> Result<(BackupHe
         match take_from(&agent, endpoint, turn, begun, target.part()) {
             Ok(header) => return Ok((header, written(begun, target.part())?)),
             Err(End::Final(failure)) => return Err(failure),
+            Err(End::Elsewhere(reason)) => refusals.add(endpoint, &connection.addr.0, &reason)?,
             Err(End::Passing(reason)) => {
                 let came = written(begun, target.part())?;
                 if came > 0 {
@@ -90,6 +93,7 @@ fn take_from(
         let said = serde_json::from_str::<serde_json::Value>(&body).ok();
         let said = said.as_ref().and_then(|json| json["error"].as_str()).unwrap_or(body.trim());
         return Err(match status {
+            _ if is_for_another_node(body.as_bytes()) => End::Elsewhere(said.to_owned()),
             429 | 503 | 504 => End::Passing(format!("{status} {said}")),
             _ => End::Final(Failure::new(format!("{endpoint} refused with status {status}: {said}"))),
         });

@@ -7,6 +7,7 @@ use ureq::http::{self, Method};
 
 use super::endpoint::Endpoint;
 use super::path::Path;
+use crate::failure::Failure;
 
 const ANSWER_LIMIT: u64 = 64 << 20;
 
@@ -114,8 +115,37 @@ impl Answer {
         matches!(self.status, 429 | 503 | 504) || (self.status >= 500 && self.outcome().is_none())
     }
 
+    /// Whether the node lacks what the request needs, so that only another one can serve it.
+    pub(crate) fn is_for_another_node(&self) -> bool {
+        is_for_another_node(&self.body)
+    }
+
     fn outcome(&self) -> Option<serde_json::Value> {
         serde_json::from_slice::<serde_json::Value>(&self.body).ok()?.get("outcome").cloned()
+    }
+}
+
+/// Whether the body of a refusal says that only another node can serve the request.
+pub(crate) fn is_for_another_node(body: &[u8]) -> bool {
+    serde_json::from_slice::<serde_json::Value>(body).is_ok_and(|json| json["elsewhere"] == true)
+}
+
+/// The nodes that cannot serve a request however long a command waits.
+#[derive(Default)]
+pub(crate) struct Refusals(Vec<Endpoint>);
+
+impl Refusals {
+    /// Adds a node. Fails with its `reason` once `all` have refused.
+    pub(crate) fn add(&mut self, node: &Endpoint, all: &[Endpoint], reason: &str) -> Result<(), Failure> {
+        if self.are_all_with(node, all) { Err(Failure::new(format!("{node}: {reason}"))) } else { Ok(()) }
+    }
+
+    /// Adds a node. Says whether `all` have refused.
+    pub(super) fn are_all_with(&mut self, node: &Endpoint, all: &[Endpoint]) -> bool {
+        if !self.0.contains(node) {
+            self.0.push(node.clone());
+        }
+        all.iter().all(|node| self.0.contains(node))
     }
 }
 

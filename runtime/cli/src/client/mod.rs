@@ -12,7 +12,7 @@ mod token;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use attempt::{Answer, NoAnswer, Request, attempt};
+pub(crate) use attempt::{Answer, NoAnswer, Refusals, Request, attempt, is_for_another_node};
 pub(crate) use endpoint::{Connection, Endpoint, Whose, local_agent, seconds};
 pub(crate) use events::{Parser, Sent};
 pub(crate) use path::Path;

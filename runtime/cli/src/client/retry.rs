@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use ureq::Agent;
 
-use super::attempt::{Answer, Request, attempt};
+use super::attempt::{Answer, Refusals, Request, attempt};
 use super::endpoint::{Connection, Endpoint};
 use crate::failure::Failure;
 
@@ -59,19 +59,26 @@ impl Client {
     }
 
     /// The first answer that is a decision of the cluster ([`Answer::is_passing`] says of which others there are). A write has to bear an
-    /// idempotency key.
+    /// idempotency key. If no node has what the request needs, the answer is the last refusal.
     ///
     /// # Errors
     /// [`CallError`] when there was none in time; it says whether the request may have taken effect.
     pub(crate) fn call(&self, request: &Request, patience: Patience) -> Result<Answer, CallError> {
         let deadline = Instant::now() + patience.0;
         let mut pause = PAUSE_FIRST;
-        let mut unknown = false;
+        let (mut unknown, mut refusals) = (false, Refusals::default());
         loop {
             let favourite = self.favourite.load(Ordering::Relaxed);
             let endpoint = &self.endpoints[favourite % self.endpoints.len()];
             let reason = match attempt(&self.agent, endpoint, request, &self.headers(deadline)) {
                 Ok(answer) if !answer.is_passing() => return Ok(answer),
+                Ok(answer)
+                    if !unknown
+                        && answer.is_for_another_node()
+                        && refusals.are_all_with(endpoint, &self.endpoints) =>
+                {
+                    return Ok(answer);
+                }
                 Ok(answer) => {
                     unknown |= !answer.not_executed();
                     format!("{} {}", answer.status, answer.error())

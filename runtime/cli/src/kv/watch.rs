@@ -10,7 +10,7 @@ use ureq::Agent;
 use ureq::http;
 
 use super::words::shown;
-use crate::client::{Connection, Endpoint, Parser, Path, Patience, Sent};
+use crate::client::{Connection, Endpoint, Parser, Path, Patience, Refusals, Sent, is_for_another_node};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json, warn};
 
@@ -38,6 +38,8 @@ enum End {
     Enough,
     /// The connection is gone or another node does better.
     Broken(String),
+    /// The node does not hold the map.
+    Elsewhere(String),
     /// The cluster is another one than the one that was watched, or has lost its data.
     Replaced {
         /// What the node says.
@@ -59,6 +61,9 @@ impl Watch {
                     warn(&format!("{error}; this watch begins anew there"));
                     (progress.from, progress.last) = (Some(oldest), None);
                     thread::sleep(PAUSE);
+                }
+                End::Elsewhere(reason) => {
+                    progress.search.refusals.add(endpoint, &connection.addr.0, &reason)?
                 }
                 End::Broken(reason)
                     if progress.search.is_vain(Instant::now(), connection.addr.0.len(), patience) =>
@@ -146,6 +151,7 @@ struct Search {
     since: Option<Instant>,
     /// How many did.
     failed: usize,
+    refusals: Refusals,
 }
 
 impl Search {
@@ -180,6 +186,7 @@ fn refused(status: u16, body: &str) -> Result<End, Failure> {
     match (status, said["oldest"].as_u64()) {
         (_, Some(oldest)) if said["last"].is_u64() => Ok(End::Replaced { error: error.to_owned(), oldest }),
         (_, Some(oldest)) => Err(begin_later(error, oldest)),
+        (_, None) if is_for_another_node(body.as_bytes()) => Ok(End::Elsewhere(error.to_owned())),
         (500.., None) => Ok(End::Broken(error.to_owned())),
         (_, None) => Err(Failure::new(format!("refused with status {status}: {error}"))),
     }

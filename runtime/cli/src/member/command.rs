@@ -7,9 +7,9 @@ use clap::{Args, Subcommand};
 use synod_gateway::{Leads, Members, MembersChanged, Roster};
 use ureq::http::Method;
 
-use super::informed::{agreed, best_informed};
+use super::informed::{agreed, best_informed, linked};
 use super::wanted::{self, Part};
-use crate::client::{Connection, NoAnswer, Path, Request, Whose, attempt};
+use crate::client::{Connection, NoAnswer, Path, Refusals, Request, Whose, attempt};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 use crate::status::{ask_uncounted, mends};
@@ -117,8 +117,9 @@ impl MemberCommand {
                 let changed = self.change(change, until)?;
                 match form {
                     Form::People => {
-                        let members = self.present(changed.index, until)?;
-                        print(format!("done at index {}\n{}", changed.index, table(&members)))
+                        // The change is done, also if the node has just left and names no member's address.
+                        let members = self.present(changed.index, until).map(|members| table(&members));
+                        print(format!("done at index {}\n{}", changed.index, members.unwrap_or_default()))
                     }
                     Form::Programs => print_json(&changed),
                 }
@@ -128,7 +129,14 @@ impl MemberCommand {
 
     /// The members as a node knows them that has heard of what was committed at `seen`, if one has.
     fn present(&self, seen: u64, until: Instant) -> Result<Members, Failure> {
-        Ok(self.ask(|_| Request::read(Path::new("/members")), Repeat::Always, seen, until)?)
+        let list = |nodes| ask(nodes, |_| Request::read(Path::new("/members")), Repeat::Always, seen, until);
+        match list(&self.connection) {
+            Err(Unserved { failure, is_outside: true, .. }) => {
+                let others = linked(&self.connection, until)?.ok_or(failure)?;
+                Ok(list(&others)?)
+            }
+            listed => Ok(listed?),
+        }
     }
 
     /// Leads the group to other members. If somebody else was quicker, it is reckoned anew from what they asked for.
@@ -156,7 +164,7 @@ impl MemberCommand {
                 let path = Path::new("/members").with("timeout_ms", turn.as_millis());
                 Request::change(Method::PUT, path, body.clone())
             };
-            let unserved = match self.ask(request, Repeat::Always, 0, until) {
+            let unserved = match ask(&self.connection, request, Repeat::Always, 0, until) {
                 Ok(changed) => return Ok(changed),
                 Err(unserved) => unserved,
             };
@@ -205,60 +213,65 @@ impl MemberCommand {
             };
             Request::change(Method::PUT, path, Vec::new())
         };
-        let Leads { leader } = self.ask(request, Repeat::UnlessInDoubt, 0, until)?;
+        let Leads { leader } = ask(&self.connection, request, Repeat::UnlessInDoubt, 0, until)?;
         match form {
             Form::People => print(format!("{leader} leads\n")),
             Form::Programs => print_json(&Leads { leader }),
         }
     }
+}
 
-    /// Asks one node after another until one answers for good, at first one that has heard of what was committed at `seen`; `request` is
-    /// told how long the node may take.
-    fn ask<T: serde::de::DeserializeOwned>(
-        &self,
-        request: impl Fn(Duration) -> Request,
-        repeat: Repeat,
-        seen: u64,
-        until: Instant,
-    ) -> Result<T, Unserved> {
-        let (mut last, mut in_doubt) = (String::from("nobody was asked"), false);
-        let first = best_informed(&self.connection, seen, until)?;
-        for endpoint in self.connection.addr.0.iter().cycle().skip(first) {
-            let turn = until.saturating_duration_since(Instant::now()).clamp(TURN_LEAST, TURN);
-            let agent = self.connection.patient(turn + GRACE)?;
-            match attempt(&agent, endpoint, &request(turn), &[]) {
-                Ok(answer) if answer.status == 200 => {
-                    return serde_json::from_slice(&answer.body).map_err(|error| {
-                        Failure::new(format!("{endpoint} answered what cannot be read: {error}")).into()
-                    });
-                }
-                Ok(answer) if answer.status == 503 && repeat.is_worth(!answer.not_executed()) => {
-                    in_doubt |= !answer.not_executed();
-                    last = format!("{endpoint}: {}", answer.error());
-                }
-                Ok(answer) => {
-                    let overtaken = answer.status == 409 && answer.not_executed();
-                    let failure = Failure::new(format!("{endpoint}: {}", answer.error()));
-                    // The node may have asked its leader more than once.
-                    let in_doubt = in_doubt || !answer.not_executed();
-                    return Err(Unserved { failure, overtaken, in_doubt });
-                }
-                Err(NoAnswer { reason, sent }) if repeat.is_worth(sent) => {
-                    in_doubt |= sent;
-                    last = format!("{endpoint}: {reason}");
-                }
-                Err(NoAnswer { reason, .. }) => {
-                    return Err(Failure::new(format!("{endpoint}: {reason}; it may yet be done")).into());
-                }
+/// Asks one node after another until one answers for good, at first one that has heard of what was committed at `seen`; `request` is
+/// told how long the node may take.
+fn ask<T: serde::de::DeserializeOwned>(
+    connection: &Connection,
+    request: impl Fn(Duration) -> Request,
+    repeat: Repeat,
+    seen: u64,
+    until: Instant,
+) -> Result<T, Unserved> {
+    let (mut last, mut in_doubt) = (String::from("nobody was asked"), false);
+    let (first, mut refusals) = (best_informed(connection, seen, until)?, Refusals::default());
+    for endpoint in connection.addr.0.iter().cycle().skip(first) {
+        let turn = until.saturating_duration_since(Instant::now()).clamp(TURN_LEAST, TURN);
+        let agent = connection.patient(turn + GRACE)?;
+        match attempt(&agent, endpoint, &request(turn), &[]) {
+            Ok(answer) if answer.status == 200 => {
+                return serde_json::from_slice(&answer.body).map_err(|error| {
+                    Failure::new(format!("{endpoint} answered what cannot be read: {error}")).into()
+                });
             }
-            if Instant::now() + PAUSE >= until {
-                break;
+            Ok(answer) if answer.is_for_another_node() => {
+                let added = refusals.add(endpoint, &connection.addr.0, &answer.error());
+                added.map_err(|failure| Unserved { is_outside: true, ..failure.into() })?;
+                continue;
             }
-            sleep(PAUSE);
+            Ok(answer) if answer.status == 503 && repeat.is_worth(!answer.not_executed()) => {
+                in_doubt |= !answer.not_executed();
+                last = format!("{endpoint}: {}", answer.error());
+            }
+            Ok(answer) => {
+                let overtaken = answer.status == 409 && answer.not_executed();
+                let failure = Failure::new(format!("{endpoint}: {}", answer.error()));
+                // The node may have asked its leader more than once.
+                let in_doubt = in_doubt || !answer.not_executed();
+                return Err(Unserved { failure, overtaken, in_doubt, is_outside: false });
+            }
+            Err(NoAnswer { reason, sent }) if repeat.is_worth(sent) => {
+                in_doubt |= sent;
+                last = format!("{endpoint}: {reason}");
+            }
+            Err(NoAnswer { reason, .. }) => {
+                return Err(Failure::new(format!("{endpoint}: {reason}; it may yet be done")).into());
+            }
         }
-        let late = format!("not done in time, and it may yet be done; the last answer was: {last}");
-        Err(Failure::new(late).into())
+        if Instant::now() + PAUSE >= until {
+            break;
+        }
+        sleep(PAUSE);
     }
+    let late = format!("not done in time, and it may yet be done; the last answer was: {last}");
+    Err(Failure::new(late).into())
 }
 
 impl Change {
@@ -287,11 +300,13 @@ struct Unserved {
     overtaken: bool,
     /// Whether it may have been done, now or when the same was asked for before.
     in_doubt: bool,
+    /// Whether none of the nodes is a member of the group.
+    is_outside: bool,
 }
 
 impl From<Failure> for Unserved {
     fn from(failure: Failure) -> Self {
-        Self { failure, overtaken: false, in_doubt: false }
+        Self { failure, overtaken: false, in_doubt: false, is_outside: false }
     }
 }
 

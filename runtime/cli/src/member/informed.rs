@@ -42,6 +42,23 @@ pub(super) fn best_informed(connection: &Connection, seen: u64, until: Instant) 
     Ok(best.0)
 }
 
+/// The other nodes to which one of the addressed nodes has a link. `None` if their HTTP addresses are not known.
+///
+/// # Errors
+/// When the certificates cannot be read.
+pub(super) fn linked(connection: &Connection, until: Instant) -> Result<Option<Connection>, Failure> {
+    for endpoint in &connection.addr.0 {
+        let Some(status) = status(connection, endpoint, until)? else { continue };
+        let told = status.links.iter().filter(|link| link.connected).filter_map(|link| link.http.as_deref());
+        let mut others = connection.clone();
+        others.addr.0 = told.filter_map(|http| endpoint.beside(http).ok()).collect();
+        if !others.addr.0.is_empty() {
+            return Ok(Some(others));
+        }
+    }
+    Ok(None)
+}
+
 /// Who the members are by all that was committed before this was asked: what a node remembers may be old, and may never have been committed.
 /// `None` if none of the addressed nodes can tell now.
 ///
@@ -68,13 +85,16 @@ pub(super) fn agreed(connection: &Connection, until: Instant) -> Result<Option<M
 }
 
 fn ask(connection: &Connection, endpoint: &Endpoint, until: Instant) -> Result<Option<Standing>, Failure> {
-    let answer = look(connection, endpoint, Path::new("/status"), until)?;
-    let status = answer.and_then(|answer| serde_json::from_slice::<Status>(&answer.body).ok());
-    Ok(status.map(|status| Standing {
+    Ok(status(connection, endpoint, until)?.map(|status| Standing {
         is_member: status.role != Role::Outsider,
         knows_leader: status.leader.is_some(),
         commit_index: status.commit_index,
     }))
+}
+
+fn status(connection: &Connection, endpoint: &Endpoint, until: Instant) -> Result<Option<Status>, Failure> {
+    let answer = look(connection, endpoint, Path::new("/status"), until)?;
+    Ok(answer.and_then(|answer| serde_json::from_slice(&answer.body).ok()))
 }
 
 /// What a node answers, if it does soon.

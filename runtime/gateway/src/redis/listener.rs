@@ -14,6 +14,7 @@ use synod::node::{Groups, Node, RedisConfig};
 use synod::services::ServiceError;
 use synod::services::caches::CacheOptions;
 use synod::services::kv::Kv;
+use synod::transport::Certificate;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -100,11 +101,17 @@ impl RedisListener {
         kv: Kv,
         groups: Groups,
     ) -> Result<Self, RedisError> {
-        let acceptor = acceptor(config)?;
+        let acceptor = acceptor(config)?.map(|(acceptor, certificate)| {
+            if let Some(certificates) = node.metrics().certificates() {
+                certificates.hold_setting("redis.certificate", "redis", [&certificate]);
+            }
+            acceptor
+        });
         let guard = match config.tokens.clone() {
             Some(tokens) => Guard::start(tokens, guard::LOOK)?,
             None => Guard::default(),
         };
+        guard.report_to(node);
         let bind = |source| RedisError::Bind { address: config.address, source };
         let listener = TcpListener::bind(config.address).await.map_err(bind)?;
         let address = listener.local_addr().map_err(bind)?;
@@ -241,12 +248,12 @@ async fn turn_away(mut stream: TcpStream) {
 }
 
 /// The TLS of a port, if it has any. Beyond loopback it must, and clients have to prove themselves.
-fn acceptor(config: &RedisConfig) -> Result<Option<Acceptor>, RedisError> {
+fn acceptor(config: &RedisConfig) -> Result<Option<(Acceptor, Certificate)>, RedisError> {
     let is_protected = config.tls.is_some() && config.tokens.is_some();
     if !config.address.ip().is_loopback() && !is_protected {
         return Err(RedisError::Unprotected(config.address));
     }
     let Some((certificate, key)) = config.tls.clone() else { return Ok(None) };
     let https = tls::server(&Credential { certificate, key, client_authority: None })?;
-    Ok(Some(Acceptor::new(https.config)))
+    Ok(Some((Acceptor::new(https.config), https.certificate)))
 }

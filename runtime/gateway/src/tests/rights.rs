@@ -16,8 +16,8 @@ use crate::rights::token_hash;
 /// Clients by their tokens, and what stands in the file of each.
 const CLIENTS: [(&str, &str); 6] = [
     ("nothing", ""),
-    ("reader", "read = ['orders/']"),
-    ("writer", "write = ['orders/']"),
+    ("reader", "read = ['orders/', 'registers/r/']"),
+    ("writer", "write = ['orders/', 'registers/r/', 'entities/cart/']"),
     ("both", "read = ['orders/']\nwrite = ['orders/ci/', 'tmp/']"),
     ("admin", "administer = true"),
     (
@@ -93,8 +93,25 @@ async fn each_request_needs_its_rights() {
         ("POST /txn", READS, [403, 0, 403, 0, 403, 403]),
         ("POST /txn", WRITES, [403, 403, 0, 403, 403, 403]),
         ("POST /leases?ttl=9", "", [403, 403, 0, 0, 403, 403]),
-        ("PUT /leases/1", "", [403, 403, 0, 0, 403, 403]),
-        ("DELETE /leases/1", "", [403, 403, 403, 403, 403, 403]),
+        ("PUT /leases/1", "", [403, 403, 0, 403, 403, 403]),
+        ("PUT /kv/orders/ci/1?lease=2", "v", [403, 403, 403, 0, 403, 403]),
+        ("DELETE /leases/1", "", [403, 403, 0, 403, 403, 403]),
+        ("GET /nodes", "", [0, 0, 0, 0, 0, 0]),
+        ("PUT /nodes/n/drain", "", [403, 403, 403, 403, 404, 403]),
+        ("DELETE /nodes/n/drain", "", [403, 403, 403, 403, 404, 403]),
+        ("DELETE /nodes/n", "", [403, 403, 403, 403, 404, 403]),
+        // This node has neither registers nor entities, and says so only to those with the right.
+        ("GET /shards", "", [503, 503, 503, 503, 503, 503]),
+        ("GET /shards/plan", "", [503, 503, 503, 503, 503, 503]),
+        ("PUT /shards/drained/n", "", [403, 403, 403, 403, 503, 403]),
+        ("DELETE /shards/drained/n", "", [403, 403, 403, 403, 503, 403]),
+        ("POST /entities/cart/1/Add", "", [403, 403, 503, 403, 403, 403]),
+        ("POST /entities/stock/1/Add", "", [403, 403, 403, 403, 403, 403]),
+        ("GET /registers/r", "", [403, 404, 403, 403, 403, 403]),
+        ("GET /registers/r/a", "", [403, 404, 403, 403, 403, 403]),
+        ("GET /registers/s/a", "", [403, 403, 403, 403, 403, 403]),
+        ("PUT /registers/r/a", "v", [403, 403, 404, 403, 403, 403]),
+        ("DELETE /registers/r/a", "", [403, 403, 404, 403, 403, 403]),
         ("GET /backup", "", [403, 403, 403, 403, 0, 403]),
         ("PUT /snapshot", "", [403, 403, 403, 403, 0, 403]),
         ("PUT /leader", "", [403, 403, 403, 403, 0, 403]),
@@ -104,6 +121,19 @@ async fn each_request_needs_its_rights() {
         ("GET /groups/x/kv", "", [403, 403, 403, 403, 403, 0]),
         ("GET /groups/x/kv?prefix=orders/", "", [403, 403, 403, 403, 403, 0]),
         ("GET /groups/x/backup", "", [403, 403, 403, 403, 403, 0]),
+        ("GET /groups/x", "", [0, 0, 0, 0, 0, 0]),
+        ("GET /groups/x/members", "", [0, 0, 0, 0, 0, 0]),
+        ("GET /groups/x/kv/a", "", [403, 403, 403, 403, 403, 0]),
+        ("HEAD /groups/x/kv?watch=orders/", "", [403, 403, 403, 403, 403, 0]),
+        ("DELETE /groups/x/kv/a", "", [403, 403, 403, 403, 403, 0]),
+        ("POST /groups/x/txn", WRITES, [403, 403, 403, 403, 403, 0]),
+        ("POST /groups/x/leases?ttl=9", "", [403, 403, 403, 403, 403, 0]),
+        ("PUT /groups/x/leases/1", "", [403, 403, 403, 403, 403, 0]),
+        ("DELETE /groups/x/leases/1", "", [403, 403, 403, 403, 403, 0]),
+        ("PUT /groups/x/snapshot", "", [403, 403, 403, 403, 403, 0]),
+        ("PUT /groups/x/leader", "", [403, 403, 403, 403, 403, 0]),
+        ("PUT /groups/x/members", r#"{"voters":["a"]}"#, [403, 403, 403, 403, 403, 0]),
+        ("DELETE /groups/x", "", [403, 403, 403, 403, 403, 0]),
         ("GET /groups/y/backup", "", [403, 403, 403, 403, 403, 404]),
         ("DELETE /kv/orders/ci/1", "", [403, 403, 0, 404, 403, 403]),
     ] {
@@ -113,13 +143,32 @@ async fn each_request_needs_its_rights() {
             assert_eq!(status, wanted, "{line} {body} by {client}");
             if wanted == 403 && !line.starts_with("HEAD") {
                 let error = answer.json()["error"].as_str().unwrap().to_owned();
-                assert!(error.contains(client) && error.contains("lacks the right"), "{error}");
+                assert!(
+                    error.contains(client)
+                        && (error.contains("lacks the right") || error.contains("belongs to")),
+                    "{error}"
+                );
+                assert!(
+                    answer.header("WWW-Authenticate").unwrap().ends_with(r#"error="insufficient_scope""#)
+                );
             }
         }
         if !line.ends_with("/healthz") {
             let stranger = node.ask(request("", line, body)).await;
             assert_eq!(stranger.status, 401, "{line}");
-            assert!(stranger.header("WWW-Authenticate").unwrap().starts_with("Bearer"), "{line}");
+            assert_eq!(stranger.header("WWW-Authenticate"), Some(r#"Bearer realm="synod""#), "{line}");
+        }
+    }
+}
+
+#[actix_web::test]
+async fn a_condition_in_a_header_needs_the_right_to_read() {
+    let (node, _directory) = node();
+    for line in ["PUT /kv/orders/ci/1", "DELETE /kv/orders/ci/1"] {
+        for condition in [("If-Match", "\"1\""), ("If-None-Match", "*")] {
+            let status =
+                async |client| node.ask(request(client, line, "").insert_header(condition)).await.status;
+            assert!(status("writer").await == 403 && status("both").await != 403, "{line} {condition:?}");
         }
     }
 }
@@ -133,6 +182,8 @@ async fn who_proves_nothing_gets_nothing_and_a_token_is_never_told() {
         assert_eq!(refused.status, 401, "{value}");
         assert!(!String::from_utf8_lossy(&refused.body).contains("synod_"), "{value}");
     }
+    let wrong = node.ask(request("wrong", "GET /kv", "")).await;
+    assert!(wrong.header("WWW-Authenticate").unwrap().ends_with(r#"error="invalid_token""#));
     let lower =
         TestRequest::get().uri("/kv/orders/1").insert_header(("Authorization", "bearer synod_reader"));
     assert_eq!(node.ask(lower).await.status, 404);
@@ -162,6 +213,10 @@ async fn the_file_is_read_again_when_it_changes() {
     fs::write(&path, file(&[("new", "read = ['']")])).unwrap();
     until("new", 200).await;
     until("reader", 401).await;
+    fs::write(&path, "").unwrap();
+    until("new", 401).await;
+    let refused = node.ask(request("new", "GET /status", "")).await.json();
+    assert!(refused["error"].as_str().unwrap().contains("lists no client"), "{refused}");
     let missing = Guard::start(directory.path().join("none.toml"), Duration::from_millis(5)).err().unwrap();
     assert!(missing.to_string().contains("none.toml"), "{missing}");
 }

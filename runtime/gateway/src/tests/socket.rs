@@ -144,6 +144,32 @@ async fn whoever_comes_when_all_connections_are_taken_waits_until_one_goes() {
 }
 
 #[actix_web::test]
+async fn idle_connections_make_room_for_a_probe_and_a_watch_stays() {
+    let config = Config { workers: NonZeroUsize::MIN, connections_max: 8, ..Config::loopback(0) };
+    let memory = Memory::new();
+    let gateway = Gateway::start(config, memory.clone() as Arc<dyn Service>).await.unwrap();
+    let mut watch = Reader::ask(&gateway, "GET /kv?watch= HTTP/1.1").await;
+    watch.line(": alive").await;
+    let mut idle = Vec::new();
+    // Without evictions, these hold their places for longer than the probe waits.
+    for (count, sent) in
+        [(60, ""), (8, "GET /hea"), (8, "GET /healthz HTTP/1.1\r\nHost: node\r\n\r\nGET /hea")]
+    {
+        for _ in 0..count {
+            let mut stream = TcpStream::connect(gateway.address()).await.unwrap();
+            stream.write_all(sent.as_bytes()).await.unwrap();
+            idle.push(stream);
+        }
+    }
+    let mut probe = Reader::ask(&gateway, "GET /healthz HTTP/1.1").await;
+    assert_eq!(probe.line("HTTP").await, "HTTP/1.1 200 OK");
+    memory.transact(&["a"]);
+    watch.line("data: ").await;
+    drop((idle, probe, watch));
+    gateway.stop().await;
+}
+
+#[actix_web::test]
 async fn watches_leave_a_quarter_of_the_connections_to_others() {
     watches_leave_one_to_others(1, 4).await;
     // Two workers have two connections each, and nobody has the fifth.

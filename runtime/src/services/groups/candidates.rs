@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use synod_transport::PeerName;
 
+use crate::node::Founders;
 use crate::services::members::Cluster;
 
 /// The nodes that may be members of groups.
@@ -17,6 +18,15 @@ pub(super) struct Candidates {
 impl Candidates {
     pub(super) const fn new(told: BTreeSet<PeerName>, cluster: Option<Cluster>) -> Self {
         Self { told, cluster }
+    }
+
+    /// The voters and witnesses of the first map, as the cluster reports them. `None` on a node without a cluster.
+    pub(super) async fn electors(&self) -> Option<Founders> {
+        let status = self.cluster.as_ref()?.status().await;
+        Some(Founders {
+            voters: status.voters.into_iter().collect(),
+            witnesses: status.witnesses.into_iter().collect(),
+        })
     }
 
     /// All of them now.

@@ -17,7 +17,7 @@ use crate::services::groups::directory::{Directory, Listed};
 use crate::services::groups::error::GroupError;
 use crate::services::groups::keeper::Keeper;
 use crate::services::groups::running::{Begun, Running};
-use crate::services::kv::{Call, Kv, KvCause, KvError, KvLimits, Query, Range};
+use crate::services::kv::{Call, Kv, KvCause, KvError, KvLimits, Query, Range, is_told};
 
 /// The groups of a cluster beside its first map, on one node; clones are the same. Every node that shall run them has one, and any of
 /// them may be asked.
@@ -186,7 +186,15 @@ impl Groups {
 
     /// The voters and witnesses of the first map.
     async fn present(&self, until: Instant) -> Result<Founders, KvError> {
-        let membership = by(until, self.first.status()).await?.membership;
+        let status = by(until, self.first.status()).await?;
+        // The replica of a node without a vote knows only the founders, which may have left long ago.
+        if !is_told(&status)
+            && let Some(electors) = by(until, async { Ok(self.candidates.electors().await) }).await?
+            && !electors.voters.is_empty()
+        {
+            return Ok(electors);
+        }
+        let membership = status.membership;
         let candidates = self.candidates.names();
         let with = |duty: Duty| {
             let has = |name: &&PeerName| {

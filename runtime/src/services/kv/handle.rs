@@ -205,10 +205,7 @@ impl Kv {
     /// # Errors
     /// [`KvError`]: a member in a minority, or one that does not catch up in time, gives none, and neither does a client or a witness.
     pub async fn backup(&self, cluster: &str, deadline: Duration) -> Result<Backup, KvError> {
-        let (replicated, until) = (self.state_here()?, Instant::now() + deadline);
-        if replicated.status().await.is_ok_and(|status| status.membership.member(status.id).is_none()) {
-            return Err(KvError::not_executed(KvCause::NoReplica));
-        }
+        let (until, replicated) = (Instant::now() + deadline, self.member_here().await?);
         // An empty page: what counts is the index that the answer reflects.
         let nothing = Query::Range(Range { prefix: String::new(), after: None, limit: 0 });
         // A long deadline is for the writing, not for a node that cannot learn what there is to write.
@@ -220,9 +217,9 @@ impl Kv {
     /// Lets this node's replica write a snapshot, whatever the policy says; gives the last index it contains.
     ///
     /// # Errors
-    /// [`KvError`]; its cause is `NoReplica` at a client or a witness.
+    /// [`KvError`]; its cause is `NoReplica` at a client, a witness, or a node that is no member.
     pub async fn snapshot(&self) -> Result<LogIndex, KvError> {
-        Ok(self.state_here()?.snapshot().await?)
+        Ok(self.member_here().await?.snapshot().await?)
     }
 
     /// How this node's replica stands.
@@ -263,6 +260,14 @@ impl Kv {
     fn state_here(&self) -> Result<&Replicated<Map>, KvError> {
         let holds = |replicated: &&Replicated<Map>| !replicated.is_witness();
         self.replicated().filter(holds).ok_or(KvError::not_executed(KvCause::NoReplica))
+    }
+
+    /// The replica here, if it has a state that the group keeps up to date.
+    async fn member_here(&self) -> Result<&Replicated<Map>, KvError> {
+        let replicated = self.state_here()?;
+        let is_outside =
+            replicated.status().await.is_ok_and(|status| status.membership.member(status.id).is_none());
+        if is_outside { Err(KvError::not_executed(KvCause::NoReplica)) } else { Ok(replicated) }
     }
 
     /// Carries out one of the two commands that write one key.

@@ -17,12 +17,13 @@ use crate::services::kv::model::{
     DeleteOutcome, EventKind, Expect, KeyValue, LeaseId, Leased, Operation, OperationResult, Put, PutOutcome,
     Range, SYSTEM, Txn, TxnOutcome, Versioned, is_hidden, system_prefix,
 };
+use crate::services::kv::owner;
 use crate::services::kv::plain::PlainPut;
 use crate::services::kv::row::{Press, Row};
 use crate::services::kv::rows::Rows;
 use crate::services::kv::snapshot::{self, Saved};
 use crate::services::kv::watch::{Hub, WatchLimits};
-use crate::services::state_machine::{Applied, Objection, StateMachine, decode_command};
+use crate::services::state_machine::{Applied, ClientCheck, Objection, StateMachine, decode_command};
 
 /// Bytes of keys and values after which a range answer stops.
 pub const RANGE_BYTES: usize = 1 << 20;
@@ -312,6 +313,10 @@ impl StateMachine for Map {
         let rule =
             |prefix| format!("keys that begin with {prefix} are the system's own, which members write");
         forbidden.map_or(Ok(()), |prefix| Err(Objection::Forbidden(rule(prefix))))
+    }
+
+    fn client_check(command: &[u8]) -> Option<ClientCheck<Query, Answer>> {
+        owner::client_check(command)
     }
 
     /// No lease has this number: they are numbered by the indexes of their grants.

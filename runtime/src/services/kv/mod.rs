@@ -11,6 +11,7 @@ mod lookup;
 mod map;
 mod model;
 mod node;
+mod owner;
 mod plain;
 mod row;
 mod rows;
@@ -31,4 +32,5 @@ pub use model::{
     LeaseId, LeaseState, Leased, Operation, OperationResult, Put, PutOutcome, Range, Read, Txn, TxnOutcome,
     VALUE_LIMIT, Versioned, system_prefix,
 };
+pub use owner::LeaseOwner;
 pub use watch::WatchStream;

@@ -15,7 +15,7 @@ use crate::actor::ActorSystem;
 use crate::address::stable_hash;
 use crate::node::{Node, Service};
 use crate::services::error::ServiceError;
-use crate::services::kv::{Call, Kv, KvCause, KvError};
+use crate::services::kv::{Call, Expect, Kv, KvCause, KvError, LeaseId, LeaseOwner, Put, PutOutcome};
 use crate::services::locks::lease::NodeLease;
 
 /// The time of a lease unless [`Leaseholder::start`] says otherwise.
@@ -89,11 +89,23 @@ impl Leaseholder {
         let sent = clock.now();
         // One that is granted and given up runs out by itself: nothing hangs on it.
         let id = self.map.grant(self.time, Call::default()).await?;
+        self.record_owner(id).await?;
         let lease = Arc::new(NodeLease::new(id, self.time, clock, sent));
         *self.present.lock() = Some(lease.clone());
         let place = stable_hash(b"leases") as usize;
         self.system.core.run(place, self.clone().keep(lease.clone()));
         Ok(lease)
+    }
+
+    /// Marks a lease as this node's, so that no client can end it or keep it alive.
+    async fn record_owner(&self, lease: LeaseId) -> Result<(), KvError> {
+        let row = LeaseOwner::Node(self.system.name().to_string()).put(lease);
+        match self.map.put(Put { expect: Expect::Absent, ..row }, Call::default()).await {
+            Ok(PutOutcome::Created { .. } | PutOutcome::Replaced { .. }) => Ok(()),
+            // A client was first, and is about to end the lease.
+            Ok(PutOutcome::Conflict { .. }) => Err(KvError::not_executed(KvCause::LeaseUnknown)),
+            Err(error) => Err(error),
+        }
     }
 
     /// The time of the lease.

@@ -12,6 +12,7 @@ use crate::driver::DriverHandle;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::payload::{self, unpack};
+use crate::services::replicated::proof::Proof;
 use crate::services::replicated::request::{Ask, Execute, Executed, LeaderReply, LeaderRequest};
 use crate::services::replicated::shared::Shared;
 use crate::services::replicated::unfit::Unfit;
@@ -44,6 +45,9 @@ impl<S: StateMachine> Replica<S> {
         let command = match request {
             LeaderRequest::Execute(Execute { session, payload }) => {
                 admit::<S>(from, &payload)?;
+                if from == Audience::Clients {
+                    self.check_client(&payload).await?;
+                }
                 Command::Propose { session, payload }
             }
             LeaderRequest::Query(Ask { payload, proof }) => {
@@ -78,6 +82,16 @@ impl<S: StateMachine> Replica<S> {
             (Reply::Transferred { to }, _) => Ok(LeaderReply::Leader(to)),
             (reply, _) => Err(unexpected(&reply)),
         }
+    }
+
+    /// Refuses a client's command that the present state forbids.
+    async fn check_client(&self, payload: &[u8]) -> Result<(), ReplicaError> {
+        let Some((query, decide)) = payload::body(payload).and_then(S::client_check) else { return Ok(()) };
+        let current = self.command(Proof::Either.command()).await;
+        current.map_err(|error| ReplicaError::not_executed(error.cause))?;
+        let answered = self.shared.ask(query).await;
+        let (answer, _) = answered.map_err(|_query| ReplicaError::not_executed(ReplicaCause::Stopped))?;
+        decide(answer).map_err(objected)
     }
 
     /// Answers from the state as it is, even if it holds half a change.
@@ -140,11 +154,13 @@ fn admit<S: StateMachine>(from: Audience, payload: &[u8]) -> Result<(), ReplicaE
         Audience::Clients => S::admit(command).and_then(|()| S::admit_of_client(command)),
     };
     let admitted = payload::body(payload).map_or(Err(Objection::Unreadable), admit);
-    admitted.map_err(|objection| {
-        ReplicaError::not_executed(match objection {
-            Objection::Unreadable => ReplicaCause::Unsupported,
-            Objection::Forbidden(rule) => ReplicaCause::Forbidden(rule),
-        })
+    admitted.map_err(objected)
+}
+
+fn objected(objection: Objection) -> ReplicaError {
+    ReplicaError::not_executed(match objection {
+        Objection::Unreadable => ReplicaCause::Unsupported,
+        Objection::Forbidden(rule) => ReplicaCause::Forbidden(rule),
     })
 }
 
