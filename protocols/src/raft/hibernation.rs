@@ -175,6 +175,9 @@ impl Raft {
         // What it said to others about the leader is true again: it was last heard before it slept.
         self.leader_contact = heard;
         let patience = self.config.election_timeout;
+        // The group had a leader while it slept, until about a timeout ago. That time counts if this node leads next.
+        let led_until = self.clock.1.after(now.since(self.clock.1).saturating_sub(patience));
+        self.clock = (self.log_time(led_until), led_until);
         let from = heard.map_or(now, |heard| heard.after(patience)).max(now);
         let wait = self.prng.duration(Duration::ZERO, patience);
         self.timers.set(Timer::Election, from.after(wait));

@@ -57,6 +57,7 @@ mod state;
 mod status;
 mod successor;
 mod tail;
+mod ticks;
 mod transfer;
 mod votes;
 mod waiting;

@@ -246,24 +246,6 @@ impl Raft {
         self.flush_soon(now);
     }
 
-    /// A moment at which the application wants to be called has come: an entry carries the time to it.
-    pub(super) fn on_tick(&mut self, now: Timestamp) {
-        if self.is_leader() && self.space && self.wake.is_some_and(|wake| self.log_time(now) >= wake) {
-            self.append(now, Body::Noop);
-        }
-        self.arm_tick(now);
-    }
-
-    /// Waits for the log time at which the application wants to be called, unless an entry of that time is in the log already.
-    pub(super) fn arm_tick(&mut self, now: Timestamp) {
-        self.timers.clear(Timer::Tick);
-        let Some(wake) = self.wake.filter(|&wake| wake > self.log.last_time()) else { return };
-        if self.is_leader() && self.space {
-            let wait = wake.0.saturating_sub(self.log_time(now).0);
-            self.timers.set(Timer::Tick, Timestamp(now.0.saturating_add(wait)));
-        }
-    }
-
     /// The leader's part and the means to send, borrowed side by side; `None` when this node does not lead.
     pub(super) fn feeder(&mut self, now: Timestamp) -> Option<(&mut Leadership, Feeder<'_>)> {
         let witnessed = self.witnessed(now);

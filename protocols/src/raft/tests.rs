@@ -15,3 +15,4 @@ mod snapshots;
 mod storage;
 mod survivor;
 mod terms;
+mod ticks;

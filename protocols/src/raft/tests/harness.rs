@@ -9,7 +9,7 @@ use crate::interpreter::Interpreter;
 use crate::log::{Body, Entry, SnapshotMeta};
 use crate::protocol::{Effect, Input, LogWork, Outbox, Protocol, Recovered};
 use crate::raft::{Command, Config, Event, Message, Raft, Record, Refusal, Reply, Role};
-use crate::types::{LogIndex, NodeId, SessionId, Term, Timestamp, Token};
+use crate::types::{LogIndex, LogTime, NodeId, SessionId, Term, Timestamp, Token};
 
 pub(super) fn n(id: u64) -> NodeId {
     NodeId(id)
@@ -42,6 +42,8 @@ pub(super) struct Node {
     pub(super) snapshots_slow: bool,
     /// How many bytes a snapshot is said to have.
     pub(super) snapshot_bytes: u64,
+    /// The log time that the application waits for.
+    pub(super) wake: Option<LogTime>,
     reports: VecDeque<Input<Raft>>,
     pub(super) state: Vec<Bytes>,
     /// How many indexes below the state's were never given out: a restored group begins beyond them.
@@ -91,6 +93,7 @@ impl Node {
             app_busy: false,
             snapshots_slow: false,
             snapshot_bytes: 0,
+            wake: None,
             reports: VecDeque::new(),
             state,
             skipped,
@@ -399,7 +402,7 @@ impl Cluster {
             assert_eq!(*first, (entry.term, payload), "state machine safety at {:?}", entry.index);
         }
         let upto = entries.last().expect("entries to apply").index;
-        node.reports.push_back(Input::Applied { upto, results, wake: None });
+        node.reports.push_back(Input::Applied { upto, results, wake: node.wake });
     }
 
     fn ship(&mut self, id: NodeId, to: NodeId, message: Message) {

@@ -1,7 +1,6 @@
 //! The replicated state of a shard: who owns it, and what happened to its entities.
 
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
-use std::time::Duration;
 
 use bytes::BytesMut;
 use serde::de::DeserializeOwned;
@@ -22,8 +21,6 @@ const MAGIC: &[u8; 8] = b"synoden1";
 const NAME_BYTES_MAX: u32 = 64 << 10;
 /// A record above this was never written by us: it holds one state and the events until the next one.
 const RECORD_BYTES_MAX: u32 = 1 << 30;
-/// The shortest and the longest time between two entries while a reminder waits. A failover or restart loses the time since the last one.
-const PULSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
 
 /// One replica of it.
 pub(super) struct Journal {
@@ -219,9 +216,7 @@ impl StateMachine for Journal {
     }
 
     fn wake(&self) -> Option<LogTime> {
-        let due = self.outbox.next()?;
-        let pause = (Duration::from_nanos(due.0.saturating_sub(self.time.0)) / 20).clamp(PULSE.0, PULSE.1);
-        Some(due.min(self.time.after(pause)))
+        self.outbox.next()
     }
 }
 
