@@ -10,6 +10,7 @@ use naive::Naive;
 use synod_protocols::cache::{EntryId, Eviction};
 use synod_protocols::prng::Prng;
 
+const GLI: &[u8] = include_bytes!("cache/gli.trace.gz");
 const LOOP: &[u8] = include_bytes!("cache/loop.trace.gz");
 const MULTI1: &[u8] = include_bytes!("cache/multi1.trace.gz");
 const SPRITE: &[u8] = include_bytes!("cache/sprite.trace.gz");
@@ -17,7 +18,7 @@ const SPRITE: &[u8] = include_bytes!("cache/sprite.trace.gz");
 fn trace(packed: &[u8]) -> Vec<u64> {
     let mut text = String::new();
     GzDecoder::new(packed).read_to_string(&mut text).unwrap();
-    text.lines().filter(|line| *line != "*").map(|line| line.trim().parse().unwrap()).collect()
+    text.lines().filter(|line| !["*", ""].contains(line)).map(|line| line.trim().parse().unwrap()).collect()
 }
 
 /// The only randomness: a mixed number is the hash of a key.
@@ -86,12 +87,12 @@ fn hits_on_recorded_traces_stay_as_they_are() {
 }
 
 const GOLDEN: &str = "\
-loop 256: 114424 114424 0 0 0 0
+loop 256: 114358 114424 0 0 0 0
 loop 512: 249735 249735 0 0 0 0
 multi1 200: 7523 7523 7536 6562 6458 4783
 multi1 1000: 10890 10890 9187 7888 7648 7103
-sprite 500: 105401 99362 105671 97273 104922 98632
-sprite 2000: 124555 118191 124454 123168 125255 123217
+sprite 500: 105250 99362 105671 97273 104922 98632
+sprite 2000: 124542 118191 124454 123168 125255 123217
 ";
 
 /// Simple policies agree to the hit, S3-FIFO but for full buckets of ghosts, W-TinyLFU but for the errors of its sketch.
@@ -123,6 +124,18 @@ fn the_default_is_within_a_point_of_the_best() {
             let best = ratios.into_iter().fold(0.0, f64::max);
             assert!(ratios[0] >= best - 1.0, "{size}: {ratios:?}");
         }
+    }
+}
+
+/// 6,015 accesses in a few loops. Which keys the default samples must not matter.
+#[test]
+fn the_default_is_within_a_point_of_the_best_on_a_short_trace() {
+    for (size, shift) in
+        [500, 750, 1000, 1500].into_iter().flat_map(|size| (0..4).map(move |at| (size, at << 32)))
+    {
+        let trace: Vec<u64> = trace(GLI).into_iter().map(|key| key + shift).collect();
+        let ratios = Eviction::ALL.map(|eviction| ratio(eviction, &trace, size));
+        assert!(ratios.iter().all(|other| ratios[0] >= other - 1.0), "{size}, {shift}: {ratios:?}");
     }
 }
 

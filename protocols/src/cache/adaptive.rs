@@ -3,7 +3,7 @@
 
 use super::policy::NoneDeferred;
 use super::rehearsal::Rehearsal;
-use super::tiny_lfu::TinyLfu;
+use super::tiny_lfu::{Arrival, TinyLfu};
 use super::{DeferredHits, EntryId, Evicted, Policy, Reporting, Setting};
 
 /// The default policy.
@@ -17,6 +17,8 @@ pub(super) struct Adaptive {
     expected: u64,
     /// The latest setting, until the cache takes it.
     changed: Option<Setting>,
+    /// How the last entry arrived. A trial that lacks an entry which the cache has takes it in the same way.
+    arrival: Arrival,
 }
 
 /// From so many entries on their mean weight tells how many there will be.
@@ -32,7 +34,21 @@ impl Adaptive {
             rehearsal: None,
             expected: 0,
             changed: None,
+            arrival: Arrival::Loaded,
         }
+    }
+
+    fn add(
+        &mut self,
+        hash: u64,
+        weight: u32,
+        arrival: Arrival,
+        evicted: &mut Vec<Evicted>,
+    ) -> Option<EntryId> {
+        self.arrival = arrival;
+        self.prepare();
+        self.rehearse(hash, weight);
+        self.policy.add(hash, weight, arrival, evicted)
     }
 
     /// Starts the rehearsal for the number of entries that fill the cache if they weigh as much as those that are there.
@@ -52,7 +68,8 @@ impl Adaptive {
     }
 
     fn rehearse(&mut self, hash: u64, weight: u32) {
-        let setting = self.rehearsal.as_mut().and_then(|rehearsal| rehearsal.access(hash, weight));
+        let setting =
+            self.rehearsal.as_mut().and_then(|rehearsal| rehearsal.access(hash, weight, self.arrival));
         if let Some(setting) = setting {
             self.policy.set(setting);
             self.changed = Some(setting);
@@ -79,9 +96,11 @@ impl Policy for Adaptive {
     }
 
     fn insert(&mut self, hash: u64, weight: u32, evicted: &mut Vec<Evicted>) -> Option<EntryId> {
-        self.prepare();
-        self.rehearse(hash, weight);
-        self.policy.insert(hash, weight, evicted)
+        self.add(hash, weight, Arrival::Loaded, evicted)
+    }
+
+    fn insert_written(&mut self, hash: u64, weight: u32, evicted: &mut Vec<Evicted>) -> Option<EntryId> {
+        self.add(hash, weight, Arrival::Written, evicted)
     }
 
     fn remove(&mut self, id: EntryId) {

@@ -23,6 +23,12 @@ pub trait Policy: Send {
     /// `None` when the entry itself is not admitted: it is heavier than the whole cache, or other entries are worth more.
     fn insert(&mut self, hash: u64, weight: u32, evicted: &mut Vec<Evicted>) -> Option<EntryId>;
 
+    /// Like [`insert`](Self::insert), for an entry that a client wrote and has not read yet. A policy that admits by frequency admits it,
+    /// unless its key keeps returning.
+    fn insert_written(&mut self, hash: u64, weight: u32, evicted: &mut Vec<Evicted>) -> Option<EntryId> {
+        self.insert(hash, weight, evicted)
+    }
+
     /// Forgets an entry that the cache removes for a reason of its own.
     fn remove(&mut self, id: EntryId);
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::tiny_lfu::TinyLfu;
+use super::tiny_lfu::{Arrival, TinyLfu};
 use super::{EntryId, Evicted, Policy, Setting};
 
 /// The settings that compete, the first one in force at the start.
@@ -14,12 +14,16 @@ const SETTINGS: [Setting; 5] = [
     Setting { window: 50, renews: true },
     Setting { window: 99, renews: true },
 ];
+/// The setting that is nearly LRU.
+const RECENCY: usize = SETTINGS.len() - 1;
 /// About so many entries are in each small cache.
 const ENTRIES: u64 = 128;
-/// Settings are compared after so many sampled accesses for each of these entries.
-const ROUND: u64 = 2 * ENTRIES;
+/// Settings are compared after so many sampled accesses.
+const ROUND: u64 = ENTRIES / 2;
+/// The sampled accesses until the small caches have settled. In the first passes of a loop, chance decides which small window leads.
+const WARM_UP: u64 = 12 * ENTRIES;
 /// How much the hits of earlier rounds count in the next one.
-const MEMORY: f64 = 0.9;
+const MEMORY: f64 = 0.974;
 
 /// Small caches, one for each setting.
 #[derive(Clone, Debug)]
@@ -68,12 +72,12 @@ impl Rehearsal {
     }
 
     /// Counts an access. Gives a setting when another one than before has proved better.
-    pub(super) fn access(&mut self, hash: u64, weight: u32) -> Option<Setting> {
+    pub(super) fn access(&mut self, hash: u64, weight: u32, arrival: Arrival) -> Option<Setting> {
         if !self.samples(hash) {
             return None;
         }
         for trial in &mut self.trials {
-            trial.access(hash, weight, &mut self.evicted);
+            trial.access(hash, weight, arrival, &mut self.evicted);
         }
         self.accesses += 1;
         self.accesses.is_multiple_of(ROUND).then(|| self.compare()).flatten()
@@ -87,11 +91,14 @@ impl Rehearsal {
         let misses = self.counted - hits(&best);
         let deviation = (2.0 * hits(&best) * misses / self.counted).sqrt();
         let is_better = hits(&best) > hits(&self.chosen) + deviation;
+        // A larger window evicts what a loop needs. So the first change waits for the warm-up, unless recency itself pays.
+        let is_early = self.accesses <= WARM_UP && self.chosen == 0;
+        let is_premature = is_early && hits(&RECENCY) <= hits(&0) + deviation / 2.0;
         self.counted *= MEMORY;
         for trial in &mut self.trials {
             trial.hits *= MEMORY;
         }
-        if !is_better {
+        if !is_better || is_premature {
             return None;
         }
         self.chosen = best;
@@ -100,12 +107,12 @@ impl Rehearsal {
 }
 
 impl Trial {
-    fn access(&mut self, hash: u64, weight: u32, evicted: &mut Vec<Evicted>) {
+    fn access(&mut self, hash: u64, weight: u32, arrival: Arrival, evicted: &mut Vec<Evicted>) {
         if let Some(&id) = self.entries.get(&hash) {
             self.hits += 1.0;
             return self.policy.hit(id);
         }
-        let id = self.policy.insert(hash, weight, evicted);
+        let id = self.policy.add(hash, weight, arrival, evicted);
         for victim in evicted.drain(..) {
             self.entries.remove(&victim.hash);
         }

@@ -17,6 +17,20 @@ const MOVES_MAX: usize = 4;
 /// Maximum number of second chances that one demotion gives.
 const CHANCES_MAX: usize = 8;
 
+/// A written key that was counted less often is new: the errors of the sketch alone reach this count.
+const COUNT_OF_RETURNING: u8 = 4;
+/// The mark of an entry that enters the main region whatever its frequency.
+const ADMITTED: u8 = 1;
+
+/// Why an entry enters the cache.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Arrival {
+    /// A read has missed it.
+    Loaded,
+    /// A client wrote it.
+    Written,
+}
+
 /// A window, and a main region whose entries are protected after a read.
 #[derive(Clone, Debug)]
 pub(super) struct TinyLfu {
@@ -62,6 +76,31 @@ impl TinyLfu {
     /// The hash that an entry was inserted with.
     pub(super) fn hash(&self, id: EntryId) -> u64 {
         self.nodes.get(id).hash
+    }
+
+    /// See [`Policy::insert`] and [`Policy::insert_written`].
+    pub(super) fn add(
+        &mut self,
+        hash: u64,
+        weight: u32,
+        arrival: Arrival,
+        evicted: &mut Vec<Evicted>,
+    ) -> Option<EntryId> {
+        if u64::from(weight) > self.capacity {
+            return None;
+        }
+        self.sketch.grow(self.len() + 1);
+        let is_new = arrival == Arrival::Written && self.sketch.frequency(hash) < COUNT_OF_RETURNING;
+        self.sketch.count(hash, 1);
+        let id = self.nodes.add(&mut self.chains[usize::from(WINDOW)], hash, weight, WINDOW);
+        if is_new {
+            self.nodes.get_mut(id).uses = ADMITTED;
+        }
+        let known = evicted.len();
+        self.make_room(evicted);
+        // Nothing was inserted meanwhile, so the number can only be that of the new entry.
+        let own = evicted[known..].iter().position(|victim| victim.id == id);
+        own.map(|own| evicted.remove(known + own)).is_none().then_some(id)
     }
 
     fn oldest(&self, place: u8) -> Option<EntryId> {
@@ -121,7 +160,8 @@ impl TinyLfu {
     /// Evicts victims of the main region that were read less often than the candidate, or else the candidate, if room is needed.
     /// A candidate that stays moves from the window to probation.
     fn compete(&mut self, candidate: EntryId, evicted: &mut Vec<Evicted>) {
-        let frequency = self.sketch.frequency(self.hash(candidate));
+        let node = self.nodes.get(candidate);
+        let frequency = if node.uses == ADMITTED { u8::MAX } else { self.sketch.frequency(node.hash) };
         while self.weight() > self.capacity {
             let Some(victim) = self.oldest(PROBATION).or(self.oldest(PROTECTED)) else { break };
             let other = self.sketch.frequency(self.hash(victim));
@@ -163,17 +203,11 @@ impl Policy for TinyLfu {
     }
 
     fn insert(&mut self, hash: u64, weight: u32, evicted: &mut Vec<Evicted>) -> Option<EntryId> {
-        if u64::from(weight) > self.capacity {
-            return None;
-        }
-        self.sketch.grow(self.len() + 1);
-        self.sketch.count(hash, 1);
-        let id = self.nodes.add(&mut self.chains[usize::from(WINDOW)], hash, weight, WINDOW);
-        let known = evicted.len();
-        self.make_room(evicted);
-        // Nothing was inserted meanwhile, so the number can only be that of the new entry.
-        let own = evicted[known..].iter().position(|victim| victim.id == id);
-        own.map(|own| evicted.remove(known + own)).is_none().then_some(id)
+        self.add(hash, weight, Arrival::Loaded, evicted)
+    }
+
+    fn insert_written(&mut self, hash: u64, weight: u32, evicted: &mut Vec<Evicted>) -> Option<EntryId> {
+        self.add(hash, weight, Arrival::Written, evicted)
     }
 
     fn remove(&mut self, id: EntryId) {

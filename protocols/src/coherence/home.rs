@@ -105,7 +105,7 @@ impl<S: ItemStore> Home<S> {
         let expires = match life {
             Life::Unlimited => Timestamp::NEVER,
             Life::For(time) => now.after(time),
-            Life::AsBefore => self.find(now, key).map_or(Timestamp::NEVER, |item| item.expires),
+            Life::AsBefore => self.find_for_write(now, key).map_or(Timestamp::NEVER, |item| item.expires),
         };
         let mut gone = |key: &[u8], item: Item| self.readers.invalidate(Some(key), item.mark);
         if let Some(value) = value {
@@ -122,6 +122,10 @@ impl<S: ItemStore> Home<S> {
         self.store.expire(now, |key, item| self.readers.invalidate(Some(key), item.mark));
         self.loads.retain(|_, (_, claim)| now < claim.ends);
         self.reservations.retain(|_, claim| now < claim.ends);
+    }
+
+    fn find_for_write(&mut self, now: Timestamp, key: &[u8]) -> Option<&mut Item> {
+        self.store.find_for_write(key).filter(|item| now < item.expires)
     }
 
     fn share(&mut self, now: Timestamp, reader: NodeId, key: &[u8]) -> Option<Response> {
@@ -157,7 +161,7 @@ impl<S: ItemStore> Home<S> {
         mutations: &[Mutation],
     ) -> Response {
         for Precondition { key, stamp } in conditions {
-            if self.find(now, key).map(|item| item.stamp) != *stamp {
+            if self.find_for_write(now, key).map(|item| item.stamp) != *stamp {
                 if self.reservations.len() < CLAIMS_MAX {
                     let claim = KeyClaim { node: from, ends: now.after(RESERVATION) };
                     self.reservations.insert(Bytes::copy_from_slice(key), claim);

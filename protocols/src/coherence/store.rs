@@ -22,6 +22,11 @@ pub trait ItemStore {
     /// The entry of a key, expired or not. Counts as a use.
     fn find(&mut self, key: &[u8]) -> Option<&mut Item>;
 
+    /// The entry of a key, for a write that depends on it. The value that follows a miss here was not loaded for a reader.
+    fn find_for_write(&mut self, key: &[u8]) -> Option<&mut Item> {
+        self.find(key)
+    }
+
     /// Stores an entry, unless the policy rejects it. Passes the key's earlier entry and all evicted ones to `gone`.
     fn insert(&mut self, key: &[u8], item: Item, gone: impl FnMut(&[u8], Item));
 

@@ -4,8 +4,10 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
 use std::io;
+use std::ops::Range;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use futures_util::future::{join, join_all};
 use synod::cache::Eviction;
 use synod::env::Env;
@@ -183,6 +185,55 @@ fn another_node_loads_when_a_loader_fails_hangs_or_is_cancelled() {
             timeout(2 * SECOND, second.get_with(&key, slowly(9))).await.expect("no wait").unwrap();
             assert_eq!(first.get(&key).await.unwrap(), Some(9));
         }
+    });
+}
+
+#[test]
+fn a_caller_that_gives_up_returns_the_ticket_that_is_on_its_way() {
+    run(Medium::Memory, 4, 3, async |world| {
+        let (first, second) = (world.prices(0), world.prices(1));
+        for key in 0..12 {
+            assert!(first.get_with(&key, slowly(1)).now_or_never().is_none());
+            sleep(MOMENT).await;
+            assert_eq!(
+                timeout(2 * SECOND, second.get_with(&key, slowly(9))).await.expect("no wait").unwrap(),
+                9
+            );
+        }
+    });
+}
+
+#[test]
+fn a_full_node_keeps_what_was_written_last_and_what_is_read() {
+    run(Medium::Memory, 8, 3, async |world| {
+        // About 200 entries.
+        let options = CacheOptions { capacity_bytes: 200 * 272, ..CacheOptions::default() };
+        let cache = world.node(0).byte_cache("logins", options).unwrap();
+        cache.ready().await.unwrap();
+        let key = |number: u32| Bytes::from(number.to_string());
+        let finds = async |number| cache.get(&key(number)).await.unwrap().is_some();
+        for number in 0..1_000 {
+            // Every second write is conditional, as `SET NX` and `INCR` are.
+            let is_conditional = number % 2 == 1 && !finds(number).await;
+            let absent = is_conditional.then(|| Precondition { key: key(number), stamp: None });
+            assert!(cache.write(absent.into_iter().collect(), vec![put(key(number), "x")]).await.unwrap());
+            assert!(number % 100 != 0 || finds(0).await);
+        }
+        let kept = async |numbers: Range<u32>| {
+            join_all(numbers.map(&finds)).await.into_iter().filter(|it| *it).count()
+        };
+        assert!(kept(900..1_000).await >= 95 && kept(1..500).await <= 5);
+
+        // Values that readers load compete by frequency, so a part of a loop stays.
+        let mut hits = 0;
+        for number in (0..4).flat_map(|_| 2_000..2_400) {
+            if finds(number).await {
+                hits += 1;
+            } else {
+                cache.write(vec![], vec![put(key(number), "x")]).await.unwrap();
+            }
+        }
+        assert!(hits > 200, "{hits}");
     });
 }
 

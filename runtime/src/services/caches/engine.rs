@@ -1,7 +1,7 @@
 //! The machine of one cache behind a lock. Callers run it on their own threads, and leave its messages for `traffic`.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use synod_protocols::prng::Prng;
 use synod_protocols::{NodeId, Timestamp, Token};
 use tokio::sync::{Notify, oneshot, watch};
 
-use crate::actor::ActorSystem;
+use crate::actor::{ActorSystem, Core};
 use crate::address::{node_id, stable_hash};
 use crate::env::Clock;
 use crate::services::caches::error::CacheError;
@@ -32,6 +32,7 @@ pub(super) struct CacheEngine {
     pub(super) options: CacheOptions,
     pub(super) meters: CacheMeters,
     pub(super) clock: Arc<dyn Clock>,
+    pub(super) core: Weak<Core>,
     /// Notified when messages wait, or a timer is due earlier.
     pub(super) has_work: Notify,
     pub(super) roster_is_old: Notify,
@@ -84,6 +85,7 @@ impl CacheEngine {
             options,
             meters,
             clock: system.env().clock.clone(),
+            core: Arc::downgrade(&system.core),
             has_work: Notify::new(),
             roster_is_old: Notify::new(),
             arrivals: Mutex::new(Bundle::new()),

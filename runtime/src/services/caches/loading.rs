@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use synod_protocols::coherence::{Mutation, Request, Response, Route, Stamp, VALUE_BYTES_MAX};
 use tokio::time::{sleep, timeout};
@@ -33,6 +35,14 @@ struct LoadQueue {
 /// Takes a caller out of its queue.
 struct QueuePlace<'a>(&'a LoadQueues, &'a Bytes);
 
+/// A request for a ticket. If its caller gives up, it returns the ticket that is still on its way.
+struct TicketRequest<'a> {
+    engine: &'a Arc<CacheEngine>,
+    key: &'a Bytes,
+    /// `None` once it has come.
+    response: Option<BoxFuture<'static, Result<Response, CacheError>>>,
+}
+
 /// Returns an unused ticket, so that other nodes need not wait for its end.
 struct LoadTicket<'a> {
     engine: &'a CacheEngine,
@@ -44,7 +54,7 @@ impl LoadQueues {
     /// The value of a key, from its owner or from a loader.
     pub(super) async fn fetch(
         &self,
-        engine: &CacheEngine,
+        engine: &Arc<CacheEngine>,
         key: &Bytes,
         loader: impl Future<Output = Loaded>,
     ) -> Loaded {
@@ -70,11 +80,11 @@ impl LoadQueues {
     }
 }
 
-async fn acquire(engine: &CacheEngine, key: &Bytes, loader: impl Future<Output = Loaded>) -> Loaded {
+async fn acquire(engine: &Arc<CacheEngine>, key: &Bytes, loader: impl Future<Output = Loaded>) -> Loaded {
     let patience = engine.options.load_timeout;
     let (until, mut pause) = (engine.clock.now().after(patience), PAUSE_MIN);
     let stamp = loop {
-        match engine.call(Route::Owner, Request::Acquire(key.clone(), patience)).await {
+        match TicketRequest::send(engine, key, patience).await {
             Ok(Response::Found(hit)) => return Ok(hit.value),
             Ok(Response::Granted(stamp)) => break Some(stamp),
             Ok(Response::Absent) if engine.clock.now() < until => sleep(pause).await,
@@ -97,6 +107,33 @@ async fn acquire(engine: &CacheEngine, key: &Bytes, loader: impl Future<Output =
         Err(_) => engine.meters.loads_failed.inc(),
     };
     result
+}
+
+impl<'a> TicketRequest<'a> {
+    async fn send(
+        engine: &'a Arc<CacheEngine>,
+        key: &'a Bytes,
+        time: Duration,
+    ) -> Result<Response, CacheError> {
+        let mut request = Self { engine, key, response: None };
+        let asking = engine.call(Route::Owner, Request::Acquire(key.clone(), time));
+        let response = request.response.insert(asking.boxed()).await;
+        request.response = None;
+        response
+    }
+}
+
+impl Drop for TicketRequest<'_> {
+    fn drop(&mut self) {
+        let Some(response) = self.response.take() else { return };
+        let Some(core) = self.engine.core.upgrade() else { return };
+        let (engine, key) = (self.engine.clone(), self.key.clone());
+        core.run(engine.number as usize, async move {
+            if let Ok(Response::Granted(stamp)) = response.await {
+                drop(LoadTicket { engine: &engine, key: &key, stamp: Some(stamp) });
+            }
+        });
+    }
 }
 
 impl LoadTicket<'_> {

@@ -17,6 +17,8 @@ use crate::services::caches::key::StoredKey;
 const OVERHEAD_BYTES: usize = 256;
 /// Maximum number of entries that one call expires, and of positions that one page of a scan visits.
 const STEPS_MAX: usize = 16_384;
+/// The number of recent misses that the table remembers.
+const MISSES: usize = 2_048;
 
 pub(super) struct ItemTable {
     entries: HashMap<StoredKey, Tabled, FixedState>,
@@ -28,6 +30,8 @@ pub(super) struct ItemTable {
     expiries: BTreeSet<(Timestamp, u32)>,
     policy: Box<dyn Policy>,
     evicted: Vec<Evicted>,
+    /// Hashes of keys that readers missed. A value for one of them was loaded, and the policy may reject it.
+    misses: Box<[u64; MISSES]>,
     pub(super) evictions: u64,
 }
 
@@ -47,6 +51,7 @@ impl ItemTable {
             expiries: BTreeSet::new(),
             policy: eviction.policy(capacity_bytes.max(1)),
             evicted: Vec::new(),
+            misses: Box::new([0; MISSES]),
             evictions: 0,
         }
     }
@@ -68,7 +73,11 @@ impl ItemTable {
             self.keys.len() as u32 - 1
         });
         let hash = self.entries.hasher().hash_one(key);
-        let id = self.policy.insert(hash, weight(key, &item), &mut self.evicted);
+        let id = if self.take_miss(hash) {
+            self.policy.insert(hash, weight(key, &item), &mut self.evicted)
+        } else {
+            self.policy.insert_written(hash, weight(key, &item), &mut self.evicted)
+        };
         while let Some(Evicted { id, .. }) = self.evicted.pop() {
             let (key, entry) = self.vacate(self.positions[id.0 as usize]);
             self.evictions += 1;
@@ -83,6 +92,12 @@ impl ItemTable {
         let key: StoredKey = key.into();
         self.keys[position as usize] = Some(key.clone());
         self.entries.insert(key, Tabled { item, id, position });
+    }
+
+    /// Whether a reader missed the key lately. Forgets that.
+    fn take_miss(&mut self, hash: u64) -> bool {
+        let miss = &mut self.misses[hash as usize % MISSES];
+        *miss == hash && std::mem::take(miss) == hash
     }
 
     fn discard(&mut self, position: u32) -> (StoredKey, Item) {
@@ -103,15 +118,26 @@ impl ItemTable {
 
 impl ItemStore for ItemTable {
     fn find(&mut self, key: &[u8]) -> Option<&mut Item> {
-        let entry = self.entries.get_mut(key)?;
+        let hasher = self.entries.hasher().clone();
+        let Some(entry) = self.entries.get_mut(key) else {
+            let hash = hasher.hash_one(key);
+            self.misses[hash as usize % MISSES] = hash;
+            return None;
+        };
         self.policy.hit(entry.id);
         Some(&mut entry.item)
+    }
+
+    fn find_for_write(&mut self, key: &[u8]) -> Option<&mut Item> {
+        self.take_miss(self.entries.hasher().hash_one(key));
+        self.entries.get_mut(key).map(|entry| &mut entry.item)
     }
 
     fn insert(&mut self, key: &[u8], item: Item, mut gone: impl FnMut(&[u8], Item)) {
         if let Some(entry) = self.entries.get_mut(key) {
             let position = entry.position;
             if weight(key, &entry.item) == weight(key, &item) {
+                self.policy.hit(entry.id);
                 self.expiries.remove(&(entry.item.expires, position));
                 if item.expires != Timestamp::NEVER {
                     self.expiries.insert((item.expires, position));
