@@ -1,4 +1,4 @@
-//! What the keyed store holds in memory for a record, however large its value: counted by an allocator of this test's own.
+//! What the keyed store and a store of registers hold in memory, however large the values: counted by an allocator of this test's own.
 
 use std::alloc::System;
 use std::sync::Arc;
@@ -7,7 +7,10 @@ use std::sync::mpsc::channel;
 use bytes::Bytes;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 use synod::address::MachineId;
+use synod::protocols::paxos::registers::{self, Command, Condition, Config, Registers, Reply};
 use synod::protocols::prng::Prng;
+use synod::protocols::protocol::{Effect, Input, KeyWork, Outbox, Recovered};
+use synod::protocols::{NodeId, Protocol, StoreId, Timestamp, Token, WriteId};
 use synod::storage::{Change, DamagedLog, Keys, KeysOptions, OpenKeys, RealDisk, ThreadWorker};
 use synod::telemetry::Metrics;
 
@@ -31,7 +34,45 @@ fn change(prng: &mut Prng, value: Option<&Bytes>) -> Change {
     Change { machine: MACHINE, key: key.into(), value: value.cloned() }
 }
 
+/// One test, because the allocator counts for the whole process.
 #[test]
+fn values_are_not_in_memory() {
+    a_record_takes_little_memory_beside_its_key();
+    registers_keep_no_more_than_their_caches();
+}
+
+/// Each value is a slice of a larger buffer, as the body of an HTTP request is.
+fn registers_keep_no_more_than_their_caches() {
+    const CACHE_BYTES: usize = 1 << 20;
+    let config =
+        Config { cache_bytes: CACHE_BYTES, ..Config::lan(NodeId(1), [NodeId(1)].into(), StoreId(1)) };
+    let (mut machine, mut out) = (Registers::restore(config, 1, Recovered::default()), Outbox::default());
+    // The disk is empty, and has every write at once.
+    let mut inputs = vec![Input::Persisted(WriteId(1 << 60))];
+    let (region, mut changed) = (Region::new(ALLOCATOR), 0);
+    for number in 0..10_000 {
+        let value = Some(Bytes::from(vec![7; 4096]).slice(..20));
+        let change = registers::Change { condition: Condition::Always, value };
+        let command = Command::Change { key: format!("key/{number}").into(), change };
+        inputs.push(Input::Command { token: Token(number + 1), command });
+        while let Some(input) = inputs.pop() {
+            machine.handle(Timestamp::ZERO, input, &mut out);
+            for effect in out.take() {
+                match effect {
+                    Effect::Keys(KeyWork::Get { request, .. }) => {
+                        inputs.push(Input::Fetched { request, record: None })
+                    }
+                    Effect::Reply { reply: Reply::Changed { .. }, .. } => changed += 1,
+                    _ => {}
+                }
+            }
+        }
+    }
+    let change = region.change();
+    let held = change.bytes_allocated.saturating_sub(change.bytes_deallocated);
+    assert!(changed == 10_000 && held < 2 * CACHE_BYTES, "{held} bytes for {changed} registers");
+}
+
 fn a_record_takes_little_memory_beside_its_key() {
     let directory = tempfile::tempdir().expect("a directory");
     let worker = |name| Arc::new(ThreadWorker::start(name).expect("a thread"));

@@ -9,6 +9,7 @@ use synod::sim::{Simulation, simulate};
 use synod::transport::PeerName;
 use tokio::time::{Instant, sleep};
 
+use super::cluster::found;
 use crate::ground::start;
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
@@ -188,5 +189,40 @@ fn a_store_keeps_the_members_with_which_it_began() {
             let refused = later[place].1.put("x", "lost").await.expect_err("it is no majority");
             assert_eq!(refused.cause, RegisterCause::NoMajority);
         }
+    });
+}
+
+#[test]
+fn a_lone_founder_on_an_empty_disk_does_not_found_its_stores_again() {
+    simulate(5, &MEMBERS, |simulation| async move {
+        let names = simulation.names();
+        let start = async |name| {
+            let (node, _) = found(&simulation, names, name, simulation.boot(name)).await;
+            let alone = node.registers("alone", ["a"]).await.expect("it begins");
+            let grown = node.registers("grown", ["a"]).await.expect("it begins");
+            (node, alone, grown)
+        };
+        // The first map has no leader yet, so the stores of this node begin in the background.
+        let (_, alone, grown) = start(&names[0]).await;
+        let others = [start(&names[1]).await, start(&names[2]).await];
+        sleep(Duration::from_secs(15)).await;
+        for store in [&alone, &grown] {
+            store.put("k", "v").await.expect("it is founded");
+        }
+        grown.set_members(MEMBERS).await.expect("they run");
+
+        assert!(simulation.kill(&names[0]));
+        let (_, alone, _) = start(&names[0]).await;
+        assert_eq!(alone.get("k").await.expect("the disk is the same").value, Some("v".into()));
+
+        assert!(simulation.kill(&names[0]) && simulation.replace_disk(&names[0]));
+        let (node, alone, grown) = start(&names[0]).await;
+        assert!(grown.get("k").await.ok().is_none_or(|read| read.value.is_some()));
+        sleep(Duration::from_secs(15)).await;
+        assert_eq!(grown.get("k").await.expect("the others have it").value, Some("v".into()));
+        assert_eq!(grown.status().await.expect("it runs").standing, Some(Standing::Voter));
+        assert!(alone.get("k").await.is_err() && others[0].1.put("k", "w").await.is_err());
+        let problems = format!("{:?}", node.problems().await);
+        assert!(problems.contains("alone do not answer") && !problems.contains("grown"), "{problems}");
     });
 }

@@ -107,7 +107,8 @@ impl Cell {
         let changes = holds && (change.value.is_some() || self.value.is_some());
         if changes {
             self.version += 1;
-            self.value.clone_from(&change.value);
+            // The caller's value may be a slice, which would keep its whole receive buffer in memory.
+            self.value = change.value.as_deref().map(Bytes::copy_from_slice);
         }
         changes
     }

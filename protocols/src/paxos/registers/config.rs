@@ -41,7 +41,7 @@ impl Config {
             backoff: Duration::from_millis(2),
             introduction: Duration::from_secs(3),
             cleaning: Duration::from_secs(60),
-            cache_bytes: 32 << 20,
+            cache_bytes: 8 << 20,
         }
     }
 }

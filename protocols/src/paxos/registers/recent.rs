@@ -18,6 +18,9 @@ pub(super) struct Recent<V> {
 }
 
 impl<V> Recent<V> {
+    /// What an entry takes beside its key and contents. The nodes of a tree may be half empty.
+    const OVERHEAD_BYTES: usize = 2 * size_of::<(Bytes, (V, usize))>() + 64;
+
     pub(super) const fn new(limit: usize) -> Self {
         Self { young: BTreeMap::new(), old: BTreeMap::new(), bytes: 0, limit }
     }
@@ -33,6 +36,7 @@ impl<V> Recent<V> {
 
     /// Keeps a value. Forgets old ones where there is no room, but for those that have to be `kept`.
     pub(super) fn insert(&mut self, key: Bytes, value: V, bytes: usize, kept: impl Fn(&V) -> bool) {
+        let bytes = bytes + Self::OVERHEAD_BYTES;
         self.remove(&key);
         if self.bytes + bytes > self.limit / 2 {
             let mut old = std::mem::replace(&mut self.old, std::mem::take(&mut self.young));

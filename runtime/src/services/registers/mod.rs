@@ -5,6 +5,7 @@
 
 mod door;
 mod error;
+mod founding;
 mod handle;
 mod key;
 mod node;

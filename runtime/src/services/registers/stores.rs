@@ -12,11 +12,11 @@ use tokio::time::timeout;
 
 use crate::cluster::Links;
 use crate::node::{Node, Problem, Service};
+use crate::services::registers::founding::{LOST_FOUNDER, PROBE_KEY};
 use crate::services::registers::handle::Registers;
 use crate::telemetry::GaugeFamily;
 
-/// The register that is read to see whether a store answers, and how long that may take.
-const PROBE_KEY: &str = "synod-probe";
+/// How long the read may take that shows whether a store answers.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The stores in which a node takes part, by name.
@@ -33,6 +33,12 @@ impl Service for Stores {
         let report = move |(name, registers): (String, Registers)| async move {
             let status = registers.stand().await.ok()?;
             let nodes: BTreeSet<NodeId> = status.members.nodes().collect();
+            if nodes.contains(&LOST_FOUNDER) {
+                let text = format!(
+                    "the registers of {name} do not answer: this node founded them alone and has lost that disk. Mount it, or start the store's other members. To begin empty, use another name"
+                );
+                return Some(Problem::new("registers", text));
+            }
             let linked =
                 self.links.members().iter().filter(|session| nodes.contains(&session.node())).count();
             let has_majority = linked + 1 > nodes.len() / 2;

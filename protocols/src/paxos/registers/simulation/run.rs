@@ -190,7 +190,7 @@ fn settings(seed: u64, nodes: u64, founders: &BTreeSet<NodeId>, options: &Option
         retry: chance.duration(Duration::from_millis(20), Duration::from_millis(500)),
         backoff: chance.duration(Duration::from_micros(100), Duration::from_millis(5)),
         patience: chance.duration(Duration::from_millis(500), PATIENCE_MAX),
-        cache_bytes: 64 << chance.below(12),
+        cache_bytes: 256 << chance.below(12),
         cleaning: if options.is_settled(seed) {
             options.duration * 9
         } else {
