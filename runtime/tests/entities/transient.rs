@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use actix::AsyncContext;
 use synod::prelude::*;
 use synod::services::transient::TransientOptions;
 use tokio::time::sleep;
@@ -10,6 +11,8 @@ use tokio::time::sleep;
 use crate::entities::world::{NAMES, PATIENCE, World, run_cluster};
 
 const IDLE: Duration = Duration::from_secs(60);
+/// The step at which a session handles nothing for four seconds.
+const NAP: u32 = u32::MAX - 1;
 
 /// Counts if it is the next number. The answer is the node and the count.
 #[derive(Message, Wire, Serialize, Deserialize)]
@@ -33,6 +36,9 @@ impl Handler<Step> for Session {
     fn handle(&mut self, Step(number): Step, ctx: &mut Context<Self>) -> Self::Result {
         if number == u32::MAX {
             actix::ActorContext::stop(ctx);
+        }
+        if number == NAP {
+            ctx.wait(actix::fut::wrap_future(sleep(Duration::from_secs(4))));
         }
         self.1 += u32::from(number == self.1 + 1);
         MessageResult((self.0.to_owned(), self.1))
@@ -95,5 +101,20 @@ fn messages_keep_their_order_and_limits_are_told() {
         assert_eq!(second, Err(AskError::not_executed(Cause::MailboxFull)));
         one.ask(Step(u32::MAX)).await.unwrap();
         assert_eq!(one.ask(Step(1)).await.unwrap().1, 1, "one that has stopped itself starts again");
+    });
+}
+
+#[test]
+fn an_entity_with_a_full_mailbox_delays_no_other_and_gets_its_messages_in_order() {
+    run_cluster(&NAMES, 3, |world| async move {
+        world.rest().await;
+        host(&world, "a", 100).await;
+        let (slow, other) = (session(&world, "b", 1), session(&world, "b", 2));
+        slow.ask(Step(NAP)).await.unwrap();
+        for number in 1..3_000 {
+            slow.tell(Step(number)).await.unwrap();
+        }
+        assert_eq!(other.ask(Step(1)).deadline(Duration::from_secs(2)).await.map(|(_, count)| count), Ok(1));
+        assert_eq!(slow.ask(Step(3_000)).deadline(PATIENCE).await.unwrap().1, 3_000);
     });
 }

@@ -14,16 +14,20 @@ use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, poll_fn, ready};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use crate::actor::{ActorRef, ActorSystem, DeadLetter, Interface, Remote, Served, SpawnError};
 use crate::error::{AskError, Cause, outcome_code};
+use crate::services::transient::backlog::{Backlogs, PendingVisit, Pushed};
 use crate::services::transient::hosts::Hosts;
 use crate::services::transient::relay::{Relay, Relayed};
 use crate::services::transient::words::{LobbyApi, Visit, Visited};
 
 /// How often entities are looked for that are idle or belong elsewhere.
 const TICK: Duration = Duration::from_secs(1);
+/// An entity with a full backlog that has taken no message for this long loses further ones.
+const STALL: Duration = Duration::from_millis(100);
+const ROOM_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// How long transient entities of a kind live, and how many there are.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +60,15 @@ pub(super) struct TransientKind<I> {
 pub(super) struct Lobby<I> {
     kind: Arc<TransientKind<I>>,
     guests: Rc<RefCell<BTreeMap<String, Guest<I>>>>,
+    backlogs: Rc<RefCell<Backlogs>>,
+}
+
+/// How far a message has come.
+enum Admission {
+    /// The next one may follow. This gives the answer.
+    Entered(Relayed),
+    /// A tell that waits for room in the mailbox.
+    Blocked(Relayed),
 }
 
 struct Guest<I> {
@@ -66,23 +79,73 @@ struct Guest<I> {
 
 impl<I: Interface> Lobby<I> {
     pub(super) fn new(kind: Arc<TransientKind<I>>) -> Self {
-        Self { kind, guests: Rc::default() }
+        Self { kind, guests: Rc::default(), backlogs: Rc::default() }
     }
 
-    /// Puts a message into the mailbox of its entity. Gives the answer to wait for.
-    async fn admit(&self, visit: &Visit) -> Result<Relayed, AskError> {
+    /// Puts a message into the mailbox of its entity, or into its backlog.
+    async fn enter(self, mut pending: PendingVisit) {
+        let pending = loop {
+            let pushed = self.backlogs.borrow_mut().push(pending);
+            match pushed {
+                Pushed::Queued => return,
+                Pushed::Direct(pending) => break pending,
+                // Senders are slowed down rather than lose messages, while the entity takes some.
+                Pushed::Full(refused, advanced) if advanced.elapsed() < STALL => pending = refused,
+                Pushed::Full(refused, _) => {
+                    return self.finish(refused, Err(AskError::not_executed(Cause::MailboxFull)));
+                }
+            }
+            sleep(ROOM_POLL_INTERVAL).await;
+        };
+        match self.admit(&pending).await {
+            Ok(Admission::Blocked(telling)) => {
+                self.backlogs.borrow_mut().open(pending.visit.id.clone());
+                actix_rt::spawn(self.drain(pending, telling));
+            }
+            Ok(Admission::Entered(answer)) => self.finish(pending, Ok(answer)),
+            Err(error) => self.finish(pending, Err(error)),
+        }
+    }
+
+    /// Gives an entity a tell that waits for room, and then its backlog.
+    async fn drain(self, mut pending: PendingVisit, telling: Relayed) {
+        let (id, mut admission) = (pending.visit.id.clone(), Ok(Admission::Blocked(telling)));
+        loop {
+            let admitted = match admission {
+                Ok(Admission::Blocked(telling)) => telling.await.map(answered),
+                Ok(Admission::Entered(answer)) => Ok(answer),
+                Err(error) => Err(error),
+            };
+            self.finish(pending, admitted);
+            let Some(next) = self.backlogs.borrow_mut().pop(&id) else { return };
+            pending = next;
+            admission = self.admit(&pending).await;
+        }
+    }
+
+    /// Sends a message to its entity, without waiting for room.
+    async fn admit(&self, PendingVisit { visit, arrived, .. }: &PendingVisit) -> Result<Admission, AskError> {
         let relay = self.kind.relays.get(&visit.message).ok_or(AskError::not_executed(Cause::Unsupported))?;
         let actor = self.actor(&visit.id).await.map_err(AskError::not_executed)?;
-        let deadline = visit.patience_ms.map(Duration::from_millis);
-        let mut relayed = (relay.send)(&self.kind.system, (*actor).clone(), &visit.body, deadline);
-        if deadline.is_none() {
-            return Ok(Box::pin(ready(Ok(relayed.await?))));
+        let deadline =
+            visit.patience_ms.map(|ms| Duration::from_millis(ms).saturating_sub(arrived.elapsed()));
+        if deadline == Some(Duration::ZERO) {
+            return Err(AskError::not_executed(Cause::Timeout));
         }
-        // An ask is sent when it is first polled.
-        Ok(match poll_fn(|task| Poll::Ready(relayed.poll_unpin(task))).await {
-            Poll::Ready(answer) => Box::pin(ready(answer)),
-            Poll::Pending => Box::pin(relayed.inspect(move |_| drop(actor))),
-        })
+        let mut relayed = (relay.send)(&self.kind.system, (*actor).clone(), &visit.body, deadline);
+        // A message is sent when it is first polled.
+        if let Poll::Ready(answer) = poll_fn(|task| Poll::Ready(relayed.poll_unpin(task))).await {
+            return answer.map(answered).map(Admission::Entered);
+        }
+        let relayed = Box::pin(relayed.inspect(move |_| drop(actor)));
+        Ok(if deadline.is_some() { Admission::Entered(relayed) } else { Admission::Blocked(relayed) })
+    }
+
+    fn finish(&self, pending: PendingVisit, admitted: Result<Relayed, AskError>) {
+        if let (Err(error), None) = (&admitted, pending.visit.patience_ms) {
+            self.report(pending.visit, *error);
+        }
+        drop(pending.admitted.send(admitted));
     }
 
     async fn actor(&self, id: &str) -> Result<Rc<ActorRef<I>>, Cause> {
@@ -155,21 +218,21 @@ impl<I: Interface> Handler<Visit> for Lobby<I> {
     type Result = ResponseFuture<Visited>;
 
     fn handle(&mut self, visit: Visit, ctx: &mut Context<Self>) -> Self::Result {
-        let (lobby, (done, admitted)) =
-            (Self { kind: self.kind.clone(), guests: self.guests.clone() }, oneshot::channel());
-        let admitting = async move {
-            let admitted = lobby.admit(&visit).await;
-            if let (Err(error), None) = (&admitted, visit.patience_ms) {
-                lobby.report(visit, *error);
-            }
-            drop(done.send(admitted));
-        };
+        let lobby =
+            Self { kind: self.kind.clone(), guests: self.guests.clone(), backlogs: self.backlogs.clone() };
+        let (done, admitted) = oneshot::channel();
         // Later messages must not overtake this one.
-        ctx.wait(admitting.into_actor(self));
+        ctx.wait(
+            lobby.enter(PendingVisit { visit, arrived: Instant::now(), admitted: done }).into_actor(self),
+        );
         let answer = async { admitted.await.unwrap_or(Err(AskError::unknown(Cause::Cancelled)))?.await };
         Box::pin(answer.map(|answer: Result<Bytes, AskError>| match answer {
             Ok(answer) => Visited::Answered { answer },
             Err(error) => Visited::Failed { cause: error.cause.code(), outcome: outcome_code(error.outcome) },
         }))
     }
+}
+
+fn answered(answer: Bytes) -> Relayed {
+    Box::pin(ready(Ok(answer)))
 }

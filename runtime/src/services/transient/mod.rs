@@ -3,6 +3,7 @@
 //! They keep nothing and have no group. Each host has one `lobby` for a kind, and the lobbies form a group of names. Senders hash the id onto the
 //! lobbies that they reach (`hosts`). Two nodes that reach different hosts may start the same entity twice.
 
+mod backlog;
 mod hosts;
 mod lobby;
 mod node;
