@@ -1,7 +1,9 @@
 //! Singletons: one instance at a time, which moves when its node ends.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use synod::Node;
@@ -149,4 +151,35 @@ fn there_is_one_instance_at_a_time_whatever_happens_to_links_and_nodes() {
         faults.count(FaultKind::Partition).injected + faults.count(FaultKind::OneWayCut).injected;
     println!("{partitions} partitions, {accepted} writes of one instance at a time");
     assert!(partitions >= 40 && accepted > 1000);
+}
+
+#[test]
+fn singletons_spread_over_their_candidates_and_a_lone_candidate_runs_all() {
+    run(2, |world| async move {
+        let owners = Arc::new(Mutex::new(BTreeMap::new()));
+        let offer = |name: &'static str, numbers: Range<u32>| {
+            for number in numbers {
+                let owners = owners.clone();
+                let task = move |_| {
+                    owners.lock().unwrap().insert(number, name);
+                    std::future::pending()
+                };
+                world.node(name).singleton_task(&format!("job-{number}"), task).expect("it has a cluster");
+            }
+        };
+        let counts = || NAMES.map(|name| owners.lock().unwrap().values().filter(|it| **it == name).count());
+        sleep(5 * LEASE).await;
+        for name in NAMES {
+            offer(name, 0..12);
+            sleep(Duration::from_millis(500)).await;
+        }
+        sleep(5 * LEASE).await;
+        assert_eq!(counts(), [4, 4, 4]);
+        world.node("a").shutdown(Duration::from_secs(5)).await;
+        sleep(5 * LEASE).await;
+        assert_eq!(counts(), [0, 6, 6]);
+        offer("b", 12..60);
+        sleep(5 * LEASE).await;
+        assert_eq!(counts(), [0, 54, 6]);
+    });
 }

@@ -27,6 +27,15 @@ pub(crate) struct Claim {
     hold: Hold,
 }
 
+/// Why a row is free.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Vacancy {
+    /// This node has seen no owner.
+    Found,
+    /// Its owner has lost or released it.
+    Left,
+}
+
 /// A row that may be this node's, and is released when this is dropped.
 struct Hold {
     holder: Arc<Leaseholder>,
@@ -59,6 +68,34 @@ impl Leaseholder {
             match self.claim(key, note).await {
                 Ok(Some(claim)) => return Ok(claim),
                 Ok(None) => changes.next().await,
+                Err(error) if passes(&error.cause) => sleep(PAUSE).await,
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// Like [`Leaseholder::claim_when_free`], but waits for `turn` each time the row is free. Gives what the last turn gave.
+    pub(crate) async fn claim_in_turn<T>(
+        self: &Arc<Self>,
+        key: &str,
+        mut turn: impl AsyncFnMut(Vacancy) -> T,
+    ) -> Result<(Claim, T), KvError> {
+        let (mut changes, mut vacancy) = (Changes::of(&self.map, key), Vacancy::Found);
+        loop {
+            let claimed = match self.map.get(key, Consistency::Linearizable).await {
+                Ok(read) if read.value.is_some() => Ok(None),
+                Ok(_) => {
+                    let taken = turn(vacancy).await;
+                    self.claim(key, "").await.map(|claim| claim.map(|claim| (claim, taken)))
+                }
+                Err(error) => Err(error),
+            };
+            match claimed {
+                Ok(Some(claimed)) => return Ok(claimed),
+                Ok(None) => {
+                    vacancy = Vacancy::Left;
+                    changes.next().await;
+                }
                 Err(error) if passes(&error.cause) => sleep(PAUSE).await,
                 Err(error) => return Err(error),
             }

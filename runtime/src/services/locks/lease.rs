@@ -12,6 +12,9 @@ use tokio::time::sleep;
 use crate::env::Clock;
 use crate::services::kv::LeaseId;
 
+/// How often the clock is compared with the lease's end. Timers stand still while the machine is suspended, and the clock does not.
+const CLOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
 /// A lease and its end by this node's clock.
 pub(crate) struct NodeLease {
     id: LeaseId,
@@ -58,6 +61,20 @@ impl NodeLease {
     /// The node no longer relies on it.
     pub(crate) fn end(&self) {
         self.end.send_replace(Timestamp::default());
+    }
+
+    /// How long ago its time ran out. Zero while it holds, and after [`NodeLease::end`].
+    pub(crate) fn overdue(&self) -> Duration {
+        let end = *self.end.borrow();
+        if end == Timestamp::default() { Duration::ZERO } else { self.clock.now().since(end) }
+    }
+
+    /// Completes when the lease has ended. Wakes those who wait in [`NodeLease::ended`] if their timers are late.
+    pub(crate) async fn follow_clock(&self) {
+        while self.holds() {
+            sleep(CLOCK_POLL_INTERVAL).await;
+        }
+        self.end.send_modify(|_| {});
     }
 
     /// Completes when the node may no longer rely on it.
@@ -121,5 +138,14 @@ mod tests {
         assert!(holds(10) && !holds(11));
         lease.prolong(at(10));
         assert!(!holds(11), "what was lost stays so");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn owners_learn_of_the_end_after_a_suspend_without_waiting_for_their_timers() {
+        let clock = Arc::new(Hand::default());
+        let lease = NodeLease::new(LeaseId(1), Duration::from_secs(10), clock.clone(), at(0));
+        let waiting = async { tokio::join!(lease.ended(), lease.follow_clock(), async { clock.set(60) }) };
+        assert!(tokio::time::timeout(2 * CLOCK_POLL_INTERVAL, waiting).await.is_ok());
+        assert_eq!(lease.overdue(), Duration::from_secs(52));
     }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, join};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -93,7 +93,10 @@ impl Leaseholder {
         let lease = Arc::new(NodeLease::new(id, self.time, clock, sent));
         *self.present.lock() = Some(lease.clone());
         let place = stable_hash(b"leases") as usize;
-        self.system.core.run(place, self.clone().keep(lease.clone()));
+        let (holder, kept) = (self.clone(), lease.clone());
+        self.system.core.run(place, async move {
+            join(holder.keep(&kept), kept.follow_clock()).await;
+        });
         Ok(lease)
     }
 
@@ -131,19 +134,19 @@ impl Leaseholder {
     }
 
     /// Keeps the lease alive while something hangs on it.
-    async fn keep(self: Arc<Self>, lease: Arc<NodeLease>) {
+    async fn keep(&self, lease: &Arc<NodeLease>) {
         loop {
             tokio::select! {
                 biased;
                 () = lease.ended() => break,
                 () = sleep(self.time / 3) => {}
             }
-            if self.let_go(&lease) {
+            if self.let_go(lease) {
                 // If this fails, the lease runs out by itself.
                 let _ = self.map.revoke(lease.id(), Call::default()).await;
                 return;
             }
-            while lease.holds() && !self.prolong(&lease).await {
+            while lease.holds() && !self.prolong(lease).await {
                 sleep(self.time / RETRY).await;
             }
         }

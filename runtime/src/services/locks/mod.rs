@@ -17,7 +17,7 @@ mod lock;
 mod ownership;
 
 pub(crate) use changes::Changes;
-pub(crate) use claim::Claim;
+pub(crate) use claim::{Claim, Vacancy};
 pub use error::LockError;
 pub use leaseholder::Leaseholder;
 pub use lock::Lock;

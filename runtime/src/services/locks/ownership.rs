@@ -1,6 +1,7 @@
 //! [`Ownership`]: what an owner knows of its row: the fencing token, and whether the row is still its own.
 
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use synod_protocols::LogIndex;
 use tokio::sync::watch;
@@ -48,6 +49,11 @@ impl Ownership {
             // Nothing is ever sent.
             _closed = released.changed() => {}
         }
+    }
+
+    /// How long ago the time of its lease ran out.
+    pub(crate) fn overdue(&self) -> Duration {
+        self.lease.upgrade().map_or(Duration::ZERO, |lease| lease.overdue())
     }
 
     /// A condition for transactions on [`Cluster::map`](crate::services::members::Cluster::map): the map refuses them when this is no longer the

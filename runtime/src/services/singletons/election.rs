@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
+use crate::node::Node;
 use crate::services::kv::{KvCause, KvError};
 use crate::services::locks::{Leaseholder, Ownership};
+use crate::services::singletons::share::Share;
 
 /// The rows of singletons, by name.
 const SINGLETONS: &str = "synod/singletons/";
@@ -17,9 +19,16 @@ const REST: Duration = Duration::from_secs(1);
 pub(super) async fn campaign(holder: &Arc<Leaseholder>, name: &str, mut run: impl AsyncFnMut(&Ownership)) {
     // The lease outlives the instance.
     let _ward = holder.ward();
+    let Some(share) = Node::around(&holder.system).and_then(|node| Share::offer(&node)) else { return };
+    let key = format!("{SINGLETONS}{name}");
     loop {
-        let claim = match holder.claim_when_free(&format!("{SINGLETONS}{name}"), "").await {
-            Ok(claim) => claim,
+        let claimed = tokio::select! {
+            biased;
+            () = holder.leaving() => return,
+            claimed = holder.claim_in_turn(&key, async |vacancy| share.turn(vacancy).await) => claimed,
+        };
+        let (claim, permit) = match claimed {
+            Ok(claimed) => claimed,
             Err(KvError { cause: KvCause::Stopped, .. }) => return,
             Err(error) => {
                 let node = holder.system.name();
@@ -29,6 +38,7 @@ pub(super) async fn campaign(holder: &Arc<Leaseholder>, name: &str, mut run: imp
         };
         run(claim.ownership()).await;
         claim.release().await;
+        drop(permit);
         tokio::select! {
             () = sleep(REST) => {}
             () = holder.leaving() => return,

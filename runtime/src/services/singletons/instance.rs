@@ -39,7 +39,11 @@ impl Instance {
         self.scope.feed.stop(Reason::Stopped);
         let lost = async {
             ownership.lost().await;
-            sleep(last).await;
+            // After a suspend that time is over, and the next instance may run.
+            let left = last.saturating_sub(ownership.overdue());
+            if !left.is_zero() {
+                sleep(left).await;
+            }
         };
         tokio::select! {
             biased;

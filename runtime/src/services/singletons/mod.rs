@@ -9,6 +9,7 @@ mod election;
 mod instance;
 mod schedule;
 mod scheduler;
+mod share;
 mod task;
 
 pub use schedule::Schedule;
