@@ -59,6 +59,8 @@ pub(super) struct Course {
     pub(super) settled: Option<Duration>,
     /// The nodes that did not answer the last reads, and why.
     pub(super) silent: Vec<String>,
+    /// With entities: how many replicas of shards have left a drained node.
+    pub(super) moves: Option<u64>,
     pub(super) seconds: f64,
 }
 
@@ -161,7 +163,7 @@ impl Card {
     /// The card for people.
     pub(super) fn text(&self) -> String {
         let Self { seed, nodes, clients, keys, tally, version_faults, course, .. } = self;
-        let Course { rows, crashes, settled, silent, seconds } = course;
+        let Course { rows, crashes, settled, silent, moves, seconds } = course;
         let mut text = format!(
             "run card: seed {seed}, {nodes} nodes, {clients} clients on {keys} keys, {seconds:.0} s\n\
              operations: {} ok, {} failed, {} unknown; longest time without an answer {}\n\n",
@@ -201,6 +203,7 @@ impl Card {
             Some(took) => format!("\nall nodes well {} after the last fault\n", readable(*took)),
             None => "\nnot all nodes were well after the last fault\n".to_owned(),
         });
+        text.extend(moves.map(|moves| format!("moves of shards: {moves}\n")));
         for complaint in silent.iter().chain(version_faults) {
             text.push_str(&format!("{complaint}\n"));
         }
@@ -211,7 +214,7 @@ impl Card {
     /// The card for programs.
     pub(super) fn json(&self) -> Json {
         let seconds = |duration: Duration| duration.as_secs_f64();
-        let Course { rows, crashes, settled, silent, seconds: lasted } = &self.course;
+        let Course { rows, crashes, settled, silent, moves, seconds: lasted } = &self.course;
         let rows: Vec<Json> = rows
             .iter()
             .map(|row| {
@@ -229,7 +232,7 @@ impl Card {
             "operations": { "ok": self.tally.ok, "fail": self.tally.fail, "info": self.tally.info },
             "longest_silence_s": seconds(self.tally.silence), "settled_s": settled.map(seconds),
             "faults": rows, "crashes": crashes.iter().map(Crash::to_string).collect::<Vec<_>>(),
-            "silent": silent, "version_faults": self.version_faults,
+            "silent": silent, "moves": moves, "version_faults": self.version_faults,
             "verdict": self.findings.word(), "check": self.findings.json(),
         })
     }

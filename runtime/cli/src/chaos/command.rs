@@ -20,7 +20,7 @@ use super::cluster::Cluster;
 use super::fault::Fault;
 use super::http::{Reads, Service};
 use super::nemesis::Nemesis;
-use super::operator::drain_in_turn;
+use super::operator::{NODES_MIN, POLL_INTERVAL, drain_in_turn};
 use super::recorder::Recorder;
 use super::schedule::Schedule;
 use super::small_disk::{SmallDisk, enter_namespace};
@@ -28,7 +28,7 @@ use crate::check::{Limits, judge};
 use crate::client::seconds;
 use crate::ends::stop_requests;
 use crate::failure::Failure;
-use crate::output::{Form, note, print, print_json};
+use crate::output::{Form, print, print_json};
 
 /// How long the cluster may take until it is well, at first and after the last fault.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -36,6 +36,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 const FAILED: u8 = 1;
 /// The exit code when there is no verdict.
 const UNKNOWN: u8 = 2;
+/// The exit code for wrong arguments.
+const USAGE: u8 = 64;
 
 /// Runs clients against a cluster of real processes while faults strike, and checks what the clients saw.
 ///
@@ -71,7 +73,9 @@ pub(crate) struct ChaosCommand {
     /// Clients use registers instead of the replicated map. The run also fails if a change does not give a key a greater version.
     #[arg(long, conflicts_with = "reads")]
     registers: bool,
-    /// Clients use entities instead of the replicated map. With four nodes or more, one after the other is drained, so that shards move.
+    /// Clients use entities instead of the replicated map. One node after the other is drained, so that shards move. Needs four nodes or more.
+    ///
+    /// Clients go on for up to 30 s more until a shard has moved. Without a move the verdict is unknown.
     #[arg(long, conflicts_with_all = ["reads", "registers"])]
     entities: bool,
     /// Whether this process has a mount namespace of its own.
@@ -91,6 +95,10 @@ impl ChaosCommand {
     /// # Errors
     /// When the cluster does not start or does not recover, and when the history is not linearizable or that is unknown.
     pub(crate) fn run(mut self, form: Form) -> Result<(), Failure> {
+        if self.entities && self.nodes < NODES_MIN {
+            let rule = format!("--entities needs --nodes {NODES_MIN} or more: with fewer, no shard can move");
+            return Err(Failure::new(rule).with_code(USAGE));
+        }
         self.faults.sort_unstable();
         self.faults.dedup();
         // Before anything starts, even this program again in another namespace.
@@ -173,12 +181,13 @@ impl ChaosCommand {
             let crash = cluster.crashes().into_iter().next().filter(|_| !stop.asked());
             return Err(crash.map_or(otherwise, |crash| Failure::new(crash.to_string())));
         }
-        let begun = Instant::now();
-        let (settled, silent) = self.load(seed, recorder, &mut cluster, &mut nemesis, stop)?;
+        let (begun, moves) = (Instant::now(), AtomicU64::new(0));
+        let (settled, silent) = self.load(seed, recorder, &mut cluster, &mut nemesis, &moves, stop)?;
+        let moves = self.entities.then(|| moves.into_inner());
         let crashes = cluster.crashes();
         cluster.stop();
         let rows = self.faults.iter().map(|&fault| FaultRow::of(fault, &nemesis.entries, recorder)).collect();
-        Ok(Course { rows, crashes, settled, silent, seconds: begun.elapsed().as_secs_f64() })
+        Ok(Course { rows, crashes, settled, silent, moves, seconds: begun.elapsed().as_secs_f64() })
     }
 
     /// Clients ask, faults strike; then peace, and the last reads. Gives how long it took until all nodes were well, and which did not
@@ -189,6 +198,7 @@ impl ChaosCommand {
         recorder: &Recorder,
         cluster: &mut Cluster,
         nemesis: &mut Nemesis<'_>,
+        moves: &AtomicU64,
         stop: &Stop,
     ) -> Result<(Option<Duration>, Vec<String>), Failure> {
         let (endpoints, written, over) = (cluster.endpoints(), AtomicU64::new(0), AtomicBool::new(false));
@@ -206,15 +216,18 @@ impl ChaosCommand {
         let names: Vec<String> = cluster.places.iter().map(|place| place.name.clone()).collect();
         let settled = thread::scope(|scope| {
             if self.entities {
-                scope.spawn(|| {
-                    note(format_args!("moves of shards: {}", drain_in_turn(&names, &endpoints, &over)))
-                });
+                scope.spawn(|| drain_in_turn(&names, &endpoints, moves, &over));
             }
             for number in 0..self.clients {
                 let work = &work;
                 scope.spawn(move || work.run(number));
             }
             let settled = self.strike_until_time_is_up(seed, cluster, nemesis, stop);
+            let until = Instant::now() + PATIENCE;
+            let lacks_move = || self.entities && moves.load(Ordering::Relaxed) == 0;
+            while matches!(settled, Ok(Some(_))) && lacks_move() && Instant::now() < until && !stop.asked() {
+                stop.wait(POLL_INTERVAL);
+            }
             over.store(true, Ordering::Relaxed);
             settled
         })?;
@@ -273,6 +286,10 @@ impl ChaosCommand {
         let (verdict, code) = (card.findings.sentence(), card.findings.code());
         let complaints = card.complaints();
         match (complaints.is_empty(), code) {
+            (true, 0) if card.course.moves == Some(0) => failure(
+                format!("{verdict}, but no shard has moved: run longer, or with fewer faults"),
+                UNKNOWN,
+            ),
             (true, 0) => Ok(()),
             (true, _) => failure(verdict, code),
             (false, _) => failure(format!("{verdict}; {}", complaints.join("; ")), FAILED),
@@ -313,6 +330,7 @@ impl Stop {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::chaos::question::{Question, Told};
     use crate::chaos::recorder::Tally;
 
     #[test]
@@ -336,7 +354,8 @@ mod tests {
         let conclude = |settled, silent: &[&str]| {
             let findings = judge(&command.history, Model::CasRegister, Limits::default()).unwrap();
             let silent = silent.iter().map(|&node| node.to_owned()).collect();
-            let course = Course { rows: Vec::new(), crashes: Vec::new(), settled, silent, seconds: 1.0 };
+            let course =
+                Course { rows: Vec::new(), crashes: Vec::new(), settled, silent, moves: None, seconds: 1.0 };
             let (tally, version_faults) = (Tally::default(), Vec::new());
             let card =
                 Card { seed: 1, nodes: 3, clients: 1, keys: 1, tally, version_faults, course, findings };
@@ -348,5 +367,18 @@ mod tests {
         let reasons =
             "no operation was answered; not all nodes were well after the last fault; node-2 is silent";
         assert!(failure.to_string().ends_with(reasons), "{failure}");
+
+        let recorder = Recorder::create(&command.history).unwrap();
+        recorder.end(recorder.ask(0, "x", Question::Read), &Told::Value(None), None);
+        recorder.finish().unwrap();
+        for (moves, code) in [(None, None), (Some(1), None), (Some(0), Some(UNKNOWN))] {
+            let findings = judge(&command.history, Model::CasRegister, Limits::default()).unwrap();
+            let (rows, crashes, silent, version_faults) = Default::default();
+            let course = Course { rows, crashes, settled: Some(Duration::ZERO), silent, moves, seconds: 1.0 };
+            let tally = Tally::default();
+            let card =
+                Card { seed: 1, nodes: 4, clients: 1, keys: 1, tally, version_faults, course, findings };
+            assert_eq!(command.conclude(&card).err().map(|failure| failure.code()), code);
+        }
     }
 }
