@@ -46,8 +46,9 @@ pub enum Cause {
 }
 
 /// A message that was not delivered or not answered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
-#[error("{cause}, {}", outcome_text(*outcome))]
+///
+/// `{}` prints cause and outcome, such as `timeout, unknown`. `{:#}` also explains them. The log names actor and message at the level `debug`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct AskError {
     /// Why.
     pub cause: Cause,
@@ -68,6 +69,22 @@ impl AskError {
         Self { cause, outcome: Outcome::Unknown }
     }
 }
+
+impl fmt::Display for AskError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}, {}", self.cause, outcome_text(self.outcome))?;
+        if !f.alternate() {
+            return Ok(());
+        }
+        let consequence = match self.outcome {
+            Outcome::NotExecuted => "had no effect",
+            Outcome::Unknown => "may have taken effect",
+        };
+        write!(f, ": {}; the message {consequence}", self.cause.explanation())
+    }
+}
+
+impl std::error::Error for AskError {}
 
 /// The text of logs and of HTTP bodies.
 #[must_use]
@@ -120,6 +137,37 @@ impl Cause {
     #[must_use]
     pub fn as_str(self) -> &'static str {
         Self::ALL[usize::from(self.code()) - 1].2
+    }
+
+    const fn explanation(self) -> &'static str {
+        match self {
+            Self::Unreachable => {
+                "there is no link to the receiver's node (check its address and this node's log)"
+            }
+            Self::Timeout => "no answer came before the deadline",
+            Self::MailboxFull => "too many messages wait at the receiver (retry later)",
+            Self::LinkFull => "too many bytes wait for the receiver's node (retry later)",
+            Self::NoSuchActor => {
+                "there is no such actor or kind of entities (check the name, or look it up again)"
+            }
+            Self::Stopped => "the receiver has stopped (look it up again)",
+            Self::StaleIncarnation => "the receiver's node has restarted (look the actor up again)",
+            Self::Unsupported => {
+                "the receiver does not know the message (check the interface, or upgrade its node)"
+            }
+            Self::Decode => {
+                "the message, its answer or the entity's stored data does not fit this version's types"
+            }
+            Self::Encode => "a value cannot be encoded, or does not read back",
+            Self::Denied => "no such interface or kind is open to this caller",
+            Self::Panicked => "the handler panicked (see the log of its node)",
+            Self::LinkLost => "the link broke before the answer came",
+            Self::TooLarge => "the message, its answer or what it stores is above a size limit",
+            Self::Cancelled => "the request was dropped without an answer",
+            Self::Unbound => "the reference belongs to no node (call ActorSystem::bind)",
+            Self::Quarantined => "the receiver's node was declared dead (restart it)",
+            Self::Other => "the receiver's node has a later version, and gave an unknown cause",
+        }
     }
 
     pub(crate) const fn code(self) -> u8 {
@@ -184,6 +232,16 @@ impl fmt::Display for Cause {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_alternate_text_explains_an_error() {
+        let error = AskError::unknown(Cause::Timeout);
+        assert_eq!(error.to_string(), "timeout, unknown");
+        assert_eq!(
+            format!("{error:#}"),
+            "timeout, unknown: no answer came before the deadline; the message may have taken effect"
+        );
+    }
 
     #[test]
     fn codes_name_their_cause() {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use serde::de::DeserializeOwned;
-use synod::services::entities::{PlannedMove, ShardPlan};
+use synod::services::entities::{FailedSends, PlannedMove, ShardPlan};
 use synod_gateway::{Shard, Shards};
 use ureq::http::Method;
 
@@ -62,6 +62,20 @@ enum ShardsAction {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Lists the sends and reminders of entities that keep failing. Exits with 1 if a shard does not answer.
+    Sends {
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Drops a send that keeps failing, for good. The entity that sent it is not told.
+    DropSend {
+        /// Its shard, as `synod shards sends` lists it.
+        shard: u32,
+        /// Its number.
+        number: u64,
+        #[command(flatten)]
+        connection: Connection,
+    },
 }
 
 /// What one node has to do.
@@ -82,6 +96,10 @@ impl ShardsCommand {
         let (plan, connection) = match self.action {
             None => return self.list(form),
             Some(ShardsAction::Drain { node, connection }) => return drain(&connection, &node, form),
+            Some(ShardsAction::Sends { connection }) => return failed_sends(&connection, form),
+            Some(ShardsAction::DropSend { shard, number, connection }) => {
+                return drop_send(&connection, shard, number, form);
+            }
             Some(ShardsAction::Undrain { node, connection }) => (change(Method::DELETE, &node), connection),
             Some(ShardsAction::Plan { add, drain, connection }) => (planning(&add, &drain), connection),
         };
@@ -124,6 +142,44 @@ fn drain(connection: &Connection, node: &str, form: Form) -> Result<(), Failure>
         plan = ask(connection, &planning(&[], &[]))?;
     }
     show(&plan, form)
+}
+
+fn failed_sends(connection: &Connection, form: Form) -> Result<(), Failure> {
+    let failed: FailedSends = ask(connection, &Request::read(Path::new("/shards/sends")))?;
+    let mut table = columns(&["to", "cause"], &["shard", "number", "attempts"]);
+    for send in &failed.sends {
+        let numbers = [send.shard.into(), send.number, send.attempts.into()].map(|it: u64| it.to_string());
+        table.row(
+            [send.entity.escape_debug().to_string(), send.cause.clone()].into_iter().chain(numbers).collect(),
+        );
+    }
+    match form {
+        Form::Programs => print_json(&failed)?,
+        Form::People if failed.sends.is_empty() => print("No send is known to fail.\n")?,
+        Form::People => print(table.render())?,
+    }
+    match failed.silent.len() {
+        0 => Ok(()),
+        silent => Err(Failure::new(format!(
+            "{silent} shards did not answer: they have no host, or it runs an earlier release"
+        ))),
+    }
+}
+
+fn drop_send(connection: &Connection, shard: u32, number: u64, form: Form) -> Result<(), Failure> {
+    let path = Path::of_send(shard, number);
+    let answer: serde_json::Value = ask(connection, &Request::change(Method::DELETE, path, Vec::new()))?;
+    match form {
+        Form::Programs => print_json(&answer)?,
+        Form::People if answer["dropped"] == true => {
+            print(format!("Dropped send {number} of shard {shard}.\n"))?
+        }
+        Form::People => {}
+    }
+    if answer["dropped"] == true {
+        return Ok(());
+    }
+    Err(Failure::new(format!("shard {shard} has no undelivered send {number}: see `synod shards sends`")))
 }
 
 fn planning(add: &[String], drain: &[String]) -> Request {

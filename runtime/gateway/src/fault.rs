@@ -101,8 +101,13 @@ pub(crate) enum Fault {
     #[error("there is no store of registers {0:?}")]
     NoStore(String),
     /// The entity did not answer.
-    #[error("the entity did not answer: {0}")]
+    #[error("the entity did not answer: {0:#}")]
     Entity(AskError),
+    /// A send of an entity may not have been dropped.
+    #[error(
+        "cannot drop the send ({0}): it has to be one that fails, and its shard needs a host of version 0.2 or later"
+    )]
+    SendKept(AskError),
     /// The register was not read or changed.
     #[error("{0}")]
     Register(#[from] RegisterError),
@@ -144,7 +149,7 @@ impl Fault {
                 error.outcome
             }
             Self::Register(error) => error.outcome,
-            Self::Entity(error) => error.outcome,
+            Self::Entity(error) | Self::SendKept(error) => error.outcome,
             Self::Unfinished(_) => Outcome::Unknown,
             Self::Malformed(_)
             | Self::NoRoute(_)
@@ -186,6 +191,7 @@ impl ResponseError for Fault {
                 | RegisterCause::Stopped
                 | RegisterCause::Link(_) => StatusCode::SERVICE_UNAVAILABLE,
             },
+            Self::SendKept(_) => StatusCode::SERVICE_UNAVAILABLE,
             Self::Entity(error) => match error.cause {
                 Cause::Unsupported => StatusCode::NOT_FOUND,
                 Cause::Denied => StatusCode::FORBIDDEN,
@@ -261,6 +267,7 @@ impl ResponseError for Fault {
             | Self::NoStore(_)
             | Self::Register(_)
             | Self::Entity(_)
+            | Self::SendKept(_)
             | Self::Group(_)
             | Self::Departure(_)
             | Self::Placement(_)

@@ -38,6 +38,7 @@ mod registers;
 mod rights;
 mod roster;
 mod routes;
+mod sends;
 mod server;
 mod service;
 mod shards;

@@ -12,7 +12,8 @@ use crate::gate::Gate;
 use crate::key::KEYS;
 use crate::registers::{REGISTER, REGISTERS, STORE};
 use crate::{
-    backup, entities, group, health, kv, leader, lease, members, nodes, registers, shards, snapshot, txn,
+    backup, entities, group, health, kv, leader, lease, members, nodes, registers, sends, shards, snapshot,
+    txn,
 };
 
 /// The methods of RFC 9110 and RFC 5789, which every server knows, whether it has a use for them or not.
@@ -51,6 +52,8 @@ pub(crate) fn configure(app: &mut ServiceConfig, gate: Data<Gate>) {
         .service(others(web::resource("/nodes").route(read(nodes::list)), "GET, HEAD, OPTIONS"))
         .service(others(web::resource("/shards").route(read(shards::list)), "GET, HEAD, OPTIONS"))
         .service(others(web::resource("/shards/plan").route(read(shards::plan)), "GET, HEAD, OPTIONS"))
+        .service(others(web::resource("/shards/sends").route(read(sends::list)), "GET, HEAD, OPTIONS"))
+        .service(others(web::resource(sends::SEND).delete(sends::delete), "DELETE, OPTIONS"))
         .service(others(drained, "PUT, DELETE, OPTIONS"))
         .service(others(web::resource("/nodes/{node}").delete(nodes::remove), "DELETE, OPTIONS"))
         .service(others(leaving, "PUT, DELETE, OPTIONS"))

@@ -419,6 +419,15 @@ async fn entities_are_reached_in_json_where_their_kind_is_open() {
         assert_eq!(answer.status(), status, "{path}: {text}");
         assert!(text.contains(expected), "{path}: {text}");
     }
+    for (method, path, status, expected) in [
+        ("GET", "/shards/sends", 200, r#""sends":[]"#),
+        ("DELETE", "/shards/sends/0/1", 200, r#""dropped":false"#),
+        ("DELETE", "/shards/sends/0/x", 400, "SHARD/NUMBER"),
+    ] {
+        let mut answer = served.ask(method, path, None, "").await;
+        let text = answer.body_mut().read_to_string().unwrap();
+        assert!(answer.status() == status && text.contains(expected), "{path}: {text}");
+    }
     let keyed = served.ask("POST", "/entities/open/keyed/test.Add", Some("k"), r#"{"amount":1}"#).await;
     assert_eq!(keyed.status(), 400);
     let shards = served.ask("GET", "/shards", None, "").await.body_mut().read_to_string().unwrap();

@@ -69,10 +69,13 @@ impl<M: RemoteMessage> Ask<M> {
         outgoing: Outgoing<M>,
         task: &mut Context<'_>,
     ) -> Poll<Result<M::Result, AskError>> {
-        let core = to.core()?;
+        let failed = |error| logged::<M>(&to, error);
+        let core = to.core().map_err(failed)?;
         let limit = self.deadline.unwrap_or(core.settings.limits.ask_timeout);
-        let Some(local) = to.local(outgoing.key)? else {
-            self.stage = Stage::Elsewhere(Box::pin(async move { outgoing.ask(&to, limit).await }));
+        let Some(local) = to.local(outgoing.key).map_err(failed)? else {
+            self.stage = Stage::Elsewhere(Box::pin(async move {
+                outgoing.ask(&to, limit).await.map_err(|error| logged::<M>(&to, error))
+            }));
             return self.go_on(task);
         };
         let item = outgoing.item(local.interface);
@@ -86,7 +89,7 @@ impl<M: RemoteMessage> Ask<M> {
                 self.stage = Stage::Elsewhere(Box::pin(ask_patiently::<M>(to, item, limit)));
                 self.go_on(task)
             }
-            Err((_, cause)) => Poll::Ready(Err(AskError::not_executed(cause))),
+            Err((_, cause)) => Poll::Ready(Err(failed(AskError::not_executed(cause)))),
         }
     }
 
@@ -151,7 +154,7 @@ impl<M: RemoteMessage> Future for Waiting<M> {
             }
         };
         *ask = None;
-        Poll::Ready(answered)
+        Poll::Ready(answered.map_err(|error| logged::<M>(to, error)))
     }
 }
 
@@ -174,9 +177,21 @@ async fn ask_patiently<M: RemoteMessage>(
     let (core, local) = (to.core()?, to.settled().ok_or(AskError::not_executed(Cause::NoSuchActor))?);
     let entering = local.feed.push_ask_patiently(item, core.deadline(limit));
     let entered = match timeout(limit, entering).await {
-        Ok(entered) => entered.map_err(|(_, cause)| AskError::not_executed(cause))?,
-        Err(_) => return Err(AskError::not_executed(Cause::MailboxFull)),
+        Ok(entered) => entered.map_err(|(_, cause)| cause),
+        Err(_) => Err(Cause::MailboxFull),
     };
+    let entered = entered.map_err(|cause| logged::<M>(&to, AskError::not_executed(cause)))?;
     core.expect(&local.feed, &entered);
     Waiting::<M>::new(to, entered.ask).await
+}
+
+/// Logs the actor and the message, for which the error has no room.
+#[cold]
+fn logged<M: RemoteMessage>(to: &Destination, error: AskError) -> AskError {
+    log_failure(to, M::ID, error);
+    error
+}
+
+fn log_failure(to: &Destination, id: &str, error: AskError) {
+    tracing::debug!(actor = %to, id, error = format_args!("{error:#}"), "an ask has failed");
 }

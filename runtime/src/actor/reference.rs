@@ -149,11 +149,7 @@ impl<I> Hash for ActorRef<I> {
 
 impl<I: Interface> fmt::Debug for ActorRef<I> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Some(entity) = self.destination.entity() {
-            return write!(f, "{}@{}", I::NAME, entity.name);
-        }
-        let (node, incarnation, actor) = self.destination.names();
-        write!(f, "{}@{node}/{incarnation}/{}.{}", I::NAME, actor >> 32, actor as u32)
+        write!(f, "{}@{}", I::NAME, self.destination)
     }
 }
 

@@ -68,6 +68,16 @@ enum Found {
     There(Mutex<Option<Linked>>),
 }
 
+impl std::fmt::Display for Destination {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if let Some(entity) = self.entity() {
+            return f.write_str(&entity.name);
+        }
+        let (node, incarnation, actor) = self.names();
+        write!(f, "{node}/{incarnation}/{}.{}", actor >> 32, actor as u32)
+    }
+}
+
 impl Destination {
     pub(crate) fn new(target: Target, core: Option<Arc<Core>>) -> Self {
         let found = match &core {

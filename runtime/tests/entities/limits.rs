@@ -170,3 +170,25 @@ fn a_full_outbox_refuses_only_messages_that_send() {
         assert_eq!((sent, ask(&world, "one", Do::Events(1)).await), (68, Ok(1)));
     });
 }
+
+#[test]
+fn an_operator_sees_a_send_that_keeps_failing_and_drops_it_for_good() {
+    run(8 << 20, |world| async move {
+        for _ in 0..2 {
+            ask(&world, "one", Do::SendAstray(1)).await.unwrap();
+        }
+        sleep(Duration::from_secs(2)).await;
+        let failed = world.entities().failed_sends().await;
+        let [first, second] = &failed.sends[..] else { panic!("{failed:?}") };
+        assert_eq!((&*first.entity, &*first.cause, failed.silent.len()), ("stroe/one", "no_such_actor", 0));
+        for is_there in [true, false] {
+            assert_eq!(world.entities().drop_send(first.shard, first.number, PATIENCE).await, Ok(is_there));
+        }
+        assert_eq!(world.entities().drop_send(u32::MAX, 1, PATIENCE).await, Ok(false));
+        world.restart(None).await;
+        ask(&world, "one", Do::Events(1)).await.unwrap();
+        sleep(Duration::from_secs(2)).await;
+        let left = world.entities().failed_sends().await.sends;
+        assert_eq!(left.iter().map(|send| send.number).collect::<Vec<_>>(), [second.number]);
+    });
+}

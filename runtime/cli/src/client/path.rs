@@ -51,6 +51,11 @@ impl Path {
         Self { text: format!("/nodes/{}", utf8_percent_encode(name, QUERY)), queried: false }
     }
 
+    /// The path of a send that fails.
+    pub(crate) fn of_send(shard: u32, number: u64) -> Self {
+        Self { text: format!("/shards/sends/{shard}/{number}"), queried: false }
+    }
+
     /// The path that says whether a node is drained of shards.
     pub(crate) fn of_drained(name: &str) -> Self {
         Self { text: format!("/shards/drained/{}", utf8_percent_encode(name, QUERY)), queried: false }

@@ -88,7 +88,7 @@ impl Compass {
 }
 
 impl RegionRef {
-    async fn on(system: &ActorSystem, node: &str, shard: u32) -> Option<Self> {
+    pub(super) async fn on(system: &ActorSystem, node: &str, shard: u32) -> Option<Self> {
         let name = name_on(node, shard);
         if system.role() == Role::Client {
             timeout(PATIENCE, system.lookup_on(node, &name)).await.ok()?.map(Self::Client)

@@ -46,6 +46,11 @@ impl Courier {
         self.last
     }
 
+    /// The lanes to the shards of the receivers.
+    pub(super) fn lanes(&self) -> impl Iterator<Item = &Lane> {
+        self.lanes.values().map(|lane| &**lane)
+    }
+
     /// Takes a message.
     pub(super) fn take(&mut self, number: u64, posted: Posted) -> Answer {
         self.last = number;

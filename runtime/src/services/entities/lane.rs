@@ -15,7 +15,7 @@ use crate::actor::{ActorSystem, EntityLetter};
 use crate::error::{AskError, Cause};
 use crate::services::entities::compass::Compass;
 use crate::services::entities::parcel::{Answered, Marks, call_bytes, put_call, take_answer};
-use crate::services::entities::words::{Deliver, Delivered, Resting};
+use crate::services::entities::words::{Deliver, Delivered, FailedSend, Resting};
 
 /// Maximum number of letters that wait, and of their bytes.
 const WAITING_MAX: (usize, usize) = (4_096, 32 << 20);
@@ -52,8 +52,7 @@ struct State {
     waiting: VecDeque<Queued>,
     /// How many of them have a sender who waits for the answer.
     asks: usize,
-    /// Letters that could not be handled, and when they are sent again.
-    resting: Vec<(Instant, Queued)>,
+    resting: Vec<RestingLetter>,
     bytes: usize,
     /// The number of the last letter.
     last: u64,
@@ -71,6 +70,13 @@ struct Queued {
     is_doubtful: bool,
     /// How often it could not be handled.
     failures: u32,
+}
+
+/// A letter that has to arrive and could not be handled.
+struct RestingLetter {
+    until: Instant,
+    cause: Cause,
+    queued: Queued,
 }
 
 /// Letters that are sent together.
@@ -137,6 +143,25 @@ impl Lane {
         self.more.notify_one();
     }
 
+    /// The first letters that rest, as sends of a shard.
+    pub(super) fn failed(&self, shard: u32, most: usize) -> Vec<FailedSend> {
+        let describe = |RestingLetter { cause, queued, .. }: &RestingLetter| FailedSend {
+            shard,
+            number: queued.number,
+            entity: queued.letter.entity.to_string(),
+            cause: cause.to_string(),
+            attempts: queued.failures,
+        };
+        self.state.lock().resting.iter().take(most).map(describe).collect()
+    }
+
+    /// Takes a letter out if it rests.
+    pub(super) fn take_resting(&self, number: u64) -> Option<EntityLetter> {
+        let resting = &mut self.state.lock().resting;
+        let at = resting.iter().position(|it| it.queued.number == number)?;
+        Some(resting.remove(at).queued.letter)
+    }
+
     /// Sends what comes, until nothing has come for a while.
     pub(super) async fn run(&self, system: &ActorSystem, sender: u64, mut compass: Compass) {
         loop {
@@ -178,8 +203,8 @@ impl Lane {
     fn next(&self) -> (Bundle, Vec<Queued>) {
         let (mut letters, mut late, mut bytes, now) = (Vec::<Queued>::new(), Vec::new(), 0, Instant::now());
         let mut state = self.state.lock();
-        while let Some(at) = state.resting.iter().rposition(|(until, _)| *until <= now) {
-            let (_, rested) = state.resting.remove(at);
+        while let Some(at) = state.resting.iter().rposition(|it| it.until <= now) {
+            let rested = state.resting.remove(at).queued;
             state.enter(rested, VecDeque::push_front);
         }
         while let Some(next) = state.waiting.front() {
@@ -200,7 +225,7 @@ impl Lane {
         let mut resting = None;
         let first = if self.keeps {
             // Letters that have rested may stand behind later ones.
-            let others = state.waiting.iter().chain(state.resting.iter().map(|(_, resting)| resting));
+            let others = state.waiting.iter().chain(state.resting.iter().map(|it| &it.queued));
             let unanswered = letters.iter().chain(others);
             resting = resting_among(unanswered.clone());
             unanswered.map(|queued| queued.number).min()
@@ -311,12 +336,12 @@ impl Lane {
         if queued.failures.is_power_of_two() {
             tracing::error!(
                 %node, entity, %error, attempts = queued.failures,
-                "an entity cannot handle a send or reminder, which is repeated every 5 s: run a version that handles it"
+                "an entity cannot handle a send or reminder, which is repeated every 5 s: run a version that handles it, or drop it (`synod shards sends`)"
             );
         }
         let mut state = self.state.lock();
         if !state.is_closed {
-            state.resting.push((Instant::now() + REST, queued));
+            state.resting.push(RestingLetter { until: Instant::now() + REST, cause: error.cause, queued });
         }
     }
 }

@@ -157,6 +157,11 @@ impl Outbox {
         self.sent.range(after + 1..).map(|(number, posted)| (*number, posted))
     }
 
+    /// Whether a message was sent and not answered.
+    pub(super) fn contains(&self, number: u64) -> bool {
+        self.sent.contains_key(&number)
+    }
+
     /// How many messages were sent and not answered.
     pub(super) fn len(&self) -> usize {
         self.sent.len()

@@ -15,7 +15,7 @@ use crate::services::entities::node::Entities;
 use crate::services::entities::words::ShardStatus;
 
 /// How many shards are asked at a time.
-const AT_ONCE: usize = 64;
+pub(super) const AT_ONCE: usize = 64;
 
 impl Entities {
     /// How each shard stands on the node that hosts it. A shard without a host is told as one of the nodes that keep it sees it.
@@ -56,7 +56,7 @@ impl Entities {
         answer.unwrap_or(Err(AskError::unknown(Cause::Cancelled)))
     }
 
-    async fn shard(&self, shard: u32) -> ShardStatus {
+    pub(super) async fn shard(&self, shard: u32) -> ShardStatus {
         let nodes = self.places().nodes(shard);
         let mut seen = ShardStatus { shard, nodes: nodes.clone(), ..ShardStatus::default() };
         for node in nodes {

@@ -84,6 +84,47 @@ pub struct ShardStatus {
     pub moves: u64,
 }
 
+/// Asks the host of a shard for the sends that fail. `None` if the node is not the host.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<Vec<FailedSend>>")]
+#[wire(id = "synod.entities.FailedSends")]
+pub(super) struct AskFailedSends;
+
+/// A `send` or reminder that its receiver could not handle, and that is repeated.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+#[non_exhaustive]
+pub struct FailedSend {
+    /// The shard of the entity that sent it.
+    pub shard: u32,
+    /// Its number in that shard.
+    pub number: u64,
+    /// The receiver, as `kind/id`.
+    pub entity: String,
+    /// Why the last attempt failed, such as `panicked`.
+    pub cause: String,
+    /// How often it has failed since the shard's host began.
+    pub attempts: u32,
+}
+
+/// Asks the host of a shard to give up a send that fails.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "SendState")]
+#[wire(id = "synod.entities.DropSend")]
+pub(super) struct DropSend {
+    pub(super) number: u64,
+}
+
+/// How that send stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub(super) enum SendState {
+    /// The shard's log does not have it as undelivered.
+    Absent,
+    /// This request has dropped it, and the log does not say so yet.
+    Dropping,
+    /// Ask again: it is on its way, or the node is not the host.
+    Undecided,
+}
+
 /// Asks where the shards are.
 #[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "Directions")]
@@ -117,7 +158,7 @@ interface!(
 interface!(
     // Consensus may let a node host entities that this one took for dead.
     #[in_quarantine]
-    pub(super) ShardApi = "synod.entities" { Deliver, AskStatus }
+    pub(super) ShardApi = "synod.entities" { Deliver, AskStatus, AskFailedSends, DropSend }
 );
 
 /// The name of the actor that answers for a shard on a node.
