@@ -41,6 +41,8 @@ pub(crate) struct Admission {
     version: u64,
     /// Whether the node is entering a cluster or has entered one. Other nodes take no identity, and never stop.
     has_entered: bool,
+    /// Whether the replica of the first map has got entries since the start.
+    is_filled: bool,
     /// The other founders, if this node is one.
     founders: Option<BTreeSet<PeerName>>,
     pub(crate) members: BTreeSet<PeerName>,
@@ -60,6 +62,7 @@ impl Admission {
             origin,
             version: 0,
             has_entered: false,
+            is_filled: false,
             founders: None,
             members: BTreeSet::new(),
             is_only_voter: false,
@@ -92,12 +95,15 @@ impl Admission {
 
     pub(crate) fn identify(&mut self, identity: ClusterIdentity) {
         self.origin.identity = Some(identity);
+        self.origin.has_entries |= self.is_filled;
         self.version += 1;
     }
 
-    /// The node's replica of the first map has entries now.
+    /// The node's replica of the first map has entries now. A restored node counts as empty until it has an identity, because only its backup
+    /// tells it from the old cluster until then.
     pub(crate) fn fill(&mut self) {
-        self.origin.has_entries = true;
+        self.is_filled = true;
+        self.origin.has_entries |= self.origin.backup == 0 || self.origin.identity.is_some();
         self.version += 1;
     }
 

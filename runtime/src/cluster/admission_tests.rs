@@ -143,6 +143,15 @@ fn empty_founders_talk_only_while_all_are_linked_and_know_of_no_cluster() {
 }
 
 #[test]
+fn a_restored_node_refuses_the_old_cluster_between_its_first_entry_and_its_identity() {
+    let (mut new, mut old) = (restored("a", "a b c", 7), joined("d", founding(1), "a b c d"));
+    new.fill();
+    assert!(!meet(&mut new, &mut old));
+    new.identify(ClusterIdentity { backup: 7, ..founding(2) });
+    assert!(new.origin.has_entries && !meet(&mut new, &mut old));
+}
+
+#[test]
 fn a_greeting_that_was_overtaken_changes_nothing() {
     let [mut a, mut b] = ["a", "b"].map(|own| empty(own, "a b"));
     let earlier = b.greeting(&a.name);

@@ -36,6 +36,8 @@ pub(crate) enum Arrival<P: Protocol> {
     Command { machine: MachineId, command: P::Command, answer: Answer<P> },
     /// A machine is to be hosted.
     Create(Box<Creation<P>>),
+    /// A machine is to begin again with other settings.
+    Reconfigure { machine: MachineId, config: Box<P::Config> },
     /// A machine is to be hosted no longer.
     Remove { machine: MachineId, done: oneshot::Sender<bool> },
     /// Somebody wants to hear a machine's events.

@@ -156,6 +156,11 @@ impl<P: Protocol> DriverHandle<P> {
         machine
     }
 
+    /// Begins a machine again with other settings, unless it has written something. The disk must have had nothing of it at its creation.
+    pub(crate) fn reconfigure(&self, machine: MachineId, config: P::Config) {
+        self.inner.feed.push(Arrival::Reconfigure { machine, config: Box::new(config) });
+    }
+
     /// Gives a machine a command whose reply nobody wants to hear. For commands of which there are few.
     pub(crate) fn tell(&self, machine: MachineId, command: P::Command) {
         let (sender, _) = oneshot::channel();

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use synod_protocols::interpreter::Interpreter;
 use synod_protocols::log::SnapshotMeta;
 use synod_protocols::prng::Prng;
 use synod_protocols::{Input, Protocol, Recovered, Timestamp};
@@ -81,6 +82,22 @@ impl<P: Protocol> Driver<P> {
         let Coming { name, config, recovered, host, done } = coming;
         self.revive(machine, name, config, recovered, host);
         self.newcomers.push_back(done);
+        self.tell_surroundings(now, machine);
+    }
+
+    /// Begins an empty machine again with other settings. One that has written something has made promises, and stays as it is.
+    pub(crate) fn reconfigure(&mut self, now: Timestamp, machine: MachineId, config: P::Config) {
+        let Some(hosted) = self.machines.get_mut(&machine).filter(|hosted| hosted.is_untouched()) else {
+            return;
+        };
+        let value = P::restore(config, Prng::fork(self.seed, machine.0).next_u64(), Recovered::default());
+        self.deadlines.set(machine, value.next_deadline());
+        hosted.core = Interpreter::new(value);
+        self.tell_surroundings(now, machine);
+    }
+
+    /// Tells a new machine of a full disk and of the links that are up.
+    fn tell_surroundings(&mut self, now: Timestamp, machine: MachineId) {
         if !self.room.is_available() {
             self.step(now, machine, Input::Space { available: false });
         }

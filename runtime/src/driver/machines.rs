@@ -61,6 +61,11 @@ impl<P: Protocol> Hosted<P> {
         self.transfers.get_or_insert_default()
     }
 
+    /// Whether the machine has neither written nor begun to receive a snapshot since it was hosted.
+    pub(crate) fn is_untouched(&self) -> bool {
+        self.core.last_write() == WriteId::ZERO && self.transfers.is_none() && !self.core.has_failed()
+    }
+
     /// Lets go of the machine and of its application.
     pub(crate) fn end(self: Box<Self>) {
         let name = Arc::clone(&self.name);

@@ -118,6 +118,7 @@ impl<P: Protocol> Driver<P> {
             }
             Arrival::Command { machine, command, answer } => self.command(now, machine, command, answer),
             Arrival::Create(creation) => self.create(now, *creation),
+            Arrival::Reconfigure { machine, config } => self.reconfigure(now, machine, *config),
             Arrival::Thawed { machine, result } => self.thawed(now, machine, result),
             Arrival::Remove { machine, done } => self.dismiss(machine, done),
             Arrival::Observe { machine, observer } => {

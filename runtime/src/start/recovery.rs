@@ -10,11 +10,11 @@ use crate::address::node_id;
 use crate::cluster::ClusterIdentity;
 use crate::env::Clock;
 use crate::node::NodeConfig;
-use crate::services::members::{check_owner, read_identity, write_identity};
+use crate::services::members::{read_identity, write_identity};
 use crate::services::offline::{self, OfflineFault, Remains};
 use crate::start::production::{SystemClock, entropy};
 use crate::start::resting::{RestingFault, refused};
-use crate::storage::{Keys, KeysOptions, OpenKeys, RealDisk, Store, ThreadWorker};
+use crate::storage::{Keys, KeysOptions, OpenKeys, RealDisk, ThreadWorker};
 use crate::telemetry::Metrics;
 
 impl NodeConfig {
@@ -24,7 +24,7 @@ impl NodeConfig {
     /// # Errors
     /// [`RestingFault`]; the node's data is as it was.
     pub async fn remains(&self, lost: &BTreeSet<PeerName>) -> Result<Remains, RestingFault> {
-        let store = self.own_store().await?;
+        let store = self.resting_store().await?;
         let told = self.peers.keys().chain(&self.founders.voters).chain(&self.founders.witnesses).cloned();
         let lost = (!lost.is_empty()).then(|| lost.iter().map(node_id).collect());
         let remains = offline::survey(&store, &self.node, told, lost).await;
@@ -39,7 +39,7 @@ impl NodeConfig {
     /// # Errors
     /// [`RestingFault`]; call it again to go on.
     pub async fn recover(&self, remains: &Remains) -> Result<(), RestingFault> {
-        let store = self.own_store().await?;
+        let store = self.resting_store().await?;
         let recovered = async {
             let unusable = || refused("use", &self.directory);
             let disk = RealDisk::new(&self.directory).map_err(unusable())?;
@@ -65,7 +65,7 @@ impl NodeConfig {
     /// [`RestingFault`]; call it again to go on.
     pub async fn recover_registers(&self, name: &str) -> Result<(), RestingFault> {
         // The open log holds the lock of the directory.
-        let store = self.own_store().await?;
+        let store = self.resting_store().await?;
         let recovered = async {
             let keys = self.resting_keys()?;
             let recovered = offline::recover_registers(&keys, name, node_id(&self.node)).await;
@@ -76,15 +76,6 @@ impl NodeConfig {
         };
         let recovered = recovered.await;
         recovered.and(store.close().await.map_err(|fault| self.state(fault.into())))
-    }
-
-    /// The log and snapshots of this node, unless the directory is another node's.
-    async fn own_store(&self) -> Result<Store, RestingFault> {
-        if self.directory.is_dir() {
-            let owned = RealDisk::new(&self.directory).and_then(|disk| check_owner(&disk, &self.node));
-            owned.map_err(refused("recover", &self.directory))?;
-        }
-        self.resting_store().await
     }
 
     /// The keyed store of this node, whose directory the caller has locked. Damage is treated as at a start.

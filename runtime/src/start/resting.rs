@@ -17,7 +17,7 @@ use crate::node::{KV, NodeConfig};
 use crate::services::StateMachine;
 use crate::services::groups::Listed;
 use crate::services::kv::{Answer, Map, Query};
-use crate::services::members::remembered_members;
+use crate::services::members::{belongs_to, check_owner, remembered_members};
 use crate::services::offline::{self, AtRest, OfflineFault, query_at_rest, state_at_rest};
 use crate::services::replicated::member_names;
 use crate::start::production::entropy;
@@ -118,8 +118,15 @@ impl NodeConfig {
         let at_rest = state_at_rest(&store, service, initial, Default::default()).await;
         let written = at_rest.map_err(|source| self.state(source)).and_then(|at_rest| {
             let may_lack_the_end = at_rest.may_lack_the_end(&store, node_id(&self.node));
-            let AtRest { machine, meta, state } = at_rest;
             let names = self.known_names()?;
+            // Directories of earlier versions lack their node's name.
+            if let Some(owner) = at_rest.owner(&store).filter(|owner| *owner != node_id(&self.node)) {
+                let owner = names.get(&owner).map_or_else(|| owner.to_string(), PeerName::to_string);
+                return Err(refused("use", &self.directory)(io::Error::other(belongs_to(
+                    &owner, &self.node,
+                ))));
+            }
+            let AtRest { machine, meta, state } = at_rest;
             let header = BackupHeader {
                 cluster: self.cluster.clone(),
                 service: service.to_owned(),
@@ -204,12 +211,14 @@ impl NodeConfig {
         Ok(told.chain(remembered_members(&disk)).map(|name| (node_id(&name), name)).collect())
     }
 
-    /// What the node has in its directory, as long as it does not run.
+    /// What the node has in its directory, as long as it does not run. Refuses the directory of another node.
     pub(super) async fn resting_store(&self) -> Result<Store, RestingFault> {
         let directory = &self.directory;
         if !directory.join(LOG).is_dir() {
             return Err(RestingFault::Absent { directory: directory.clone() });
         }
+        let owned = RealDisk::new(directory).and_then(|disk| check_owner(&disk, &self.node));
+        owned.map_err(refused("use", directory))?;
         open(directory).await
     }
 

@@ -4,10 +4,12 @@ use std::fmt::{Debug, Write};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use synod::Node;
 use synod::env::{Clock, Env};
 use synod::node::StartError;
 use synod::protocols::Timestamp;
+use synod::services::members::{Cluster, MemberState};
 use synod::sim::simulate;
 use synod::transport::PeerName;
 use tokio::time::sleep;
@@ -16,6 +18,7 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Dispatch, Event, Level, Metadata, Subscriber};
 
 use crate::ground::{PORT, builder, start};
+use crate::nodes::cluster::{bare, sees};
 
 /// What nodes log at the default level: a line for each event, with its fields.
 #[derive(Clone, Default)]
@@ -85,6 +88,35 @@ fn a_peer_out_of_reach_is_named_once_with_its_address_and_cause_and_again_when_i
     assert_eq!(missed.len(), 1, "{missed:#?}");
     let reached = log.lines(&["INFO", "reached the peer", "node=a", "peer=b", &address]);
     assert_eq!(reached.len(), 1, "{reached:#?}");
+}
+
+#[test]
+fn a_wrong_name_among_the_members_causes_a_warning_and_a_drained_founder_does_not() {
+    let log = Log::default();
+    let run = || {
+        simulate(1, &["a", "b", "c"], |simulation| async move {
+            let names = simulation.names();
+            let found = async |name: &PeerName| {
+                let others = names.iter().filter(|other| *other != name);
+                let builder = bare(name, simulation.boot(name));
+                let node =
+                    builder.join(others.map(|it| simulation.endpoint(it, PORT))).start().await.unwrap();
+                Cluster::found(&node, ["a", "b", "c"]).await.unwrap()
+            };
+            let clusters = join_all(names.iter().map(found)).await;
+            sees(&clusters[0], names, MemberState::Up).await;
+            clusters[0].drain("c").await.unwrap();
+            clusters[2].left().await;
+            names.iter().for_each(|name| assert!(simulation.kill(name)));
+            let clusters = join_all(names[..2].iter().map(found)).await;
+            clusters[0].node().unwrap().kv("stock", ["a", "typo"]).await.unwrap();
+            sleep(Duration::from_secs(6)).await;
+        })
+    };
+    let (dispatch, _second) = (Dispatch::new(log.clone()), Dispatch::new(log.clone()));
+    tracing::dispatcher::with_default(&dispatch, run);
+    let warnings = log.lines(&["check their names"]);
+    assert!(warnings.len() == 1 && warnings[0].contains("typo"), "{warnings:#?}");
 }
 
 #[test]

@@ -81,6 +81,28 @@ fn a_drain_is_refused_while_the_others_need_a_dead_voter_and_can_be_called_off()
     });
 }
 
+#[test]
+fn a_store_of_registers_goes_on_without_a_dead_member_and_keeps_its_other_ones() {
+    simulate(4, &["a", "b", "c", "d", "e"], |simulation| async move {
+        let (members, names, mut stores) = (start(&simulation, 3, 5).await, simulation.names(), Vec::new());
+        for (node, _) in &members {
+            stores.push(node.registers("seats", ["a", "b", "c"]).await.unwrap());
+        }
+        stores[4].put("k", "v").await.unwrap();
+        // e is idle, and does not learn of this.
+        stores[0].set_members(["a", "c", "d"]).await.unwrap();
+        assert!(simulation.kill(&names[2]));
+        sees(&members[0].1, &names[2..3], MemberState::Down).await;
+        members[0].1.remove("c").await.unwrap();
+        sleep(Duration::from_secs(10)).await;
+        for store in [&stores[0], &stores[4]] {
+            let status = store.status().await.unwrap();
+            assert!(status.members == ["a", "d"] && !status.is_changing, "{status:?}");
+            assert_eq!(store.get("k").await.unwrap().value, Some("v".into()));
+        }
+    });
+}
+
 struct Ahead(Arc<dyn Clock>);
 
 impl Clock for Ahead {

@@ -196,7 +196,8 @@ impl Plan<'_> {
         }
         steps.push(format!("Start {node}."));
         steps.push(format!(
-            "On every other node, empty the data directory. In its file, remove [members] and [peers], and set join = \"{endpoint}\". Start it."
+            "On each lost node, empty the data directory. In its file, remove [members] and [peers], and set join = \"{endpoint}\". Start it. \
+             Nodes without a vote keep their directories."
         ));
         steps.push("Give each new voter its vote: synod member add NODE".to_owned());
         let groups = self

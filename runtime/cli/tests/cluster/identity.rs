@@ -72,6 +72,8 @@ fn swapped_directories_are_refused_with_both_names_also_those_of_earlier_version
         cluster.begin(0);
         let log = cluster.failure(0);
         assert!(log.contains("it belongs to node-2, and this node is node-1"), "{log}");
+        let (done, said) = cluster.run("backup kv.backup --config node-1.toml");
+        assert!(!done && said.contains("it belongs to node-2, and this node is node-1"), "{said}");
         // Earlier versions wrote neither file.
         fs::remove_file(root.join("node-1").join(label)).unwrap();
     }

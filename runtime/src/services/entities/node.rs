@@ -17,6 +17,7 @@ use crate::services::entities::compass::Compass;
 use crate::services::entities::controller::control;
 use crate::services::entities::entity::checked_name;
 use crate::services::entities::error::PlacementError;
+use crate::services::entities::host_probe::probe_hosts;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::lane::Lane;
 use crate::services::entities::options::EntityOptions;
@@ -176,7 +177,8 @@ impl Node {
         places: Arc<Places>,
         task: impl Future<Output = ()> + Send + 'static,
     ) -> Result<(), ServiceError> {
-        let (system, (task, following)) = (self.system(), abortable(task));
+        let (system, (task, following)) =
+            (self.system(), abortable(join(task, probe_hosts(self, places.clone()))));
         let lanes = (0..places.shards).map(|_| Lane::default()).collect();
         let seed = system.env().seed ^ self.id().0;
         let entities = Arc::new(Entities { system: system.clone(), lanes, places, seed, following });
@@ -184,7 +186,7 @@ impl Node {
         if system.core.post_office.set(postman).is_err() {
             return Err(ServiceError::Settings(TWICE.to_owned()));
         }
-        system.core.run(0, async move { task.await.unwrap_or_default() });
+        system.core.run(0, async move { task.await.map(drop).unwrap_or_default() });
         self.add_service(entities);
         Ok(())
     }

@@ -15,7 +15,8 @@ use crate::services::kv::{Call, Consistency, Expect, Put, PutOutcome, Read};
 use crate::services::members::{Cluster, MemberState};
 use crate::wire::{Form, decode, encode};
 
-const KEY: &str = "synod/entities/placement";
+/// The row of the first map.
+pub(crate) const PLACEMENT_KEY: &str = "synod/entities/placement";
 
 /// The placement as this node has last seen it.
 pub(super) struct Places {
@@ -78,7 +79,7 @@ impl Places {
             if index != LogIndex::ZERO && after == *before {
                 return Ok(before);
             }
-            let put = Put { expect: found, ..Put::new(KEY, packed(&after)) };
+            let put = Put { expect: found, ..Put::new(PLACEMENT_KEY, packed(&after)) };
             let outcome = self.cluster()?.map().put(put, Call::default()).await?;
             if matches!(outcome, PutOutcome::Created { .. } | PutOutcome::Replaced { .. }) {
                 return self.read().await;
@@ -98,7 +99,8 @@ impl Places {
 
     /// Reads the row; gives what a write has to expect.
     async fn fetch(&self) -> Result<Expect, PlacementError> {
-        let Read { value, index } = self.cluster()?.map().get(KEY, Consistency::Linearizable).await?;
+        let Read { value, index } =
+            self.cluster()?.map().get(PLACEMENT_KEY, Consistency::Linearizable).await?;
         let Some(row) = value else { return Ok(Expect::Absent) };
         // A row from before a restore is about the disks of another cluster.
         if !Restoration::parts(row.index, index) {

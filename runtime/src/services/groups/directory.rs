@@ -27,7 +27,7 @@ const LISTED: &str = "synod/groups/listed/";
 const ENDED: &str = "synod/groups/ended/";
 const LOGS: &str = "synod/groups/logs/";
 /// The groups that have had a leader. Clients that list keys do not see these rows.
-const FOUNDED: &str = "synod/names/founded/";
+pub(crate) const FOUNDED: &str = "synod/names/founded/";
 const ROW_LIMIT: usize = 1 << 20;
 const PAGE: usize = 1000;
 

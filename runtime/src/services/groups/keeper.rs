@@ -13,6 +13,7 @@ use synod_protocols::raft::Config;
 use synod_transport::PeerName;
 use tokio::time::sleep;
 
+use crate::address::node_id;
 use crate::node::Group;
 use crate::node::Node;
 use crate::node::ServiceError;
@@ -62,6 +63,7 @@ impl Keeper {
     /// Waits for a reason to look. What is not `done` is one after a while: room may come, of which no change tells.
     async fn wait(&self, mut changes: Option<WatchStream>, done: bool) {
         loop {
+            self.running.meet(self.candidates.names().iter().map(node_id).collect());
             let hears = changes.is_some();
             let change = async {
                 match &mut changes {

@@ -11,6 +11,7 @@ mod keeper;
 mod running;
 
 pub use crate::services::kv::GROUP_KEYS;
+pub(crate) use directory::FOUNDED;
 pub use directory::Listed;
 pub use error::GroupError;
 pub use handle::Groups;

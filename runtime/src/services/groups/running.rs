@@ -1,9 +1,11 @@
 //! The groups that this node runs, for those who ask it for one and for the keeper that begins and ends them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
+use synod_protocols::NodeId;
 use synod_transport::PeerName;
 use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
@@ -20,6 +22,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 pub(super) struct Running {
     groups: watch::Sender<BTreeMap<String, Begun>>,
     asked: Notify,
+    /// The nodes that all of them were told of last.
+    candidates: Mutex<BTreeSet<NodeId>>,
 }
 
 /// A group that this node was to begin.
@@ -65,6 +69,15 @@ impl Running {
     pub(super) fn insert(&self, group: &Listed, own: &PeerName, kv: Option<Kv>) {
         let begun = Begun { service: group.service(), kv, is_founder: group.founders.voters.contains(own) };
         self.groups.send_modify(|groups| drop(groups.insert(group.name.clone(), begun)));
+        self.candidates.lock().clear();
+    }
+
+    /// Tells the groups whom to ask for their leaders. Their votes may move to nodes that have joined since they began here.
+    pub(super) fn meet(&self, candidates: BTreeSet<NodeId>) {
+        if std::mem::replace(&mut *self.candidates.lock(), candidates.clone()) != candidates {
+            let groups = self.groups.borrow();
+            groups.values().filter_map(|begun| begun.kv.as_ref()).for_each(|kv| kv.meet(&candidates));
+        }
     }
 
     /// Drops every group that is not in the list.

@@ -15,6 +15,7 @@ use crate::services::kv::Kv;
 use crate::services::members::announcer::announce;
 use crate::services::members::chronicle::chronicle;
 use crate::services::members::follower::follow;
+use crate::services::members::founded_services::FoundedServices;
 use crate::services::members::founding::prepare_for;
 use crate::services::members::identification::{agree, await_entries, maintain};
 use crate::services::members::known::Known;
@@ -88,6 +89,8 @@ impl Cluster {
         run(Box::pin(look_after(known.clone())));
         run(Box::pin(chronicle(known.clone())));
         if let Some(replicas) = node.service::<Replicas>() {
+            let records = FoundedServices { map: known.map.clone(), own: node.name().clone() };
+            replicas.records.get_or_init(|| Arc::new(records));
             run(Box::pin(relieve(known.clone(), replicas, Stores::of(node))));
         }
         run(Box::pin(watch_over(known.clone(), detector)));

@@ -32,14 +32,20 @@ async fn tend(known: Arc<Known>, registers: Registers) {
     let mut views = known.views();
     loop {
         let _ = timeout(LOOK, views.changed()).await;
-        if !known.map.status().await.is_ok_and(|status| status.role == Role::Leader) {
-            continue;
-        }
         let voters = known.core().voters;
         let voters: BTreeSet<NodeId> =
             voters.iter().filter_map(|name| PeerName::new(name)).map(|name| node_id(&name)).collect();
+        if !voters.contains(&node_id(known.system.name())) {
+            continue;
+        }
+        let leads = known.map.status().await.is_ok_and(|status| status.role == Role::Leader);
         let Ok(status) = registers.stand().await else { continue };
-        if voters.is_empty() || !status.is_settled || status.members.nodes().eq(voters.iter().copied()) {
+        // A founder that joins again on an empty disk does not count itself among the first members, while the others still do.
+        let is_overlooked = status.members.epoch() == 0 && status.standing.is_none();
+        if !(leads || is_overlooked)
+            || !status.is_settled
+            || status.members.nodes().eq(voters.iter().copied())
+        {
             continue;
         }
         match registers.replace_members(voters).await {

@@ -29,7 +29,7 @@ pub(crate) fn check_owner(disk: &dyn Disk, node: &PeerName) -> io::Result<bool> 
 }
 
 /// The refusal of a directory that is `owner`'s.
-pub(super) fn belongs_to(owner: &str, node: &PeerName) -> String {
+pub(crate) fn belongs_to(owner: &str, node: &PeerName) -> String {
     format!(
         "it belongs to {owner}, and this node is {node}: give each node its own directory, or an empty one"
     )

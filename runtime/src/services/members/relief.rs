@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_protocols::NodeId;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::address::node_id;
 use crate::services::kv::KvError;
@@ -21,10 +21,13 @@ const PAUSE: Duration = Duration::from_secs(1);
 const LOOKS: u32 = 3;
 /// How often otherwise.
 const CALM: Duration = Duration::from_secs(60);
+/// How long a store of registers keeps a member that goes. One that follows the voters gets a new member meanwhile, and never has fewer.
+const STORE_DELAY: Duration = Duration::from_secs(4);
 
 /// Lets others take the places of nodes that leave. A node that leaves and has no place any more is removed, by itself.
 pub(super) async fn relieve(known: Arc<Known>, replicas: Arc<Replicas>, stores: Arc<Stores>) {
     let (mut views, mut free) = (known.views(), 0);
+    let mut went = (BTreeSet::new(), Instant::now());
     loop {
         let view = views.borrow_and_update().clone();
         let with = |states: &[MemberState]| -> BTreeSet<NodeId> {
@@ -32,9 +35,15 @@ pub(super) async fn relieve(known: Arc<Known>, replicas: Arc<Replicas>, stores: 
             members.map(|(name, _)| node_id(name)).collect()
         };
         let going = with(&[MemberState::Leaving, MemberState::Removed]);
+        if going != went.0 {
+            went = (going.clone(), Instant::now());
+        }
         let mut places = 0;
         if !going.is_empty() {
-            places = replicas.relieve(&going, &with(&[MemberState::Up])).await + stores.relieve(&going).await;
+            places = replicas.relieve(&going, &with(&[MemberState::Up])).await + stores.places(&going).await;
+            if went.1.elapsed() >= STORE_DELAY {
+                stores.relieve(&going).await;
+            }
         }
         let own = view.members.get(known.system.name());
         let leaves = own.is_some_and(|member| member.state == MemberState::Leaving);

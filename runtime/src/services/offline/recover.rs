@@ -17,9 +17,10 @@ use crate::address::{MachineId, node_id};
 use crate::cluster::{ClusterIdentity, GREETING_BYTES_MAX};
 use crate::driver::Host;
 use crate::node::KV;
-use crate::services::groups::Listed;
+use crate::services::entities::PLACEMENT_KEY;
+use crate::services::groups::{FOUNDED, Listed};
 use crate::services::kv::{Answer, Command, KeyValue, MEMBER_KEYS, Map, Operation, Query, Range, Txn};
-use crate::services::members::{ClusterMember, IDENTITY_KEY, MemberState};
+use crate::services::members::{ClusterMember, FOUNDER_KEYS, IDENTITY_KEY, MemberState};
 use crate::services::offline::fault::OfflineFault;
 use crate::services::offline::rest::{Replayed, replay};
 use crate::services::offline::restore::put;
@@ -137,6 +138,7 @@ pub(crate) async fn recover(
     let restoration = restoration(store, own, &first);
     let meta = restoration.meta.clone();
     let mut steps = members(&first, &remains.lost, identity.since_ms);
+    steps.extend(foundings(&first));
     let identity = ClusterIdentity { index: meta.index, ..identity }
         .recovered_from(predecessor, remains.lost.iter().copied());
     steps.push(Operation::Put { key: IDENTITY_KEY.to_owned(), value: identity.encoded(), lease: None });
@@ -219,6 +221,13 @@ fn members(first: &Replayed<Map>, lost: &BTreeSet<NodeId>, now_ms: u64) -> Vec<O
         Operation::Put { key, value, lease: None }
     };
     rows(first, MEMBER_KEYS).into_iter().map(goes_on).collect()
+}
+
+/// The rows that say which groups, shards and services exist. Without them, emptied nodes would found those again beside replicas with data.
+fn foundings(first: &Replayed<Map>) -> impl Iterator<Item = Operation> {
+    let rows = [FOUNDED, FOUNDER_KEYS, PLACEMENT_KEY].into_iter().flat_map(|prefix| rows(first, prefix));
+    let present = rows.filter(|row| !Restoration::parts(row.index, first.meta.index));
+    present.map(|KeyValue { key, value, .. }| Operation::Put { key, value, lease: None })
 }
 
 fn groups(first: &Replayed<Map>) -> Vec<Listed> {

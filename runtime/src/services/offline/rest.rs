@@ -138,6 +138,12 @@ fn promised(cells: &[(u64, Bytes)]) -> Result<(Term, Bytes), OfflineFault> {
 }
 
 impl AtRest {
+    /// The member whose disk `store` is, if the group knows it.
+    pub(crate) fn owner(&self, store: &Store) -> Option<NodeId> {
+        let (membership, disk) = (Membership::decode(&self.meta.configuration)?, store.log().store_id());
+        membership.members().iter().find(|(_, member)| member.store == Some(disk)).map(|(node, _)| *node)
+    }
+
     /// Whether `node`, from whose store it was read, may have acknowledged more than that: its log replaces a damaged one, and the group
     /// has not taken it in since. Whoever holds the configuration that did, which names the log, holds everything before it.
     #[must_use]

@@ -10,7 +10,7 @@ use synod_protocols::NodeId;
 use synod_protocols::paxos::registers::Standing;
 use tokio::time::timeout;
 
-use crate::cluster::Links;
+use crate::cluster::{Greetings, Links};
 use crate::node::{Node, Problem, Service};
 use crate::services::registers::founding::{LOST_FOUNDER, PROBE_KEY};
 use crate::services::registers::handle::Registers;
@@ -23,6 +23,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 pub(crate) struct Stores {
     node: NodeId,
     links: Arc<Links>,
+    greetings: Arc<Greetings>,
     stores: Mutex<BTreeMap<String, Registers>>,
     /// Marks of deleted keys, by store.
     pub(super) marks: GaugeFamily,
@@ -53,7 +54,9 @@ impl Service for Stores {
                 Problem::new("registers", text)
             })
         };
-        let stores = self.stores.lock().clone();
+        // The cluster reports founders that wait for each other. The registers wait with them.
+        let is_unfounded = self.greetings.with(|it| it.may_hold_back() && it.origin().identity.is_none());
+        let stores = if is_unfounded { BTreeMap::new() } else { self.stores.lock().clone() };
         Box::pin(
             async move { join_all(stores.into_iter().map(report)).await.into_iter().flatten().collect() },
         )
@@ -69,6 +72,7 @@ impl Stores {
             let stores = Arc::new(Self {
                 node: node.id(),
                 links: node.system().core.links.clone(),
+                greetings: node.system().core.greetings.clone(),
                 stores: Mutex::default(),
                 marks,
             });
@@ -81,29 +85,37 @@ impl Stores {
         self.stores.lock().insert(name.to_owned(), registers);
     }
 
-    /// Lets the other members go on without nodes that go. Gives the number of stores in which this node has a part.
-    pub(crate) async fn relieve(&self, going: &BTreeSet<NodeId>) -> usize {
-        let stores: Vec<(String, Registers)> =
-            self.stores.lock().iter().map(|(name, registers)| (name.clone(), registers.clone())).collect();
-        let mut places = 0;
-        for (name, registers) in stores {
+    /// The number of stores in which this node has a part.
+    pub(crate) async fn places(&self, going: &BTreeSet<NodeId>) -> usize {
+        let (stores, mut places) = (self.stores.lock().clone(), 0);
+        for registers in stores.values() {
             let Ok(status) = registers.stand().await else { continue };
             let nodes: BTreeSet<NodeId> = status.members.nodes().collect();
             // A store that has never begun, or cannot, keeps no node here.
             let is_changing = !status.is_settled && status.members.epoch() > 0;
             places += usize::from(nodes.contains(&self.node) || is_changing);
-            let stay: BTreeSet<NodeId> = nodes.difference(going).copied().collect();
-            if stay.is_empty() && !nodes.contains(&self.node) {
-                // Only a request tells this node who the next members are, and only while the present ones answer.
+            if !nodes.is_disjoint(going) && !nodes.contains(&self.node) {
+                // Only a request tells this node who the next members are, and only while some present ones answer.
                 let _unanswered = timeout(PROBE_TIMEOUT, registers.get(PROBE_KEY)).await;
             }
-            if stay.len() < nodes.len() && !stay.is_empty() && status.is_settled {
+        }
+        places
+    }
+
+    /// Lets the other members go on without nodes that go. Only members ask for that: other nodes may know members that are out of date.
+    pub(crate) async fn relieve(&self, going: &BTreeSet<NodeId>) {
+        let stores = self.stores.lock().clone();
+        for (name, registers) in stores {
+            let Ok(status) = registers.stand().await else { continue };
+            let nodes: BTreeSet<NodeId> = status.members.nodes().collect();
+            let stay: BTreeSet<NodeId> = nodes.difference(going).copied().collect();
+            if nodes.contains(&self.node) && stay.len() < nodes.len() && !stay.is_empty() && status.is_settled
+            {
                 tracing::info!(store = name, "the store goes on without members that leave the cluster");
                 if let Err(error) = registers.begin_replacement(stay).await {
                     tracing::warn!(store = name, %error, "the members of the store stay as they are");
                 }
             }
         }
-        places
     }
 }

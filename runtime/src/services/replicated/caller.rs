@@ -291,8 +291,8 @@ impl<S: StateMachine> Caller<S> {
     pub(crate) fn meet(&self, members: &BTreeSet<NodeId>) {
         match &self.seat {
             Seat::Member { me, replica, members: told } => {
-                let others = replica.shared.others(|| told.keys().copied().filter(|node| node != me));
-                if let Some(guess) = others {
+                let all = || told.keys().chain(members).copied().filter(|node| node != me);
+                if let Some(guess) = replica.shared.others(all) {
                     guess.meet(&members.iter().copied().filter(|node| node != me).collect());
                 }
             }

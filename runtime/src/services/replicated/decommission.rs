@@ -3,27 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use synod_protocols::NodeId;
 use synod_protocols::raft::{Member, Role, Status};
 use synod_protocols::roll::Roll;
 use tokio::time::timeout;
 
-use crate::address::node_id;
 use crate::node::KV;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::change::Change;
-use crate::services::replicated::door::Doors;
-use crate::services::replicated::forward::Forward;
+use crate::services::replicated::leader_probe::has_other_leader;
 use crate::services::replicated::names::SHARD_GROUPS;
-use crate::services::replicated::proof::Proof;
 use crate::services::replicated::replicas::Replicas;
 use crate::services::replicated::request::LeaderRequest;
 
 /// How long a change of members is waited for. It goes on afterwards, and a later one may have to replace it.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long another node may take to show that it leads.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Replicas {
     /// Lets others take the places of nodes that go, in every group that this node leads. The maps of the command line run on every node, so any
@@ -38,8 +32,11 @@ impl Replicas {
             }
             let Some(replica) = self.replica(&service) else { continue };
             let Ok(status) = replica.status().await else { continue };
+            // A member that was removed while it was down knows no leader, although there is one.
             if has_place(&status)
-                && !(going.contains(&status.id) && self.was_removed(&service, &status).await)
+                && !(going.contains(&status.id)
+                    && status.leader.is_none()
+                    && has_other_leader(&self.system, &self.ways, &service).await)
             {
                 places += 1;
             }
@@ -62,17 +59,22 @@ impl Replicas {
         places
     }
 
-    /// Whether a group has a leader that answers this node and sends it nothing. A member that was removed while it was down sees that.
-    async fn was_removed(&self, service: &str, status: &Status) -> bool {
-        if status.leader.is_some() {
-            return false;
+    /// The names of those `nodes` that may still be members of a service. Files and programs go on naming a founder that has left.
+    pub(super) async fn without_former_members(
+        &self,
+        service: &str,
+        mut nodes: BTreeMap<NodeId, String>,
+    ) -> Vec<String> {
+        let Some(replica) = self.replica(service) else { return Vec::new() };
+        if let Ok(Status { id, membership, .. }) = replica.status().await {
+            // A replica that is no member knows only the founders. In a cluster the members warn for it.
+            let is_member = membership.member(id).is_some();
+            nodes.retain(|node, _| match is_member {
+                true => membership.member(*node).is_some(),
+                false => self.records.get().is_none(),
+            });
         }
-        let linked: BTreeMap<NodeId, _> =
-            self.system.members().into_iter().map(|name| (node_id(&name), name)).collect();
-        let nodes: Vec<NodeId> = linked.keys().copied().collect();
-        let doors = Doors::new(self.system.clone(), service, linked).sharing(self.ways.clone());
-        let ask = |node| doors.ask(node, LeaderRequest::ReadIndex(Proof::Round), PROBE_TIMEOUT);
-        join_all(nodes.into_iter().map(ask)).await.iter().any(Result::is_ok)
+        nodes.into_values().collect()
     }
 }
 

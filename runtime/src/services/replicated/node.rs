@@ -10,16 +10,18 @@ use std::time::Duration;
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::{Config, Raft};
 use synod_protocols::session::SessionLimits;
-use synod_protocols::{NodeId, StoreId};
+use synod_protocols::{NodeId, Protocol, StoreId};
 use synod_transport::PeerName;
 
-use crate::address::stable_hash;
+use crate::address::{MachineId, stable_hash};
 use crate::driver::CreateError;
 use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
+use crate::services::replicated::audience::Audience;
 use crate::services::replicated::caller::Caller;
 use crate::services::replicated::door::Doors;
+use crate::services::replicated::founding::Founder;
 use crate::services::replicated::group::Group;
 use crate::services::replicated::handle::{Replicated, Start};
 use crate::services::replicated::names::Names;
@@ -36,6 +38,9 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 impl Node {
     /// Starts this node's replica of a state machine. Every member calls this with the same name, members and initial state.
+    ///
+    /// In a cluster, a new service begins once the first map answers. The map records that it exists, so that members that lose their
+    /// disks do not found it again.
     ///
     /// A replica starts once in the life of a process. Wait for it to the end, which takes long after a long log: where this future is
     /// dropped before, the replica may run, but nobody gets a handle to it until the process starts anew.
@@ -62,7 +67,26 @@ impl Node {
         group: &Group,
         initial: S,
     ) -> Result<Replicated<S>, ServiceError> {
-        self.replicated_with(name, group, initial, |_| ()).await
+        let (replicas, machine) = (self.replicas(), MachineId::of(Raft::NAME, name));
+        let Some(records) = replicas.records.get().cloned() else {
+            return self.replicated_with(name, group, initial, |_| ()).await;
+        };
+        let is_empty = self.drivers().is_some_and(|drivers| !drivers.store().knows(machine));
+        let (mut is_founder, mut withheld) = (false, None);
+        let adjust = |config: &mut Config| {
+            is_founder = config.voters.contains(&config.id) && !config.witness;
+            if is_founder && is_empty && config.validate().is_ok() {
+                withheld = Some(replicas.settings.of(config.clone()));
+                (config.voters, config.witnesses) = Default::default();
+            }
+        };
+        let replicated = self.replicated_with(name, group, initial, adjust).await?;
+        replicas.own.lock().insert(name.into(), is_founder);
+        if is_founder {
+            let (driver, replica) = (self.driver()?, Arc::new(replicated.replica().clone()));
+            self.system().core.run(0, Founder { records, driver, machine, replica, withheld }.run());
+        }
+        Ok(replicated)
     }
 
     /// As [`Node::replicated_by`], with settings of consensus that differ from those of the node.
@@ -129,7 +153,8 @@ impl Node {
             other => ServiceError::Create(other),
         })?;
         self.watch_for_strangers(&service, &replicated.names().members);
-        replicas.open(&service, replicated.replica().clone()).await?;
+        let audience = if replicas.is_open_to_clients(name) { Audience::Clients } else { Audience::Members };
+        replicas.open(&service, replicated.replica().clone(), audience).await?;
         Ok(replicated)
     }
 
@@ -137,17 +162,19 @@ impl Node {
     fn watch_for_strangers(&self, service: &Arc<str>, members: &Arc<BTreeMap<NodeId, PeerName>>) {
         let core = &self.system().core;
         let (me, links, members) = (self.id(), core.links.clone(), members.clone());
-        let strangers = move || -> Vec<String> {
+        let strangers = move || -> BTreeMap<NodeId, String> {
             let unknown = members.iter().filter(|(id, _)| **id != me && links.name_of(**id).is_none());
-            unknown.map(|(_, name)| name.to_string()).collect()
+            unknown.map(|(id, name)| (*id, name.to_string())).collect()
         };
         if strangers().is_empty() {
             return;
         }
         let (node, service) = (self.name().clone(), service.clone());
+        let replicas = Arc::downgrade(&self.replicas());
         core.run(0, async move {
             tokio::time::sleep(PATIENCE).await;
-            let strangers = strangers();
+            let Some(replicas) = replicas.upgrade() else { return };
+            let strangers = replicas.without_former_members(&service, strangers()).await;
             if !strangers.is_empty() {
                 tracing::warn!(
                     %node, service = &*service, strangers = strangers.join(", "),
@@ -170,6 +197,12 @@ impl Node {
         let (replicas, patience) = (self.replicas(), self.raft().election_timeout * 2);
         let _late = tokio::time::timeout(patience, replicas.yield_leadership(name)).await;
         replicas.close(name);
+        let is_founder = replicas.own.lock().remove(name) == Some(true);
+        if let Some(records) = replicas.records.get().filter(|_| is_founder).cloned() {
+            let machine = MachineId::of(Raft::NAME, name);
+            // A record that stays only keeps the same founders from using the name again.
+            self.system().core.run(0, async move { records.forget(machine).await.unwrap_or_default() });
+        }
         driver
             .remove_for_good(name)
             .await

@@ -1,4 +1,4 @@
-//! The problems of replicas in words: one that has stopped, and members whose vote does not count.
+//! The problems of replicas in words: one that has stopped or has no leader, and members whose vote does not count.
 
 use std::collections::BTreeMap;
 
@@ -12,6 +12,11 @@ const SERVICE: &str = "replicas";
 
 pub(super) fn stopped(service: &str) -> Problem {
     Problem::new(SERVICE, format!("the replica of {service} has stopped: the node's log says why"))
+}
+
+pub(super) fn leaderless(service: &str) -> Problem {
+    let cause = "most of its voters are down or lost their disks. Start them on their volumes";
+    Problem::new(SERVICE, format!("the service {service} has no leader: {cause}"))
 }
 
 /// The members that an operator has to re-add, as the leader of `service` sees them.

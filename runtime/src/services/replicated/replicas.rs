@@ -3,14 +3,14 @@
 //! Decides nothing: an actor hands requests to the replica of the service they name, and answers back.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, ResponseFuture, Supervised};
 use bytes::BytesMut;
 use futures_util::StreamExt;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::{BoxFuture, join, join_all};
 use parking_lot::Mutex;
 use serde::Serialize;
 use synod_protocols::raft::{Config, Role, Status};
@@ -26,7 +26,9 @@ use crate::services::replicated::door::{
 };
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::forward::LeaderAnswer;
+use crate::services::replicated::founding_records::FoundingRecords;
 use crate::services::replicated::gauges::Gauges;
+use crate::services::replicated::leader_probe::has_other_leader;
 use crate::services::replicated::names::SHARD_GROUPS;
 use crate::services::replicated::one_copy::OneCopy;
 use crate::services::replicated::problems;
@@ -40,6 +42,8 @@ use crate::wire::{Form, encode};
 const HANDOVERS: usize = 256;
 /// Maximum number of services with gauges besides shards, the first by name. A scrape of all would take long where there are thousands.
 const MEASURED: usize = 100;
+/// Maximum number of services without a leader that a node reports.
+const LEADERLESS_MAX: usize = 8;
 /// How long the replicas of a node may take to answer a scrape.
 const PATIENCE: Duration = Duration::from_secs(1);
 
@@ -58,7 +62,10 @@ pub(crate) struct Replicas {
     /// The services that are open to clients.
     open: BTreeSet<String>,
     pub(super) own_name: Arc<str>,
-    gauges: Gauges,
+    /// Set when the node enters a cluster.
+    pub(crate) records: OnceLock<Arc<dyn FoundingRecords>>,
+    /// The services that the program has started since, and whether this node is a founder of each.
+    pub(super) own: Mutex<BTreeMap<Arc<str>, bool>>,
 }
 
 #[derive(Default)]
@@ -79,7 +86,22 @@ pub(super) trait Answers: Send + Sync {
 
 impl Replicas {
     pub(crate) fn start(system: &ActorSystem, open: BTreeSet<String>) -> Arc<Self> {
-        let replicas = Arc::new(Self {
+        let (replicas, gauges) = (Arc::new(Self::new(system, open)), Arc::new(Gauges::new(system)));
+        let measured = Arc::downgrade(&replicas);
+        system.metrics().source(move || {
+            let (measured, gauges) = (measured.upgrade(), gauges.clone());
+            Box::pin(async move {
+                if let Some(replicas) = measured {
+                    replicas.measure(&gauges).await;
+                }
+            })
+        });
+        replicas
+    }
+
+    /// The same without metrics.
+    pub(super) fn new(system: &ActorSystem, open: BTreeSet<String>) -> Self {
+        Self {
             system: system.clone(),
             services: Arc::default(),
             desks: tokio::sync::Mutex::default(),
@@ -89,33 +111,24 @@ impl Replicas {
             remotes: AtomicU64::new(0),
             open,
             own_name: system.name().as_str().into(),
-            gauges: Gauges::new(system),
-        });
-        let measured = Arc::downgrade(&replicas);
-        system.metrics().source(move || {
-            let measured = measured.upgrade();
-            Box::pin(async move {
-                if let Some(replicas) = measured {
-                    replicas.measure().await;
-                }
-            })
-        });
-        replicas
+            records: OnceLock::new(),
+            own: Mutex::default(),
+        }
     }
 
     /// Asks the replicas how they stand.
-    async fn measure(&self) {
+    async fn measure(&self, gauges: &Gauges) {
         let services = self.services();
-        self.gauges.count(services.len());
+        gauges.count(services.len());
         let (shards, others): (Vec<_>, _) = services.into_iter().partition(|it| it.starts_with(SHARD_GROUPS));
         let services: Vec<String> = others.into_iter().take(MEASURED).chain(shards).collect();
         let asked = services.iter().map(|service| self.status(service));
         if let Ok(told) = timeout(PATIENCE, join_all(asked)).await {
-            self.gauges.tell(services.iter().zip(&told));
+            gauges.tell(services.iter().zip(&told));
         }
     }
 
-    /// Lets others reach this node's replica of a service: members, and clients where it is open to them.
+    /// Lets others reach this node's replica of a service.
     ///
     /// # Errors
     /// [`SpawnError::NameTaken`] when the service is open already.
@@ -123,9 +136,8 @@ impl Replicas {
         &self,
         service: &Arc<str>,
         replica: Replica<S>,
+        audience: Audience,
     ) -> Result<(), SpawnError> {
-        let is_open = self.open.contains(&**service);
-        let audience = if is_open { Audience::Clients } else { Audience::Members };
         self.man::<false>(service).await?;
         if audience == Audience::Clients {
             self.man::<true>(service).await?;
@@ -143,9 +155,9 @@ impl Replicas {
         self.open.contains(service)
     }
 
-    /// Lets nobody reach a service any more.
-    pub(super) fn close(&self, service: &str) {
-        self.services.0.lock().remove(service);
+    /// Lets nobody reach a service any more. Says whether it was open.
+    pub(super) fn close(&self, service: &str) -> bool {
+        self.services.0.lock().remove(service).is_some()
     }
 
     /// The services that are open, in order.
@@ -171,6 +183,26 @@ impl Replicas {
             // A node that does not lead has nothing to hand over, and one that nobody can follow keeps it.
             drop(found.replica.answer(Audience::Members, LeaderRequest::Transfer(None)).await);
         }
+    }
+
+    /// The program's own services that have no leader. Nodes that never were their members leave that to the others.
+    async fn leaderless(&self) -> Vec<Problem> {
+        let (own, mut suspects) = (self.own.lock().clone(), Vec::new());
+        for (service, is_founder) in own {
+            let lacks_leader = |it: &Arc<dyn Answers>| it.standing().leader.is_none();
+            let Some(replica) = self.replica(&service).filter(lacks_leader) else { continue };
+            let Ok(status) = replica.status().await else { continue };
+            if suspects.len() < LEADERLESS_MAX
+                && (is_founder || status.membership.member(status.id).is_some())
+            {
+                suspects.push(service);
+            }
+        }
+        let report = |service: Arc<str>| async move {
+            let is_led = has_other_leader(&self.system, &self.ways, &service).await;
+            (!is_led).then(|| problems::leaderless(&service))
+        };
+        join_all(suspects.into_iter().map(report)).await.into_iter().flatten().collect()
     }
 
     /// Sees to it that there is an actor for the service.
@@ -204,7 +236,11 @@ impl Service for Replicas {
             let flaws = replica.status().await.map(|status| status.flaws).unwrap_or_default();
             problems::of_flaws(&service, &flaws, &self.system.core.links)
         };
-        Box::pin(async move { join_all(opened.into_iter().map(report)).await.concat() })
+        Box::pin(async move {
+            let (flawed, leaderless) =
+                join(join_all(opened.into_iter().map(report)), self.leaderless()).await;
+            [flawed.concat(), leaderless].concat()
+        })
     }
 
     fn hand_over(&self) -> BoxFuture<'_, ()> {

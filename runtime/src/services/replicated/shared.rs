@@ -40,7 +40,7 @@ pub(crate) struct Shared<S> {
     /// Whether there is no replica any more.
     ended: Watched<bool>,
     /// Who leads besides what this replica knows, from the first request on.
-    others: OnceLock<Option<Arc<Guess>>>,
+    others: OnceLock<Arc<Guess>>,
 }
 
 impl<S: StateMachine> Shared<S> {
@@ -84,11 +84,12 @@ impl<S> Shared<S> {
         &self,
         others: impl FnOnce() -> I,
     ) -> Option<Arc<Guess>> {
-        let begin = || {
-            let others: Vec<NodeId> = others().collect();
-            (!others.is_empty()).then(|| Arc::new(Guess::new(others)))
-        };
-        self.others.get_or_init(begin).clone()
+        if let Some(guess) = self.others.get() {
+            return Some(guess.clone());
+        }
+        // A lone founder gets to know others later.
+        let others: Vec<NodeId> = others().collect();
+        (!others.is_empty()).then(|| self.others.get_or_init(|| Arc::new(Guess::new(others))).clone())
     }
 
     /// The state, for as long as the guard lives. A panic of the application does not lock others out.

@@ -1,0 +1,61 @@
+//! The rows of the first map that say which founders have had which of a program's own replicated services.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use synod_protocols::NodeId;
+use synod_protocols::raft::Restoration;
+use synod_transport::PeerName;
+
+use crate::address::{MachineId, node_id};
+use crate::services::kv::{Call, Consistency, Expect, Kv, Put, Range, Read};
+use crate::services::replicated::FoundingRecords;
+
+/// A row's key goes on with the service's number and the founder's name. Its value is empty.
+pub(crate) const FOUNDER_KEYS: &str = "synod/names/founders/";
+
+/// The rows as one node reads and writes them.
+pub(super) struct FoundedServices {
+    pub(super) map: Kv,
+    pub(super) own: PeerName,
+}
+
+impl FoundingRecords for FoundedServices {
+    fn holders(&self, machine: MachineId) -> BoxFuture<'_, Option<BTreeSet<NodeId>>> {
+        Box::pin(async move {
+            let prefix = prefix(machine);
+            let range = Range { prefix: prefix.clone(), after: None, limit: usize::MAX };
+            let Read { value: rows, index } = self.map.range(range, Consistency::Linearizable).await.ok()?;
+            // A restored cluster begins without the program's services.
+            let rows = rows.iter().filter(|row| !Restoration::parts(row.index, index));
+            let names = rows.filter_map(|row| PeerName::new(row.key.strip_prefix(&prefix)?));
+            Some(names.map(|name| node_id(&name)).collect())
+        })
+    }
+
+    fn record(&self, machine: MachineId) -> BoxFuture<'_, Option<()>> {
+        Box::pin(async move {
+            if !self.holders(machine).await?.contains(&node_id(&self.own)) {
+                self.map.put(Put::new(self.key(machine), Bytes::new()), Call::default()).await.ok()?;
+            }
+            Some(())
+        })
+    }
+
+    fn forget(&self, machine: MachineId) -> BoxFuture<'_, Option<()>> {
+        Box::pin(async move {
+            self.map.delete(&self.key(machine), Expect::Any, Call::default()).await.ok().map(drop)
+        })
+    }
+}
+
+impl FoundedServices {
+    fn key(&self, machine: MachineId) -> String {
+        format!("{}{}", prefix(machine), self.own)
+    }
+}
+
+fn prefix(MachineId(number): MachineId) -> String {
+    format!("{FOUNDER_KEYS}{number:016x}/")
+}

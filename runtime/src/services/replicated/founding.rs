@@ -1,0 +1,60 @@
+//! Keeps founders that lost their disks from founding a program's own service a second time.
+//!
+//! Each founder leaves a record in the cluster once it shares the service with another node. A founder with an empty replica starts like a
+//! node that waits to be added, and becomes a founder only if no founder has a record. Nodes without a cluster have no records.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_protocols::LogIndex;
+use synod_protocols::raft::{Config, Raft};
+use tokio::time::sleep;
+
+use crate::address::MachineId;
+use crate::driver::DriverHandle;
+use crate::services::replicated::error::ReplicaCause;
+use crate::services::replicated::founding_records::FoundingRecords;
+use crate::services::replicated::replicas::Answers;
+
+/// The first and the longest pause between two attempts.
+const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+
+/// A founder's replica that has started.
+pub(super) struct Founder {
+    pub(super) records: Arc<dyn FoundingRecords>,
+    pub(super) driver: DriverHandle<Raft>,
+    pub(super) machine: MachineId,
+    pub(super) replica: Arc<dyn Answers>,
+    /// The settings with the founders, if the replica was empty and started without them.
+    pub(super) withheld: Option<Arc<Config>>,
+}
+
+impl Founder {
+    /// Lets the replica found if the service is new, and then writes the record. Ends with the replica at the latest.
+    pub(super) async fn run(mut self) {
+        let mut pause = POLL_INTERVALS.0;
+        while self.step().await.is_none() {
+            sleep(pause).await;
+            pause = (pause * 2).min(POLL_INTERVALS.1);
+        }
+    }
+
+    /// `None` while something is left to do.
+    async fn step(&mut self) -> Option<()> {
+        let status = match self.replica.status().await {
+            Ok(status) => status,
+            Err(error) => return (error.cause == ReplicaCause::Stopped).then_some(()),
+        };
+        if let Some(config) = self.withheld.clone() {
+            if self.records.holders(self.machine).await?.is_disjoint(&config.voters) {
+                self.driver.reconfigure(self.machine, config);
+            }
+            self.withheld = None;
+        }
+        // The data of an only member goes with its disk. It starts empty then.
+        if status.commit == LogIndex::ZERO || status.membership.members().len() < 2 {
+            return None;
+        }
+        self.records.record(self.machine).await
+    }
+}

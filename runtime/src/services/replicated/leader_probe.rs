@@ -1,0 +1,27 @@
+//! Asks all linked members whether one of them leads a service, for a replica that knows no leader.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use synod_protocols::NodeId;
+
+use crate::actor::ActorSystem;
+use crate::address::node_id;
+use crate::services::replicated::door::{Doors, Ways};
+use crate::services::replicated::forward::Forward;
+use crate::services::replicated::proof::Proof;
+use crate::services::replicated::request::LeaderRequest;
+
+/// How long another node may take to show that it leads.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Whether another node leads the service.
+pub(super) async fn has_other_leader(system: &ActorSystem, ways: &Ways, service: &str) -> bool {
+    let linked: BTreeMap<NodeId, _> =
+        system.members().into_iter().map(|name| (node_id(&name), name)).collect();
+    let nodes: Vec<NodeId> = linked.keys().copied().collect();
+    let doors = Doors::new(system.clone(), service, linked).sharing(ways.clone());
+    let ask = |node| doors.ask(node, LeaderRequest::ReadIndex(Proof::Round), TIMEOUT);
+    join_all(nodes.into_iter().map(ask)).await.iter().any(Result::is_ok)
+}
