@@ -50,7 +50,11 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Goes on as a later incarnation of this process, as if it had started again: every link ends ([`CloseReason::GivenUp`]), and a
     /// handshake that began before leads to none. Peers are dialled and accepted anew. Completes when the links have ended.
-    fn renew_incarnation(&self, incarnation: u64) -> BoxFuture<'static, ()>;
+    ///
+    /// The default does nothing. A member of a cluster on such a transport has to be restarted once the others have taken it for down.
+    fn renew_incarnation(&self, _incarnation: u64) -> BoxFuture<'static, ()> {
+        Box::pin(std::future::ready(()))
+    }
 
     /// Closes every link with `reason`, letting queued frames out for at most `grace`, and frees the address.
     fn close(&self, reason: CloseReason, grace: Duration) -> BoxFuture<'static, ()>;

@@ -7,20 +7,70 @@ use std::future::ready;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use synod_protocols::NodeId;
+use futures_util::{FutureExt, TryFutureExt};
+use synod_protocols::{LogIndex, NodeId};
 use synod_transport::PeerName;
 
+use crate::services::replicated::change::Change;
 use crate::services::replicated::error::ReplicaError;
-use crate::services::replicated::request::{LeaderReply, LeaderRequest};
+use crate::services::replicated::proof::Proof;
+use crate::services::replicated::request::{Ask, Execute, Executed, LeaderReply, LeaderRequest, Queried};
 use crate::services::replicated::unfit::Unfit;
 
 /// What a replica answers, or why it does not.
 pub type LeaderAnswer = BoxFuture<'static, Result<LeaderReply, ReplicaError>>;
 
+type Answered<T> = BoxFuture<'static, Result<T, ReplicaError>>;
+
 /// Carries requests to the replica of the same service on another node.
 pub trait Forward: Send + Sync + 'static {
-    /// Asks the replica on `to`, and waits for `patience` at most.
-    fn ask(&self, to: NodeId, request: LeaderRequest, patience: Duration) -> LeaderAnswer;
+    /// Asks the replica on `to`, and waits for `patience` at most. Implement this method.
+    ///
+    /// The default serves programs of release 815b648, which implement five hidden methods instead. Their defaults call this one.
+    fn ask(&self, to: NodeId, request: LeaderRequest, patience: Duration) -> LeaderAnswer {
+        match request {
+            LeaderRequest::Execute(request) => {
+                Box::pin(self.execute(to, request, patience).map_ok(LeaderReply::Executed))
+            }
+            LeaderRequest::Query(query) => {
+                Box::pin(self.query(to, query, patience).map_ok(LeaderReply::Queried))
+            }
+            LeaderRequest::Change(change) => {
+                Box::pin(self.change(to, change, patience).map_ok(LeaderReply::Index))
+            }
+            LeaderRequest::Transfer(successor) => {
+                Box::pin(self.transfer(to, successor, patience).map_ok(LeaderReply::Leader))
+            }
+            LeaderRequest::ReadIndex(proof) => {
+                Box::pin(self.read_index(to, proof, patience).map_ok(LeaderReply::Index))
+            }
+        }
+    }
+
+    #[doc(hidden)]
+    fn execute(&self, to: NodeId, request: Execute, patience: Duration) -> Answered<Executed> {
+        Box::pin(self.ask(to, LeaderRequest::Execute(request), patience).map(|reply| reply?.executed()))
+    }
+
+    #[doc(hidden)]
+    fn query(&self, to: NodeId, query: Ask, patience: Duration) -> Answered<Queried> {
+        Box::pin(self.ask(to, LeaderRequest::Query(query), patience).map(|reply| reply?.queried()))
+    }
+
+    #[doc(hidden)]
+    fn change(&self, to: NodeId, change: Change, patience: Duration) -> Answered<LogIndex> {
+        Box::pin(self.ask(to, LeaderRequest::Change(change), patience).map(|reply| reply?.index()))
+    }
+
+    #[doc(hidden)]
+    fn transfer(&self, to: NodeId, successor: Option<NodeId>, patience: Duration) -> Answered<NodeId> {
+        Box::pin(self.ask(to, LeaderRequest::Transfer(successor), patience).map(|reply| reply?.leader()))
+    }
+
+    #[doc(hidden)]
+    fn read_index(&self, to: NodeId, proof: Proof, patience: Duration) -> Answered<LogIndex> {
+        Box::pin(self.ask(to, LeaderRequest::ReadIndex(proof), patience).map(|reply| reply?.index()))
+    }
 
     /// The name of a member that would stop at a command in which an option holds nothing: its version cannot read that. `None` if none is known.
     fn refuses_hollow(&self) -> Option<String> {

@@ -22,6 +22,7 @@ mod host;
 mod introduction;
 mod lanes;
 mod leader_probe;
+mod lobby;
 mod names;
 mod no_successor;
 mod node;
@@ -56,6 +57,8 @@ pub(crate) use founding_records::FoundingRecords;
 pub use group::Group;
 pub use handle::{DEADLINE, Replicated, Start};
 pub(crate) use host::ReplicaHost;
+#[doc(hidden)]
+pub use lobby::Lobby;
 pub use names::Names;
 pub(crate) use names::SHARD_GROUPS;
 pub(crate) use names::member_names;

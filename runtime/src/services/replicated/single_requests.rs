@@ -1,10 +1,14 @@
-//! One method of [`Replica`] for each kind of request, as programs of release 815b648 call them.
+//! One method of [`Replica`] for each kind of request, and the constructor of a `Remote`, as programs of release 815b648 call them.
+
+use std::sync::Arc;
 
 use synod_protocols::{LogIndex, NodeId};
 
 use crate::services::replicated::audience::Audience;
+use crate::services::replicated::caller::Caller;
 use crate::services::replicated::change::Change;
 use crate::services::replicated::error::ReplicaError;
+use crate::services::replicated::forward::Forward;
 use crate::services::replicated::proof::Proof;
 use crate::services::replicated::replica::Replica;
 use crate::services::replicated::replicas::encoded;
@@ -32,5 +36,19 @@ impl<S: StateMachine> Replica<S> {
 
     pub async fn transfer(&self, to: Option<NodeId>) -> Result<NodeId, ReplicaError> {
         self.answer(Audience::Members, LeaderRequest::Transfer(to)).await?.leader()
+    }
+}
+
+#[doc(hidden)]
+impl<S: StateMachine> Caller<S> {
+    /// The service of `members`, or `None` without any. No two handles in a cluster may have the same `seed`.
+    #[must_use]
+    pub fn new(
+        members: impl IntoIterator<Item = NodeId>,
+        forward: Arc<dyn Forward>,
+        seed: u64,
+    ) -> Option<Self> {
+        let members: Vec<NodeId> = members.into_iter().collect();
+        (!members.is_empty()).then(|| Self::client(members, forward, seed))
     }
 }
