@@ -8,6 +8,7 @@ mod cluster;
 mod network;
 mod noise;
 mod process;
+mod recovery;
 mod seeds;
 mod simulation;
 mod spawner;
@@ -18,6 +19,8 @@ mod weather;
 pub use cluster::{Boot, SimCluster};
 pub use network::Medium;
 pub use noise::{Deaf, gossip, noise, unreachable_term};
+#[doc(hidden)]
+pub use recovery::recover;
 pub use seeds::{for_each_seed, seeds};
 pub use simulation::{Outcome, Simulation, simulate, simulate_on};
 pub use trace::{Roll, Trace};

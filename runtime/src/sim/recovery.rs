@@ -1,0 +1,55 @@
+//! `synod recover` on the disk of a simulated node that does not run.
+
+use std::error::Error;
+
+use synod_transport::PeerName;
+use tokio::sync::oneshot;
+
+use crate::address::node_id;
+use crate::cluster::ClusterIdentity;
+use crate::env::Env;
+use crate::services::members::{read_identity, write_identity};
+use crate::services::offline::{self, Remains};
+use crate::storage::{DamagedLog, Keys, KeysOptions, LogOptions, OpenKeys, OpenStore, Store};
+use crate::telemetry::Metrics;
+
+/// Makes `node` the only voter of its maps and of the store of `registers`, without the other voters of the first map. Gives what it found.
+///
+/// # Errors
+/// As the command.
+pub async fn recover(env: &Env, node: &PeerName, registers: &str) -> Result<Remains, Box<dyn Error>> {
+    let (disk, worker) = (env.disk.clone().ok_or("the node has no disk")?, env.spawner.worker("recover")?);
+    let (damaged, seed) = (DamagedLog::Refuse, env.seed);
+    // A store hands its records over once, so each of the two passes opens it.
+    let open = || {
+        Store::opened(OpenStore {
+            disk: disk.clone(),
+            log_worker: worker.clone(),
+            snapshot_worker: worker.clone(),
+            options: LogOptions::sim(),
+            damaged,
+            seed,
+            metrics: Metrics::default(),
+        })
+    };
+    let (store, _) = open().await?;
+    let remains = offline::survey(&store, node, [], None).await?;
+    store.close().await?;
+    let (store, _) = open().await?;
+
+    let (options, metrics) = (KeysOptions::default(), Metrics::default());
+    let (writer, reader) = (worker.clone(), worker);
+    let (keys, _) =
+        Keys::open(OpenKeys { disk: disk.clone(), writer, reader, options, damaged, seed, metrics })?;
+    offline::recover_registers(&keys, registers, node_id(node)).await?;
+    let (sender, closed) = oneshot::channel();
+    keys.close(move |result| drop(sender.send(result)));
+    closed.await??;
+
+    let since_ms = u64::try_from(env.clock.wall().as_millis())?;
+    let identities =
+        (ClusterIdentity { number: seed, since_ms, ..ClusterIdentity::default() }, read_identity(&*disk)?);
+    write_identity(&*disk, &offline::recover(&store, node, &remains, identities).await?)?;
+    store.close().await?;
+    Ok(remains)
+}
