@@ -145,6 +145,28 @@ fn other_nodes_take_over_a_store_and_the_first_ones_go() {
 }
 
 #[test]
+fn a_node_that_is_no_member_finds_the_store_after_all_members_changed() {
+    simulate(7, &["a", "b", "running", "late"], |simulation| async move {
+        let (mut nodes, mut stores) = (Vec::new(), Vec::new());
+        for name in simulation.names() {
+            nodes.push(start(&simulation, name, simulation.boot(name)).await);
+        }
+        for node in &nodes[..3] {
+            stores.push(node.registers("locks", ["a"]).await.expect("it begins"));
+        }
+        stores[0].put("x", "1").await.expect("it is the only member");
+        stores[1].set_members(["b"]).await.expect("both run");
+        assert!(simulation.kill(&simulation.names()[0]));
+        // Its links are older than its part in the store, as at each start of a node.
+        stores.push(nodes[3].registers("locks", ["a"]).await.expect("it begins"));
+        for store in &stores[2..] {
+            assert_eq!(store.get("x").await.map(|register| register.value), Ok(Some("1".into())));
+            assert_eq!(store.status().await.expect("it runs").members, ["b"]);
+        }
+    });
+}
+
+#[test]
 fn marks_of_deleted_keys_go_and_a_new_value_still_has_a_greater_version() {
     simulate(6, &MEMBERS, |simulation| async move {
         let members = all(&simulation).await;

@@ -14,6 +14,7 @@ use crate::types::{NodeId, Timestamp};
 impl Registers {
     /// A link to a node came up.
     pub(super) fn greet(&mut self, now: Timestamp, peer: NodeId, out: &mut Outbox<Self>) {
+        self.upkeep.linked.insert(peer);
         if self.knows_members() {
             self.introduce(now, out);
             self.say(peer, Message::Epoch(self.members.epoch()), out);
@@ -70,9 +71,10 @@ impl Registers {
         }
     }
 
-    /// Tells all whom it concerns that an epoch has begun.
+    /// Tells the members, `others` and all linked nodes that an epoch has begun.
     pub(super) fn announce(&mut self, others: impl IntoIterator<Item = NodeId>, out: &mut Outbox<Self>) {
-        let mut nodes: Vec<NodeId> = self.voters.iter().copied().chain(others).collect();
+        let mut nodes: Vec<NodeId> =
+            self.voters.iter().chain(&self.upkeep.linked).copied().chain(others).collect();
         nodes.sort_unstable();
         nodes.dedup();
         for node in nodes.into_iter().filter(|node| *node != self.config.id) {

@@ -48,6 +48,9 @@ impl Protocol for Registers {
             Input::WriteFailed => self.fail(out),
             Input::Space { available } => self.has_space = available,
             Input::Reachable { peer, .. } => self.greet(now, peer, out),
+            Input::Unreachable { peer } => {
+                self.upkeep.linked.remove(&peer);
+            }
             Input::Fetched { request, record } => self.on_fetched(now, request, record, out),
             Input::Listed { request, keys } => self.on_listed(now, request, keys, out),
             // It has no log.

@@ -55,6 +55,10 @@ impl Registers {
         self.introductions.kept = Some(kept);
         self.introductions.since = now;
         self.introduce(now, out);
+        // These links came up before the epoch was read from the disk.
+        for peer in self.upkeep.linked.clone() {
+            self.say(peer, Message::Epoch(self.members.epoch()), out);
+        }
         self.consider_admission(now, out);
         self.upkeep.look_at = Some(now);
         self.begin_upkeep(now, out);

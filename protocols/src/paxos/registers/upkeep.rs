@@ -109,4 +109,6 @@ pub(super) struct Upkeep {
     pub(super) top_mark: u64,
     /// When nodes of a later epoch were last asked for its members.
     pub(super) asked: BTreeMap<NodeId, Timestamp>,
+    /// The nodes to which there is a link. Those that are no members serve requests too, so they learn each epoch.
+    pub(super) linked: BTreeSet<NodeId>,
 }
