@@ -265,8 +265,10 @@ impl Kv {
     /// The replica here, if it has a state that the group keeps up to date.
     async fn member_here(&self) -> Result<&Replicated<Map>, KvError> {
         let replicated = self.state_here()?;
-        let is_outside =
-            replicated.status().await.is_ok_and(|status| status.membership.member(status.id).is_none());
+        // A removed node may never learn that the joint configuration, in which it still votes, has ended.
+        let is_outside = replicated.status().await.is_ok_and(|status| {
+            status.leader != Some(status.id) && !status.membership.members().contains_key(&status.id)
+        });
         if is_outside { Err(KvError::not_executed(KvCause::NoReplica)) } else { Ok(replicated) }
     }
 
