@@ -12,6 +12,8 @@ use synod::services::kv::{
     TxnOutcome,
 };
 
+use crate::fault::Fault;
+use crate::owner::Owners;
 use crate::patience::Patience;
 use crate::precondition::Plan;
 use crate::service::Map;
@@ -61,7 +63,8 @@ pub(crate) async fn put(
     ttl: Option<Duration>,
     plan: Plan,
     mut calls: Calls,
-) -> Result<Written, KvError> {
+    owners: &Owners<'_>,
+) -> Result<Written, Fault> {
     match plan {
         Plan::OneOf(expected) => {
             let mut present = None;
@@ -80,6 +83,9 @@ pub(crate) async fn put(
                 Some(ttl) => Some(map.grant(ttl, calls.next()).await?),
                 None => None,
             };
+            if let Some(lease) = granted {
+                owners.record(lease).await?;
+            }
             let Put { key, value, lease, .. } = put;
             let write = Operation::Put { key: key.clone(), value, lease: granted.or(lease) };
             let written = unless(map, &key, excluded, write, &mut calls).await;
@@ -87,7 +93,7 @@ pub(crate) async fn put(
                 // It would run out by itself.
                 let _ = map.revoke(lease, calls.next()).await;
             }
-            written
+            Ok(written?)
         }
     }
 }
