@@ -93,8 +93,12 @@ impl Fleet {
         for (name, member) in self.running() {
             self.answers(name, &member, living()).await;
         }
-        self.eventually("all data is in its place", async || self.has_settled(dead).await.is_some()).await;
-        sleep(REFILL).await;
+        let stays_settled = async || {
+            self.has_settled(dead).await?;
+            sleep(REFILL).await;
+            self.has_settled(dead).await
+        };
+        self.found("all data is in its place", stays_settled).await;
         let any = self.pick(self.running().into_values());
         self.eventually("all registers are read", async || {
             self.read(&any, Kind::Registers, usize::MAX).await

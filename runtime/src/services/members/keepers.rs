@@ -32,6 +32,8 @@ async fn tend(known: Arc<Known>, registers: Registers) {
     let mut views = known.views();
     loop {
         let _ = timeout(LOOK, views.changed()).await;
+        // This reads the voters again. With those of some seconds ago, a leader would move the store back.
+        known.receives_changes().await;
         let voters = known.core().voters;
         let voters: BTreeSet<NodeId> =
             voters.iter().filter_map(|name| PeerName::new(name)).map(|name| node_id(&name)).collect();
