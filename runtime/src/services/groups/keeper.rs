@@ -24,6 +24,8 @@ use crate::services::kv::{Call, GROUP_KEYS, Kv, KvCause, KvError, KvLimits, Map,
 
 /// How often a node looks that hears of no changes.
 const LOOK: Duration = Duration::from_secs(5);
+/// How often it looks while something is left to do. A group can be founded twice until it is marked.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// How long it waits when the list could not be read.
 const PAUSE: Duration = Duration::from_millis(500);
 /// How many groups are begun or ended at a time.
@@ -75,7 +77,7 @@ impl Keeper {
                 biased;
                 () = change => return,
                 () = self.running.asked() => return,
-                () = sleep(LOOK) => {
+                () = sleep(if done { LOOK } else { RETRY_INTERVAL }) => {
                     if !(done && hears && self.is_told().await) {
                         return;
                     }
