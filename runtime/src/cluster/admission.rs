@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 use synod_protocols::LogIndex;
 use synod_transport::{Peer, PeerName};
 
+use super::capability::Capability;
 use super::identity::{ClusterIdentity, Greeting};
 use crate::address::node_id;
 
@@ -115,7 +116,24 @@ impl Admission {
             backup: self.origin.backup,
             lists_receiver: self.members.contains(receiver),
             has_leader: self.has_leader,
+            capabilities: Capability::OWN,
         }
+    }
+
+    /// A member that is not linked, or has not announced a capability. Outside a cluster, `group` are the members.
+    pub(crate) fn lacking<'a>(
+        &self,
+        capability: Capability,
+        group: impl Iterator<Item = &'a PeerName>,
+        linked: &[Peer],
+    ) -> Option<PeerName> {
+        let announces =
+            |peer| self.greeting_of(peer).is_some_and(|it| it.capabilities & capability.bit() != 0);
+        let has = |name: &PeerName| {
+            *name == self.name || linked.iter().any(|peer| peer.name == *name && announces(peer))
+        };
+        let members = if self.members.is_empty() { group.cloned().collect() } else { self.members.clone() };
+        members.into_iter().find(|name| !has(name))
     }
 
     /// The latest greeting of this process of a peer.

@@ -53,6 +53,9 @@ pub(crate) struct Greeting {
     pub(crate) lists_receiver: bool,
     /// Whether the sender follows a leader of its first map, or is one.
     pub(crate) has_leader: bool,
+    /// A bit for each capability of the sender.
+    #[serde(default)]
+    pub(crate) capabilities: u64,
 }
 
 impl ClusterIdentity {

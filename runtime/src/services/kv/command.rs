@@ -48,6 +48,13 @@ pub enum Command {
     },
 }
 
+/// What stands in logs beside [`Command`], which is public and cannot grow. Earlier versions stop before it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Extension {
+    /// A command for which times to live do not count among the leases.
+    Uncounted(Command),
+}
+
 impl Command {
     /// The keys that it may change by name.
     pub(crate) fn written(&self) -> Vec<&str> {

@@ -18,6 +18,7 @@ use crate::services::kv::model::{
     Call, Consistency, DeleteOutcome, Expect, KeyValue, LeaseId, Put, PutOutcome, Range, Read, Txn,
     TxnOutcome, Versioned,
 };
+use crate::services::kv::uncounted::Uncounted;
 use crate::services::kv::watch::WatchStream;
 use crate::services::replicated::{
     Backup, DEADLINE, LEARNING, Overview, Proof, Remote, Replicated, idempotency_tag,
@@ -28,6 +29,7 @@ use crate::services::replicated::{
 pub struct Kv {
     service: Service,
     pub(super) limits: KvLimits,
+    uncounted: Uncounted,
 }
 
 /// Whether a replica that stands so is told changes. One that was removed while it was cut off does not know that, but knows no leader.
@@ -49,13 +51,13 @@ impl Kv {
     /// The map that `replicated` holds.
     #[must_use]
     pub fn new(replicated: Replicated<Map>, limits: KvLimits) -> Self {
-        Self { service: Service::Here(replicated), limits }
+        Self { service: Service::Here(replicated), limits, uncounted: Uncounted::default() }
     }
 
     /// The map of other nodes, which `remote` reaches.
     #[must_use]
     pub fn remote(remote: Remote<Map>, limits: KvLimits) -> Self {
-        Self { service: Service::Elsewhere(remote), limits }
+        Self { service: Service::Elsewhere(remote), limits, uncounted: Uncounted::default() }
     }
 
     /// Writes a key.
@@ -67,7 +69,7 @@ impl Kv {
     }
 
     /// Writes a key that vanishes once `ttl` of log time has passed, unless it is written again before. It has a lease of its own, whatever
-    /// `put` names; that counts among the [`Kv::grant`]ed as long as the key has it.
+    /// `put` names, which ends with it.
     ///
     /// # Errors
     /// [`KvError`] says what was wrong and whether the write may have taken place.
@@ -293,11 +295,8 @@ impl Kv {
     async fn execute(&self, command: &Command, call: Call) -> Result<Reply, KvError> {
         self.limits.check(command)?;
         let Call { session, idempotency_key, deadline } = call;
-        let caller = self.service.caller();
-        Ok(match session.or_else(|| idempotency_key.as_deref().map(idempotency_tag)) {
-            Some(tag) => caller.execute_once(tag, command, deadline).await?,
-            None => caller.execute(command, deadline).await?,
-        })
+        let tag = session.or_else(|| idempotency_key.as_deref().map(idempotency_tag));
+        Ok(self.uncounted.execute((self.service.caller(), self.replicated()), tag, command, deadline).await?)
     }
 
     /// What a key has, for a retry of a write that found it otherwise than expected.

@@ -1,7 +1,7 @@
 //! Leases of the map: each runs out at a log time, and takes its keys along.
 //!
 //! Some were granted, and any keys may go with them. Others belong to one write of one key each and end with what it wrote; nobody may use
-//! them otherwise. The rows are the map's.
+//! them otherwise. A granted lease with a marker row ([`LeaseId::expiry_key`]) is the time to live of several keys, or one with a date.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use synod_protocols::LogTime;
 
-use crate::services::kv::model::{LeaseId, LeaseState};
+use crate::services::kv::model::{EXPIRY_KEYS, LeaseId, LeaseState, system_prefix};
 use crate::services::kv::row::Row;
 
-/// More leases than this at a time are refused.
+/// Maximum number of leases. Earlier versions count times to live among them.
 pub(crate) const LEASE_LIMIT: usize = 100_000;
 /// More keys than this do not go with one lease: they vanish in one step, for which everything waits, and which watchers are to hear of whole.
 pub(crate) const LEASE_KEYS: usize = 10_000;
@@ -22,6 +22,16 @@ pub(crate) const LEASE_KEYS: usize = 10_000;
 pub(crate) struct Leases {
     leases: BTreeMap<LeaseId, Lease>,
     ends: BTreeSet<(LogTime, LeaseId)>,
+    /// The leases with a marker row, each with its date if it has one.
+    marked: BTreeMap<LeaseId, Option<u64>>,
+    /// Those with a date, by date.
+    dates: BTreeSet<(u64, LeaseId)>,
+    /// Those whose marker is their only key.
+    unused: BTreeSet<LeaseId>,
+    /// How many leases belong to one write.
+    owned: usize,
+    /// How many keys of users go with a lease.
+    expiring: usize,
 }
 
 /// One lease.
@@ -55,6 +65,8 @@ impl Leases {
     pub(crate) fn remove(&mut self, id: LeaseId) -> Option<BTreeSet<Arc<str>>> {
         let lease = self.leases.remove(&id)?;
         self.ends.remove(&(lease.ends, id));
+        self.owned -= usize::from(lease.is_owned);
+        self.unmark(id);
         Some(lease.keys)
     }
 
@@ -69,20 +81,71 @@ impl Leases {
 
     /// Lets a row go with its lease, if it has one.
     pub(crate) fn attach(&mut self, row: &Row) {
-        if let Some(lease) = row.lease().and_then(|id| self.leases.get_mut(&id)) {
-            lease.keys.insert(row.key().into());
-            lease.is_owned = row.owns_lease();
+        let Some(id) = row.lease() else { return };
+        self.expiring += usize::from(system_prefix(row.key()).is_none());
+        let Some(lease) = self.leases.get_mut(&id) else { return };
+        lease.keys.insert(row.key().into());
+        self.owned = self.owned - usize::from(lease.is_owned) + usize::from(row.owns_lease());
+        lease.is_owned = row.owns_lease();
+        if is_marker(row, id) {
+            let date = std::str::from_utf8(row.value()).ok().and_then(|date| date.parse().ok());
+            self.marked.insert(id, date);
+            self.dates.extend(date.map(|date| (date, id)));
         }
+        self.note_use(id);
     }
 
     /// Lets a row go with its lease no longer. One of its own ends with it.
     pub(crate) fn detach(&mut self, row: &Row) {
         let Some(id) = row.lease() else { return };
+        self.expiring -= usize::from(system_prefix(row.key()).is_none());
         if row.owns_lease() {
             self.remove(id);
         } else if let Some(lease) = self.leases.get_mut(&id) {
             lease.keys.remove(row.key());
+            if is_marker(row, id) {
+                self.unmark(id);
+            }
+            self.note_use(id);
         }
+    }
+
+    /// The times to live that have no key left.
+    pub(crate) fn unused(&self) -> impl Iterator<Item = LeaseId> {
+        self.unused.iter().copied()
+    }
+
+    /// The times to live whose date has come.
+    pub(crate) fn overdue(&self, now_ms: u64) -> impl Iterator<Item = LeaseId> {
+        self.dates.iter().take_while(move |(date, _)| *date <= now_ms).map(|(_, id)| *id)
+    }
+
+    /// How many keys of users will expire.
+    pub(crate) const fn expiring(&self) -> usize {
+        self.expiring
+    }
+
+    /// How many leases are not times to live.
+    pub(crate) fn granted(&self) -> usize {
+        self.leases.len() - self.owned - self.marked.len()
+    }
+
+    fn note_use(&mut self, id: LeaseId) {
+        if !self.marked.contains_key(&id) {
+            return;
+        }
+        if self.leases.get(&id).is_some_and(|lease| lease.keys.len() == 1) {
+            self.unused.insert(id);
+        } else {
+            self.unused.remove(&id);
+        }
+    }
+
+    fn unmark(&mut self, id: LeaseId) {
+        if let Some(Some(date)) = self.marked.remove(&id) {
+            self.dates.remove(&(date, id));
+        }
+        self.unused.remove(&id);
     }
 
     /// Whether there is such a lease, granted to whoever names it.
@@ -125,4 +188,8 @@ impl Leases {
     pub(crate) fn next_end(&self) -> Option<LogTime> {
         self.ends.first().map(|&(ends, _)| ends)
     }
+}
+
+fn is_marker(row: &Row, id: LeaseId) -> bool {
+    !row.owns_lease() && row.key().strip_prefix(EXPIRY_KEYS).is_some_and(|number| number.parse() == Ok(id.0))
 }

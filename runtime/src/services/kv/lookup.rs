@@ -55,4 +55,11 @@ impl Kv {
     pub const fn limits(&self) -> KvLimits {
         self.limits
     }
+
+    /// A handle of the same map with other limits.
+    #[must_use]
+    pub fn with_limits(mut self, limits: KvLimits) -> Self {
+        self.limits = limits;
+        self
+    }
 }

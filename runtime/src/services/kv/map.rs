@@ -1,34 +1,29 @@
-//! The map as a state machine: how each command takes effect, the same on every replica.
+//! The state of the map, and how each command takes effect, the same on every replica.
 //!
 //! Trusts that keys were checked before a command came to the log; one that breaks another limit does no harm here.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Read};
 use std::time::Duration;
 
-use synod_protocols::raft::Restoration;
 use synod_protocols::{LogIndex, LogTime};
 
-use crate::driver::Frozen;
-use crate::services::kv::command::{Answer, Command, Query, Reply};
+use crate::services::kv::command::{Command, Extension, Reply};
 use crate::services::kv::lease::{LEASE_LIMIT, Leases};
-use crate::services::kv::limits::KvLimits;
 use crate::services::kv::model::{
     DeleteOutcome, EventKind, Expect, KeyValue, LeaseId, Leased, Operation, OperationResult, Put, PutOutcome,
-    Range, SYSTEM, Txn, TxnOutcome, Versioned, is_hidden, system_prefix,
+    Range, SYSTEM, Txn, TxnOutcome, Versioned, is_hidden,
 };
-use crate::services::kv::owner;
-use crate::services::kv::plain::PlainPut;
 use crate::services::kv::row::{Press, Row};
 use crate::services::kv::rows::Rows;
-use crate::services::kv::snapshot::{self, Saved};
 use crate::services::kv::watch::{Hub, WatchLimits};
-use crate::services::state_machine::{Applied, ClientCheck, Objection, StateMachine, decode_command};
+use crate::services::state_machine::Applied;
 
 /// Bytes of keys and values after which a range answer stops.
 pub const RANGE_BYTES: usize = 1 << 20;
 /// The most bytes of values that one transaction reads: every replica puts its answer together, and a link carries it.
 pub const TXN_READ_BYTES: usize = 16 << 20;
+/// Written by the first [`Extension`]. It shows that no earlier version holds the map.
+pub(super) const UNCOUNTED_KEY: &str = "synod/names/map/uncounted";
 
 /// An ordered map from text to bytes.
 #[derive(Debug)]
@@ -38,9 +33,9 @@ pub struct Map {
     /// The last index at which something was applied; what came after it up to a snapshot changed nothing.
     pub(crate) applied: LogIndex,
     /// The log time of the last command since this state was made or restored. No part of the replicated state: only answers tell it.
-    time: LogTime,
+    pub(super) time: LogTime,
     pub(crate) hub: Hub,
-    press: Press,
+    pub(super) press: Press,
 }
 
 impl Map {
@@ -73,6 +68,20 @@ impl Map {
         self.len() == 0
     }
 
+    pub(super) fn execute(&mut self, at: Applied, command: Command) -> Reply {
+        (self.applied, self.time) = (at.index, at.time);
+        match command {
+            Command::Put(put) => self.put(at.index, &put),
+            Command::Delete { key, expect } => Reply::Delete(self.delete(at.index, &key, &expect)),
+            Command::Txn(txn) => self.txn(at.index, &txn),
+            Command::Grant { ttl } => self.grant(at, ttl, self.leases.len()),
+            Command::KeepAlive(lease) if self.leases.renew(lease, at.time) => Reply::Done,
+            Command::KeepAlive(_) => Reply::LeaseUnknown,
+            Command::Revoke(lease) => self.revoke(at.index, lease),
+            Command::PutFor { key, value, expect, ttl } => self.put_for(at, &key, &value, &expect, ttl),
+        }
+    }
+
     fn put(&mut self, index: LogIndex, put: &Put) -> Reply {
         if put.lease.is_some_and(|lease| !self.leases.is_granted(lease)) {
             return Reply::LeaseUnknown;
@@ -88,12 +97,23 @@ impl Map {
 
     /// A put with a lease of its own. Where the key had one before, that one makes room.
     fn put_for(&mut self, at: Applied, key: &str, value: &[u8], expect: &Expect, ttl: Duration) -> Reply {
+        let freed = self.rows.find(key).is_some_and(Row::owns_lease);
+        if self.leases.len() - usize::from(freed) >= LEASE_LIMIT && self.holds(key, expect) {
+            return Reply::LeaseLimit;
+        }
+        self.put_uncounted(at, key, value, expect, ttl)
+    }
+
+    fn put_uncounted(
+        &mut self,
+        at: Applied,
+        key: &str,
+        value: &[u8],
+        expect: &Expect,
+        ttl: Duration,
+    ) -> Reply {
         if !self.holds(key, expect) {
             return Reply::Put(PutOutcome::Conflict { present: self.versioned(key), index: at.index });
-        }
-        let freed = self.rows.find(key).is_some_and(Row::owns_lease);
-        if self.leases.len() - usize::from(freed) >= LEASE_LIMIT {
-            return Reply::LeaseLimit;
         }
         // Named by the same index as the row, by which the lease is known to be its own.
         let lease = LeaseId(at.index.0);
@@ -102,7 +122,13 @@ impl Map {
     }
 
     /// A put of which nothing is to be checked.
-    fn put_plain(&mut self, index: LogIndex, key: &str, value: &[u8], lease: Option<LeaseId>) -> Reply {
+    pub(super) fn put_plain(
+        &mut self,
+        index: LogIndex,
+        key: &str,
+        value: &[u8],
+        lease: Option<LeaseId>,
+    ) -> Reply {
         let created = self.write(index, key, value, lease);
         Reply::Put(if created { PutOutcome::Created { index } } else { PutOutcome::Replaced { index } })
     }
@@ -178,8 +204,9 @@ impl Map {
         keys.iter().all(|(lease, keys)| self.leases.has_room(*lease, keys))
     }
 
-    fn grant(&mut self, at: Applied, ttl: Duration) -> Reply {
-        if self.leases.len() >= LEASE_LIMIT {
+    /// `counted` is the number of leases that count toward the limit.
+    fn grant(&mut self, at: Applied, ttl: Duration, counted: usize) -> Reply {
+        if counted >= LEASE_LIMIT {
             return Reply::LeaseLimit;
         }
         // The index of the grant names the lease: unique for ever, the same everywhere.
@@ -196,6 +223,22 @@ impl Map {
             self.erase(index, &key, EventKind::Expire);
         }
         Reply::Done
+    }
+
+    pub(super) fn extend(&mut self, at: Applied, Extension::Uncounted(command): Extension) -> Reply {
+        (self.applied, self.time) = (at.index, at.time);
+        if self.rows.find(UNCOUNTED_KEY).is_none() {
+            self.write(at.index, UNCOUNTED_KEY, b"", None);
+        }
+        // Nothing else bounds them if no node revokes them.
+        for lease in self.leases.unused().collect::<Vec<_>>() {
+            self.revoke(at.index, lease);
+        }
+        match command {
+            Command::Grant { ttl } => self.grant(at, ttl, self.leases.granted()),
+            Command::PutFor { key, value, expect, ttl } => self.put_uncounted(at, &key, &value, &expect, ttl),
+            command => self.execute(at, command),
+        }
     }
 
     fn holds(&self, key: &str, expect: &Expect) -> bool {
@@ -222,7 +265,7 @@ impl Map {
     }
 
     /// Says whether the key was there.
-    fn erase(&mut self, index: LogIndex, key: &str, kind: EventKind) -> bool {
+    pub(super) fn erase(&mut self, index: LogIndex, key: &str, kind: EventKind) -> bool {
         let Some(row) = self.rows.remove(key) else { return false };
         self.leases.detach(&row);
         // The history remembers the key, and not what it had.
@@ -230,23 +273,23 @@ impl Map {
         true
     }
 
-    fn versioned(&self, key: &str) -> Option<Versioned> {
+    pub(super) fn versioned(&self, key: &str) -> Option<Versioned> {
         self.rows.find(key).map(Row::versioned)
     }
 
-    fn leased(&self, key: &str) -> Option<Leased> {
+    pub(super) fn leased(&self, key: &str) -> Option<Leased> {
         let row = self.rows.find(key)?;
         let lease = row.lease().and_then(|id| self.leases.state(id, self.time));
         Some(Leased { value: row.shared_value(), index: row.index(), lease })
     }
 
-    fn count(&self) -> u64 {
+    pub(super) fn count(&self) -> u64 {
         let system = self.rows.from(SYSTEM).take_while(|row| row.key_bytes().starts_with(SYSTEM.as_bytes()));
         let hidden = system.filter(|row| is_hidden(row.key_bytes(), "")).count();
         (self.rows.len() - hidden) as u64
     }
 
-    fn range(&self, range: &Range) -> Vec<KeyValue> {
+    pub(super) fn range(&self, range: &Range) -> Vec<KeyValue> {
         let after = range.after.as_deref().unwrap_or_default();
         let mut bytes = 0;
         self.rows
@@ -268,123 +311,5 @@ impl Map {
 impl Default for Map {
     fn default() -> Self {
         Self::new()
-    }
-}
-
-impl StateMachine for Map {
-    type Command = Command;
-    type Reply = Reply;
-    type Query = Query;
-    type Answer = Answer;
-
-    const VERIFIES: bool = false;
-
-    fn apply(&mut self, at: Applied, command: Command) -> Reply {
-        (self.applied, self.time) = (at.index, at.time);
-        match command {
-            Command::Put(put) => self.put(at.index, &put),
-            Command::Delete { key, expect } => Reply::Delete(self.delete(at.index, &key, &expect)),
-            Command::Txn(txn) => self.txn(at.index, &txn),
-            Command::Grant { ttl } => self.grant(at, ttl),
-            Command::KeepAlive(lease) if self.leases.renew(lease, at.time) => Reply::Done,
-            Command::KeepAlive(_) => Reply::LeaseUnknown,
-            Command::Revoke(lease) => self.revoke(at.index, lease),
-            Command::PutFor { key, value, expect, ttl } => self.put_for(at, &key, &value, &expect, ttl),
-        }
-    }
-
-    fn admit(command: &[u8]) -> Result<(), Objection> {
-        let rules = KvLimits::NONE;
-        let kept = match PlainPut::read(command) {
-            Some(PlainPut { key, .. }) => rules.check_key(key),
-            None => rules.check(&decode_command(command).ok_or(Objection::Unreadable)?),
-        };
-        kept.map_err(|broken| Objection::Forbidden(broken.to_string()))
-    }
-
-    fn admit_of_client(command: &[u8]) -> Result<(), Objection> {
-        let forbidden = match PlainPut::read(command) {
-            Some(PlainPut { key, .. }) => system_prefix(key),
-            None => {
-                let command: Command = decode_command(command).ok_or(Objection::Unreadable)?;
-                command.written().into_iter().find_map(system_prefix)
-            }
-        };
-        let rule =
-            |prefix| format!("keys that begin with {prefix} are the system's own, which members write");
-        forbidden.map_or(Ok(()), |prefix| Err(Objection::Forbidden(rule(prefix))))
-    }
-
-    fn client_check(command: &[u8]) -> Option<ClientCheck<Query, Answer>> {
-        owner::client_check(command)
-    }
-
-    /// No lease has this number: they are numbered by the indexes of their grants.
-    fn blank() -> Option<Command> {
-        Some(Command::KeepAlive(LeaseId(0)))
-    }
-
-    /// A plain put is copied once, into its row.
-    fn apply_encoded(&mut self, at: Applied, command: &[u8]) -> Option<Reply> {
-        let Some(PlainPut { key, value }) = PlainPut::read(command) else {
-            return decode_command(command).map(|command| self.apply(at, command));
-        };
-        (self.applied, self.time) = (at.index, at.time);
-        Some(self.put_plain(at.index, key, value, None))
-    }
-
-    fn query(&self, query: Query) -> Answer {
-        match query {
-            Query::Get(key) => Answer::Value(self.versioned(&key)),
-            Query::Range(range) => Answer::Rows(self.range(&range)),
-            Query::Several(keys) => Answer::Several(keys.iter().map(|key| self.leased(key)).collect()),
-            Query::Count => Answer::Count(self.count()),
-        }
-    }
-
-    fn snapshot(&self) -> Frozen {
-        snapshot::freeze(&self.rows, &self.leases, self.applied)
-    }
-
-    fn restore(reader: &mut dyn Read) -> io::Result<Self> {
-        let Saved { rows, leases, applied } = snapshot::read(reader)?;
-        let hub = Hub::new(WatchLimits::default(), applied.next());
-        Ok(Self { rows, leases, applied, time: LogTime::ZERO, hub, press: Press::default() })
-    }
-
-    /// Of a restored group nobody knows what became of the indexes before: a watch from one of them has to begin anew.
-    fn restored(&mut self, index: LogIndex) {
-        if Restoration::parts(self.applied, index) {
-            self.hub = Hub::new(WatchLimits::default(), index.next());
-        }
-    }
-
-    fn expire(&mut self, index: LogIndex, time: LogTime) {
-        let mut expired = false;
-        while let Some(keys) = self.leases.run_out(time) {
-            for key in keys {
-                expired |= self.erase(index, &key, EventKind::Expire);
-            }
-        }
-        if expired {
-            self.applied = index;
-        }
-    }
-
-    /// What an index did is told as one: whoever goes on after it has heard all of it, and who goes on before it nothing.
-    fn settled(&mut self, index: LogIndex) {
-        self.hub.publish(index);
-    }
-
-    fn wake(&self) -> Option<LogTime> {
-        self.leases.next_end()
-    }
-
-    fn stopped(&mut self) {
-        self.hub.stop();
-    }
-
-    fn adopt(&mut self, previous: &mut Self) {
-        previous.hub.leap(self.hub.oldest());
     }
 }

@@ -4,10 +4,12 @@
 
 mod command;
 mod error;
+mod expiry;
 mod handle;
 mod lease;
 mod limits;
 mod lookup;
+mod machine;
 mod map;
 mod model;
 mod node;
@@ -18,6 +20,7 @@ mod rows;
 mod snapshot;
 #[cfg(test)]
 mod tests;
+mod uncounted;
 mod watch;
 
 pub use command::{Answer, Command, Query, Reply};

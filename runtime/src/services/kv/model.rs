@@ -33,6 +33,9 @@ pub(crate) const MEMBER_KEYS: &str = "synod/members/";
 /// The prefix of the keys that list the hosts of each cache.
 pub(crate) const CACHE_KEYS: &str = "synod/caches/";
 
+/// The prefix of the rows that mark leases as times to live.
+pub(crate) const EXPIRY_KEYS: &str = "synod/names/expiry/";
+
 /// What a key begins with if only nodes write such keys.
 #[must_use]
 pub fn system_prefix(key: &str) -> Option<&'static str> {
@@ -69,6 +72,17 @@ impl Default for Call {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct LeaseId(pub u64);
+
+impl LeaseId {
+    /// The hidden key that marks this lease as nothing but the time to live of its keys. Write it with the lease, in the transaction that writes them.
+    ///
+    /// Its value is empty, or the date on which they end, in decimal milliseconds after the Unix epoch.
+    /// [`Kv::revoke_spent`](crate::services::kv::Kv::revoke_spent) ends such a lease at that date, or once it has no other key.
+    #[must_use]
+    pub fn expiry_key(self) -> String {
+        format!("{EXPIRY_KEYS}{}", self.0)
+    }
+}
 
 /// What has to hold for a write to take place.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

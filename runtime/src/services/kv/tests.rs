@@ -6,7 +6,7 @@ use bytes::{Bytes, BytesMut};
 use futures_util::{FutureExt, StreamExt};
 use synod_protocols::{LogIndex, LogTime};
 
-use super::command::{Answer, Command, Query, Reply};
+use super::command::{Answer, Command, Extension, Query, Reply};
 use super::lease::{LEASE_KEYS, LEASE_LIMIT};
 use super::limits::KvLimits;
 use super::map::{Map, RANGE_BYTES, TXN_READ_BYTES};
@@ -324,6 +324,63 @@ fn where_there_are_as_many_leases_as_may_be_a_key_that_has_one_is_still_written(
         assert_eq!(log.apply_at(put_for("b", 60, Expect::Any), 1), Reply::LeaseLimit);
     }
     assert_eq!(log.keys("", None, 9), ["a"]);
+}
+
+impl Log {
+    fn apply_uncounted(&mut self, command: Command) -> Reply {
+        let mut bytes = BytesMut::new();
+        encode(&Extension::Uncounted(command), Form::Compact, &mut bytes).unwrap();
+        assert_eq!(Map::admit(&bytes), Ok(()));
+        self.index += 1;
+        let at = Applied { index: LogIndex(self.index), time: seconds(1), session: None };
+        self.map.apply_encoded(at, &bytes).expect("it is readable")
+    }
+
+    /// Writes a key with a marked lease.
+    fn put_marked(&mut self, key: &str, date: &str) -> LeaseId {
+        let Reply::Granted(lease) = self.apply_at(Command::Grant { ttl: Duration::from_secs(9_999) }, 1)
+        else {
+            panic!("no lease");
+        };
+        self.apply_at(put(key, "", Expect::Any, Some(lease)), 1);
+        self.apply_at(put(&lease.expiry_key(), date, Expect::Any, Some(lease)), 1);
+        lease
+    }
+}
+
+#[test]
+fn times_to_live_do_not_count_for_an_uncounted_command() {
+    let (mut log, grant) = (Log::new(), || Command::Grant { ttl: Duration::from_secs(60) });
+    for number in 0..LEASE_LIMIT {
+        log.apply_at(put_for(&number.to_string(), 60, Expect::Any), 1);
+    }
+    assert_eq!(log.apply_at(grant(), 1), Reply::LeaseLimit, "as in earlier versions");
+    assert!(matches!(log.apply_uncounted(put_for("a", 60, Expect::Any)), Reply::Put(_)));
+    assert!(matches!(log.apply_uncounted(grant()), Reply::Granted(_)));
+    for mut log in [log.restored(), log] {
+        assert_eq!((log.map.leases.granted(), log.map.leases.expiring()), (1, LEASE_LIMIT + 1));
+        log.pass(61);
+        assert_eq!((log.map.leases.len(), log.map.leases.expiring()), (0, 0));
+        assert!(log.keys("", None, 9).is_empty());
+    }
+}
+
+#[test]
+fn a_marked_lease_is_spent_without_keys_or_at_its_date() {
+    let mut log = Log::new();
+    let (replaced, dated) = (log.put_marked("z", ""), log.put_marked("a", "5000"));
+    log.put_marked("kept", "");
+    log.put("z", "for good");
+    for mut log in [log.restored(), log] {
+        let leases = &log.map.leases;
+        assert_eq!(leases.unused().collect::<Vec<_>>(), [replaced]);
+        assert_eq!((leases.overdue(4_999).next(), leases.overdue(5_000).next()), (None, Some(dated)));
+        assert_eq!((leases.granted(), leases.expiring()), (0, 2));
+        log.apply(Command::Revoke(dated));
+        log.apply_uncounted(put_for("b", 60, Expect::Any));
+        assert_eq!((log.map.leases.len(), log.map.leases.overdue(u64::MAX).count()), (2, 0));
+        assert_eq!(log.keys("", None, 9), ["b", "kept", "z"]);
+    }
 }
 
 #[test]

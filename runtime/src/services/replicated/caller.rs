@@ -16,6 +16,7 @@ use synod_protocols::{LogIndex, NodeId, Outcome};
 use synod_transport::PeerName;
 use tokio::time::{Instant, timeout, timeout_at};
 
+use crate::cluster::Capability;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::change::Change;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
@@ -70,7 +71,31 @@ impl<S: StateMachine> Caller<S> {
     /// # Errors
     /// [`ReplicaError`] says whether the command may have taken effect.
     pub async fn execute(&self, command: &S::Command, deadline: Duration) -> Result<S::Reply, ReplicaError> {
-        let (payload, until) = (self.encode_command(command)?, Instant::now() + deadline);
+        self.execute_packed(self.encode_command(command)?, Instant::now() + deadline).await
+    }
+
+    /// Executes a command that only [`StateMachine::apply_encoded`] reads, once among all requests with its tag.
+    pub(crate) async fn execute_private(
+        &self,
+        tag: Option<SessionTag>,
+        command: &impl Serialize,
+        until: Instant,
+    ) -> Result<S::Reply, ReplicaError> {
+        match tag {
+            Some(tag) => self.execute_tagged(tag, &encode(command)?, until).await,
+            None => self.execute_packed(encode(command)?, until).await,
+        }
+    }
+
+    /// The name of a member that is down, or has not announced a capability.
+    pub(crate) fn lacking(&self, capability: Capability) -> Option<String> {
+        let Some((system, group)) = self.forward.node() else { return Some("an unknown member".to_owned()) };
+        let linked = system.core.links.member_peers();
+        let member = system.core.greetings.with(|it| it.lacking(capability, group.values(), &linked));
+        member.map(|name| name.to_string())
+    }
+
+    async fn execute_packed(&self, payload: Bytes, until: Instant) -> Result<S::Reply, ReplicaError> {
         let Ok(mut lane) = timeout_at(until, self.lanes.take()).await else {
             return Err(ReplicaError::not_executed(ReplicaCause::Busy));
         };
@@ -111,9 +136,16 @@ impl<S: StateMachine> Caller<S> {
         command: &S::Command,
         deadline: Duration,
     ) -> Result<S::Reply, ReplicaError> {
-        let result =
-            self.execute_by(Some(tag), &self.encode_command(command)?, Instant::now() + deadline).await;
-        result.map_err(|failure| match failure.cause {
+        self.execute_tagged(tag, &self.encode_command(command)?, Instant::now() + deadline).await
+    }
+
+    async fn execute_tagged(
+        &self,
+        tag: SessionTag,
+        payload: &Bytes,
+        until: Instant,
+    ) -> Result<S::Reply, ReplicaError> {
+        self.execute_by(Some(tag), payload, until).await.map_err(|failure| match failure.cause {
             // Whether the tag was used before this call nobody knows any more.
             ReplicaCause::SessionExpired => ReplicaError::unknown(ReplicaCause::SessionExpired),
             _ => failure,

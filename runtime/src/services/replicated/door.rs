@@ -123,6 +123,10 @@ impl Forward for Doors {
         self.members.values().find(refuses).map(PeerName::to_string)
     }
 
+    fn node(&self) -> Option<(&ActorSystem, &BTreeMap<NodeId, PeerName>)> {
+        Some((&self.system, &self.members))
+    }
+
     /// Forgets the reference of an actor that it did not reach. An actor of an earlier process of that node is looked for again at once:
     /// the node is back.
     fn ask(&self, to: NodeId, request: LeaderRequest, patience: Duration) -> LeaderAnswer {

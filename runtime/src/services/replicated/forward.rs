@@ -2,7 +2,7 @@
 //!
 //! Not tied to actors: whoever carries the requests implements [`Forward`], and gives them to the leader's [`super::Replica`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use futures_util::{FutureExt, TryFutureExt};
 use synod_protocols::{LogIndex, NodeId};
 use synod_transport::PeerName;
 
+use crate::actor::ActorSystem;
 use crate::services::replicated::change::Change;
 use crate::services::replicated::error::ReplicaError;
 use crate::services::replicated::proof::Proof;
@@ -74,6 +75,11 @@ pub trait Forward: Send + Sync + 'static {
 
     /// The name of a member that would stop at a command in which an option holds nothing: its version cannot read that. `None` if none is known.
     fn refuses_hollow(&self) -> Option<String> {
+        None
+    }
+
+    /// The node that carries the requests, and the members that it was told of. `None` if no node carries them.
+    fn node(&self) -> Option<(&ActorSystem, &BTreeMap<NodeId, PeerName>)> {
         None
     }
 

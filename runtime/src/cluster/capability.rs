@@ -1,0 +1,17 @@
+//! What a node announces that it can do and earlier versions cannot. A feature that they would misread waits until every member announces it.
+
+/// One thing that earlier versions cannot do. Its number is its bit in greetings, and never changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Capability {
+    /// Applies commands of the map that do not count times to live among its leases.
+    UncountedLeases = 0,
+}
+
+impl Capability {
+    /// The bits of all capabilities of this build.
+    pub(super) const OWN: u64 = Self::UncountedLeases.bit();
+
+    pub(super) const fn bit(self) -> u64 {
+        1 << self as u32
+    }
+}

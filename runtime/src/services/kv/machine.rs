@@ -1,0 +1,133 @@
+//! The map as a [`StateMachine`]: which commands may stand in its log, and how it is saved, restored and expired.
+
+use std::io::{self, Read};
+
+use synod_protocols::raft::Restoration;
+use synod_protocols::{LogIndex, LogTime};
+
+use crate::driver::Frozen;
+use crate::services::kv::command::{Answer, Command, Extension, Query, Reply};
+use crate::services::kv::limits::KvLimits;
+use crate::services::kv::map::Map;
+use crate::services::kv::model::{EventKind, LeaseId, system_prefix};
+use crate::services::kv::owner;
+use crate::services::kv::plain::PlainPut;
+use crate::services::kv::row::Press;
+use crate::services::kv::snapshot::{self, Saved};
+use crate::services::kv::watch::{Hub, WatchLimits};
+use crate::services::state_machine::{Applied, ClientCheck, Objection, StateMachine, decode_command};
+
+impl StateMachine for Map {
+    type Command = Command;
+    type Reply = Reply;
+    type Query = Query;
+    type Answer = Answer;
+
+    const VERIFIES: bool = false;
+
+    fn apply(&mut self, at: Applied, command: Command) -> Reply {
+        self.execute(at, command)
+    }
+
+    fn admit(command: &[u8]) -> Result<(), Objection> {
+        let rules = KvLimits::NONE;
+        let kept = match PlainPut::read(command) {
+            Some(PlainPut { key, .. }) => rules.check_key(key),
+            None => rules.check(&decode_any(command)?),
+        };
+        kept.map_err(|broken| Objection::Forbidden(broken.to_string()))
+    }
+
+    fn admit_of_client(command: &[u8]) -> Result<(), Objection> {
+        let forbidden = match PlainPut::read(command) {
+            Some(PlainPut { key, .. }) => system_prefix(key),
+            None => decode_any(command)?.written().into_iter().find_map(system_prefix),
+        };
+        let rule =
+            |prefix| format!("keys that begin with {prefix} are the system's own, which members write");
+        forbidden.map_or(Ok(()), |prefix| Err(Objection::Forbidden(rule(prefix))))
+    }
+
+    fn client_check(command: &[u8]) -> Option<ClientCheck<Query, Answer>> {
+        owner::client_check(command)
+    }
+
+    /// No lease has this number: they are numbered by the indexes of their grants.
+    fn blank() -> Option<Command> {
+        Some(Command::KeepAlive(LeaseId(0)))
+    }
+
+    /// A plain put is copied once, into its row.
+    fn apply_encoded(&mut self, at: Applied, command: &[u8]) -> Option<Reply> {
+        let Some(PlainPut { key, value }) = PlainPut::read(command) else {
+            return match decode_command(command) {
+                Some(command) => Some(self.apply(at, command)),
+                None => decode_command(command).map(|extension| self.extend(at, extension)),
+            };
+        };
+        (self.applied, self.time) = (at.index, at.time);
+        Some(self.put_plain(at.index, key, value, None))
+    }
+
+    fn query(&self, query: Query) -> Answer {
+        match query {
+            Query::Get(key) => Answer::Value(self.versioned(&key)),
+            Query::Range(range) => Answer::Rows(self.range(&range)),
+            Query::Several(keys) => Answer::Several(keys.iter().map(|key| self.leased(key)).collect()),
+            Query::Count => Answer::Count(self.count()),
+        }
+    }
+
+    fn snapshot(&self) -> Frozen {
+        snapshot::freeze(&self.rows, &self.leases, self.applied)
+    }
+
+    fn restore(reader: &mut dyn Read) -> io::Result<Self> {
+        let Saved { rows, leases, applied } = snapshot::read(reader)?;
+        let hub = Hub::new(WatchLimits::default(), applied.next());
+        Ok(Self { rows, leases, applied, time: LogTime::ZERO, hub, press: Press::default() })
+    }
+
+    /// Of a restored group nobody knows what became of the indexes before: a watch from one of them has to begin anew.
+    fn restored(&mut self, index: LogIndex) {
+        if Restoration::parts(self.applied, index) {
+            self.hub = Hub::new(WatchLimits::default(), index.next());
+        }
+    }
+
+    fn expire(&mut self, index: LogIndex, time: LogTime) {
+        let mut expired = false;
+        while let Some(keys) = self.leases.run_out(time) {
+            for key in keys {
+                expired |= self.erase(index, &key, EventKind::Expire);
+            }
+        }
+        if expired {
+            self.applied = index;
+        }
+    }
+
+    /// What an index did is told as one: whoever goes on after it has heard all of it, and who goes on before it nothing.
+    fn settled(&mut self, index: LogIndex) {
+        self.hub.publish(index);
+    }
+
+    fn wake(&self) -> Option<LogTime> {
+        self.leases.next_end()
+    }
+
+    fn stopped(&mut self) {
+        self.hub.stop();
+    }
+
+    fn adopt(&mut self, previous: &mut Self) {
+        previous.hub.leap(self.hub.oldest());
+    }
+}
+
+/// A command, or the one in an extension. Others than those that take a lease would get past `client_check` there.
+fn decode_any(command: &[u8]) -> Result<Command, Objection> {
+    let extended = || decode_command(command).map(|Extension::Uncounted(command)| command);
+    let takes_lease = |command: &Command| matches!(command, Command::Grant { .. } | Command::PutFor { .. });
+    decode_command(command).or_else(|| extended().filter(takes_lease)).ok_or(Objection::Unreadable)
+}

@@ -1,0 +1,72 @@
+//! Sends commands to the map, and repeats one that met the limit of leases in a form for which times to live do not count.
+//!
+//! Earlier versions cannot apply that form. So it is used only once the limit was reached, and every member has announced it.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use synod_protocols::log::SessionTag;
+use tokio::time::Instant;
+
+use crate::cluster::Capability;
+use crate::services::kv::command::{Answer, Command, Extension, Query, Reply};
+use crate::services::kv::lease::LEASE_LIMIT;
+use crate::services::kv::map::{Map, UNCOUNTED_KEY};
+use crate::services::replicated::{Remote, ReplicaError, Replicated, idempotency_tag};
+
+/// Whether the map's log is known to have such a command. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Uncounted(Arc<AtomicBool>);
+
+impl Uncounted {
+    pub(super) async fn execute(
+        &self,
+        (map, replica): (&Remote<Map>, Option<&Replicated<Map>>),
+        tag: Option<SessionTag>,
+        command: &Command,
+        deadline: Duration,
+    ) -> Result<Reply, ReplicaError> {
+        let until = Instant::now() + deadline;
+        let takes_lease = matches!(command, Command::Grant { .. } | Command::PutFor { .. });
+        let reply = match tag {
+            // A retry may come to any node, and has to send the same bytes.
+            Some(tag) => map.execute_once(tag, command, deadline).await?,
+            None if takes_lease && self.0.load(Ordering::Relaxed) => Reply::LeaseLimit,
+            None => map.execute(command, deadline).await?,
+        };
+        // Such a grant would fail again, and close the way back for nothing.
+        let is_full = |replica: &Replicated<Map>| {
+            matches!(command, Command::Grant { .. })
+                && replica.inspect(|map| map.leases.granted()) >= LEASE_LIMIT
+        };
+        if reply != Reply::LeaseLimit || replica.is_some_and(is_full) {
+            return Ok(reply);
+        }
+        // Boxed, because every write would otherwise carry its size.
+        Box::pin(self.repeat(map, tag, command, until)).await
+    }
+
+    async fn repeat(
+        &self,
+        map: &Remote<Map>,
+        tag: Option<SessionTag>,
+        command: &Command,
+        until: Instant,
+    ) -> Result<Reply, ReplicaError> {
+        if !self.0.load(Ordering::Relaxed)
+            && let Some(member) = map.lacking(Capability::UncountedLeases)
+        {
+            let rest = until.saturating_duration_since(Instant::now());
+            let (used, _) = map.query(&Query::Get(UNCOUNTED_KEY.to_owned()), rest).await?;
+            if used == Answer::Value(None) {
+                tracing::debug!(member, "the limit of leases holds until this member is up and upgraded");
+                return Ok(Reply::LeaseLimit);
+            }
+        }
+        let tag = tag.map(|tag| idempotency_tag(&format!("\0uncounted {} {}", tag.client.0, tag.sequence)));
+        let reply = map.execute_private(tag, &Extension::Uncounted(command.clone()), until).await?;
+        self.0.store(true, Ordering::Relaxed);
+        Ok(reply)
+    }
+}
