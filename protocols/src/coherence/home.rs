@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::message::{Life, Message, Mutation, Precondition, Request, Response, Stamp};
+use super::message::{Hit, Life, Message, Mutation, Precondition, Request, Response, Stamp};
+use super::removals::Removals;
 use super::roster::{Roster, RosterEpoch};
 use super::store::{Item, ItemStore};
 use crate::types::{NodeId, Timestamp};
@@ -25,6 +26,7 @@ pub(super) struct Home<S> {
     last: Stamp,
     loads: BTreeMap<Bytes, (Stamp, KeyClaim)>,
     reservations: BTreeMap<Bytes, KeyClaim>,
+    removals: Removals,
 }
 
 /// The other hosts, each with the number of its last invalidation.
@@ -48,12 +50,14 @@ impl<S: ItemStore> Home<S> {
             last,
             loads: BTreeMap::new(),
             reservations: BTreeMap::new(),
+            removals: Removals::default(),
         }
     }
 
     /// Begins an epoch with the keys that this node keeps.
     pub(super) fn adopt(&mut self, own: NodeId, roster: &Roster, keeps: impl Fn(&[u8]) -> bool) {
         self.store.retain(&keeps);
+        self.removals.record_all();
         self.loads.retain(|key, (_, claim)| keeps(key) && roster.has_since(claim.node, self.readers.epoch));
         self.readers.epoch = roster.epoch;
         self.readers.sequences =
@@ -64,9 +68,10 @@ impl<S: ItemStore> Home<S> {
     pub(super) fn execute(&mut self, now: Timestamp, from: NodeId, request: &Request) -> Option<Response> {
         Some(match request {
             Request::Ping => Response::Done,
-            Request::Peek(key) => {
-                self.find(now, key).map_or(Response::Absent, |item| Response::Found(item.hit(now)))
-            }
+            Request::Peek(key) => match self.removals.stamp(key, &mut self.last) {
+                Some(stamp) => Response::Found(Hit { value: Bytes::new(), stamp, left: None }),
+                None => self.find(now, key).map_or(Response::Absent, |item| Response::Found(item.hit(now))),
+            },
             Request::Get(key) => self.share(now, from, key).unwrap_or(Response::Absent),
             Request::Acquire(key, time) => {
                 let claim = KeyClaim { node: from, ends: now.after(*time) };
@@ -77,11 +82,15 @@ impl<S: ItemStore> Home<S> {
             Request::Write(conditions, mutations) => self.write(now, from, conditions, mutations),
             Request::Clear => {
                 self.store.retain(|_| false);
+                self.removals.record_all();
                 self.loads.clear();
                 self.readers.invalidate(None, u64::MAX);
                 Response::Done
             }
             Request::Count => Response::Count(self.store.count() as u64),
+            _ if *request == Request::COUNT_EXPIRING => {
+                self.store.count_expiring().map_or(Response::Absent, |count| Response::Count(count as u64))
+            }
             Request::Scan(position, limit) => {
                 let (keys, next) = self.store.scan(now, *position, (*limit).clamp(1, PAGE_KEYS) as usize);
                 Response::Keys(keys, next)
@@ -114,12 +123,16 @@ impl<S: ItemStore> Home<S> {
             let value = Bytes::copy_from_slice(value);
             self.store.insert(key, Item { value, expires, stamp: self.last, mark: 0 }, gone);
         } else if let Some(item) = self.store.remove(key) {
+            self.removals.record(key);
             gone(key, item);
         }
     }
 
     pub(super) fn expire(&mut self, now: Timestamp) {
-        self.store.expire(now, |key, item| self.readers.invalidate(Some(key), item.mark));
+        self.store.expire(now, |key, item| {
+            self.removals.record(key);
+            self.readers.invalidate(Some(key), item.mark);
+        });
         self.loads.retain(|_, (_, claim)| now < claim.ends);
         self.reservations.retain(|_, claim| now < claim.ends);
     }
@@ -161,7 +174,8 @@ impl<S: ItemStore> Home<S> {
         mutations: &[Mutation],
     ) -> Response {
         for Precondition { key, stamp } in conditions {
-            if self.find_for_write(now, key).map(|item| item.stamp) != *stamp {
+            let present = self.removals.stamp(key, &mut self.last);
+            if present.or_else(|| self.find_for_write(now, key).map(|item| item.stamp)) != *stamp {
                 if self.reservations.len() < CLAIMS_MAX {
                     let claim = KeyClaim { node: from, ends: now.after(RESERVATION) };
                     self.reservations.insert(Bytes::copy_from_slice(key), claim);

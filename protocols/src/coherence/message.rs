@@ -173,6 +173,9 @@ impl Message {
 }
 
 impl Request {
+    /// Counts the entries of a host that have a time to live. Earlier versions answer with an empty page of keys.
+    pub const COUNT_EXPIRING: Self = Self::Scan(u32::MAX, 0);
+
     pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
         let (key, conditions, mutations) = self.parts();
         let conditions = conditions.iter().map(|condition| &condition.key);

@@ -11,6 +11,7 @@ mod machine;
 mod mandate;
 mod message;
 mod near;
+mod removals;
 mod roster;
 mod store;
 
@@ -20,5 +21,6 @@ pub use mandate::{OWNER_LEASE, OwnerOfKey};
 pub use message::{
     Hit, KEY_BYTES_MAX, Life, Message, Mutation, Precondition, Request, Response, Stamp, VALUE_BYTES_MAX,
 };
+pub use removals::removal_prefix;
 pub use roster::{CacheHost, HOSTS_MAX, Roster, RosterEpoch};
 pub use store::{Item, ItemStore};

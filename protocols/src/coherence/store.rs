@@ -42,6 +42,11 @@ pub trait ItemStore {
     /// The number of entries.
     fn count(&self) -> usize;
 
+    /// The number of entries with a time to live, if the store counts them.
+    fn count_expiring(&self) -> Option<usize> {
+        None
+    }
+
     /// At most `limit` keys that have not expired, and the position of further ones. A key keeps its position while it is stored.
     fn scan(&self, now: Timestamp, from: u32, limit: usize) -> (Vec<Bytes>, Option<u32>);
 }

@@ -76,7 +76,7 @@ impl ActorSystem {
     }
 
     /// The actor with this name on one node. `None` at once without a link to that node.
-    pub(crate) async fn lookup_on<I: Interface>(&self, node: &str, name: &str) -> Option<ActorRef<I>> {
+    pub async fn lookup_on<I: Interface>(&self, node: &str, name: &str) -> Option<ActorRef<I>> {
         let core = &self.core;
         if node == self.name().as_str() {
             return ActorRef::born(core, &core.registry.named(name)?);

@@ -99,7 +99,7 @@ fn placement(roster: &Roster) -> OwnerOfKey {
 }
 
 /// The part of a key that decides its owner: what stands in its first braces, as in Redis Cluster, or else all of it.
-fn tag(key: &[u8]) -> &[u8] {
+pub(super) fn tag(key: &[u8]) -> &[u8] {
     let Some(open) = key.iter().position(|byte| *byte == b'{') else { return key };
     let rest = &key[open + 1..];
     match rest.iter().position(|byte| *byte == b'}') {

@@ -7,11 +7,12 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 use synod_protocols::NodeId;
 use synod_protocols::coherence::{
-    Hit, Lookup, Mutation, Precondition, Request, Response, RosterEpoch, Route,
+    Hit, KEY_BYTES_MAX, Lookup, Mutation, Precondition, Request, Response, RosterEpoch, Route, removal_prefix,
 };
 use tokio::time::{sleep, timeout};
 
 use crate::services::caches::engine::{CacheEngine, LocalEntries};
+use crate::services::caches::enrolment::tag;
 use crate::services::caches::error::CacheError;
 use crate::services::caches::loading::LoadQueues;
 
@@ -102,6 +103,23 @@ impl ByteCache {
     pub async fn count(&self) -> Result<u64, CacheError> {
         let count = |response| if let Response::Count(count) = response { count } else { 0 };
         Ok(self.ask_all(Request::Count).await?.into_iter().map(count).fold(0, u64::saturating_add))
+    }
+
+    /// How many of these entries have a time to live. `None` if a host runs a version that does not tell.
+    ///
+    /// # Errors
+    /// [`CacheError`].
+    pub async fn count_expiring(&self) -> Result<Option<u64>, CacheError> {
+        let count = |response| if let Response::Count(count) = response { Some(count) } else { None };
+        Ok(self.ask_all(Request::COUNT_EXPIRING).await?.into_iter().map(count).sum())
+    }
+
+    /// A key of the same owner whose stamp changes when `key` is removed, and sometimes when another key is. It is for [`ByteCache::latest`] and a
+    /// [`Precondition`], to notice that an absent key was written and removed again. `None` for a key that cannot have one.
+    #[must_use]
+    pub fn removal_key(key: &[u8]) -> Option<String> {
+        let tag = std::str::from_utf8(tag(key)).ok().filter(|tag| !tag.is_empty() && !tag.contains('}'))?;
+        Some(format!("{}{{{tag}}}", removal_prefix(key))).filter(|it| it.len() <= KEY_BYTES_MAX)
     }
 
     /// Up to `limit` keys, and where to go on. A whole scan returns every key that was stored all the while.

@@ -177,6 +177,10 @@ impl ItemStore for ItemTable {
         self.entries.len()
     }
 
+    fn count_expiring(&self) -> Option<usize> {
+        Some(self.expiries.len())
+    }
+
     fn scan(&self, now: Timestamp, from: u32, limit: usize) -> (Vec<Bytes>, Option<u32>) {
         let mut keys = Vec::new();
         for (steps, key) in self.keys.iter().skip(from as usize).enumerate() {

@@ -50,6 +50,8 @@ pub(super) enum Who {
     Actor(u64),
     /// A subscription of a program, by the order in which they came.
     Stream(u64),
+    /// The same, for a bridge: it does not get what bridges relay.
+    Bridge(u64),
 }
 
 /// The subscribers of a topic.
@@ -71,6 +73,8 @@ enum Waiting<M> {
     Frame(Bytes),
     /// From this one.
     Value(M),
+    /// From a bridge on this one.
+    Relayed(M),
 }
 
 impl<M: DeserializeOwned + Clone + Send + 'static> Hub<M> {
@@ -95,8 +99,8 @@ impl<M: DeserializeOwned + Clone + Send + 'static> Hub<M> {
     }
 
     /// Another program, whichever handle of the topic it has.
-    pub(super) fn newcomer(&self) -> Who {
-        Who::Stream(self.streams.fetch_add(1, Ordering::Relaxed))
+    pub(super) fn newcomer(&self) -> u64 {
+        self.streams.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Adds a subscriber; `false` when it is one.
@@ -132,9 +136,19 @@ impl<M: DeserializeOwned + Clone + Send + 'static> Hub<M> {
         }
     }
 
+    /// Takes what a bridge relays, if others than bridges subscribe. Does not block.
+    pub(super) fn offer_relayed(&self, message: M) {
+        // Bridges are the last in the order.
+        let is_wanted = !matches!(self.subscribers.lock().keys().next(), None | Some(Who::Bridge(_)));
+        if is_wanted && self.waiting.try_send(Waiting::Relayed(message)).is_err() {
+            self.meters.dropped(Dropped::Node).inc();
+        }
+    }
+
     fn hand(&self, publication: Waiting<M>, decoder: &mut Decoder, limit: usize) {
+        let is_relayed = matches!(publication, Waiting::Relayed(_));
         let message = match publication {
-            Waiting::Value(message) => message,
+            Waiting::Value(message) | Waiting::Relayed(message) => message,
             Waiting::Frame(payload) => {
                 self.bytes.fetch_sub(payload.len(), Ordering::Relaxed);
                 match decoder.decode_guarded(&payload, limit) {
@@ -150,7 +164,9 @@ impl<M: DeserializeOwned + Clone + Send + 'static> Hub<M> {
         let subscribers = self.subscribers.lock().clone();
         let (mut heard, mut missed) = (0, 0);
         let handed = catch_unwind(AssertUnwindSafe(|| {
-            for hearing in subscribers.values() {
+            for (_, hearing) in
+                subscribers.iter().filter(|(who, _)| !(is_relayed && matches!(who, Who::Bridge(_))))
+            {
                 if hearing(message.clone()) { heard += 1 } else { missed += 1 }
             }
         }));

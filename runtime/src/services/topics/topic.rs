@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use synod_protocols::NodeId;
 use synod_transport::LinkError;
 use tokio::sync::mpsc::channel;
 use tokio::sync::oneshot;
@@ -73,7 +74,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
     /// it all the same.
     pub fn publish(&self, message: M) -> Result<Publication, PublishError> {
         let Inner { board, hub, .. } = &*self.inner;
-        let sent = self.send(&message);
+        let sent = self.send(&message, &|_| true);
         board.meters.published.inc();
         if !hub.is_empty() {
             hub.offer_value(message);
@@ -81,11 +82,23 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
         sent
     }
 
-    /// Sends a message to the other nodes with subscribers.
-    fn send(&self, message: &M) -> Result<Publication, PublishError> {
+    /// Publishes for a bridge, which carries the topic's messages on a path of its own, such as the channels of Redis clients.
+    ///
+    /// [Bridges](Topic::bridge) of this node do not get the message. Of the other nodes, only those get it that `is_meant` accepts.
+    ///
+    /// # Errors
+    /// As [`Topic::publish`].
+    pub fn relay(&self, message: M, is_meant: impl Fn(NodeId) -> bool) -> Result<Publication, PublishError> {
+        let sent = self.send(&message, &is_meant);
+        self.inner.hub.offer_relayed(message);
+        sent
+    }
+
+    /// Sends a message to other nodes with subscribers.
+    fn send(&self, message: &M, is_meant: &dyn Fn(NodeId) -> bool) -> Result<Publication, PublishError> {
         let Inner { board, routes, protocol, .. } = &*self.inner;
         let mut publication = Publication { nodes: 0, missed: 0 };
-        if routes.nodes().is_empty() {
+        if !routes.nodes().keys().any(|node| is_meant(*node)) {
             return Ok(publication);
         }
         // The message's own code runs here: the routes are not locked meanwhile. With names: other nodes may run another version.
@@ -97,7 +110,7 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
             return Err(PublishError::TooLarge { bytes });
         }
         let payload = payload.freeze();
-        for (&node, &number) in routes.nodes().iter() {
+        for (&node, &number) in routes.nodes().iter().filter(|(node, _)| is_meant(**node)) {
             let word = Word::Publication(number, payload.clone());
             match board.courier().send(node, *protocol, &mut |form, out| word.write(form, out)) {
                 Ok(()) => publication.nodes += 1,
@@ -161,9 +174,18 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
     /// What is published from here on, for whoever is no actor. Beyond `room` publications that wait it misses some.
     #[must_use]
     pub fn listen(&self, room: NonZeroUsize) -> Subscription<M> {
+        self.listen_as(Who::Stream(self.inner.hub.newcomer()), room)
+    }
+
+    /// As [`Topic::listen`], without what this node [relays](Topic::relay).
+    #[must_use]
+    pub fn bridge(&self, room: NonZeroUsize) -> Subscription<M> {
+        self.listen_as(Who::Bridge(self.inner.hub.newcomer()), room)
+    }
+
+    fn listen_as(&self, who: Who, room: NonZeroUsize) -> Subscription<M> {
         let inner = &self.inner;
         let (sender, publications) = channel(room.get());
-        let who = inner.hub.newcomer();
         inner.hub.enter(who, Arc::new(move |message| sender.try_send(message).is_ok()));
         inner.board.settle(&inner.name);
         // A subscription keeps nothing of its node in memory. Its topic stays open for as long as it has subscribers.
