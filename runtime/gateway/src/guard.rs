@@ -108,6 +108,16 @@ impl Guard {
         now.cloned().map(|now| Caller::Known(Arc::new(now)))
     }
 
+    /// Completes when [`Guard::renew`] has a new file to look at.
+    pub(crate) async fn changed(&self) {
+        if let Some(mut clients) = self.clients.clone()
+            && clients.changed().await.is_ok()
+        {
+            return;
+        }
+        std::future::pending().await
+    }
+
     /// Completes once the caller has no right any more to read what begins so.
     pub(crate) async fn shut_out(&mut self, caller: &Caller, group: Option<&str>, prefix: &str) {
         if let (Some(clients), Caller::Known(client)) = (&mut self.clients, caller) {

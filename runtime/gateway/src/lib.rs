@@ -60,7 +60,7 @@ pub use json::{Item, WatchEnd, WatchEvent};
 pub use lease::Granted;
 pub use member::Member;
 pub use nodes::{MemberNode, Nodes};
-pub use redis::{RedisError, RedisListener};
+pub use redis::{RedisError, RedisListener, RedisOptions};
 pub use registers::RegisterStore;
 pub use rights::{Client, Clients, Rights, TOKEN_PREFIX, token_hash};
 pub use roster::{Leads, Members, MembersChanged, Roster, SnapshotTaken};

@@ -1,5 +1,11 @@
 //! Redis clients at a real node, alone in its cluster: what they send and, byte for byte, what they get.
 
+mod channels;
+mod expiry;
+mod limits;
+#[cfg(feature = "scripts")]
+mod scripts;
+
 use std::path::Path;
 use std::time::Duration;
 
@@ -45,6 +51,10 @@ impl Served {
         let others = members.iter().filter(|member| **member != "only");
         let builder = others.fold(builder, |builder, other| builder.peer(other, "127.0.0.1:9").unwrap());
         let node = builder.start().await.unwrap();
+        Self::on(node, members, config).await
+    }
+
+    async fn on(node: Node, members: &[&str], config: &RedisConfig) -> Self {
         let kv = node.kv("kv", members).await.unwrap();
         if let Some(name) = config.caches.values().next() {
             Cluster::start(&node, kv.clone()).await.unwrap();
@@ -84,6 +94,19 @@ impl Client {
         assert_eq!(String::from_utf8_lossy(&answer), expected, "{lines}");
     }
 
+    /// Sends a command of any words.
+    async fn send(&mut self, words: &[&str]) {
+        self.0.write_all(encoded(words).as_bytes()).await.unwrap();
+    }
+
+    /// Everything up to the end of the connection.
+    async fn rest(&mut self) -> Vec<u8> {
+        let mut rest = Vec::new();
+        // A reset is an end too.
+        let _ = timeout(PATIENCE, self.0.read_to_end(&mut rest)).await.expect("an end");
+        rest
+    }
+
     /// The first line of the answer.
     async fn line(&mut self, request: &str) -> String {
         self.0.write_all(format!("{request}\r\n").as_bytes()).await.unwrap();
@@ -93,6 +116,16 @@ impl Client {
         }
         String::from_utf8(line).unwrap()
     }
+}
+
+fn encoded(words: &[&str]) -> String {
+    let word = |word: &&str| format!("${}\r\n{word}\r\n", word.len());
+    format!("*{}\r\n{}", words.len(), words.iter().map(word).collect::<String>())
+}
+
+/// A node whose database 0 is the map, and 3 a cache.
+async fn with_both(directory: &Path) -> Served {
+    Served::start(directory, &["only"], &RedisConfig { groups: Vec::new(), ..with_cache(3) }).await
 }
 
 /// What is sent, and what comes back.
@@ -227,18 +260,12 @@ async fn publications_reach_subscribers_of_channels_and_patterns() {
     listener.ask("SUBSCRIBE news", "*3\r\n$9\r\nsubscribe\r\n$4\r\nnews\r\n:1\r\n").await;
     listener.ask("PSUBSCRIBE n*", "*3\r\n$10\r\npsubscribe\r\n$2\r\nn*\r\n:2\r\n").await;
     speaker.ask("PUBLISH news 1\r\nPUBLISH night 2\r\nPUBLISH day 3", ":2\r\n:1\r\n:0\r\n").await;
-    // What comes by the channel and what by the pattern has no order.
     let publications = [
-        "*3\r\n$7\r\nmessage\r\n$4\r\nnews\r\n$1\r\n1\r\n",
-        "*4\r\n$8\r\npmessage\r\n$2\r\nn*\r\n$4\r\nnews\r\n$1\r\n1\r\n",
-        "*4\r\n$8\r\npmessage\r\n$2\r\nn*\r\n$5\r\nnight\r\n$1\r\n2\r\n",
+        encoded(&["message", "news", "1"]),
+        encoded(&["pmessage", "n*", "news", "1"]),
+        encoded(&["pmessage", "n*", "night", "2"]),
     ];
-    let mut told = vec![0; publications.concat().len()];
-    timeout(PATIENCE, listener.0.read_exact(&mut told)).await.expect("publications").unwrap();
-    let told = String::from_utf8(told).unwrap();
-    for wanted in publications {
-        assert!(told.contains(wanted), "{told}");
-    }
+    listener.ask("", &publications.concat()).await;
     served.stop().await;
 }
 

@@ -9,7 +9,7 @@ use crate::node::config::{ConfigError, Override};
 use crate::node::kind::Kind;
 
 /// Every key there is, but for those that name peers.
-pub(super) const KEYS: [&str; 58] = [
+pub(super) const KEYS: [&str; 59] = [
     "cluster",
     "node",
     "directory",
@@ -36,6 +36,7 @@ pub(super) const KEYS: [&str; 58] = [
     "redis.caches",
     "redis.cache_bytes",
     "redis.cache_staleness_ms",
+    "redis.cache_splits_transactions",
     "redis.connections_max",
     "members.voters",
     "members.witnesses",

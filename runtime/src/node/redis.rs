@@ -22,6 +22,9 @@ pub(super) struct Redis {
     cache_bytes: u64,
     cache_staleness_ms: u64,
     connections_max: usize,
+    /// `RedisConfig` has no field for it. Programs read it as a section.
+    #[serde(rename = "cache_splits_transactions")]
+    _cache_splits_transactions: bool,
 }
 
 impl Default for Redis {
@@ -35,6 +38,7 @@ impl Default for Redis {
             cache_bytes: 64 << 20,
             cache_staleness_ms: 0,
             connections_max: 1_000,
+            _cache_splits_transactions: false,
         }
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 use synod::node::{HttpConfig, Node, NodeConfig, RedisConfig};
 use synod::transport::PeerName;
-use synod_gateway::{Config, Gateway, Member, RedisListener};
+use synod_gateway::{Config, Gateway, Member, RedisListener, RedisOptions};
 use tokio::time::Instant;
 
 use crate::cli::failure::Failure;
@@ -30,6 +30,7 @@ pub(crate) struct Listeners {
     connections_max: usize,
     /// Maximum number of Redis clients that leaves files for the log and for `/healthz`.
     redis_connections_max: usize,
+    redis_options: RedisOptions,
     gateway: Option<Gateway>,
     redis: Option<RedisListener>,
     program: Option<Serving>,
@@ -67,7 +68,8 @@ impl Listeners {
             (None, _) => None,
         };
         let (connections_max, redis_connections_max) = (CONNECTIONS_MAX.min(files / 4), files / 4);
-        Ok(Self { http, bound, connections_max, redis_connections_max, ..Self::default() })
+        let redis_options = file.section("redis")?;
+        Ok(Self { http, bound, connections_max, redis_connections_max, redis_options, ..Self::default() })
     }
 
     /// Starts all listeners. The operator's is the last, so that `/readyz` also covers the others.
@@ -84,7 +86,8 @@ impl Listeners {
         if let Some(redis) = &config.redis {
             let redis = &limit_redis(redis, self.redis_connections_max);
             let (map, groups) = (services.cluster.map().clone(), services.groups.clone());
-            self.redis = Some(RedisListener::start(redis, node, map, groups).await.map_err(Failure::of)?);
+            let started = RedisListener::start_with(redis, &self.redis_options, node, map, groups).await;
+            self.redis = Some(started.map_err(Failure::of)?);
         }
         if let (Some(http), Some(given)) = (self.http.take(), &config.http) {
             let member = Arc::new(member(node, config, given, services));

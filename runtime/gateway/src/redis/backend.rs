@@ -1,28 +1,28 @@
 //! What all connections of a node share: the node and its maps, and what is remembered from one command to the next.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use synod::node::{Groups, Node};
-use synod::services::caches::KeyCursor;
+use futures_util::future::join_all;
+use synod::node::Groups;
 use synod::services::kv::Kv;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use crate::guard::Guard;
-use crate::redis::audience::Audience;
+use crate::guard::{Caller, Guard};
+use crate::redis::broker::Broker;
 use crate::redis::cached::CacheDatabase;
-use crate::redis::database::Database;
+use crate::redis::database::{DEADLINE, Database};
 use crate::redis::lanes::Lanes;
 use crate::redis::refusal::Refusal;
+use crate::redis::scope::Scope;
+use crate::redis::script::Scripts;
 
-/// So many scans may be under way. The oldest cursor is forgotten first.
-const CURSORS_MAX: usize = 10_000;
+/// How often the maps are searched for spent times to live.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A node as its Redis clients see it.
 pub(crate) struct Backend {
-    pub(crate) node: Node,
     /// Database 0.
     pub(crate) first: Kv,
     pub(crate) groups: Groups,
@@ -31,15 +31,19 @@ pub(crate) struct Backend {
     /// Of each database.
     pub(crate) lanes: Vec<Arc<Lanes>>,
     pub(crate) guard: Guard,
-    pub(crate) cursors: Cursors<String>,
     pub(crate) caches: Vec<CacheDatabase>,
-    pub(crate) cache_cursors: Cursors<KeyCursor>,
-    pub(crate) audience: Audience,
+    /// Whether a cache runs a transaction key by key if it cannot do it in one step.
+    pub(crate) splits_transactions: bool,
+    pub(crate) broker: Arc<Broker>,
+    pub(crate) scripts: Scripts,
     pub(crate) started: Instant,
     /// How many clients have come so far.
     pub(crate) clients: AtomicU64,
     /// How many are connected.
     pub(crate) connected: AtomicUsize,
+    pub(crate) connections_max: usize,
+    /// Bytes of requests that wait behind unread replies.
+    pub(crate) backlogs: Arc<AtomicUsize>,
 }
 
 /// What a database number names.
@@ -60,74 +64,68 @@ impl Selected {
 impl Backend {
     /// Database 0, and its name if it is a cache.
     pub(crate) fn first(&self) -> (Selected, Option<String>) {
-        let map = || Database { number: 0, kv: self.first.clone(), lanes: self.lanes[0].clone() };
+        let map = || Database::new(0, self.first.clone(), self.lanes[0].clone());
         self.cache(0).unwrap_or_else(|| (Selected::Map(map()), None))
     }
 
-    fn cache(&self, number: i64) -> Option<(Selected, Option<String>)> {
-        let cache = self.caches.iter().find(|cache| Ok(cache.number) == usize::try_from(number))?;
-        Some((Selected::Cache(cache.clone()), Some(cache.name.clone())))
+    pub(crate) fn scope(&self, caller: Caller, group: Option<String>) -> Scope {
+        Scope { caller, group, interpreters: self.scripts.interpreters.clone() }
+    }
+
+    /// The numbers of all databases, in order.
+    pub(crate) fn numbers(&self) -> Vec<usize> {
+        let caches = self.caches.iter().map(|cache| cache.number).filter(|number| *number > 0);
+        (0..=self.names.len()).chain(caches).collect()
     }
 
     /// The database of a number, and the name of its group or cache.
-    pub(crate) async fn database(
-        &self,
-        number: i64,
-        deadline: Duration,
-    ) -> Result<(Selected, Option<String>), Refusal> {
-        if let Some(cache) = self.cache(number) {
-            return Ok(cache);
-        }
-        let number = usize::try_from(number).ok().filter(|&number| number <= self.names.len());
+    pub(crate) async fn database(&self, number: i64) -> Result<(Selected, Option<String>), Refusal> {
+        let number = usize::try_from(number).ok().filter(|number| self.numbers().contains(number));
         let number = number.ok_or(Refusal::of("ERR DB index is out of range"))?;
-        let Some(name) = number.checked_sub(1).map(|at| &self.names[at]) else {
-            return Ok(self.first());
-        };
-        let kv = self.groups.find(name, deadline).await?;
-        let kv = kv.ok_or_else(|| {
+        self.find(number).await?.ok_or_else(|| {
+            let name = &self.names[number - 1];
             Refusal::new(format!("ERR database {number} is the group {name}, which does not exist"))
-        })?;
-        Ok((Selected::Map(Database { number, kv, lanes: self.lanes[number].clone() }), Some(name.clone())))
+        })
     }
-}
 
-/// Where scans go on. Redis clients take a cursor for a number, so the key behind it is remembered here.
-#[derive(Debug, Default)]
-pub(crate) struct Cursors<P>(Mutex<Places<P>>);
-
-#[derive(Debug, Default)]
-struct Places<P> {
-    last: u64,
-    keys: BTreeMap<u64, P>,
-    order: VecDeque<u64>,
-}
-
-impl<P: Clone> Cursors<P> {
-    /// A cursor behind a key.
-    pub(crate) fn behind(&self, key: P) -> u64 {
-        let mut places = self.places();
-        places.last += 1;
-        let cursor = places.last;
-        places.keys.insert(cursor, key);
-        places.order.push_back(cursor);
-        if places.order.len() > CURSORS_MAX
-            && let Some(oldest) = places.order.pop_front()
-        {
-            places.keys.remove(&oldest);
+    /// The database of one of the [numbers](Backend::numbers). `None` for a group that does not exist.
+    pub(crate) async fn find(&self, number: usize) -> Result<Option<(Selected, Option<String>)>, Refusal> {
+        if number == 0 {
+            return Ok(Some(self.first()));
         }
-        cursor
+        let Some(name) = self.names.get(number - 1) else { return Ok(self.cache(number)) };
+        let database = |kv| Database::new(number, kv, self.lanes[number].clone());
+        Ok(self
+            .groups
+            .find(name, DEADLINE)
+            .await?
+            .map(|kv| (Selected::Map(database(kv)), Some(name.clone()))))
     }
 
-    /// The place of a client's cursor; `None` for the beginning. It stays, for a client that asks again.
-    pub(crate) fn read(&self, word: &[u8]) -> Result<Option<P>, Refusal> {
-        const INVALID: Refusal = Refusal::of("ERR invalid cursor");
-        match std::str::from_utf8(word).ok().and_then(|cursor| cursor.parse().ok()).ok_or(INVALID)? {
-            0 => Ok(None),
-            cursor => self.places().keys.get(&cursor).cloned().map(Some).ok_or(INVALID),
-        }
+    /// Ends the leases that transactions left behind, and those whose date has passed. Runs until it is dropped.
+    pub(crate) async fn revoke_spent(self: Arc<Self>) {
+        let backend = &self;
+        let revoke = |number| async move {
+            loop {
+                sleep(POLL_INTERVAL).await;
+                let Ok(found) = backend.find(number).await else { continue };
+                match found {
+                    Some((Selected::Map(database), _)) => {
+                        if let Err(error) = database.kv.revoke_spent(SystemTime::now()).await {
+                            tracing::debug!(number, %error, "spent times to live of a Redis database remain");
+                        }
+                    }
+                    Some((Selected::Cache(_), _)) => return,
+                    // Each search for a group that does not exist is a read at the leader.
+                    None => sleep(30 * POLL_INTERVAL).await,
+                }
+            }
+        };
+        join_all((0..=self.names.len()).map(revoke)).await;
     }
 
-    fn places(&self) -> MutexGuard<'_, Places<P>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn cache(&self, number: usize) -> Option<(Selected, Option<String>)> {
+        let cache = self.caches.iter().find(|cache| cache.number == number)?;
+        Some((Selected::Cache(cache.clone()), Some(cache.name.clone())))
     }
 }

@@ -7,11 +7,11 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 
-use crate::redis::command::Invocation;
+use crate::redis::command::{Invocation, Keys};
 
-/// So many commands are one step at most. A transaction has room for 1,024 conditions and writes.
+/// So many commands are one step at most.
 const STEP_COMMANDS: usize = 256;
-/// So many bytes of arguments are one step at most. A transaction has room for 1 MiB.
+/// So many bytes of arguments are one step at most.
 const STEP_BYTES: usize = 256 << 10;
 
 /// Splits commands into rounds, one after the other, of steps that run at the same time. A step is the positions of its commands. Commands on the
@@ -29,6 +29,7 @@ pub(crate) fn rounds(work: &[Invocation]) -> Vec<Vec<Vec<usize>>> {
         if is_mixed {
             round.places.extend(invocation.keys().map(|key| (key, step)));
         }
+        round.has_script |= invocation.command.keys == Keys::Counted;
     }
     rounds.push(round.steps);
     rounds
@@ -40,6 +41,8 @@ struct Round<'a> {
     /// Which step has the commands that are carried out together.
     joint: Option<usize>,
     joint_bytes: usize,
+    /// A script may use keys that it does not name.
+    has_script: bool,
     /// In which step each key is.
     places: HashMap<&'a Bytes, usize>,
 }
@@ -51,7 +54,11 @@ impl Round<'_> {
         let is_small = own.is_none_or(|own| {
             self.steps[own].len() < STEP_COMMANDS && self.joint_bytes + bytes(invocation) <= STEP_BYTES
         });
-        is_small && !invocation.keys().any(is_elsewhere)
+        let meets_script = match invocation.command.keys {
+            Keys::Counted => self.steps.len() > usize::from(self.joint.is_some()),
+            _ => self.has_script && is_alone(invocation),
+        };
+        is_small && !meets_script && !invocation.keys().any(is_elsewhere)
     }
 
     /// Says in which step the command is.
@@ -113,6 +120,7 @@ mod tests {
             ("get a, setex b 1 x, get c, get b", "get a + get c | setex b; get b"),
             ("get a, setex a 1 x, get a", "get a; setex a; get a"),
             ("set a 1 EX 5, set b 1 NX, mget a b", "set a | set b; mget a"),
+            ("setex a 1 x, eval s 0, get b, setex c 1 x", "setex a; eval s + get b; setex c"),
         ] {
             assert_eq!(planned(work), plan, "{work}");
         }

@@ -8,18 +8,22 @@ use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
 use synod::protocols::LogIndex;
 use synod::services::caches::{
-    ByteCache, CacheError, Hit, Life, Mutation, Precondition, Stamp, VALUE_BYTES_MAX,
+    ByteCache, CacheError, Hit, KeyCursor, Life, Mutation, Precondition, Stamp, VALUE_BYTES_MAX,
 };
 use synod::services::kv::{LeaseId, LeaseState, Leased};
 use tokio::time::Instant;
 
-use crate::redis::command::Invocation;
-use crate::redis::database::{DEADLINE, since_1970};
+use crate::redis::command::{Invocation, Keys};
+use crate::redis::database::{DEADLINE, KEYS_MAX};
+use crate::redis::expiry::{Stay, since_1970};
+use crate::redis::glob::Pattern;
 use crate::redis::job::{Executed, Job};
+use crate::redis::known::{Known, Listings, Rows};
 use crate::redis::refusal::{Answered, Refusal};
 use crate::redis::reply::Reply;
+use crate::redis::scope::Scope;
 use crate::redis::turns::Turns;
-use crate::redis::view::{Change, Known, Rows, Scope, Stay, View};
+use crate::redis::view::{Change, View};
 
 /// Maximum number of requests that one client has at owners.
 pub(crate) const AT_ONCE: usize = 32;
@@ -49,7 +53,9 @@ impl CacheDatabase {
 
     /// Carries out the first commands of a pipeline, at least one, and returns a reply for each of them.
     pub(crate) async fn run(&self, scope: &Scope, work: &[Invocation]) -> Vec<Reply> {
-        match work.iter().take(AT_ONCE).take_while(|invocation| invocation.keys().count() <= 1).count() {
+        // A script may use keys that it does not name.
+        let is_simple = |it: &&Invocation| it.keys().count() <= 1 && it.command.keys != Keys::Counted;
+        match work.iter().take(AT_ONCE).take_while(is_simple).count() {
             0 => vec![self.several(scope, &work[0]).await.unwrap_or_else(Reply::from)],
             count => self.by_key(scope, &work[..count]).await,
         }
@@ -58,7 +64,7 @@ impl CacheDatabase {
     /// Carries out commands as one step, if the watched keys are as they were.
     pub(crate) async fn transact(&self, job: Job) -> Result<Executed, Refusal> {
         let until = Instant::now() + DEADLINE;
-        let (mut view, mut executed) = look(slice::from_ref(&job), Rows::new());
+        let (mut view, mut executed) = look(slice::from_ref(&job), Rows::new(), Listings::new())?;
         if view.is_complete() {
             // It reads nothing, so no condition can fail.
             self.commit(&mut view).await?;
@@ -70,7 +76,11 @@ impl CacheDatabase {
             view.depends.len() == 1 && job.work.iter().flat_map(Invocation::keys).all(|other| other == key)
         };
         match view.depends.first().cloned().filter(is_only) {
-            Some(key) => self.turns.join(key, job, carry_out).await,
+            Some(key) => match self.turns.join(key, job.clone(), carry_out).await {
+                // The jobs of other clients may have made it so.
+                Err(refusal) if is_of_whole_step(&refusal) => Ok(carry_out(vec![job]).await?.remove(0)),
+                executed => executed,
+            },
             None => Ok(carry_out(vec![job]).await?.remove(0)),
         }
     }
@@ -82,13 +92,17 @@ impl CacheDatabase {
         freshness: Freshness,
         until: Instant,
     ) -> Result<Vec<Executed>, Refusal> {
-        let ((mut view, mut executed), mut keys) = (look(jobs, Rows::new()), Vec::new());
+        let (mut keys, mut listings) = (Vec::new(), Listings::new());
         while Instant::now() < until {
+            let (mut view, executed) = look(jobs, self.read(&keys, freshness).await?, listings.clone())?;
             if view.is_complete() && self.commit(&mut view).await? {
                 return Ok(executed);
             }
+            if let Some(pattern) = view.unlisted {
+                let listed = self.matching(&pattern).await;
+                listings.insert(pattern, listed.map(Arc::from));
+            }
             keys.extend(view.missing);
-            (view, executed) = look(jobs, self.read(&keys, freshness).await?);
         }
         Err(Refusal::of("TRYAGAIN nothing changed: other clients keep the key busy"))
     }
@@ -105,6 +119,30 @@ impl CacheDatabase {
             rows.extend(keys.iter().cloned().zip(hits.into_iter().map(|hit| hit.map(row))));
         }
         Ok(rows)
+    }
+
+    /// The keys that match a pattern, in order.
+    pub(crate) async fn matching(&self, pattern: &Pattern) -> Result<Vec<Bytes>, Refusal> {
+        let mut keys = self.collect(pattern, KEYS_MAX + 1).await?;
+        if keys.len() > KEYS_MAX {
+            return Err(Refusal::new(format!("ERR more than {KEYS_MAX} keys match: use SCAN")));
+        }
+        keys.sort();
+        Ok(keys)
+    }
+
+    /// Reads pages until `enough` keys match, or there are no more.
+    pub(crate) async fn collect(&self, pattern: &Pattern, enough: usize) -> Result<Vec<Bytes>, Refusal> {
+        let (mut keys, mut next, until) = (Vec::new(), Some(KeyCursor::default()), Instant::now() + DEADLINE);
+        while let Some(from) = next.filter(|_| keys.len() < enough) {
+            if Instant::now() >= until {
+                return Err(Refusal::of("ERR the cache has too many keys for one command: use SCAN"));
+            }
+            let page;
+            (page, next) = self.cache.scan(from, u32::MAX).await?;
+            keys.extend(page.into_iter().filter(|key| pattern.matches(key)));
+        }
+        Ok(keys)
     }
 
     async fn read_one(&self, key: &str, freshness: Freshness) -> Result<Option<Hit>, CacheError> {
@@ -131,13 +169,23 @@ impl CacheDatabase {
     }
 
     async fn step(&self, scope: &Scope, work: Vec<Invocation>) -> Vec<Reply> {
-        let job = Job { scope: scope.clone(), work, watched: None };
-        let count = job.work.len();
-        match self.transact(job).await {
+        let job = |work| Job { scope: scope.clone(), work, watched: None };
+        let replies = |executed: Result<Executed, Refusal>, count| match executed {
             Ok(Executed::Done(replies)) => replies,
             Ok(Executed::Touched) => vec![Reply::NullArray; count],
             Err(refusal) => vec![refusal.into(); count],
+        };
+        if work.len() > 1 {
+            match self.transact(job(work.clone())).await {
+                Err(refusal) if is_of_whole_step(&refusal) => {}
+                executed => return replies(executed, work.len()),
+            }
         }
+        let mut all = Vec::with_capacity(work.len());
+        for invocation in work {
+            all.extend(replies(self.transact(job(vec![invocation])).await, 1));
+        }
+        all
     }
 
     /// Carries out a command on several keys. `MSET`, `DEL` and `UNLINK` go key by key, so their keys may have different owners.
@@ -151,7 +199,7 @@ impl CacheDatabase {
         };
         // A bad key or a missing right refuses the whole command.
         let job = Job { scope: scope.clone(), work, watched: None };
-        if let [Executed::Done(replies)] = &look(&[job], Rows::new()).1[..]
+        if let [Executed::Done(replies)] = &look(&[job], Rows::new(), Listings::new())?.1[..]
             && let [Reply::Error(words)] = &replies[..]
         {
             return Err(Refusal(words.clone()));
@@ -186,9 +234,8 @@ impl CacheDatabase {
         });
         let mutations = view.changes.iter().map(|(key, change)| {
             let (value, life) = match change {
-                Change::Put(value, Stay::Ever) => (Some(value), Life::Unlimited),
-                Change::Put(value, Stay::For(time) | Stay::Extended(time)) => (Some(value), Life::For(*time)),
                 Change::Put(value, Stay::AsBefore) => (Some(value), Life::AsBefore),
+                Change::Put(value, stay) => (Some(value), stay.left(view.now()).into()),
                 Change::Hash(_) => unreachable!("a finished view has values only"),
                 Change::Delete => (None, Life::Unlimited),
             };
@@ -199,12 +246,17 @@ impl CacheDatabase {
     }
 }
 
-/// Runs jobs on the rows that are known.
-fn look(jobs: &[Job], rows: Rows) -> (View<'_>, Vec<Executed>) {
-    let known = Known { rows, has_clock: true, value_bytes: VALUE_BYTES_MAX, now: since_1970() };
+/// Whether commands that were refused together changed nothing, and may pass one by one.
+pub(crate) fn is_of_whole_step(refusal: &Refusal) -> bool {
+    [Refusal::SEVERAL_OWNERS, Refusal::TOO_MUCH_FOR_CACHE, Refusal::REPLY_TOO_LARGE].contains(refusal)
+}
+
+/// Runs jobs on what is known.
+fn look(jobs: &[Job], rows: Rows, listings: Listings) -> Result<(View<'_>, Vec<Executed>), Refusal> {
+    let known = Known { rows, listings, has_clock: true, value_bytes: VALUE_BYTES_MAX, now: since_1970() };
     let mut view = View::new(&jobs[0].scope, known);
     let executed = jobs.iter().map(|job| job.run(&mut view, false)).collect();
-    (view, executed)
+    if view.excess().is_some() { Err(Refusal::REPLY_TOO_LARGE) } else { Ok((view, executed)) }
 }
 
 /// An entry as the row of a map, which is what commands read.

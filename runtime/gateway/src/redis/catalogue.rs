@@ -1,23 +1,50 @@
-//! What a client asks a server about itself: `PING`, `TIME`, `COMMAND`, `CONFIG GET` and `INFO`.
+//! Commands without keys: `PING`, `ECHO`, `TIME`, `PUBLISH`, `COMMAND` and `CONFIG GET`.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 
-use crate::redis::command::{Command, Does};
+use crate::redis::command::{Command, Does, Keys};
 use crate::redis::glob::Pattern;
 use crate::redis::refusal::{Answered, Refusal};
 use crate::redis::reply::Reply;
+use crate::redis::view::View;
+use crate::rights::Need;
 
 /// The version of Redis whose commands and answers these are. Libraries look at it before they use a command.
 pub(crate) const REDIS_VERSION: &str = "7.0.15";
 
-/// What `CONFIG GET` knows. Tools ask for it before they begin.
-const SETTINGS: [(&str, &str); 5] =
-    [("save", ""), ("appendonly", "yes"), ("appendfsync", "always"), ("databases", "16"), ("maxmemory", "0")];
+/// Commands that name no key, and may stand in transactions and scripts.
+pub(crate) const COMMANDS: &[Command] = &[
+    keyless("ping", -1, Does::Echo(ping)),
+    keyless("echo", 2, Does::Echo(|words| Ok(Reply::Bulk(words[0].clone())))),
+    keyless("time", 1, Does::Echo(time)),
+    keyless("publish", 3, Does::Read(publish)),
+];
+
+const fn keyless(name: &'static str, arity: i32, does: Does) -> Command {
+    Command { name, arity, keys: Keys::None, does }
+}
+
+/// The name of a channel, within the limits of a topic's name.
+pub(crate) fn channel(word: &Bytes) -> Result<&str, Refusal> {
+    match std::str::from_utf8(word) {
+        Ok("") => Err(Refusal::of("ERR a channel has a name")),
+        Ok(name) if name.len() > 250 => Err(Refusal::of("ERR the name of a channel has at most 250 bytes")),
+        name => name.map_err(|_| Refusal::of("ERR bad channel: its name is not UTF-8")),
+    }
+}
+
+/// `PUBLISH channel message`. The message leaves with the reply, after the writes before it.
+fn publish(view: &mut View<'_>, words: &[Bytes]) -> Answered {
+    let name = channel(&words[0])?;
+    view.scope.caller.check(None, Need::Write(name))?;
+    // A slice would keep the whole receive buffer while a subscriber is slow.
+    Ok(Reply::Publishing(vec![(name.to_owned(), Bytes::copy_from_slice(&words[1]))], None))
+}
 
 /// `PING [message]`
-pub(crate) fn ping(words: &[Bytes]) -> Answered {
+fn ping(words: &[Bytes]) -> Answered {
     match words {
         [] => Ok(Reply::Word("PONG")),
         [word] => Ok(Reply::Bulk(word.clone())),
@@ -26,7 +53,7 @@ pub(crate) fn ping(words: &[Bytes]) -> Answered {
 }
 
 /// `TIME`: this node's clock, in seconds and microseconds.
-pub(crate) fn time(_: &[Bytes]) -> Answered {
+fn time(_: &[Bytes]) -> Answered {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let parts = [now.as_secs(), now.subsec_micros().into()];
     Ok(Reply::Array(parts.map(|part| Reply::bulk(part.to_string())).into()))
@@ -52,8 +79,8 @@ pub(crate) fn command(words: &[Bytes], commands: impl Iterator<Item = &'static C
     }
 }
 
-/// `CONFIG GET pattern...`
-pub(crate) fn config(words: &[Bytes]) -> Answered {
+/// `CONFIG GET pattern...`, with the settings that tools ask for before they begin.
+pub(crate) fn config(words: &[Bytes], databases: usize, clients_max: usize) -> Answered {
     let (question, patterns) = words.split_first().ok_or(Refusal::SYNTAX)?;
     if !question.eq_ignore_ascii_case(b"GET") {
         return Err(Refusal::of("ERR a node is configured by its file: only CONFIG GET is supported"));
@@ -66,8 +93,26 @@ pub(crate) fn config(words: &[Bytes]) -> Answered {
             .iter()
             .any(|pattern| Pattern::new(&pattern.to_ascii_lowercase().into()).matches(name.as_bytes()))
     };
-    let settings = SETTINGS.into_iter().filter(|(name, _)| is_meant(name));
-    Ok(Reply::Map(settings.map(|(name, value)| (Reply::bulk(name), Reply::bulk(value))).collect()))
+    let [databases, clients_max] = [databases, clients_max].map(|number| number.to_string());
+    let settings = [
+        ("save", ""),
+        ("appendonly", "yes"),
+        ("appendfsync", "always"),
+        ("databases", &databases),
+        ("maxclients", &clients_max),
+        ("maxmemory", "0"),
+    ];
+    let settings = settings.into_iter().filter(|(name, _)| is_meant(name));
+    Ok(Reply::Map(settings.map(|(name, value)| (Reply::bulk(name), Reply::bulk(value.to_owned()))).collect()))
+}
+
+/// Checks the arguments of `FLUSHDB`, `FLUSHALL` and `SCRIPT FLUSH`.
+pub(crate) fn check_flush(words: &[Bytes]) -> Result<(), Refusal> {
+    match words {
+        [] => Ok(()),
+        [word] if word.eq_ignore_ascii_case(b"ASYNC") || word.eq_ignore_ascii_case(b"SYNC") => Ok(()),
+        _ => Err(Refusal::SYNTAX),
+    }
 }
 
 /// The refusal of a subcommand that there is not.

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 
+use crate::redis::frame::number;
 use crate::redis::refusal::{Answered, Refusal};
 use crate::redis::reply::Reply;
 use crate::redis::view::View;
@@ -30,6 +31,8 @@ pub(crate) enum Keys {
     All,
     /// Every other one, from the first on.
     Pairs,
+    /// As many as the second argument says, behind it.
+    Counted,
 }
 
 /// What carries a command out.
@@ -41,7 +44,7 @@ pub(crate) enum Does {
     Write(Run),
     /// Answers from nothing but its arguments.
     Echo(fn(&[Bytes]) -> Answered),
-    /// Something that no transaction can contain.
+    /// Something that a connection does itself.
     Other(Act),
 }
 
@@ -74,7 +77,8 @@ pub(crate) enum Act {
     SubscribePattern,
     Unsubscribe,
     UnsubscribePattern,
-    Publish,
+    FlushAll,
+    Script,
 }
 
 /// A command with its arguments.
@@ -102,7 +106,7 @@ impl Keys {
     /// The positions of the first and the last key and the step between them, as Redis tells them.
     pub(crate) const fn positions(self) -> [i64; 3] {
         match self {
-            Self::None => [0, 0, 0],
+            Self::None | Self::Counted => [0, 0, 0],
             Self::First => [1, 1, 1],
             Self::Two => [1, 2, 1],
             Self::All => [1, -1, 1],
@@ -114,14 +118,17 @@ impl Keys {
 impl Invocation {
     /// The keys among the arguments.
     pub(crate) fn keys(&self) -> impl Iterator<Item = &Bytes> {
-        let (most, step) = match self.command.keys {
-            Keys::None => (0, 1),
-            Keys::First => (1, 1),
-            Keys::Two => (2, 1),
-            Keys::All => (usize::MAX, 1),
-            Keys::Pairs => (usize::MAX, 2),
+        let (skipped, most, step) = match self.command.keys {
+            Keys::None => (0, 0, 1),
+            Keys::First => (0, 1, 1),
+            Keys::Two => (0, 2, 1),
+            Keys::All => (0, usize::MAX, 1),
+            Keys::Pairs => (0, usize::MAX, 2),
+            Keys::Counted => {
+                (2, number(&self.arguments[1]).and_then(|it| it.try_into().ok()).unwrap_or(0), 1)
+            }
         };
-        self.arguments.iter().take(most).step_by(step)
+        self.arguments.iter().skip(skipped).take(most).step_by(step)
     }
 
     /// Carries it out on a view.

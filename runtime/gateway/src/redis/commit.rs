@@ -1,16 +1,26 @@
 //! Writes what commands have changed in a view: one put or delete where that is enough, otherwise one transaction.
+//!
+//! A put has a time to live of its own. In a transaction, keys with the same end share a lease with a [marker](LeaseId::expiry_key).
+//! Earlier versions can apply both.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
+use actix_web::rt;
+use bytes::Bytes;
+use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
 use synod::protocols::Outcome;
 use synod::services::kv::{
-    Call, Compare, DeleteOutcome, Expect, Kv, KvCause, KvError, LeaseId, LeaseState, Operation, Put,
-    PutOutcome, Txn,
+    Call, Compare, DeleteOutcome, Expect, Kv, KvCause, KvError, LeaseId, Operation, Put, PutOutcome, Txn,
 };
 use tokio::time::Instant;
 
-use crate::redis::view::{Change, Stay, View};
+use crate::redis::expiry::Stay;
+use crate::redis::view::{Change, View};
+
+/// Maximum number of keys that share a lease. The map allows 10,000.
+const SHARED_KEYS: usize = 5_000;
 
 /// What became of the changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,155 +31,136 @@ pub(crate) enum Commit {
     Outrun,
 }
 
+/// The lease that a key is written with.
+#[derive(Clone, Copy)]
+enum Lease {
+    /// None, or the one that it has.
+    Present(Option<LeaseId>),
+    /// A new one with this end.
+    New(Stay),
+}
+
 /// Makes all changes of a view, or none.
 ///
 /// # Errors
 /// [`KvError`] says whether they may have been made.
 pub(crate) async fn commit(kv: &Kv, view: &mut View<'_>, until: Instant) -> Result<Commit, KvError> {
     view.finish();
-    let view = &*view;
-    let mut changes = view.changes.iter();
-    let result = match (changes.next(), changes.next()) {
-        (Some((key, change)), None) if view.depends.iter().all(|other| other == key) => {
-            one(kv, view, key, change, until).await
-        }
-        _ => all(kv, view, until).await,
-    };
-    match result {
-        // The key has gone with its lease since it was read.
-        Err(KvError { cause: KvCause::LeaseUnknown, outcome: Outcome::NotExecuted }) => Ok(Commit::Outrun),
-        result => result,
+    if let Some(commit) = one(kv, view, until).await? {
+        return Ok(commit);
     }
-}
-
-/// Changes one key, on which nothing depends but itself.
-async fn one(
-    kv: &Kv,
-    view: &View<'_>,
-    key: &str,
-    change: &Change,
-    until: Instant,
-) -> Result<Commit, KvError> {
-    let expect = if view.depends.is_empty() { Expect::Any } else { expected(view, key) };
-    let (value, stay) = match change {
-        Change::Put(value, stay) => (value.clone(), *stay),
-        Change::Hash(_) => unreachable!("a finished view has values only"),
-        Change::Delete => {
-            return Ok(match kv.delete(key, expect, call(until)).await? {
-                DeleteOutcome::Deleted { .. } | DeleteOutcome::Absent { .. } => Commit::Done,
-                DeleteOutcome::Conflict { .. } => Commit::Outrun,
-            });
-        }
-    };
-    if let Stay::Extended(ttl) = stay
-        && let Some(Some(row)) = view.rows().get(key)
-        && let Some(lease) = row.lease.filter(|lease| is_renewable(lease, ttl))
-        && row.value == value
-    {
-        kv.keep_alive(lease.id, call(until)).await?;
-        return Ok(Commit::Done);
-    }
-    let mut put = Put { key: key.to_owned(), value, expect, lease: None };
-    let outcome = match stay {
-        Stay::For(ttl) => kv.put_for(put, ttl, call(until)).await,
-        Stay::Ever | Stay::AsBefore | Stay::Extended(_) => {
-            let granted = grant(kv, view, key, stay, until).await?;
-            put.lease = granted.lease();
-            let outcome = kv.put(put, call(until)).await;
-            if !matches!(outcome, Ok(PutOutcome::Created { .. } | PutOutcome::Replaced { .. })) {
-                revoke(kv, &[granted], &outcome, until).await;
+    let mut ttl_min = Duration::from_millis(1);
+    while Instant::now() < until {
+        let begun = Instant::now();
+        match all(kv, view, ttl_min, until).await {
+            // A new lease ran out before the transaction. That of a key which is gone fails its condition first.
+            Err(KvError { cause: KvCause::LeaseUnknown, outcome: Outcome::NotExecuted }) => {
+                ttl_min = 2 * ttl_min.max(begun.elapsed());
             }
-            outcome
+            result => return result,
         }
-    };
-    Ok(match outcome? {
-        PutOutcome::Created { .. } | PutOutcome::Replaced { .. } => Commit::Done,
-        PutOutcome::Conflict { .. } => Commit::Outrun,
-    })
+    }
+    Err(KvError::not_executed(KvCause::Timeout))
 }
 
-/// Makes all changes as one transaction.
-async fn all(kv: &Kv, view: &View<'_>, until: Instant) -> Result<Commit, KvError> {
-    let leases = try_join_all(view.changes.iter().map(|(key, change)| async move {
+/// Changes one key, on which nothing depends but itself. `None` if the view needs a transaction.
+async fn one(kv: &Kv, view: &View<'_>, until: Instant) -> Result<Option<Commit>, KvError> {
+    let is_alone = |key: &String| view.changes.len() == 1 && view.depends.iter().all(|other| other == key);
+    let Some((key, change)) = view.changes.first_key_value().filter(|(key, _)| is_alone(key)) else {
+        return Ok(None);
+    };
+    let expect = if view.depends.is_empty() { Expect::Any } else { expected(view, key) };
+    let Change::Put(value, stay) = change else {
+        let is_outrun = matches!(kv.delete(key, expect, call(until)).await?, DeleteOutcome::Conflict { .. });
+        return Ok(Some(if is_outrun { Commit::Outrun } else { Commit::Done }));
+    };
+    let put = |lease| Put { key: key.clone(), value: value.clone(), expect, lease };
+    let outcome = match (lease(view, key, *stay), stay) {
+        (Lease::Present(lease), _) => match kv.put(put(lease), call(until)).await {
+            // The key has gone with its lease since it was read.
+            Err(KvError { cause: KvCause::LeaseUnknown, .. }) => return Ok(Some(Commit::Outrun)),
+            outcome => outcome?,
+        },
+        (Lease::New(_), Stay::For(ttl)) => kv.put_for(put(None), *ttl, call(until)).await?,
+        // A put for the rest of the time would put off the end a little, with every write.
+        (Lease::New(_), Stay::Ever | Stay::AsBefore | Stay::Until(_)) => return Ok(None),
+    };
+    Ok(Some(if matches!(outcome, PutOutcome::Conflict { .. }) { Commit::Outrun } else { Commit::Done }))
+}
+
+/// Makes all changes as one transaction. Its new leases last at least `ttl_min`.
+async fn all(kv: &Kv, view: &View<'_>, ttl_min: Duration, until: Instant) -> Result<Commit, KvError> {
+    let put =
+        |key: &String, value: &Bytes, lease| Operation::Put { key: key.clone(), value: value.clone(), lease };
+    let (mut then, mut expiring) = (Vec::new(), BTreeMap::<Stay, Vec<_>>::new());
+    for (key, change) in &view.changes {
         match change {
-            Change::Put(_, stay) | Change::Hash(stay) => grant(kv, view, key, *stay, until).await,
-            Change::Delete => Ok(Lease::None),
+            Change::Put(value, stay) => match lease(view, key, *stay) {
+                Lease::Present(lease) => then.push(put(key, value, lease)),
+                Lease::New(stay) => expiring.entry(stay).or_default().push((key, value)),
+            },
+            Change::Hash(_) => unreachable!("a finished view has values only"),
+            Change::Delete => then.push(Operation::Delete { key: key.clone() }),
         }
-    }));
-    let leases = leases.await?;
-    let operations = view.changes.iter().zip(&leases).map(|((key, change), lease)| match change {
-        Change::Put(value, _) => {
-            Operation::Put { key: key.clone(), value: value.clone(), lease: lease.lease() }
-        }
-        Change::Hash(_) => unreachable!("a finished view has values only"),
-        Change::Delete => Operation::Delete { key: key.clone() },
-    });
+    }
+    let shares = expiring.iter().flat_map(|(stay, keys)| keys.chunks(SHARED_KEYS).map(|keys| (*stay, keys)));
+    let shares: Vec<_> = shares.collect();
+    let ttl = |stay: Stay| stay.left(view.now()).unwrap_or_default().max(ttl_min);
+    let granted = join_all(shares.iter().map(|(stay, _)| kv.grant(ttl(*stay), call(until)))).await;
+    let leases: Vec<LeaseId> = granted.iter().flatten().copied().collect();
+    if let Some(error) = granted.into_iter().find_map(Result::err) {
+        abandon(kv, leases, Outcome::NotExecuted);
+        return Err(KvError::not_executed(error.cause));
+    }
+    for ((stay, keys), &lease) in shares.into_iter().zip(&leases) {
+        then.extend(keys.iter().map(|(key, value)| put(key, value, Some(lease))));
+        let date = if let Stay::Until(date) = stay { date.as_millis().to_string() } else { String::new() };
+        then.push(put(&lease.expiry_key(), &date.into(), Some(lease)));
+    }
     let compare = view.depends.iter().map(|key| Compare { key: key.clone(), expect: expected(view, key) });
-    let txn = Txn { compare: compare.collect(), then: operations.collect(), otherwise: Vec::new() };
-    let is_certain = txn.compare.is_empty();
+    let txn = Txn { compare: compare.collect(), then, otherwise: Vec::new() };
+    let is_certain = txn.compare.is_empty() && leases.is_empty();
     let outcome = kv.txn(txn, call(until)).await;
     match &outcome {
         Ok(done) if done.succeeded => return Ok(Commit::Done),
         // An earlier attempt took effect, and nothing could keep it from writing.
         Err(KvError { cause: KvCause::AnswerNotKept, .. }) if is_certain => return Ok(Commit::Done),
-        _ => revoke(kv, &leases, &outcome, until).await,
+        Ok(_) => abandon(kv, leases, Outcome::NotExecuted),
+        Err(error) => abandon(kv, leases, error.outcome),
     }
     outcome.map(|_| Commit::Outrun)
 }
 
-/// The lease that a key is written with.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Lease {
-    None,
-    /// The one that it has.
-    Kept(LeaseId),
-    /// One that was granted for this write.
-    New(LeaseId),
-}
-
-impl Lease {
-    const fn lease(self) -> Option<LeaseId> {
-        match self {
-            Self::None => None,
-            Self::Kept(lease) | Self::New(lease) => Some(lease),
-        }
+fn lease(view: &View<'_>, key: &str, stay: Stay) -> Lease {
+    match stay {
+        Stay::Ever => Lease::Present(None),
+        Stay::For(_) | Stay::Until(_) => Lease::New(stay),
+        Stay::AsBefore => match view.rows().get(key).and_then(|row| row.as_ref()?.lease) {
+            Some(lease) if !lease.is_granted => Lease::New(Stay::For(lease.left)),
+            lease => Lease::Present(lease.map(|lease| lease.id)),
+        },
     }
 }
 
-async fn grant(kv: &Kv, view: &View<'_>, key: &str, stay: Stay, until: Instant) -> Result<Lease, KvError> {
-    let ttl = match stay {
-        Stay::Ever => return Ok(Lease::None),
-        Stay::For(ttl) | Stay::Extended(ttl) => ttl,
-        Stay::AsBefore => match lease(view, key) {
-            None => return Ok(Lease::None),
-            Some(lease) if lease.is_granted => return Ok(Lease::Kept(lease.id)),
-            // One that has run out by now is as good as none, and ends at once.
-            Some(lease) => lease.left.max(Duration::from_millis(1)),
-        },
-    };
-    kv.grant(ttl, call(until)).await.map(Lease::New)
-}
-
-/// Ends the leases of writes that did not take place. Those of a write that may have are left to run out.
-async fn revoke<T>(kv: &Kv, leases: &[Lease], outcome: &Result<T, KvError>, until: Instant) {
-    if matches!(outcome, Err(KvError { outcome: Outcome::Unknown, .. })) {
+/// Ends the leases of a transaction that failed, in the background. If it may have taken effect, a marker ends them once they have no key.
+fn abandon(kv: &Kv, leases: Vec<LeaseId>, outcome: Outcome) {
+    if leases.is_empty() {
         return;
     }
-    for lease in leases {
-        if let Lease::New(lease) = lease {
-            // If this fails, the lease runs out by itself.
-            let _ = kv.revoke(*lease, call(until)).await;
-        }
-    }
-}
-
-/// Whether a longer life of the lease is all that is wanted.
-fn is_renewable(lease: &LeaseState, ttl: Duration) -> bool {
-    lease.is_granted && lease.keys == 1 && lease.ttl == ttl
-}
-
-fn lease(view: &View<'_>, key: &str) -> Option<LeaseState> {
-    view.rows().get(key)?.as_ref()?.lease
+    let (kv, until) = (kv.clone(), Instant::now() + Duration::from_secs(60));
+    rt::spawn(async move {
+        let kv = &kv;
+        let end = |lease: LeaseId| async move {
+            let marker =
+                Put { expect: Expect::Absent, lease: Some(lease), ..Put::new(lease.expiry_key(), "") };
+            // If that fails too, the lease runs out by itself.
+            let _ = match outcome {
+                Outcome::NotExecuted => kv.revoke(lease, call(until)).await,
+                Outcome::Unknown => kv.put(marker, call(until)).await.map(drop),
+            };
+        };
+        stream::iter(leases).for_each_concurrent(64, end).await;
+    });
 }
 
 /// What has to hold of a key for it to be as it was read.

@@ -3,61 +3,71 @@
 use std::io;
 
 use bytes::BytesMut;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, split};
 
 use crate::redis::frame::{Malformed, Parser, Request, RequestLimits};
-use crate::redis::outlet::Outlet;
 use crate::redis::reply::Reply;
 use crate::redis::session::{Next, Session};
+use crate::redis::socket::{BACKLOG_BYTES_MAX, Socket, too_slow};
 use crate::stopping::Stopping;
 
-/// So much is read at a time.
-const READ_BYTES: usize = 32 << 10;
 /// So many requests are answered together.
 const REQUESTS_MAX: usize = 1_000;
 /// What a client may send before it has proved itself. As in Redis.
 const STRANGER: RequestLimits = RequestLimits { arguments: 10, bytes: 16 << 10 };
 
 /// Serves a client until it leaves, sends what is no protocol, or the listener stops.
-pub(crate) async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
-    stream: S,
+pub(crate) async fn serve(
+    mut socket: Socket,
     mut session: Session,
     limits: RequestLimits,
     mut stopping: Stopping,
 ) -> io::Result<()> {
-    let (mut reader, writer) = split(stream);
-    let (mut out, mut input, mut parser) = (Outlet::new(writer), BytesMut::new(), Parser::default());
-    loop {
-        let (requests, malformed) = take(&mut parser, &mut input, &session, limits);
+    let (mut parser, outbox) = (Parser::default(), socket.outbox.clone());
+    let error = loop {
+        if !session.renew() {
+            break Some("NOPERM the client has lost the right to a channel that it subscribes to".to_owned());
+        }
+        socket.inlet.reads_ahead = session.client.caller.is_some();
+        let (requests, malformed) = take(&mut parser, &mut socket.inlet.input, &session, limits);
         if requests.iter().any(is_of_browser) {
             tracing::warn!("a web page spoke HTTP to the Redis port: its connection was closed");
             return Ok(());
         }
         let has_more =
             requests.len() == REQUESTS_MAX || (!requests.is_empty() && session.client.caller.is_none());
-        let next = session.answer(requests, &mut out).await?;
-        if let Some(malformed) = malformed {
-            out.send(&Reply::Error(format!("ERR {malformed}").into()), session.client.version).await?;
-        } else if next == Next::Stays {
-            if has_more {
-                continue;
-            }
-            out.flush().await?;
-            input.reserve(READ_BYTES);
-            tokio::select! {
-                read = reader.read_buf(&mut input) => match read? {
-                    0 => return Ok(()),
-                    _ => continue,
-                },
-                publication = session.subscriptions.next() => {
-                    out.send(&publication, session.client.version).await?;
-                    continue;
-                }
-                () = stopping.wait() => return Ok(()),
-            }
+        let unparsed = socket.inlet.input.len();
+        // A reply does not overtake a message that was published before its request.
+        socket.send_messages(session.client.version).await?;
+        if session.answer(requests, &mut socket).await? == Next::Leaves || malformed.is_some() {
+            break malformed.map(|malformed| format!("ERR {malformed}"));
         }
-        return out.flush().await;
+        if has_more {
+            // A backlog is answered without a read, which would let other clients have a turn.
+            tokio::task::coop::consume_budget().await;
+            continue;
+        }
+        socket.flush().await?;
+        if socket.inlet.input.len() > unparsed {
+            continue;
+        }
+        if socket.inlet.is_cut {
+            break Some(format!(
+                "ERR the pipeline is too long: at most {BACKLOG_BYTES_MAX} bytes of commands wait behind unread replies, and fewer on a busy node. \
+                 The commands from here on did not run"
+            ));
+        }
+        tokio::select! {
+            has_read = socket.inlet.read() => if !has_read? { return Ok(()) },
+            () = outbox.filled() => {}
+            () = outbox.overflowed() => return Err(too_slow()),
+            () = session.client.guard.changed(), if session.subscriptions.len() > 0 => {}
+            () = stopping.wait() => return Ok(()),
+        }
+    };
+    if let Some(error) = error {
+        socket.send(&Reply::Error(error.into()), session.client.version).await?;
     }
+    socket.flush().await
 }
 
 /// The requests that have come whole, and what is wrong with the next one.

@@ -5,51 +5,62 @@
 
 use std::iter::repeat_n;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use synod::services::kv::{Call, Consistency, Kv, KvCause, KvError, LeaseId};
+use bytes::Bytes;
+use synod::protocols::LogIndex;
+use synod::services::kv::{Call, Consistency, KeyValue, Kv, KvCause, KvError, KvLimits, LeaseId, Range};
 use tokio::time::Instant;
 
 use crate::redis::commit::{Commit, commit};
+use crate::redis::expiry::since_1970;
+use crate::redis::glob::Pattern;
 use crate::redis::job::{Executed, Job};
+use crate::redis::known::{Known, Listings, Rows, markers};
 use crate::redis::lanes::{Lanes, Outcome};
 use crate::redis::refusal::Refusal;
-use crate::redis::reply::Reply;
-use crate::redis::view::{Known, Rows, View};
+use crate::redis::reply::{REPLY_BYTES_MAX, Reply};
+use crate::redis::view::View;
 
 /// How often commands run at most before others who write the same keys have won.
 const ATTEMPTS: usize = 1_000;
 /// How long commands may take in all.
 pub(crate) const DEADLINE: Duration = Duration::from_secs(5);
+/// Maximum size of the keys and values of one step. An entry of the log has room for twice as much.
+const STEP_BYTES: usize = 4 << 20;
+/// Maximum number of keys in one read of a range.
+pub(crate) const PAGE_KEYS: usize = 1_000;
+/// Maximum number of results of `KEYS`.
+pub(crate) const KEYS_MAX: usize = 100_000;
 
 /// One numbered database.
 #[derive(Clone)]
 pub(crate) struct Database {
     pub(crate) number: usize,
+    /// With the limits of a step.
     pub(crate) kv: Kv,
-    pub(crate) lanes: Arc<Lanes>,
+    /// The largest value, in bytes.
+    value_bytes: usize,
+    lanes: Arc<Lanes>,
 }
 
 impl Database {
-    /// Carries out commands that have nothing to do with each other but their order.
-    pub(crate) async fn run(&self, job: Job) -> Vec<Reply> {
-        let job = Arc::new(job);
-        let mut outcomes = vec![self.execute(job.clone()).await];
-        if job.work.len() > 1 && matches!(&outcomes[0], Err(error) if is_too_much(error)) {
-            // Together they were too much for one step, and changed nothing. One of them may still be.
-            outcomes.clear();
-            for invocation in &job.work {
-                let one = Job { work: vec![invocation.clone()], ..Job::clone(&job) };
-                outcomes.push(self.execute(Arc::new(one)).await);
-            }
+    pub(crate) fn new(number: usize, kv: Kv, lanes: Arc<Lanes>) -> Self {
+        let value_bytes = kv.limits().value_bytes;
+        let limits =
+            KvLimits { value_bytes: STEP_BYTES.max(value_bytes + (64 << 10)), txn_steps: usize::MAX };
+        Self { number, kv: kv.with_limits(limits), value_bytes, lanes }
+    }
+
+    /// Carries out commands that have nothing to do with each other but their order. `None` if several were too much for one step, and changed nothing.
+    pub(crate) async fn run(&self, job: Arc<Job>) -> Option<Vec<Reply>> {
+        let count = job.work.len();
+        match self.execute(job).await {
+            Ok(Executed::Done(replies)) => Some(replies),
+            Ok(Executed::Touched) => Some(vec![Reply::NullArray; count]),
+            Err(error) if count > 1 && is_too_much(&error) => None,
+            Err(error) => Some(vec![Refusal::from(error).into(); count]),
         }
-        let each = job.work.len() / outcomes.len();
-        let replies = outcomes.into_iter().flat_map(|outcome| match outcome {
-            Ok(Executed::Done(replies)) => replies,
-            Ok(Executed::Touched) => vec![Reply::NullArray; each],
-            Err(error) => vec![Refusal::from(error).into(); each],
-        });
-        replies.collect()
     }
 
     /// Carries out commands as one step, if the watched keys are as they were.
@@ -59,24 +70,29 @@ impl Database {
 
     async fn execute(&self, job: Arc<Job>) -> Outcome {
         let until = Instant::now() + DEADLINE;
-        let (mut view, executed) = self.look(std::slice::from_ref(&job), Rows::new(), false, false);
+        let known = self.known(Rows::new(), Listings::new(), false);
+        let (mut view, executed) = look(std::slice::from_ref(&job), known, false)?;
         if view.is_complete() {
             // It reads nothing, so nothing can be in its way.
             if view.is_plain_and_short() {
+                drop((view, executed));
                 let carry_out = |jobs, until| self.carry_out(jobs, false, until);
                 return self.lanes.writes.join(job, until, carry_out).await;
             }
-            if !view.changes.is_empty() {
-                commit(&self.kv, &mut view, until).await?;
+            if !view.changes.is_empty() && commit(&self.kv, &mut view, until).await? == Commit::Outrun {
+                return Err(KvError::not_executed(KvCause::Busy));
             }
             return executed.into_iter().next().ok_or(KvError::not_executed(KvCause::Unsupported));
         }
-        let is_compared = !view.depends.is_empty();
+        // Only a script lists keys, and it may write them.
+        let is_compared = !view.depends.is_empty() || view.unlisted.is_some();
+        let only_reads = view.changes.is_empty();
+        drop((view, executed));
         let carry_out = |jobs, until| self.carry_out(jobs, is_compared, until);
         if is_compared {
             return self.lanes.decisions.join(job, until, carry_out).await;
         }
-        if view.changes.is_empty() {
+        if only_reads {
             return self.lanes.reads.join(job, until, carry_out).await;
         }
         // Readers need not wait for its commit.
@@ -115,20 +131,25 @@ impl Database {
         until: Instant,
     ) -> Result<Vec<Executed>, KvError> {
         let mut consistency = if is_compared { Consistency::Stale } else { Consistency::Follower };
-        let (mut keys, mut has_clock) = (Vec::new(), false);
-        for _ in 0..ATTEMPTS {
-            let rows = self.read_by(consistency, &keys, until).await?;
-            let (mut view, executed) = self.look(jobs, rows, has_clock, is_compared);
+        let (mut keys, mut listings, mut has_clock) = (Vec::new(), Listings::new(), false);
+        for _ in (0..ATTEMPTS).take_while(|_| Instant::now() < until) {
+            let (rows, _) = self.read_by(consistency, &keys, until).await?;
+            let (mut view, executed) =
+                look(jobs, self.known(rows, listings.clone(), has_clock), is_compared)?;
             if !view.is_complete() {
                 if view.needs_clock && !has_clock {
                     self.tick(until).await?;
                     (has_clock, consistency) = (true, Consistency::Follower);
                 }
+                if let Some(pattern) = view.unlisted {
+                    let listed = self.matching(&pattern, until).await;
+                    listings.insert(pattern, listed.map(Arc::from));
+                }
                 // All of them again, so that they are of one moment.
                 keys.extend(view.missing);
                 continue;
             }
-            if consistency == Consistency::Stale && !view.is_compared() {
+            if view.changes.is_empty() && consistency == Consistency::Stale {
                 consistency = Consistency::Follower;
                 continue;
             }
@@ -137,44 +158,75 @@ impl Database {
             }
             self.lanes.rivals.met();
             consistency = Consistency::Follower;
-            if Instant::now() >= until {
-                break;
-            }
         }
         Err(KvError::not_executed(KvCause::Busy))
     }
 
-    /// Runs jobs on what is known.
-    fn look<'a>(
+    fn known(&self, rows: Rows, listings: Listings, has_clock: bool) -> Known {
+        Known { rows, listings, has_clock, value_bytes: self.value_bytes, now: since_1970() }
+    }
+
+    /// Reads keys at one moment, and returns the index of that moment too.
+    pub(crate) async fn read(&self, keys: &[String], until: Instant) -> Result<(Known, LogIndex), KvError> {
+        let (rows, index) = self.read_by(Consistency::Follower, keys, until).await?;
+        Ok((self.known(rows, Listings::new(), false), index))
+    }
+
+    /// The keys that match a pattern.
+    pub(crate) async fn matching(&self, pattern: &Pattern, until: Instant) -> Result<Vec<Bytes>, Refusal> {
+        let (mut keys, mut after) = (Vec::new(), None);
+        loop {
+            let page = self.page(pattern.prefix(), after, PAGE_KEYS, until).await?;
+            let Some(last) = page.last() else { return Ok(keys) };
+            after = Some(last.key.clone());
+            keys.extend(page.into_iter().map(|row| Bytes::from(row.key)).filter(|key| pattern.matches(key)));
+            if keys.len() > KEYS_MAX {
+                return Err(Refusal::new(format!("ERR more than {KEYS_MAX} keys match: use SCAN")));
+            }
+        }
+    }
+
+    /// Reads keys in order.
+    pub(crate) async fn page(
         &self,
-        jobs: &'a [Arc<Job>],
-        rows: Rows,
-        has_clock: bool,
-        is_compared: bool,
-    ) -> (View<'a>, Vec<Executed>) {
-        let known = Known { rows, has_clock, value_bytes: self.kv.limits().value_bytes, now: since_1970() };
-        let mut view = View::new(&jobs[0].scope, known);
-        let executed = jobs.iter().map(|job| job.run(&mut view, is_compared)).collect();
-        (view, executed)
+        prefix: &str,
+        after: Option<String>,
+        limit: usize,
+        until: Instant,
+    ) -> Result<Vec<KeyValue>, KvError> {
+        let range = Range { prefix: prefix.to_owned(), after, limit };
+        let left = until.saturating_duration_since(Instant::now());
+        Ok(self.kv.range_within(left, range, Consistency::Follower).await?.value)
     }
 
-    /// Reads keys at one moment.
-    pub(crate) async fn read(&self, keys: &[String], until: Instant) -> Result<Rows, KvError> {
-        self.read_by(Consistency::Follower, keys, until).await
-    }
-
+    /// Reads keys and the markers of their leases at one moment.
     async fn read_by(
         &self,
         consistency: Consistency,
         keys: &[String],
         until: Instant,
-    ) -> Result<Rows, KvError> {
+    ) -> Result<(Rows, LogIndex), KvError> {
         if keys.is_empty() {
-            return Ok(Rows::new());
+            return Ok((Rows::new(), LogIndex::ZERO));
         }
-        let left = until.saturating_duration_since(Instant::now());
-        let found = self.kv.several_within(left, keys.to_vec(), consistency).await?;
-        Ok(keys.iter().cloned().zip(found.value).collect())
+        let (mut keys, mut first) = (keys.to_vec(), None);
+        let mut next = consistency;
+        while Instant::now() < until {
+            let left = until.saturating_duration_since(Instant::now());
+            let found = self.kv.several_within(left, keys.clone(), next).await?;
+            // This node's state is good enough for the second read if it is no older than the first.
+            if found.index < *first.get_or_insert(found.index) {
+                next = consistency;
+                continue;
+            }
+            let rows: Rows = keys.into_iter().zip(found.value).collect();
+            let markers = markers(&rows);
+            if markers.is_empty() {
+                return Ok((rows, found.index));
+            }
+            (keys, next) = (rows.into_keys().chain(markers).collect(), Consistency::Stale);
+        }
+        Err(KvError::not_executed(KvCause::Timeout))
     }
 
     /// Brings log time to this moment: leases are told by it, and it stands still while nothing is written.
@@ -193,7 +245,12 @@ fn is_too_much(error: &KvError) -> bool {
     matches!(error.cause, KvCause::TooLarge { .. } | KvCause::TooManySteps { .. })
 }
 
-/// What dates are compared with.
-pub(crate) fn since_1970() -> Duration {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
+/// Runs jobs on what is known.
+fn look(jobs: &[Arc<Job>], known: Known, is_compared: bool) -> Result<(View<'_>, Vec<Executed>), KvError> {
+    let mut view = View::new(&jobs[0].scope, known);
+    let executed = jobs.iter().map(|job| job.run(&mut view, is_compared)).collect();
+    match view.excess() {
+        Some(size) => Err(KvError::not_executed(KvCause::TooLarge { size, limit: REPLY_BYTES_MAX })),
+        None => Ok((view, executed)),
+    }
 }

@@ -7,14 +7,12 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use synod::services::caches::{ByteCache, LocalEntries, Lookup};
 
-use crate::key;
 use crate::redis::command::Invocation;
 use crate::redis::expiry::Unit;
 use crate::redis::hash::is_hash;
-use crate::redis::outlet::BUFFER_BYTES;
 use crate::redis::reply::{Reply, Version, write_bulk};
-use crate::redis::view::{Scope, text};
-use crate::rights::Need;
+use crate::redis::scope::Scope;
+use crate::redis::socket::BUFFER_BYTES;
 
 /// Maximum number of commands under one lock.
 const COMMANDS_MAX: usize = 32;
@@ -51,9 +49,7 @@ fn one(
         ("setex", [key, time, value]) => (key, value, Some(span(Unit::SECONDS, time)?)),
         _ => return None,
     };
-    let name = text(key).ok()?;
-    key::check_writable(name).ok()?;
-    scope.caller.check(scope.group.as_deref(), Need::Write(name)).ok()?;
+    scope.writable(key).ok()?;
     (!is_hash(value) && entries.try_set(key, value, time_to_live)).then(|| Reply::OK.write(version, out))
 }
 
@@ -64,7 +60,7 @@ fn get(
     version: Version,
     out: &mut BytesMut,
 ) -> Option<()> {
-    scope.caller.check(scope.group.as_deref(), Need::Read(text(key).ok()?)).ok()?;
+    scope.readable(key).ok()?;
     match entries.lookup(key) {
         Lookup::Owned(Some(item)) | Lookup::Copied(item) if is_hash(&item.value) => return None,
         Lookup::Owned(Some(item)) | Lookup::Copied(item) => write_bulk(&item.value, out),
@@ -76,5 +72,9 @@ fn get(
 
 /// A time to live that needs no date: it counts from now, and is too short to overflow one.
 fn span(unit: Unit, time: &Bytes) -> Option<Duration> {
-    if unit.date || time.len() > 12 { None } else { unit.left(time, "set", Duration::ZERO).ok()? }
+    if unit.date || time.len() > 12 {
+        None
+    } else {
+        unit.stay(time, "set", Duration::ZERO).ok()??.left(Duration::ZERO)
+    }
 }

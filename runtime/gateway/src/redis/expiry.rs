@@ -1,11 +1,41 @@
 //! Times to live as commands give them: in seconds or milliseconds, from now on or at a date.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 
 use crate::redis::number::integer;
 use crate::redis::refusal::Refusal;
+
+/// How long a key stays that is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stay {
+    /// Until it is deleted.
+    Ever,
+    /// As long as it would have without the write.
+    AsBefore,
+    /// So long.
+    For(Duration),
+    /// Until this time since 1970.
+    Until(Duration),
+}
+
+impl Stay {
+    /// The time that is left at `now`, the time since 1970.
+    pub(crate) const fn left(self, now: Duration) -> Option<Duration> {
+        match self {
+            Self::Ever | Self::AsBefore => None,
+            Self::For(left) => Some(left),
+            Self::Until(date) => Some(date.saturating_sub(now)),
+        }
+    }
+}
+
+/// The time since 1970 in whole milliseconds, as dates are given.
+pub(crate) fn since_1970() -> Duration {
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    Duration::new(now.as_secs(), now.subsec_millis() * 1_000_000)
+}
 
 /// How a number tells when a key ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,31 +63,27 @@ impl Unit {
         options.into_iter().find(|(name, _)| option.eq_ignore_ascii_case(name)).map(|(_, unit)| unit)
     }
 
-    /// How long a key stays from now on; `None` when its end has passed. `now` is the time since 1970.
-    pub(crate) fn left(
-        self,
-        text: &Bytes,
-        command: &str,
-        now: Duration,
-    ) -> Result<Option<Duration>, Refusal> {
+    /// How long a key stays; `None` when its end has passed. `now` is the time since 1970.
+    pub(crate) fn stay(self, text: &Bytes, command: &str, now: Duration) -> Result<Option<Stay>, Refusal> {
         let invalid = || Refusal::new(format!("ERR invalid expire time in '{command}' command"));
         let number = integer(text)?;
         let millis = if self.seconds { number.checked_mul(1_000).ok_or_else(invalid)? } else { number };
         let now = i64::try_from(now.as_millis()).map_err(|_| invalid())?;
         let end = if self.date { millis } else { millis.checked_add(now).ok_or_else(invalid)? };
-        Ok(u64::try_from(end.saturating_sub(now)).ok().filter(|&left| left > 0).map(Duration::from_millis))
+        let given = Duration::from_millis(millis.unsigned_abs());
+        Ok((end > now).then_some(if self.date { Stay::Until(given) } else { Stay::For(given) }))
     }
 
     /// The same for commands that take no number below one.
-    pub(crate) fn left_of_positive(
+    pub(crate) fn stay_of_positive(
         self,
         text: &Bytes,
         command: &str,
         now: Duration,
-    ) -> Result<Option<Duration>, Refusal> {
+    ) -> Result<Option<Stay>, Refusal> {
         if integer(text)? <= 0 {
             return Err(Refusal::new(format!("ERR invalid expire time in '{command}' command")));
         }
-        self.left(text, command, now)
+        self.stay(text, command, now)
     }
 }

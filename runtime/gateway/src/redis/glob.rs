@@ -1,6 +1,9 @@
 //! Patterns of keys and channels: `*`, `?`, `[a-z]`, `[^a]`, and a backslash before a letter that stands for itself.
 
 use bytes::Bytes;
+use synod::services::kv::KEY_LIMIT;
+
+use crate::redis::refusal::Refusal;
 
 /// A pattern.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -9,6 +12,15 @@ pub(crate) struct Pattern(Bytes);
 impl Pattern {
     pub(crate) fn new(text: &Bytes) -> Self {
         Self(text.clone())
+    }
+
+    /// A pattern of a client. Its length is limited, because the time of a match grows with it.
+    pub(crate) fn read(text: &Bytes) -> Result<Self, Refusal> {
+        if text.len() > 2 * KEY_LIMIT {
+            return Err(Refusal::new(format!("ERR a pattern has at most {} bytes", 2 * KEY_LIMIT)));
+        }
+        // A slice would keep the whole receive buffer.
+        Ok(Self(Bytes::copy_from_slice(text)))
     }
 
     /// What everything begins with that matches, as far as it is text.

@@ -59,6 +59,15 @@ impl Hash {
         MARK.len() + self.bytes
     }
 
+    /// How many bytes the value has once these fields are put.
+    pub(crate) fn size_with<'a>(&self, fields: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> usize {
+        let last: BTreeMap<_, _> = fields.collect();
+        last.into_iter().fold(self.size(), |size, (field, value)| match self.fields.get(field) {
+            Some(old) => size - old.len() + value.len(),
+            None => size + FIELD_BYTES + field.len() + value.len(),
+        })
+    }
+
     /// Puts a field; says whether it is new.
     pub(crate) fn insert(&mut self, field: &Bytes, value: &Bytes) -> bool {
         self.bytes += value.len();

@@ -108,10 +108,16 @@ fn hscan(view: &mut View<'_>, words: &[Bytes]) -> Answered {
     }
     for option in options {
         match &option[0].to_ascii_uppercase()[..] {
-            b"MATCH" => pattern = Some(Pattern::new(&option[1])),
+            b"MATCH" => pattern = Some(Pattern::read(&option[1])?),
             b"COUNT" if integer(&option[1])? > 0 => {}
             _ => return Err(Refusal::SYNTAX),
         }
+    }
+    // A match takes up to the product of both lengths.
+    let work = view.hash(&words[0])?.size() * pattern.as_ref().map_or(0, |it| it.text().len());
+    view.charge(work / 16);
+    if view.excess().is_some() {
+        return Err(Refusal::REPLY_TOO_LARGE);
     }
     let fields = view.hash(&words[0])?.fields().iter();
     let fields = fields.filter(|(field, _)| pattern.as_ref().is_none_or(|pattern| pattern.matches(field)));

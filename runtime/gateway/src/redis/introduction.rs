@@ -1,6 +1,7 @@
 //! Who a connection's client is and what it said of itself: `HELLO`, `AUTH` and `CLIENT`.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use tokio::time::Instant;
@@ -26,7 +27,7 @@ pub(crate) struct Introduction {
     pub(crate) version: Version,
     /// Who it is; `None` until it has proved itself.
     pub(crate) caller: Option<Caller>,
-    guard: Guard,
+    pub(crate) guard: Guard,
     name: Bytes,
     library: Bytes,
     library_version: Bytes,
@@ -43,11 +44,11 @@ impl Introduction {
         Self { id, version, caller, guard, name, library, library_version, peer, address, since }
     }
 
-    /// Takes notice of a changed file of clients: rights may be others now, or gone.
-    pub(crate) fn renew(&mut self) {
-        if let Some(caller) = self.caller.take() {
-            self.caller = self.guard.renew(caller);
-        }
+    /// Takes notice of a changed file of clients: rights may be others now, or gone. Returns whether they may be.
+    pub(crate) fn renew(&mut self) -> bool {
+        let Some(Caller::Known(before)) = self.caller.clone() else { return false };
+        self.caller = self.guard.renew(Caller::Known(before.clone()));
+        !matches!(&self.caller, Some(Caller::Known(now)) if Arc::ptr_eq(now, &before))
     }
 
     /// Forgets what the client said of itself.

@@ -6,7 +6,8 @@ use synod::protocols::LogIndex;
 
 use crate::redis::command::Invocation;
 use crate::redis::reply::Reply;
-use crate::redis::view::{Scope, View};
+use crate::redis::scope::Scope;
+use crate::redis::view::View;
 
 /// The indexes that watched keys had; `None` for an absent one.
 pub(crate) type Watched = BTreeMap<String, Option<LogIndex>>;
@@ -36,6 +37,7 @@ impl Job {
     }
 
     /// Runs the commands on a view, behind those of others. `is_compared` says whether everything that they read has to be unchanged in the end.
+    /// It stops once the view has an [excess](View::excess).
     pub(crate) fn run<'a>(&'a self, view: &mut View<'a>, is_compared: bool) -> Executed {
         view.enter(&self.scope, true);
         // All are asked for, so that they are read together.
@@ -46,8 +48,10 @@ impl Job {
         }
         let run = |invocation: &'a Invocation| {
             view.enter(&self.scope, is_compared || self.watched.is_some() || invocation.command.writes());
-            invocation.run(view)
+            let reply = view.excess().is_none().then(|| invocation.run(view))?;
+            view.charge(reply.size());
+            Some(reply)
         };
-        Executed::Done(self.work.iter().map(run).collect())
+        Executed::Done(self.work.iter().map_while(run).collect())
     }
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::redis::command::{Command, Does, Keys, Run};
-use crate::redis::expiry::Unit;
+use crate::redis::expiry::{Stay, Unit};
 use crate::redis::hash;
 use crate::redis::refusal::{Answered, Refusal};
 use crate::redis::reply::Reply;
-use crate::redis::view::{Change, Stay, View};
+use crate::redis::view::{Change, View};
 
 pub(crate) const COMMANDS: &[Command] = &[
     write("del", -2, Keys::All, del),
@@ -39,16 +39,21 @@ const fn write(name: &'static str, arity: i32, keys: Keys, run: Run) -> Command 
 }
 
 fn del(view: &mut View<'_>, words: &[Bytes]) -> Answered {
+    // One bad key refuses the whole command.
+    words.iter().try_for_each(|key| view.scope.readable(key).and(view.scope.writable(key)).map(drop))?;
     words.iter().try_fold(0, |gone, key| Ok(gone + usize::from(view.delete(key)?))).map(Reply::count)
 }
 
 fn exists(view: &mut View<'_>, words: &[Bytes]) -> Answered {
-    let found = |found, key| Ok(found + usize::from(view.value(key)?.is_some()));
+    let found = |found, key| Ok(found + usize::from(view.has(key)?));
     words.iter().try_fold(0, found).map(Reply::count)
 }
 
 fn kind(view: &mut View<'_>, words: &[Bytes]) -> Answered {
-    Ok(Reply::Word(kind_of(view.value(&words[0])?.as_deref())))
+    match view.string(&words[0]) {
+        Err(refusal) if refusal == Refusal::WRONG_TYPE => Ok(Reply::Word("hash")),
+        found => Ok(Reply::Word(kind_of(found?.as_deref()))),
+    }
 }
 
 /// What Redis calls the type of a value.
@@ -62,8 +67,8 @@ pub(crate) fn kind_of(value: Option<&[u8]>) -> &'static str {
 
 /// -2 for no key and -1 for one that stays. `tell` is given the time since 1970 and what is left.
 fn ttl(view: &mut View<'_>, words: &[Bytes], tell: fn(Duration, Duration) -> i64) -> Answered {
-    let (is_there, left) = (view.value(&words[0])?.is_some(), view.left(&words[0])?);
     let now = view.now();
+    let (is_there, left) = (view.has(&words[0])?, view.stay(&words[0])?.left(now));
     Ok(Reply::Integer(if is_there { left.map_or(-1, |left| tell(now, left)) } else { -2 }))
 }
 
@@ -108,52 +113,53 @@ impl Conditions {
         Ok(conditions)
     }
 
-    /// Whether a key with so much left, `None` for one that stays, may get another end.
-    fn hold(&self, left: Option<Duration>, wanted: Duration) -> bool {
-        !(self.without && left.is_some()
-            || self.with && left.is_none()
-            || self.later && left.is_none_or(|left| wanted <= left)
-            || self.earlier && left.is_some_and(|left| wanted >= left))
-    }
-
-    const fn is_any(&self) -> bool {
-        self.without || self.with || self.later || self.earlier
+    /// Whether a key may get another end, which is so far from now.
+    fn hold(&self, view: &mut View<'_>, key: &Bytes, wanted: Duration) -> Result<bool, Refusal> {
+        if !view.expires(key)? {
+            return Ok(!self.with && !self.later);
+        }
+        if !self.later && !self.earlier {
+            return Ok(!self.without);
+        }
+        let left = view.stay(key)?.left(view.now()).unwrap_or_default();
+        Ok(if self.later { wanted > left } else { wanted < left })
     }
 }
 
 fn expire(view: &mut View<'_>, words: &[Bytes], unit: Unit, command: &str) -> Answered {
-    let (key, conditions) = (&words[0], Conditions::read(&words[2..])?);
-    let wanted = unit.left(&words[1], command, view.now())?;
-    let Some(value) = view.value(key)? else { return Ok(Reply::flag(false)) };
-    if conditions.is_any() && !conditions.hold(view.left(key)?, wanted.unwrap_or_default()) {
+    let (key, conditions, now) = (&words[0], Conditions::read(&words[2..])?, view.now());
+    let wanted = unit.stay(&words[1], command, now)?;
+    let left = wanted.and_then(|stay| stay.left(now)).unwrap_or_default();
+    if !view.has(key)? || !conditions.hold(view, key, left)? {
         return Ok(Reply::flag(false));
     }
     match wanted {
-        Some(left) => view.change(key, Change::Put(value, Stay::Extended(left)))?,
+        Some(stay) => view.set_stay(key, stay)?,
         None => drop(view.delete(key)?),
     }
     Ok(Reply::flag(true))
 }
 
 fn persist(view: &mut View<'_>, words: &[Bytes]) -> Answered {
-    let key = &words[0];
-    let (value, left) = (view.value(key)?, view.left(key)?);
-    let (Some(value), Some(_)) = (value, left) else { return Ok(Reply::flag(false)) };
-    view.change(key, Change::Put(value, Stay::Ever))?;
-    Ok(Reply::flag(true))
+    let expires = view.expires(&words[0])?;
+    if expires {
+        view.set_stay(&words[0], Stay::Ever)?;
+    }
+    Ok(Reply::flag(expires))
 }
 
 /// The time to live goes along.
 fn rename(view: &mut View<'_>, words: &[Bytes], replaces: bool) -> Answered {
     let [from, to] = words else { return Err(Refusal::SYNTAX) };
-    let (value, present, left) = (view.value(from)?, view.value(to)?, view.left(from)?);
+    let (value, is_taken, stay) = (view.value(from)?, view.has(to)?, view.stay(from)?);
     let Some(value) = value else { return Err(Refusal::NO_SUCH_KEY) };
-    if !replaces && present.is_some() {
+    if !replaces && is_taken {
         return Ok(Reply::flag(false));
     }
     if from != to {
+        view.scope.writable(to)?;
         view.delete(from)?;
-        view.change(to, Change::Put(value, left.map_or(Stay::Ever, Stay::For)))?;
+        view.change(to, Change::Put(value, stay))?;
     }
     Ok(if replaces { Reply::OK } else { Reply::flag(true) })
 }

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::redis::job::{Executed, Job};
 
-/// Commands on so many keys are carried out as one. A transaction has room for a condition and a write of each.
+/// Commands on so many keys are carried out as one.
 const DECISIONS: usize = 400;
 /// As many where they need no condition.
 const OTHERS: usize = 800;

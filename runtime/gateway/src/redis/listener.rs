@@ -10,6 +10,7 @@ use actix_rt::{Arbiter, ArbiterHandle};
 use actix_tls::accept::rustls_0_23::Acceptor;
 use actix_web::dev::{Service as _, ServiceFactory};
 use actix_web::rt;
+use serde::Deserialize;
 use synod::node::{Groups, Node, RedisConfig};
 use synod::services::ServiceError;
 use synod::services::caches::CacheOptions;
@@ -23,13 +24,15 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::Credential;
 use crate::guard::{self, Guard, TokensError};
-use crate::redis::audience::Audience;
-use crate::redis::backend::{Backend, Cursors};
+use crate::redis::backend::Backend;
+use crate::redis::broker::Broker;
 use crate::redis::cached::CacheDatabase;
 use crate::redis::connection::serve;
 use crate::redis::frame::RequestLimits;
 use crate::redis::introduction::Introduction;
+use crate::redis::script::Scripts;
 use crate::redis::session::Session;
+use crate::redis::socket::Socket;
 use crate::stopping::{Stop, Stopping};
 use crate::tls::{self, TlsError};
 
@@ -50,6 +53,15 @@ pub struct RedisListener {
     connections_max: usize,
     accepting: JoinHandle<()>,
     threads: Vec<Arbiter>,
+}
+
+/// The keys of `[redis]` that [`RedisConfig`] has no field for.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct RedisOptions {
+    /// Whether a cache runs a transaction key by key if it cannot do it in one step, and no key is watched. Default `false`.
+    pub cache_splits_transactions: bool,
 }
 
 /// Why Redis clients cannot be served. Nothing listens then.
@@ -101,6 +113,20 @@ impl RedisListener {
         kv: Kv,
         groups: Groups,
     ) -> Result<Self, RedisError> {
+        Self::start_with(config, &RedisOptions::default(), node, kv, groups).await
+    }
+
+    /// As [`RedisListener::start`], with further settings.
+    ///
+    /// # Errors
+    /// [`RedisError`]; nothing listens then.
+    pub async fn start_with(
+        config: &RedisConfig,
+        options: &RedisOptions,
+        node: &Node,
+        kv: Kv,
+        groups: Groups,
+    ) -> Result<Self, RedisError> {
         let acceptor = acceptor(config)?.map(|(acceptor, certificate)| {
             if let Some(certificates) = node.metrics().certificates() {
                 certificates.hold_setting("redis.certificate", "redis", [&certificate]);
@@ -117,22 +143,24 @@ impl RedisListener {
         let address = listener.local_addr().map_err(bind)?;
         let bytes = kv.limits().value_bytes + OTHER_BYTES;
         let backend = Arc::new(Backend {
-            node: node.clone(),
             first: kv,
             groups,
             names: config.groups.clone(),
             lanes: (0..=config.groups.len()).map(|_| Arc::default()).collect(),
             guard,
-            cursors: Cursors::default(),
             caches: caches(config, node)?,
-            cache_cursors: Cursors::default(),
-            audience: Audience::default(),
+            splits_transactions: options.cache_splits_transactions,
+            broker: Broker::of(node).await,
+            scripts: Scripts::default(),
             started: Instant::now(),
             clients: AtomicU64::new(0),
             connected: AtomicUsize::new(0),
+            connections_max: config.connections_max,
+            backlogs: Arc::default(),
         });
         let (stop, places) = (Stop::new(), Arc::new(Semaphore::new(config.connections_max)));
         let threads: Vec<Arbiter> = (0..THREADS).map(|_| Arbiter::new()).collect();
+        let revoking = backend.clone().revoke_spent();
         let door = Door {
             backend,
             acceptor,
@@ -141,7 +169,9 @@ impl RedisListener {
             stopping: stop.stopping(),
         };
         let handles = threads.iter().map(Arbiter::handle).collect();
-        let accepting = rt::spawn(door.accept(listener, handles));
+        let accepting = rt::spawn(async move {
+            tokio::join!(door.accept(listener, handles), revoking);
+        });
         tracing::info!(%address, "serving Redis clients");
         Ok(Self { address, stop, places, connections_max: config.connections_max, accepting, threads })
     }
@@ -215,13 +245,19 @@ impl Door {
         stream.set_nodelay(true)?;
         let id = 1 + self.backend.clients.fetch_add(1, Ordering::Relaxed);
         let client = Introduction::new(id, self.backend.guard.clone(), peer, stream.local_addr()?);
-        let session = Session::new(self.backend.clone(), client);
-        let (limits, stopping) = (self.limits, self.stopping.clone());
-        let Some(acceptor) = &self.acceptor else { return serve(stream, session, limits, stopping).await };
-        let service = ServiceFactory::<TcpStream>::new_service(acceptor, ()).await;
-        let service = service.map_err(|()| io::Error::other("no TLS"))?;
-        let sealed = service.call(stream).await.map_err(|error| io::Error::other(format!("{error:?}")))?;
-        serve(sealed, session, limits, stopping).await
+        let backlogs = self.backend.backlogs.clone();
+        let socket = match &self.acceptor {
+            None => Socket::new(stream, backlogs),
+            Some(acceptor) => {
+                let service = ServiceFactory::<TcpStream>::new_service(acceptor, ()).await;
+                let service = service.map_err(|()| io::Error::other("no TLS"))?;
+                let sealed =
+                    service.call(stream).await.map_err(|error| io::Error::other(format!("{error:?}")))?;
+                Socket::new(sealed, backlogs)
+            }
+        };
+        let session = Session::new(self.backend.clone(), client, socket.outbox.clone());
+        serve(socket, session, self.limits, self.stopping.clone()).await
     }
 }
 

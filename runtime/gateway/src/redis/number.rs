@@ -21,8 +21,12 @@ pub(crate) fn sum(held: Option<&Bytes>, by: i64) -> Result<i64, Refusal> {
 
 /// The sum of two decimal fractions as text, without a rounding error where the digits of both have room.
 pub(crate) fn decimal_sum(a: &[u8], b: &[u8]) -> Result<String, Refusal> {
-    let (a, b) = (float(a)?, float(b)?);
-    if let (Some(left), Some(right)) = (scaled(&a.to_string()), scaled(&b.to_string()))
+    // A float has too few digits for a large whole number.
+    let exact = |text, float: f64| {
+        scaled(&frame::number(text).map_or_else(|| float.to_string(), |it| it.to_string()))
+    };
+    let ((a_text, a), (b_text, b)) = ((a, float(a)?), (b, float(b)?));
+    if let (Some(left), Some(right)) = (exact(a_text, a), exact(b_text, b))
         && let Some(sum) = left.checked_add(right)
     {
         return Ok(unscaled(sum));
@@ -70,6 +74,7 @@ mod tests {
             ("1", "-1.25", "-0.25"),
             ("-0.5", "0.5", "0"),
             ("100", "0", "100"),
+            ("9223372036854775807", "1e2", "9223372036854775907"),
         ] {
             assert_eq!(decimal_sum(a.as_bytes(), b.as_bytes()), Ok(sum.to_owned()), "{a} + {b}");
         }

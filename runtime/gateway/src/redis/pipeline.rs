@@ -1,68 +1,112 @@
 //! Carries out the commands on keys that a client sent together, and sends the replies in their order.
 
 use std::io;
+use std::sync::Arc;
 
 use futures_util::future::join_all;
-use tokio::io::AsyncWrite;
 
+use crate::redis::broker::Broker;
 use crate::redis::cached::CacheDatabase;
-use crate::redis::command::Invocation;
+use crate::redis::command::{Invocation, Keys};
 use crate::redis::database::Database;
 use crate::redis::job::Job;
-use crate::redis::outlet::Outlet;
 use crate::redis::reply::{Reply, Version};
-use crate::redis::view::Scope;
+use crate::redis::scope::Scope;
+use crate::redis::socket::Socket;
 use crate::redis::{batch, direct};
 
-pub(crate) async fn on_map<W: AsyncWrite + Unpin>(
-    database: &Database,
-    scope: &Scope,
-    work: Vec<Invocation>,
-    version: Version,
-    out: &mut Outlet<W>,
-) -> io::Result<()> {
-    let rounds = batch::rounds(&work);
-    let mut replies: Vec<Reply> = vec![Reply::Null; work.len()];
-    let mut work: Vec<Option<Invocation>> = work.into_iter().map(Some).collect();
-    let mut sent = 0;
-    for round in rounds {
-        let jobs = round.iter().map(|positions| Job {
-            scope: scope.clone(),
-            work: positions.iter().filter_map(|&position| work[position].take()).collect(),
-            watched: None,
-        });
-        let jobs: Vec<Job> = jobs.collect();
-        let done = join_all(jobs.into_iter().map(|job| database.run(job))).await;
-        for (position, reply) in round.iter().flatten().zip(done.into_iter().flatten()) {
-            replies[*position] = reply;
-        }
-        // Each round covers consecutive commands, so its replies can leave now.
-        let until = sent + round.iter().map(Vec::len).sum::<usize>();
-        for reply in &mut replies[sent..until] {
-            out.send(&std::mem::replace(reply, Reply::Null), version).await?;
-        }
-        sent = until;
-    }
-    Ok(())
+/// One client's commands on their way.
+pub(crate) struct Pipeline<'a> {
+    pub(crate) scope: &'a Scope,
+    pub(crate) broker: &'a Broker,
+    pub(crate) version: Version,
+    pub(crate) out: &'a mut Socket,
 }
 
-pub(crate) async fn on_cache<W: AsyncWrite + Unpin>(
-    database: &CacheDatabase,
-    scope: &Scope,
-    mut work: &[Invocation],
-    version: Version,
-    out: &mut Outlet<W>,
-) -> io::Result<()> {
-    while !work.is_empty() {
-        let mut done = direct::answer(&database.cache, scope, work, version, out.buffer());
-        out.make_room().await?;
-        if done == 0 {
-            for reply in database.run(scope, work).await {
-                out.send(&reply, version).await?;
-                done += 1;
+impl Pipeline<'_> {
+    pub(crate) async fn on_map(&mut self, database: &Database, work: Vec<Invocation>) -> io::Result<()> {
+        let (rounds, scope) = (batch::rounds(&work), self.scope);
+        let job = |work| Arc::new(Job { scope: scope.clone(), work, watched: None });
+        let mut work: Vec<Option<Invocation>> = work.into_iter().map(Some).collect();
+        for round in rounds {
+            let take =
+                |positions: &Vec<usize>| job(positions.iter().filter_map(|&at| work[at].take()).collect());
+            let jobs: Vec<_> = round.iter().map(take).collect();
+            let done = join_all(jobs.iter().map(|job| database.run(job.clone()))).await;
+            // The reply at each position, or the command if it has yet to run.
+            let mut results = Vec::new();
+            for ((positions, job), replies) in round.iter().zip(&jobs).zip(done) {
+                match replies {
+                    Some(replies) => results.extend(positions.iter().zip(replies.into_iter().map(Ok))),
+                    None => results.extend(positions.iter().zip(job.work.iter().map(Err))),
+                }
             }
+            results.sort_by_key(|(position, _)| *position);
+            let mut replies = Vec::with_capacity(results.len());
+            for (_, result) in results {
+                match result {
+                    Ok(reply) => replies.push(reply),
+                    // Each reply leaves before the next one takes memory.
+                    Err(invocation) => {
+                        replies.extend(database.run(job(vec![invocation.clone()])).await.unwrap_or_default());
+                        self.send(std::mem::take(&mut replies)).await?;
+                        tokio::task::yield_now().await;
+                    }
+                }
+            }
+            self.send(replies).await?;
         }
-        work = &work[done..];
+        Ok(())
     }
-    Ok(())
+
+    pub(crate) async fn on_cache(
+        &mut self,
+        database: &CacheDatabase,
+        mut work: &[Invocation],
+    ) -> io::Result<()> {
+        while !work.is_empty() {
+            let mut done = direct::answer(&database.cache, self.scope, work, self.version, self.out.buffer());
+            self.out.make_room().await?;
+            if done == 0 {
+                let replies = database.run(self.scope, work).await;
+                done = replies.len();
+                // A script may have kept the thread, and waited for nothing.
+                if work[0].command.keys == Keys::Counted {
+                    tokio::task::yield_now().await;
+                }
+                self.send(replies).await?;
+            }
+            work = &work[done..];
+        }
+        Ok(())
+    }
+
+    async fn send(&mut self, mut replies: Vec<Reply>) -> io::Result<()> {
+        publish(self.broker, &mut replies).await;
+        for reply in replies {
+            self.out.send(&reply, self.version).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Publishes the messages among the replies of committed commands, and puts the final replies in their place.
+pub(crate) async fn publish(broker: &Broker, replies: &mut [Reply]) {
+    let mut all = Vec::new();
+    for reply in &*replies {
+        if let Reply::Publishing(messages, _) = reply {
+            all.extend_from_slice(messages);
+        }
+    }
+    if all.is_empty() {
+        return;
+    }
+    let mut counts = broker.publish(&all).await.into_iter();
+    for reply in replies {
+        if let Reply::Publishing(messages, then) = reply {
+            let count: Vec<_> = counts.by_ref().take(messages.len()).collect();
+            let count = count.into_iter().sum::<Result<usize, _>>().map_or_else(Reply::from, Reply::count);
+            *reply = then.take().map_or(count, |then| *then);
+        }
+    }
 }

@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 
-use crate::redis::command::{Does, Invocation};
+use crate::redis::command::{Act, Does, Invocation};
 use crate::redis::refusal::{Answered, Refusal};
 use crate::redis::reply::Reply;
 
-/// So many commands wait at most: as many as one transaction writes.
-pub(crate) const QUEUED_MAX: usize = 1_000;
-/// And so many bytes. A transaction writes 1 MiB at most.
-const QUEUED_BYTES: usize = 2 << 20;
+/// Maximum number of commands that wait.
+const QUEUED_MAX: usize = 50_000;
+/// Maximum size of their arguments, with 32 bytes more for each.
+const QUEUED_BYTES: usize = 16 << 20;
 
 /// Commands that wait for `EXEC`.
 #[derive(Default)]
@@ -23,8 +23,8 @@ pub(crate) struct Queue {
 impl Queue {
     /// Adds a command, or spoils the transaction.
     pub(crate) fn add(&mut self, invocation: Invocation) -> Answered {
-        self.bytes += invocation.arguments.iter().map(Bytes::len).sum::<usize>();
-        let refusal = if matches!(invocation.command.does, Does::Other(_)) {
+        self.bytes += invocation.arguments.iter().map(|word| word.len() + size_of::<Bytes>()).sum::<usize>();
+        let refusal = if matches!(invocation.command.does, Does::Other(act) if !may_wait(act)) {
             Refusal::new(format!("ERR {} cannot be part of a transaction", invocation.command.name))
         } else if self.waiting.len() >= QUEUED_MAX {
             Refusal::new(format!("ERR a transaction has at most {QUEUED_MAX} commands"))
@@ -50,4 +50,9 @@ impl Queue {
         }
         Ok(self.waiting)
     }
+}
+
+/// Whether a command gives the same result if it runs after the transaction's commands on keys.
+const fn may_wait(act: Act) -> bool {
+    matches!(act, Act::Unwatch | Act::Client | Act::Catalogue | Act::Config | Act::Info | Act::Script)
 }

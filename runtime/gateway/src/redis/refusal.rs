@@ -8,7 +8,7 @@ use synod::services::caches::CacheError;
 use synod::services::kv::{KvCause, KvError};
 
 use crate::fault::Fault;
-use crate::redis::reply::Reply;
+use crate::redis::reply::{REPLY_BYTES_MAX, Reply};
 
 /// An error for a client. It begins with a code in capitals, by which libraries know it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +24,17 @@ impl Refusal {
     pub(crate) const NOT_A_NUMBER: Self = Self::of("ERR value is not an integer or out of range");
     pub(crate) const NOT_A_FLOAT: Self = Self::of("ERR value is not a valid float");
     pub(crate) const NO_SUCH_KEY: Self = Self::of("ERR no such key");
+
+    /// What a cache cannot do in one step.
+    pub(crate) const SEVERAL_OWNERS: Self = Self::of(
+        "CROSSSLOT the keys have different owners: give them one {tag}, or set redis.cache_splits_transactions to run MULTI key by key",
+    );
+    pub(crate) const TOO_MUCH_FOR_CACHE: Self = Self::of(
+        "ERR a step in a cache writes at most 1000000 bytes: send less at a time, or set redis.cache_splits_transactions to run MULTI key by key",
+    );
+    pub(crate) const REPLY_TOO_LARGE: Self = Self::of(
+        "ERR the reply and the values behind it would take more than 64 MiB, or 2 s to compute: nothing changed; ask for less at a time",
+    );
 
     /// Fixed words.
     pub(crate) const fn of(words: &'static str) -> Self {
@@ -62,6 +73,10 @@ impl From<KvError> for Refusal {
                 | KvCause::Link(_)
                 | KvCause::Stopped,
             ) => Self::new(format!("TRYAGAIN nothing changed: {cause}")),
+            (Outcome::NotExecuted, KvCause::TooLarge { limit: REPLY_BYTES_MAX, .. }) => Self::REPLY_TOO_LARGE,
+            (Outcome::NotExecuted, KvCause::LeaseLimit) => Self::new(format!(
+                "ERR {cause}: more than 100000 times to live need all members up and on version 0.2 or later"
+            )),
             (Outcome::NotExecuted, _) => Self::new(format!("ERR {cause}")),
         }
     }
@@ -70,9 +85,10 @@ impl From<KvError> for Refusal {
 impl From<CacheError> for Refusal {
     fn from(error: CacheError) -> Self {
         Self::new(match error {
+            CacheError::SeveralOwners => return Self::SEVERAL_OWNERS,
+            CacheError::TooLarge => return Self::TOO_MUCH_FOR_CACHE,
             CacheError::Unknown => format!("UNKNOWN the write may have taken effect: {error}"),
             CacheError::Unavailable | CacheError::Busy => format!("TRYAGAIN nothing changed: {error}"),
-            CacheError::SeveralOwners => format!("CROSSSLOT {error}"),
             _ => format!("ERR {error}"),
         })
     }

@@ -4,6 +4,14 @@ use std::borrow::Cow;
 
 use bytes::{Bytes, BytesMut};
 
+/// Maximum [size](Reply::size) of the reply to a command or transaction.
+pub(crate) const REPLY_BYTES_MAX: usize = 64 << 20;
+/// What each part of a reply counts beside its bytes: the memory that it takes.
+pub(crate) const PART_BYTES: usize = 48;
+
+/// A channel's name, and what is published to it.
+pub(crate) type Message = (String, Bytes);
+
 /// Which version of the protocol a client speaks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Version {
@@ -19,6 +27,9 @@ pub(crate) enum Version {
 pub(crate) enum Reply {
     /// A short word such as `OK`.
     Word(&'static str),
+    /// The same, made by a script.
+    #[cfg_attr(not(feature = "scripts"), expect(dead_code, reason = "only scripts make one"))]
+    Status(String),
     /// What went wrong. It begins with a code in capitals.
     Error(Cow<'static, str>),
     /// A number.
@@ -37,6 +48,8 @@ pub(crate) enum Reply {
     Map(Vec<(Reply, Reply)>),
     /// What the client did not ask for at this moment. A list in RESP2.
     Push(Vec<Reply>),
+    /// Messages to publish now that the writes beside them are committed. Then the reply follows, or else the number of receivers.
+    Publishing(Vec<Message>, Option<Box<Reply>>),
 }
 
 impl Reply {
@@ -62,16 +75,36 @@ impl Reply {
         value.map_or(Self::Null, Self::Bulk)
     }
 
+    /// Its bytes, and [`PART_BYTES`] for each part.
+    pub(crate) fn size(&self) -> usize {
+        PART_BYTES
+            + match self {
+                Self::Word(_) | Self::Integer(_) | Self::Null | Self::NullArray => 0,
+                Self::Error(text) => text.len(),
+                Self::Status(text) | Self::Text(text) => text.len(),
+                Self::Bulk(bytes) => bytes.len(),
+                Self::Array(items) | Self::Push(items) => items.iter().map(Self::size).sum(),
+                Self::Map(pairs) => pairs.iter().map(|(name, value)| name.size() + value.size()).sum(),
+                Self::Publishing(messages, reply) => {
+                    let bytes = |(name, message): &Message| PART_BYTES + name.len() + message.len();
+                    messages.iter().map(bytes).sum::<usize>() + reply.as_deref().map_or(0, Self::size)
+                }
+            }
+    }
+
     /// Writes the answer behind what stands in `out`.
     pub(crate) fn write(&self, version: Version, out: &mut BytesMut) {
+        for item in self.write_head(version, out) {
+            item.write(version, out);
+        }
+    }
+
+    /// Writes all but the items of a list, and returns those.
+    pub(crate) fn write_head(&self, version: Version, out: &mut BytesMut) -> &[Self] {
         match (self, version) {
             (Self::Word(word), _) => line(out, b'+', word.as_bytes()),
-            (Self::Error(words), _) => {
-                // One line, whatever a client has put into a name that is repeated here.
-                let words: Vec<u8> =
-                    words.bytes().map(|byte| if byte.is_ascii_control() { b' ' } else { byte }).collect();
-                line(out, b'-', &words);
-            }
+            (Self::Status(text), _) => line(out, b'+', &one_line(text)),
+            (Self::Error(text), _) => line(out, b'-', &one_line(text)),
             (Self::Integer(number), _) => length(out, b':', *number),
             (Self::Bulk(bytes), _) => bulk(out, b'$', b"", bytes),
             (Self::Text(text), Version::Two) => bulk(out, b'$', b"", text.as_bytes()),
@@ -79,8 +112,11 @@ impl Reply {
             (Self::Null, Version::Two) => out.extend_from_slice(b"$-1\r\n"),
             (Self::NullArray, Version::Two) => out.extend_from_slice(b"*-1\r\n"),
             (Self::Null | Self::NullArray, Version::Three) => out.extend_from_slice(b"_\r\n"),
-            (Self::Array(items), _) | (Self::Push(items), Version::Two) => list(out, b'*', items, version),
-            (Self::Push(items), Version::Three) => list(out, b'>', items, version),
+            (Self::Array(items) | Self::Push(items), _) => {
+                let is_push = matches!(self, Self::Push(_)) && version == Version::Three;
+                length(out, if is_push { b'>' } else { b'*' }, items.len() as i64);
+                return items;
+            }
             (Self::Map(pairs), _) => {
                 match version {
                     Version::Two => length(out, b'*', 2 * pairs.len() as i64),
@@ -91,7 +127,9 @@ impl Reply {
                     value.write(version, out);
                 }
             }
+            (Self::Publishing(..), _) => line(out, b'-', b"ERR the message was not published"),
         }
+        &[]
     }
 }
 
@@ -100,11 +138,9 @@ pub(crate) fn write_bulk(value: &[u8], out: &mut BytesMut) {
     bulk(out, b'$', b"", value);
 }
 
-fn list(out: &mut BytesMut, mark: u8, items: &[Reply], version: Version) {
-    length(out, mark, items.len() as i64);
-    for item in items {
-        item.write(version, out);
-    }
+/// One line, whatever a client has put into a name that is repeated here.
+fn one_line(text: &str) -> Vec<u8> {
+    text.bytes().map(|byte| if byte.is_ascii_control() { b' ' } else { byte }).collect()
 }
 
 fn bulk(out: &mut BytesMut, mark: u8, format: &[u8], bytes: &[u8]) {

@@ -1,173 +1,195 @@
-//! Commands on all keys of a database: `KEYS`, `SCAN`, `RANDOMKEY`, `DBSIZE` and `FLUSHDB`. They read page by page.
+//! Commands on all keys of a database: `KEYS`, `SCAN`, `RANDOMKEY`, `DBSIZE` and `FLUSHDB`. They read a map page by page, and ask every host of a cache.
 
 use std::hash::{BuildHasher, RandomState};
 
 use bytes::Bytes;
+use futures_util::future::try_join_all;
+use synod::protocols::{NodeId, Outcome};
+use synod::services::caches::{ByteCache, KeyCursor};
 use synod::services::kv::{
-    Call, Consistency, KeyValue, KvError, Operation, RANGE_BYTES, Range, Txn, system_prefix,
+    Call, Consistency, KeyValue, KvCause, KvError, Operation, RANGE_BYTES, Txn, system_prefix,
 };
 use tokio::time::Instant;
 
-use crate::redis::backend::Cursors;
-use crate::redis::database::{DEADLINE, Database};
+use crate::redis::backend::Selected;
+use crate::redis::broker::Broker;
+use crate::redis::cached::AT_ONCE;
+use crate::redis::database::{DEADLINE, Database, PAGE_KEYS};
 use crate::redis::glob::Pattern;
 use crate::redis::keys::kind_of;
 use crate::redis::number::integer;
 use crate::redis::refusal::{Answered, Refusal};
 use crate::redis::reply::Reply;
-use crate::redis::view::Scope;
+use crate::redis::scope::Scope;
 use crate::rights::Need;
-
-/// So many keys are one page.
-const PAGE_KEYS: usize = 1_000;
-/// `KEYS` gives so many keys at most.
-pub(crate) const KEYS_MAX: usize = 100_000;
-/// `FLUSHDB` deletes so many keys: what one transaction can.
-const FLUSHED_MAX: usize = 1_000;
 
 /// Reads keys of a database for a client.
 pub(crate) struct Scan<'a> {
     pub(crate) scope: &'a Scope,
-    pub(crate) database: &'a Database,
+    pub(crate) database: &'a Selected,
 }
 
 /// What may follow the cursor of `SCAN`.
-pub(crate) struct ScanOptions {
-    pub(crate) pattern: Pattern,
-    pub(crate) count: usize,
-    pub(crate) kind: Option<Vec<u8>>,
+struct ScanOptions {
+    pattern: Pattern,
+    count: usize,
+    kind: Option<Vec<u8>>,
 }
+
+/// Keys, and the place of further ones.
+type Page = (Vec<Bytes>, Option<String>);
 
 impl Scan<'_> {
     /// `KEYS pattern`
     pub(crate) async fn keys(&self, words: &[Bytes]) -> Answered {
-        let (pattern, until) = (Pattern::new(&words[0]), Instant::now() + DEADLINE);
-        let (mut keys, mut after) = (Vec::new(), None);
-        loop {
-            let page = self.page(pattern.prefix(), after, PAGE_KEYS, until).await?;
-            let Some(last) = page.last() else { return Ok(Reply::Array(keys)) };
-            after = Some(last.key.clone());
-            let matching = page.into_iter().filter(|row| pattern.matches(row.key.as_bytes()));
-            keys.extend(matching.map(|row| Reply::bulk(row.key)));
-            if keys.len() > KEYS_MAX {
-                return Err(Refusal::new(format!("ERR more than {KEYS_MAX} keys match: use SCAN")));
-            }
-        }
+        let pattern = Pattern::read(&words[0])?;
+        self.scope.check(Need::Read(pattern.prefix()))?;
+        Ok(list(match self.database {
+            Selected::Map(database) => database.matching(&pattern, Instant::now() + DEADLINE).await?,
+            Selected::Cache(database) => database.matching(&pattern).await?,
+        }))
     }
 
-    /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`
-    pub(crate) async fn scan(&self, words: &[Bytes], cursors: &Cursors<String>) -> Answered {
-        let after = cursors.read(&words[0])?;
-        let ScanOptions { pattern, count, kind } = ScanOptions::read(&words[1..])?;
-        let until = Instant::now() + DEADLINE;
-        let page = self.page(pattern.prefix(), after, count.min(PAGE_KEYS), until).await?;
-        let bytes: usize = page.iter().map(|row| row.key.len() + row.value.len()).sum();
-        // A page that stopped at neither limit is the last.
-        let is_last = page.len() < count.min(PAGE_KEYS) && bytes < RANGE_BYTES;
-        let last = page.last().filter(|_| !is_last);
-        let next = last.map_or(0, |last| cursors.behind(last.key.clone()));
-        let is_meant = |row: &KeyValue| {
-            let is_of_kind = kind.as_ref().is_none_or(|kind| kind_of(Some(&row.value)).as_bytes() == kind);
-            is_of_kind && pattern.matches(row.key.as_bytes())
+    /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`. With a cursor that no node knows, the scan restarts.
+    pub(crate) async fn scan(&self, words: &[Bytes], broker: &Broker) -> Answered {
+        let cursor = std::str::from_utf8(&words[0]).ok().and_then(|cursor| cursor.parse().ok());
+        let (cursor, options) =
+            (cursor.ok_or(Refusal::of("ERR invalid cursor"))?, ScanOptions::read(&words[1..])?);
+        self.scope.check(Need::Read(options.pattern.prefix()))?;
+        let head = format!("{} ", self.database.number());
+        let place = if cursor == 0 { None } else { broker.place(cursor).await };
+        let place = place.as_deref().and_then(|place| place.strip_prefix(&head));
+        let (keys, next) = match self.database {
+            Selected::Map(database) => options.page_of_map(database, place).await?,
+            Selected::Cache(database) => options.page_of_cache(&database.cache, place).await?,
         };
-        let keys = page.into_iter().filter(is_meant).map(|row| Reply::bulk(row.key)).collect();
-        Ok(Reply::Array(vec![Reply::bulk(next.to_string()), Reply::Array(keys)]))
+        let next = next.map_or(0, |next| broker.cursors.issue(head + &next));
+        Ok(Reply::Array(vec![Reply::bulk(next.to_string()), list(keys)]))
     }
 
-    /// `RANDOMKEY`: one of the first page.
+    /// `RANDOMKEY`: one of the first page that has any.
     pub(crate) async fn random(&self) -> Answered {
-        let until = Instant::now() + DEADLINE;
-        let chance = RandomState::new().hash_one(0) as usize;
-        let page = self.page("", None, PAGE_KEYS, until).await?;
-        let Some(row) = page.get(chance % page.len().max(1)) else { return Ok(Reply::Null) };
-        Ok(Reply::bulk(row.key.clone()))
+        self.scope.check(Need::Read(""))?;
+        let keys: Vec<Bytes> = match self.database {
+            Selected::Map(database) => {
+                let page = database.page("", None, PAGE_KEYS, Instant::now() + DEADLINE).await?;
+                page.into_iter().map(|row| row.key.into()).collect()
+            }
+            Selected::Cache(database) => database.collect(&everything(), 1).await?,
+        };
+        Ok(Reply::maybe(keys.get(RandomState::new().hash_one(0) as usize % keys.len().max(1)).cloned()))
     }
 
-    /// `DBSIZE`
-    pub(crate) async fn count(&self) -> Answered {
-        self.check("")?;
-        let count =
-            self.database.kv.count_within(DEADLINE, Consistency::Follower).await.map_err(Refusal::from)?;
-        Ok(Reply::Integer(i64::try_from(count.value).unwrap_or(i64::MAX)))
+    /// The number of keys.
+    pub(crate) async fn count(&self) -> Result<u64, Refusal> {
+        self.scope.check(Need::Read(""))?;
+        Ok(match self.database {
+            Selected::Map(database) => database.kv.count_within(DEADLINE, Consistency::Follower).await?.value,
+            Selected::Cache(database) => database.cache.count().await?,
+        })
     }
 
-    /// `FLUSHDB [ASYNC | SYNC]`: all keys in one step, or none.
-    pub(crate) async fn flush(&self, words: &[Bytes]) -> Answered {
-        check_flush(words)?;
-        let (until, group) = (Instant::now() + DEADLINE, self.scope.group.as_deref());
-        self.scope.caller.check(group, Need::Write(""))?;
-        let (mut deleted, mut after) = (Vec::new(), None);
+    /// The number of keys with a time to live, if this node can tell.
+    pub(crate) async fn count_expiring(&self) -> Option<u64> {
+        match self.database {
+            Selected::Map(database) => database.kv.count_expiring(DEADLINE).await.ok()?,
+            Selected::Cache(database) => database.cache.count_expiring().await.ok()?,
+        }
+    }
+
+    /// Deletes all keys. A map takes one step for each page.
+    pub(crate) async fn flush(&self) -> Result<(), Refusal> {
+        self.scope.check(Need::Write(""))?;
+        let database = match self.database {
+            Selected::Map(database) => database,
+            Selected::Cache(database) => return Ok(database.cache.clear().await?),
+        };
+        self.scope.check(Need::Read(""))?;
+        let mut after = None;
         loop {
-            let page = self.page("", after, PAGE_KEYS, until).await?;
-            let Some(last) = page.last() else { break };
-            after = Some(last.key.clone());
-            let keys = page.into_iter().map(|row| row.key).filter(|key| system_prefix(key).is_none());
-            deleted.extend(keys.map(|key| Operation::Delete { key }));
-            if deleted.len() > FLUSHED_MAX {
-                return Err(Refusal::new(format!(
-                    "ERR FLUSHDB deletes at most {FLUSHED_MAX} keys, which is what one step can: \
-                     nothing changed; use SCAN and DEL"
-                )));
+            match delete_page(database, after.clone()).await {
+                Ok(None) => return Ok(()),
+                Ok(last) => after = last,
+                Err(error) if after.is_none() => return Err(error.into()),
+                Err(error) => return Err(KvError { outcome: Outcome::Unknown, ..error }.into()),
             }
         }
-        if !deleted.is_empty() {
-            let txn = Txn { then: deleted, ..Txn::default() };
-            let call = Call { deadline: until.saturating_duration_since(Instant::now()), ..Call::default() };
-            self.database.kv.txn(txn, call).await.map_err(Refusal::from)?;
-        }
-        Ok(Reply::OK)
-    }
-
-    async fn page(
-        &self,
-        prefix: &str,
-        after: Option<String>,
-        limit: usize,
-        until: Instant,
-    ) -> Result<Vec<KeyValue>, Refusal> {
-        self.check(prefix)?;
-        let range = Range { prefix: prefix.to_owned(), after, limit };
-        let left = until.saturating_duration_since(Instant::now());
-        let page: Result<_, KvError> =
-            self.database.kv.range_within(left, range, Consistency::Follower).await;
-        Ok(page?.value)
-    }
-
-    fn check(&self, prefix: &str) -> Result<(), Refusal> {
-        Ok(self.scope.caller.check(self.scope.group.as_deref(), Need::Read(prefix))?)
     }
 }
 
 impl ScanOptions {
-    pub(crate) fn read(words: &[Bytes]) -> Result<Self, Refusal> {
-        let (mut pattern, mut count, mut kind) = (Pattern::new(&Bytes::from_static(b"*")), 10, None);
-        let options = words.chunks_exact(2);
-        if !options.remainder().is_empty() {
-            return Err(Refusal::SYNTAX);
-        }
-        for option in options {
-            match &option[0].to_ascii_uppercase()[..] {
-                b"MATCH" => pattern = Pattern::new(&option[1]),
-                b"COUNT" => {
-                    let wanted = integer(&option[1])?;
-                    count = usize::try_from(wanted).ok().filter(|&count| count > 0).ok_or(Refusal::SYNTAX)?;
+    fn read(words: &[Bytes]) -> Result<Self, Refusal> {
+        let (mut pattern, mut count, mut kind) = (everything(), 10, None);
+        for option in words.chunks(2) {
+            match (&option[0].to_ascii_uppercase()[..], option.get(1).ok_or(Refusal::SYNTAX)?) {
+                (b"MATCH", text) => pattern = Pattern::read(text)?,
+                (b"COUNT", wanted) => {
+                    let wanted = usize::try_from(integer(wanted)?);
+                    count = wanted.ok().filter(|&count| count > 0).ok_or(Refusal::SYNTAX)?;
                 }
-                b"TYPE" => kind = Some(option[1].to_ascii_lowercase()),
+                (b"TYPE", name) => kind = Some(name.to_ascii_lowercase()),
                 _ => return Err(Refusal::SYNTAX),
             }
         }
         Ok(Self { pattern, count, kind })
     }
-}
 
-/// Checks the arguments of `FLUSHDB`.
-pub(crate) fn check_flush(words: &[Bytes]) -> Result<(), Refusal> {
-    if !matches!(words, [] | [_]) || words.iter().any(|word| !is_any_of(word, ["ASYNC", "SYNC"])) {
-        return Err(Refusal::SYNTAX);
+    /// The place is the last key of the page before.
+    async fn page_of_map(&self, database: &Database, place: Option<&str>) -> Result<Page, Refusal> {
+        let (count, until) = (self.count.min(PAGE_KEYS), Instant::now() + DEADLINE);
+        let page = database.page(self.pattern.prefix(), place.map(str::to_owned), count, until).await?;
+        let bytes: usize = page.iter().map(|row| row.key.len() + row.value.len()).sum();
+        // A page that stopped at neither limit is the last.
+        let is_last = page.len() < count && bytes < RANGE_BYTES;
+        let next = page.last().filter(|_| !is_last).map(|last| last.key.clone());
+        let is_meant =
+            |row: &KeyValue| self.is_of_kind(&row.value) && self.pattern.matches(row.key.as_bytes());
+        Ok((page.into_iter().filter(is_meant).map(|row| row.key.into()).collect(), next))
     }
-    Ok(())
+
+    /// The place is a host and a position among its keys.
+    async fn page_of_cache(&self, cache: &ByteCache, place: Option<&str>) -> Result<Page, Refusal> {
+        let from = place.and_then(|place| {
+            let (host, position) = place.split_once(' ')?;
+            Some(KeyCursor { host: NodeId(host.parse().ok()?), position: position.parse().ok()? })
+        });
+        // The type is in the value, so each key of such a page is read.
+        let count = if self.kind.is_some() { self.count.min(AT_ONCE) } else { self.count };
+        let (mut keys, next) =
+            cache.scan(from.unwrap_or_default(), u32::try_from(count).unwrap_or(u32::MAX)).await?;
+        keys.retain(|key| self.pattern.matches(key));
+        if self.kind.is_some() {
+            let mut hits = try_join_all(keys.iter().map(|key| cache.latest(key))).await?.into_iter();
+            keys.retain(|_| hits.next().flatten().is_some_and(|hit| self.is_of_kind(&hit.value)));
+        }
+        Ok((keys, next.map(|next| format!("{} {}", next.host.0, next.position))))
+    }
+
+    fn is_of_kind(&self, value: &[u8]) -> bool {
+        self.kind.as_ref().is_none_or(|kind| kind_of(Some(value)).as_bytes() == kind)
+    }
 }
 
-fn is_any_of(word: &Bytes, names: [&str; 2]) -> bool {
-    names.iter().any(|name| word.eq_ignore_ascii_case(name.as_bytes()))
+/// Deletes the keys of one page, and returns the last.
+async fn delete_page(database: &Database, after: Option<String>) -> Result<Option<String>, KvError> {
+    let page = database.page("", after, PAGE_KEYS, Instant::now() + DEADLINE).await?;
+    let last = page.last().map(|row| row.key.clone());
+    let keys = page.into_iter().map(|row| row.key).filter(|key| system_prefix(key).is_none());
+    let then: Vec<_> = keys.map(|key| Operation::Delete { key }).collect();
+    if then.is_empty() {
+        return Ok(last);
+    }
+    match database.kv.txn(Txn { then, ..Txn::default() }, Call::default()).await {
+        // The second is an earlier attempt that took effect.
+        Ok(_) | Err(KvError { cause: KvCause::AnswerNotKept, .. }) => Ok(last),
+        Err(error) => Err(error),
+    }
+}
+
+fn everything() -> Pattern {
+    Pattern::new(&Bytes::from_static(b"*"))
+}
+
+fn list(keys: Vec<Bytes>) -> Reply {
+    Reply::Array(keys.into_iter().map(Reply::Bulk).collect())
 }

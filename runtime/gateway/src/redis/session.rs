@@ -2,32 +2,27 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use tokio::io::AsyncWrite;
-use tokio::time::Instant;
 
 use crate::redis::backend::{Backend, Selected};
-use crate::redis::cache_scan::CacheScan;
-use crate::redis::cached::Freshness;
-use crate::redis::catalogue::{self, REDIS_VERSION};
-use crate::redis::channels::{self, Subscriptions};
+use crate::redis::cached::{CacheDatabase, is_of_whole_step};
 use crate::redis::command::{Act, Command, Does, Invocation};
-use crate::redis::database::DEADLINE;
 use crate::redis::frame::Request;
 use crate::redis::introduction::Introduction;
-use crate::redis::job::{Executed, Job, Watched};
+use crate::redis::job::{Executed, Job};
 use crate::redis::number::integer;
-use crate::redis::outlet::Outlet;
-use crate::redis::pipeline;
-use crate::redis::queue::{QUEUED_MAX, Queue};
+use crate::redis::outbox::Outbox;
+use crate::redis::pipeline::{Pipeline, publish};
+use crate::redis::queue::Queue;
 use crate::redis::refusal::{Answered, Refusal};
-use crate::redis::reply::{Reply, Version};
+use crate::redis::reply::{REPLY_BYTES_MAX, Reply, Version};
 use crate::redis::scan::Scan;
-use crate::redis::table;
-use crate::redis::view::{self, Scope};
-use crate::rights::Need;
+use crate::redis::scope::Scope;
+use crate::redis::socket::Socket;
+use crate::redis::subscriptions::Subscriptions;
+use crate::redis::watch::Watch;
+use crate::redis::{catalogue, databases, table};
 
 const NO_AUTH: Refusal = Refusal::of("NOAUTH Authentication required.");
 
@@ -45,24 +40,24 @@ pub(crate) struct Session {
     database: Selected,
     group: Option<String>,
     transaction: Option<Queue>,
-    watched: Watched,
+    watch: Watch,
     pub(crate) subscriptions: Subscriptions,
 }
 
 impl Session {
-    pub(crate) fn new(backend: Arc<Backend>, client: Introduction) -> Self {
-        let ((database, group), subscriptions) = (backend.first(), Subscriptions::new(backend.clone()));
-        let (transaction, watched) = (None, Watched::new());
-        Self { backend, client, database, group, transaction, watched, subscriptions }
+    pub(crate) fn new(backend: Arc<Backend>, client: Introduction, outbox: Arc<Outbox>) -> Self {
+        let (database, group) = backend.first();
+        let subscriptions = Subscriptions::new(backend.broker.clone(), outbox);
+        Self { backend, client, database, group, transaction: None, watch: Watch::default(), subscriptions }
+    }
+
+    /// Takes notice of changed rights. Returns whether the client may keep its subscriptions.
+    pub(crate) fn renew(&mut self) -> bool {
+        !self.client.renew() || self.subscriptions.are_allowed(self.client.caller.as_ref())
     }
 
     /// Carries out requests that came together, and sends the answers in their order.
-    pub(crate) async fn answer<W: AsyncWrite + Unpin>(
-        &mut self,
-        requests: Vec<Request>,
-        out: &mut Outlet<W>,
-    ) -> io::Result<Next> {
-        self.client.renew();
+    pub(crate) async fn answer(&mut self, requests: Vec<Request>, out: &mut Socket) -> io::Result<Next> {
         // Neighbours that go together.
         let mut work = Vec::with_capacity(requests.len());
         for request in requests {
@@ -128,7 +123,7 @@ impl Session {
                 command.name
             )));
         }
-        Ok(Invocation { command, arguments })
+        Ok(self.backend.scripts.resolve(Invocation { command, arguments }))
     }
 
     /// Whether the client may do little but listen.
@@ -137,11 +132,7 @@ impl Session {
     }
 
     /// Carries out commands on keys.
-    async fn carry_out<W: AsyncWrite + Unpin>(
-        &mut self,
-        work: &mut Vec<Invocation>,
-        out: &mut Outlet<W>,
-    ) -> io::Result<()> {
+    async fn carry_out(&mut self, work: &mut Vec<Invocation>, out: &mut Socket) -> io::Result<()> {
         if work.is_empty() {
             return Ok(());
         }
@@ -156,40 +147,45 @@ impl Session {
                 return Ok(());
             }
         };
+        let mut pipeline = Pipeline { scope: &scope, broker: &self.backend.broker, version, out };
         match &self.database {
-            Selected::Map(database) => pipeline::on_map(database, &scope, work, version, out).await,
-            Selected::Cache(database) => pipeline::on_cache(database, &scope, &work, version, out).await,
+            Selected::Map(database) => pipeline.on_map(database, work).await,
+            Selected::Cache(database) => pipeline.on_cache(database, &work).await,
         }
     }
 
     /// On whose behalf commands run, and where.
     fn scope(&self) -> Result<Scope, Refusal> {
         let caller = self.client.caller.clone().ok_or(NO_AUTH)?;
-        Ok(Scope { caller, group: self.group.clone() })
+        Ok(self.backend.scope(caller, self.group.clone()))
     }
 
     /// Does what a connection does itself.
-    async fn act<W: AsyncWrite + Unpin>(
-        &mut self,
-        act: Act,
-        words: &[Bytes],
-        out: &mut Outlet<W>,
-    ) -> io::Result<Next> {
+    async fn act(&mut self, act: Act, words: &[Bytes], out: &mut Socket) -> io::Result<Next> {
         let replies = match (act, self.scope()) {
             (Act::Quit, _) => {
                 out.send(&Reply::OK, self.client.version).await?;
                 return Ok(Next::Leaves);
             }
-            (
-                Act::Subscribe | Act::SubscribePattern | Act::Unsubscribe | Act::UnsubscribePattern,
-                Ok(scope),
-            ) => self.subscriptions.change(&scope, act, words),
+            (Act::Subscribe | Act::SubscribePattern, Ok(scope)) => {
+                self.subscriptions.subscribe(&scope.caller, act, words).await
+            }
+            (Act::Unsubscribe | Act::UnsubscribePattern, Ok(_)) => {
+                let replies = self.subscriptions.unsubscribe(act, words);
+                // No message of a channel follows the confirmation of its end.
+                out.send_messages(self.client.version).await?;
+                replies
+            }
+            (Act::Exec, _) => vec![self.exec().await.unwrap_or_else(Reply::from)],
             _ => vec![self.answer_one(act, words).await.unwrap_or_else(Reply::from)],
         };
         for reply in replies {
             out.send(&reply, self.client.version).await?;
         }
-        Ok(Next::Stays)
+        // The client may have become another one.
+        let is_new = matches!(act, Act::Auth | Act::Hello);
+        let may_stay = !is_new || self.subscriptions.are_allowed(self.client.caller.as_ref());
+        Ok(if may_stay { Next::Stays } else { Next::Leaves })
     }
 
     async fn answer_one(&mut self, act: Act, words: &[Bytes]) -> Answered {
@@ -203,25 +199,31 @@ impl Session {
             }
             Act::Select => self.select(words).await,
             Act::Catalogue => catalogue::command(words, table::all()),
-            Act::Config => catalogue::config(words),
-            Act::Info => {
-                let keys = match self.scan(Act::Count, words).await {
-                    Ok(Reply::Integer(keys)) => Some(keys),
-                    _ => None,
-                };
-                Ok(Reply::Text(info(&self.backend, self.database.number(), keys)))
+            Act::Config => {
+                // Tools select every number below it.
+                let databases =
+                    self.backend.numbers().into_iter().zip(0..).take_while(|(a, b)| a == b).count();
+                catalogue::config(words, databases, self.backend.connections_max)
             }
+            Act::Info => Ok(databases::info(&self.backend, &self.scope()?.caller, words).await),
+            Act::FlushAll => databases::flush_all(&self.backend, &self.scope()?.caller, words).await,
+            Act::Script => self.backend.scripts.command(words),
             Act::Multi => self.multi(),
-            Act::Exec => self.exec().await,
             Act::Discard => self.discard(),
-            Act::Watch => self.watch(words).await,
+            Act::Watch if self.transaction.is_some() => {
+                Err(Refusal::of("ERR WATCH inside MULTI is not allowed"))
+            }
+            Act::Watch => {
+                let scope = self.scope()?;
+                self.watch.add(&self.database, &scope, words).await.map(|()| Reply::OK)
+            }
             Act::Unwatch => {
-                self.watched.clear();
+                self.watch = Watch::default();
                 Ok(Reply::OK)
             }
-            Act::Publish => channels::publish(&self.backend, &self.scope()?, words),
             Act::Count | Act::Keys | Act::Scan | Act::RandomKey | Act::Flush => self.scan(act, words).await,
             Act::Quit
+            | Act::Exec
             | Act::Subscribe
             | Act::SubscribePattern
             | Act::Unsubscribe
@@ -230,42 +232,32 @@ impl Session {
     }
 
     async fn scan(&self, act: Act, words: &[Bytes]) -> Answered {
-        let scope = self.scope()?;
-        let scan = match &self.database {
-            Selected::Map(database) => Scan { scope: &scope, database },
-            Selected::Cache(database) => {
-                let scan = CacheScan { scope: &scope, cache: &database.cache };
-                return match act {
-                    Act::Count => scan.count().await,
-                    Act::Keys => scan.keys(words).await,
-                    Act::Scan => scan.scan(words, &self.backend.cache_cursors).await,
-                    Act::RandomKey => scan.random().await,
-                    _ => scan.flush(words).await,
-                };
-            }
-        };
+        let scan = Scan { scope: &self.scope()?, database: &self.database };
         match act {
-            Act::Count => scan.count().await,
+            Act::Count => Ok(Reply::Integer(scan.count().await?.try_into().unwrap_or(i64::MAX))),
             Act::Keys => scan.keys(words).await,
-            Act::Scan => scan.scan(words, &self.backend.cursors).await,
+            Act::Scan => scan.scan(words, &self.backend.broker).await,
             Act::RandomKey => scan.random().await,
-            _ => scan.flush(words).await,
+            _ => {
+                catalogue::check_flush(words)?;
+                scan.flush().await.map(|()| Reply::OK)
+            }
         }
     }
 
     fn reset(&mut self) {
         self.client.reset();
         self.subscriptions.clear();
-        self.watched.clear();
+        self.watch = Watch::default();
         ((self.database, self.group), self.transaction) = (self.backend.first(), None);
     }
 
     async fn select(&mut self, words: &[Bytes]) -> Answered {
         let number = integer(&words[0])?;
-        if !self.watched.is_empty() {
+        if !self.watch.is_empty() {
             return Err(Refusal::of("ERR the watched keys are in another database: UNWATCH first"));
         }
-        (self.database, self.group) = self.backend.database(number, DEADLINE).await?;
+        (self.database, self.group) = self.backend.database(number).await?;
         Ok(Reply::OK)
     }
 
@@ -279,63 +271,56 @@ impl Session {
 
     fn discard(&mut self) -> Answered {
         self.transaction.take().ok_or(Refusal::of("ERR DISCARD without MULTI"))?;
-        self.watched.clear();
+        self.watch = Watch::default();
         Ok(Reply::OK)
     }
 
     async fn exec(&mut self) -> Answered {
         let transaction = self.transaction.take().ok_or(Refusal::of("ERR EXEC without MULTI"))?;
-        let watched = std::mem::take(&mut self.watched);
-        let job = Job { scope: self.scope()?, work: transaction.finish()?, watched: Some(watched) };
+        let (watch, queued) = (std::mem::take(&mut self.watch), transaction.finish()?);
+        let may_split = self.backend.splits_transactions && watch.is_empty();
+        let Some(watched) = watch.finish(&self.database).await? else { return Ok(Reply::NullArray) };
+        let work: Vec<_> =
+            queued.iter().filter(|it| !matches!(it.command.does, Does::Other(_))).cloned().collect();
+        let job = Job { scope: self.scope()?, work, watched: Some(watched) };
         let executed = match &self.database {
             Selected::Map(database) => database.transact(job).await?,
+            Selected::Cache(database) if may_split => match database.transact(job.clone()).await {
+                Err(refusal) if is_of_whole_step(&refusal) => {
+                    Executed::Done(key_by_key(database, &job).await)
+                }
+                executed => executed?,
+            },
             Selected::Cache(database) => database.transact(job).await?,
         };
-        Ok(match executed {
-            Executed::Done(replies) => Reply::Array(replies),
-            Executed::Touched => Reply::NullArray,
-        })
-    }
-
-    async fn watch(&mut self, words: &[Bytes]) -> Answered {
-        if self.transaction.is_some() {
-            return Err(Refusal::of("ERR WATCH inside MULTI is not allowed"));
+        let Executed::Done(mut replies) = executed else { return Ok(Reply::NullArray) };
+        publish(&self.backend.broker, &mut replies).await;
+        let (mut replies, mut all, mut bytes) = (replies.into_iter(), Vec::with_capacity(queued.len()), 0);
+        for Invocation { command, arguments } in queued {
+            all.push(match command.does {
+                Does::Other(_) if bytes > REPLY_BYTES_MAX => Refusal::REPLY_TOO_LARGE.into(),
+                Does::Other(act) => {
+                    let reply = self.answer_one(act, &arguments).await.unwrap_or_else(Reply::from);
+                    bytes += reply.size();
+                    reply
+                }
+                Does::Read(_) | Does::Write(_) | Does::Echo(_) => replies.next().unwrap_or(Reply::Null),
+            });
         }
-        let scope = self.scope()?;
-        let mut keys = Vec::new();
-        for word in words {
-            let key = view::text(word)?;
-            scope.caller.check(scope.group.as_deref(), Need::Read(key))?;
-            if !self.watched.contains_key(key) {
-                keys.push(key.to_owned());
-            }
-        }
-        if self.watched.len() + keys.len() > QUEUED_MAX {
-            return Err(Refusal::new(format!("ERR more than {QUEUED_MAX} keys would be watched")));
-        }
-        let rows = match &self.database {
-            Selected::Map(database) => database.read(&keys, Instant::now() + DEADLINE).await?,
-            Selected::Cache(database) => database.read(&keys, Freshness::Owner).await?,
-        };
-        self.watched.extend(rows.into_iter().map(|(key, row)| (key, row.map(|row| row.index))));
-        Ok(Reply::OK)
+        Ok(Reply::Array(all))
     }
 }
 
-/// What `INFO` says: what tools look for, and how many keys the database has. Who may not read all of them is not told that.
-fn info(backend: &Backend, database: usize, keys: Option<i64>) -> String {
-    let keys = keys.map_or(String::new(), |keys| format!("db{database}:keys={keys},expires=0,avg_ttl=0\r\n"));
-    format!(
-        "# Server\r\nredis_version:{REDIS_VERSION}\r\nredis_mode:standalone\r\nserver_name:synod\r\n\
-         synod_version:{}\r\nprocess_id:{}\r\nuptime_in_seconds:{}\r\n\r\n\
-         # Clients\r\nconnected_clients:{}\r\n\r\n# Persistence\r\nloading:0\r\naof_enabled:1\r\n\r\n\
-         # Replication\r\nrole:master\r\nconnected_slaves:0\r\n\r\n# Cluster\r\ncluster_enabled:0\r\n\r\n\
-         # Keyspace\r\n{keys}",
-        env!("CARGO_PKG_VERSION"),
-        std::process::id(),
-        backend.started.elapsed().as_secs(),
-        backend.connected.load(Ordering::Relaxed),
-    )
+/// Runs the commands of a transaction like a pipeline. Those behind the limit of a reply are refused.
+async fn key_by_key(database: &CacheDatabase, job: &Job) -> Vec<Reply> {
+    let (mut replies, mut bytes) = (Vec::with_capacity(job.work.len()), 0);
+    while replies.len() < job.work.len() && bytes <= REPLY_BYTES_MAX {
+        let more = database.run(&job.scope, &job.work[replies.len()..]).await;
+        bytes += more.iter().map(Reply::size).sum::<usize>();
+        replies.extend(more);
+    }
+    replies.resize(job.work.len(), Refusal::REPLY_TOO_LARGE.into());
+    replies
 }
 
 /// Whether a command is carried out at once, also between `MULTI` and `EXEC`.

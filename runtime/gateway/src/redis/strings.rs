@@ -4,11 +4,11 @@ use bytes::{Bytes, BytesMut};
 use synod::services::kv::TXN_READ_BYTES;
 
 use crate::redis::command::{Command, Does, Keys};
-use crate::redis::expiry::Unit;
+use crate::redis::expiry::{Stay, Unit};
 use crate::redis::number::{decimal_sum, integer, sum};
 use crate::redis::refusal::{Answered, Refusal};
 use crate::redis::reply::Reply;
-use crate::redis::view::{Change, Stay, View};
+use crate::redis::view::View;
 
 pub(crate) const COMMANDS: &[Command] = &[
     read("get", 2, Keys::First, get),
@@ -46,56 +46,69 @@ fn get(view: &mut View<'_>, words: &[Bytes]) -> Answered {
     view.string(&words[0]).map(Reply::maybe)
 }
 
-/// What may stand behind `SET key value`.
+/// What may stand behind `SET key value` and `GETEX key`.
 #[derive(Default)]
-struct SetOptions {
+struct SetOptions<'a> {
     /// Whether the key has to be there, or not.
     presence: Option<bool>,
     gives_old: bool,
     keeps_ttl: bool,
-    /// The end of the key: none if that has passed.
-    ends: Option<Option<std::time::Duration>>,
+    persists: bool,
+    expiry: Option<(Unit, &'a Bytes)>,
 }
 
-impl SetOptions {
-    fn read(view: &View<'_>, mut words: &[Bytes]) -> Result<Self, Refusal> {
+impl<'a> SetOptions<'a> {
+    /// An option may be repeated, as in Redis.
+    fn read(mut words: &'a [Bytes]) -> Result<Self, Refusal> {
         let mut options = Self::default();
         while let [option, rest @ ..] = words {
             words = rest;
             let is = |name: &str| option.eq_ignore_ascii_case(name.as_bytes());
-            let ends = options.ends.is_some() || options.keeps_ttl;
+            let takes = |unit: &Unit| {
+                !options.keeps_ttl && !options.persists && options.expiry.is_none_or(|(it, _)| it == *unit)
+            };
             if is("NX") && options.presence != Some(true) {
                 options.presence = Some(false);
             } else if is("XX") && options.presence != Some(false) {
                 options.presence = Some(true);
             } else if is("GET") {
                 options.gives_old = true;
-            } else if is("KEEPTTL") && options.ends.is_none() {
+            } else if is("KEEPTTL") && options.expiry.is_none() {
                 options.keeps_ttl = true;
-            } else if let (Some(unit), [number, rest @ ..], false) = (Unit::of_option(option), words, ends) {
-                words = rest;
-                options.ends = Some(unit.left_of_positive(number, "set", view.now())?);
+            } else if is("PERSIST") && options.expiry.is_none() {
+                options.persists = true;
+            } else if let (Some(unit), [number, rest @ ..]) = (Unit::of_option(option).filter(takes), words) {
+                (words, options.expiry) = (rest, Some((unit, number)));
             } else {
                 return Err(Refusal::SYNTAX);
             }
         }
         Ok(options)
     }
+
+    /// The end that was given: `Some(None)` if it has passed.
+    fn ends(&self, view: &View<'_>, command: &str) -> Result<Option<Option<Stay>>, Refusal> {
+        self.expiry.map(|(unit, number)| unit.stay_of_positive(number, command, view.now())).transpose()
+    }
 }
 
 fn set(view: &mut View<'_>, words: &[Bytes]) -> Answered {
     let (key, value) = (&words[0], &words[1]);
-    let options = SetOptions::read(view, &words[2..])?;
+    let options = SetOptions::read(&words[2..])?;
+    if options.persists {
+        return Err(Refusal::SYNTAX);
+    }
+    let ends = options.ends(view, "set")?;
     let old = if options.gives_old { view.string(key)? } else { None };
     if let Some(presence) = options.presence
-        && view.value(key)?.is_some() != presence
+        && view.has(key)? != presence
     {
         return Ok(Reply::maybe(old));
     }
-    match options.ends {
+    match ends {
         // Its end has passed: it was there, and is gone.
         Some(None) => drop(view.delete(key)?),
-        Some(Some(left)) => view.put(key, value.clone(), Stay::For(left))?,
+        Some(Some(stay)) => view.put(key, value.clone(), stay)?,
         None if options.keeps_ttl => view.put(key, value.clone(), Stay::AsBefore)?,
         None => view.put(key, value.clone(), Stay::Ever)?,
     }
@@ -103,7 +116,7 @@ fn set(view: &mut View<'_>, words: &[Bytes]) -> Answered {
 }
 
 fn setnx(view: &mut View<'_>, words: &[Bytes]) -> Answered {
-    if view.value(&words[0])?.is_some() {
+    if view.has(&words[0])? {
         return Ok(Reply::flag(false));
     }
     view.put(&words[0], words[1].clone(), Stay::Ever)?;
@@ -111,8 +124,8 @@ fn setnx(view: &mut View<'_>, words: &[Bytes]) -> Answered {
 }
 
 fn set_for(view: &mut View<'_>, words: &[Bytes], unit: Unit, command: &str) -> Answered {
-    let left = unit.left_of_positive(&words[1], command, view.now())?;
-    view.put(&words[0], words[2].clone(), left.map_or(Stay::Ever, Stay::For))?;
+    let stay = unit.stay_of_positive(&words[1], command, view.now())?;
+    view.put(&words[0], words[2].clone(), stay.expect("a positive time from now has not passed"))?;
     Ok(Reply::OK)
 }
 
@@ -129,20 +142,15 @@ fn getdel(view: &mut View<'_>, words: &[Bytes]) -> Answered {
 }
 
 fn getex(view: &mut View<'_>, words: &[Bytes]) -> Answered {
-    let key = &words[0];
-    let stay = match &words[1..] {
-        [] => None,
-        [option] if option.eq_ignore_ascii_case(b"PERSIST") => Some(Some(Stay::Ever)),
-        [option, number] => {
-            let unit = Unit::of_option(option).ok_or(Refusal::SYNTAX)?;
-            Some(unit.left_of_positive(number, "getex", view.now())?.map(Stay::Extended))
-        }
-        _ => return Err(Refusal::SYNTAX),
-    };
+    let (key, options) = (&words[0], SetOptions::read(&words[1..])?);
+    if options.presence.is_some() || options.gives_old || options.keeps_ttl {
+        return Err(Refusal::SYNTAX);
+    }
     let Some(value) = view.string(key)? else { return Ok(Reply::Null) };
-    match stay {
-        Some(Some(stay)) => view.change(key, Change::Put(value.clone(), stay))?,
+    match options.ends(view, "getex")? {
+        Some(Some(stay)) => view.set_stay(key, stay)?,
         Some(None) => drop(view.delete(key)?),
+        None if options.persists && view.expires(key)? => view.set_stay(key, Stay::Ever)?,
         None => {}
     }
     Ok(Reply::Bulk(value))
@@ -168,9 +176,8 @@ fn mget(view: &mut View<'_>, words: &[Bytes]) -> Answered {
 }
 
 fn mset(view: &mut View<'_>, words: &[Bytes]) -> Answered {
-    for pair in pairs(words, "mset")? {
-        view.put(&pair[0], pair[1].clone(), Stay::Ever)?;
-    }
+    let mut pairs = pairs(words, "mset")?;
+    view.all_or_nothing(|view| pairs.try_for_each(|pair| view.put(&pair[0], pair[1].clone(), Stay::Ever)))?;
     Ok(Reply::OK)
 }
 
@@ -178,7 +185,7 @@ fn msetnx(view: &mut View<'_>, words: &[Bytes]) -> Answered {
     let mut is_free = true;
     for pair in pairs(words, "msetnx")? {
         // All are asked for, so that they are read together.
-        is_free &= view.value(&pair[0])?.is_none();
+        is_free &= !view.has(&pair[0])?;
     }
     if is_free {
         mset(view, words)?;

@@ -1,18 +1,9 @@
 //! All commands, and what Redis clients ask about them.
 
 use crate::redis::command::{Act, Command, Does, Keys};
-use crate::redis::reply::Reply;
-use crate::redis::{catalogue, hashes, keys, strings};
+use crate::redis::{catalogue, hashes, keys, script, strings};
 
 const OTHERS: &[Command] = &[
-    Command { name: "ping", arity: -1, keys: Keys::None, does: Does::Echo(catalogue::ping) },
-    Command {
-        name: "echo",
-        arity: 2,
-        keys: Keys::None,
-        does: Does::Echo(|words| Ok(Reply::Bulk(words[0].clone()))),
-    },
-    Command { name: "time", arity: 1, keys: Keys::None, does: Does::Echo(catalogue::time) },
     other("hello", -1, Act::Hello),
     other("auth", -2, Act::Auth),
     other("select", 2, Act::Select),
@@ -36,7 +27,8 @@ const OTHERS: &[Command] = &[
     other("psubscribe", -2, Act::SubscribePattern),
     other("unsubscribe", -1, Act::Unsubscribe),
     other("punsubscribe", -1, Act::UnsubscribePattern),
-    other("publish", 3, Act::Publish),
+    other("flushall", -1, Act::FlushAll),
+    other("script", -2, Act::Script),
 ];
 
 const fn other(name: &'static str, arity: i32, act: Act) -> Command {
@@ -50,7 +42,9 @@ pub(crate) fn find(name: &[u8]) -> Option<&'static Command> {
 
 /// Every command. Those that are asked for most come first.
 pub(crate) fn all() -> impl Iterator<Item = &'static Command> + Clone {
-    [strings::COMMANDS, keys::COMMANDS, hashes::COMMANDS, OTHERS].into_iter().flatten()
+    [strings::COMMANDS, keys::COMMANDS, hashes::COMMANDS, catalogue::COMMANDS, script::COMMANDS, OTHERS]
+        .into_iter()
+        .flatten()
 }
 
 #[cfg(test)]
@@ -63,7 +57,7 @@ mod tests {
     fn every_command_has_a_name_of_its_own() {
         let names: BTreeSet<_> = all().map(|command| command.name).collect();
         assert_eq!(names.len(), all().count());
-        assert!(names.iter().all(|name| name.bytes().all(|byte| byte.is_ascii_lowercase())));
+        assert!(names.iter().all(|name| name.bytes().all(|byte| byte.is_ascii_lowercase() || byte == b'_')));
         assert_eq!(find(b"GeT").map(|command| command.name), Some("get"));
     }
 }

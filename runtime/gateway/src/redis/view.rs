@@ -4,36 +4,25 @@
 //! are unchanged. So a command is a plain function, and several of them are a transaction.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use synod::protocols::LogIndex;
 use synod::services::kv::Leased;
 
-use crate::guard::Caller;
-use crate::key;
+use crate::redis::expiry::Stay;
+use crate::redis::glob::Pattern;
 use crate::redis::hash::{Hash, is_hash};
+use crate::redis::known::{Known, Rows};
 use crate::redis::refusal::Refusal;
+use crate::redis::reply::{PART_BYTES, REPLY_BYTES_MAX};
+use crate::redis::scope::Scope;
 use crate::rights::Need;
 
 /// So many bytes are written together with the writes of others.
 const SHORT_BYTES: usize = 16 << 10;
-
-/// Keys as the map had them at one moment.
-pub(crate) type Rows = HashMap<String, Option<Leased>>;
-
-/// How long a key stays that is written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stay {
-    /// Until it is deleted.
-    Ever,
-    /// As long as it would have without the write.
-    AsBefore,
-    /// So long.
-    For(Duration),
-    /// So long, and nothing but this is new.
-    Extended(Duration),
-}
+/// Maximum time in which the commands of one view keep their thread.
+const TIME_MAX: Duration = Duration::from_secs(2);
 
 /// What shall become of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,65 +35,46 @@ pub(crate) enum Change {
     Delete,
 }
 
-/// On whose behalf commands run, and where.
-#[derive(Clone, Debug)]
-pub(crate) struct Scope {
-    /// Who asks.
-    pub(crate) caller: Caller,
-    /// The group whose map it is; `None` for the first map.
-    pub(crate) group: Option<String>,
-}
-
 /// A map as some commands see it.
 pub(crate) struct View<'a> {
     /// On whose behalf the next command runs.
-    scope: &'a Scope,
+    pub(crate) scope: &'a Scope,
     /// Whether what it reads has to be unchanged when the changes are made.
     is_deciding: bool,
-    rows: Rows,
+    known: Known,
     /// Hashes that commands have asked for or changed.
     hashes: HashMap<String, Hash>,
-    /// Whether the leases say what is left of them at this moment.
-    has_clock: bool,
-    /// Whether a command wants to know that and cannot.
+    /// Whether a command wants to know what is left of a lease, and cannot.
     pub(crate) needs_clock: bool,
     /// Keys that were asked for and are not there.
     pub(crate) missing: BTreeSet<String>,
+    /// A pattern whose keys were asked for and are not there.
+    pub(crate) unlisted: Option<Pattern>,
     /// Keys that have to be unchanged when the changes are made.
     pub(crate) depends: BTreeSet<String>,
     pub(crate) changes: BTreeMap<String, Change>,
-    /// The largest value, in bytes.
-    value_bytes: usize,
-    /// The time since 1970.
-    now: Duration,
-}
-
-/// What a view begins with.
-pub(crate) struct Known {
-    pub(crate) rows: Rows,
-    /// Whether the leases say what is left of them at this moment.
-    pub(crate) has_clock: bool,
-    /// The largest value, in bytes.
-    pub(crate) value_bytes: usize,
-    /// The time since 1970.
-    pub(crate) now: Duration,
+    /// Within [`View::all_or_nothing`], what the keys that were changed there had before.
+    undo: Option<HashMap<String, (Option<Change>, Option<Hash>)>>,
+    /// Bytes of the replies and values that commands have made.
+    charged: usize,
+    begun: Instant,
 }
 
 impl<'a> View<'a> {
     pub(crate) fn new(scope: &'a Scope, known: Known) -> Self {
-        let Known { rows, has_clock, value_bytes, now } = known;
         Self {
             scope,
             is_deciding: false,
-            rows,
+            known,
             hashes: HashMap::new(),
-            has_clock,
             needs_clock: false,
             missing: BTreeSet::new(),
+            unlisted: None,
             depends: BTreeSet::new(),
             changes: BTreeMap::new(),
-            value_bytes,
-            now,
+            undo: None,
+            charged: 0,
+            begun: Instant::now(),
         }
     }
 
@@ -128,9 +98,39 @@ impl<'a> View<'a> {
         }
     }
 
+    /// Counts memory that a command has taken.
+    pub(crate) const fn charge(&mut self, bytes: usize) {
+        self.charged = self.charged.saturating_add(bytes);
+    }
+
+    /// The bytes that were charged, if they are too many or the commands have computed for too long. Such a view is not committed.
+    pub(crate) fn excess(&self) -> Option<usize> {
+        (self.charged > REPLY_BYTES_MAX || self.begun.elapsed() > TIME_MAX).then_some(self.charged)
+    }
+
+    /// Runs `work`, and takes its changes back if it fails.
+    pub(crate) fn all_or_nothing<T>(
+        &mut self,
+        work: impl FnOnce(&mut Self) -> Result<T, Refusal>,
+    ) -> Result<T, Refusal> {
+        let outer = self.undo.replace(HashMap::new());
+        let result = work(self);
+        for (key, (change, hash)) in std::mem::replace(&mut self.undo, outer).into_iter().flatten() {
+            if result.is_ok() {
+                self.undo.as_mut().map(|outer| outer.entry(key).or_insert((change, hash)));
+                continue;
+            }
+            self.changes.remove(&key);
+            self.hashes.remove(&key);
+            self.hashes.extend(hash.map(|hash| (key.clone(), hash)));
+            self.changes.extend(change.map(|change| (key, change)));
+        }
+        result
+    }
+
     /// The time since 1970, for expiry at a date.
     pub(crate) const fn now(&self) -> Duration {
-        self.now
+        self.known.now
     }
 
     /// Whether all there is to do is to write short values for good. That is quicker together with the writes of others.
@@ -145,33 +145,66 @@ impl<'a> View<'a> {
 
     /// The largest value, in bytes.
     pub(crate) const fn value_bytes(&self) -> usize {
-        self.value_bytes
+        self.known.value_bytes
     }
 
-    /// The rows that are known.
+    /// The rows that are known, also those whose date has passed.
     pub(crate) const fn rows(&self) -> &Rows {
-        &self.rows
+        &self.known.rows
     }
 
     /// Whether everything that was asked for is known.
     pub(crate) fn is_complete(&self) -> bool {
-        self.missing.is_empty() && !self.needs_clock
+        self.missing.is_empty() && !self.needs_clock && self.unlisted.is_none()
     }
 
-    /// Whether making the changes shows that all that was read still held. A lease that is only extended is not compared with anything.
-    pub(crate) fn is_compared(&self) -> bool {
-        let is_extended = |change: &Change| {
-            matches!(change, Change::Put(_, Stay::Extended(_)) | Change::Hash(Stay::Extended(_)))
+    /// Asks for a key. Returns whether it is known, or cannot be read at all.
+    pub(crate) fn has_read(&mut self, key: &Bytes) -> bool {
+        let Ok(key) = self.scope.readable(key) else { return true };
+        let is_known = self.known.rows.contains_key(key);
+        // Only what a script really reads has to be unchanged in the end.
+        if !is_known {
+            self.row(key);
+        }
+        is_known
+    }
+
+    /// The keys that match a pattern. Keys that others add or remove meanwhile do not make the commands run again.
+    #[cfg_attr(not(feature = "scripts"), expect(dead_code, reason = "only scripts ask"))]
+    pub(crate) fn matching(&mut self, pattern: Pattern) -> Result<Vec<Bytes>, Refusal> {
+        self.scope.check(Need::Read(pattern.prefix()))?;
+        let Some(listed) = self.known.listings.get(&pattern) else {
+            self.unlisted = Some(pattern);
+            return Ok(Vec::new());
         };
-        !self.changes.is_empty() && !self.changes.values().any(is_extended)
+        let mut keys: BTreeSet<Bytes> = listed.clone()?.iter().cloned().collect();
+        for (key, change) in self.changes.iter().filter(|(key, _)| pattern.matches(key.as_bytes())) {
+            match change {
+                Change::Delete => keys.remove(key.as_bytes()),
+                Change::Put(..) | Change::Hash(_) => keys.insert(key.clone().into()),
+            };
+        }
+        Ok(keys.into_iter().collect())
+    }
+
+    /// Whether a key has a value of any type.
+    pub(crate) fn has(&mut self, key: &Bytes) -> Result<bool, Refusal> {
+        match self.string(key) {
+            Err(refusal) if refusal == Refusal::WRONG_TYPE => Ok(true),
+            found => Ok(found?.is_some()),
+        }
     }
 
     /// What a key has, whatever its type.
     pub(crate) fn value(&mut self, key: &Bytes) -> Result<Option<Bytes>, Refusal> {
-        let key = self.readable(key)?;
+        let key = self.scope.readable(key)?;
         Ok(match self.changes.get(key) {
             Some(Change::Put(value, _)) => Some(value.clone()),
-            Some(Change::Hash(_)) => Some(self.hashes[key].write()),
+            Some(Change::Hash(_)) => {
+                let value = self.hashes[key].write();
+                self.charge(value.len());
+                Some(value)
+            }
             Some(Change::Delete) => None,
             None => self.row(key).map(|row| row.value.clone()),
         })
@@ -179,22 +212,28 @@ impl<'a> View<'a> {
 
     /// The string that a key has.
     pub(crate) fn string(&mut self, key: &Bytes) -> Result<Option<Bytes>, Refusal> {
-        match self.value(key)? {
-            Some(value) if is_hash(&value) => Err(Refusal::WRONG_TYPE),
-            value => Ok(value),
-        }
+        let name = self.scope.readable(key)?;
+        let value = match self.changes.get(name) {
+            Some(Change::Hash(_)) => return Err(Refusal::WRONG_TYPE),
+            Some(Change::Put(value, _)) => Some(value.clone()),
+            Some(Change::Delete) => None,
+            None => self.row(name).map(|row| row.value.clone()),
+        };
+        if value.as_deref().is_some_and(is_hash) { Err(Refusal::WRONG_TYPE) } else { Ok(value) }
     }
 
     /// The hash that a key has; an empty one if the key is absent.
     pub(crate) fn hash(&mut self, key: &Bytes) -> Result<&Hash, Refusal> {
-        let name = self.readable(key)?;
+        let name = self.scope.readable(key)?;
         let is_changed = matches!(self.changes.get(name), Some(Change::Hash(_)));
         if !is_changed {
             // Asked for also if the hash is known: what is read may decide now.
             let value = self.value(key)?;
             if !self.hashes.contains_key(name) {
                 let hash = value.map_or(Some(Hash::default()), |value| Hash::read(&value));
-                self.hashes.insert(name.to_owned(), hash.ok_or(Refusal::WRONG_TYPE)?);
+                let hash = hash.ok_or(Refusal::WRONG_TYPE)?;
+                self.charge(2 * PART_BYTES * hash.fields().len());
+                self.hashes.insert(name.to_owned(), hash);
             }
         }
         Ok(&self.hashes[name])
@@ -206,14 +245,11 @@ impl<'a> View<'a> {
         key: &Bytes,
         fields: impl Iterator<Item = (&'b Bytes, &'b Bytes)> + Clone,
     ) -> Result<usize, Refusal> {
-        let size = self.hash(key)?.size()
-            + fields.clone().map(|(name, value)| name.len() + value.len()).sum::<usize>();
-        if size > self.value_bytes {
-            return Err(Refusal::new(format!(
-                "ERR the hash would exceed the limit of {} bytes",
-                self.value_bytes
-            )));
+        let (size, limit) = (self.hash(key)?.size_with(fields.clone()), self.value_bytes());
+        if size > limit {
+            return Err(Refusal::new(format!("ERR the hash would exceed the limit of {limit} bytes")));
         }
+        self.charge(fields.clone().map(|(name, value)| name.len() + value.len()).sum());
         let hash = self.change_hash(key)?;
         Ok(fields.filter(|(name, value)| hash.insert(name, value)).count())
     }
@@ -232,114 +268,116 @@ impl<'a> View<'a> {
         Ok(removed)
     }
 
-    /// A hash that is known, to be changed.
-    fn change_hash(&mut self, key: &Bytes) -> Result<&mut Hash, Refusal> {
-        let name = text(key)?;
-        self.check_writable(name)?;
-        let stay = self.stay_as_before(name);
-        self.changes.insert(name.to_owned(), Change::Hash(stay));
-        Ok(self.hashes.get_mut(name).expect("it was looked at"))
-    }
-
     /// Writes a string.
     pub(crate) fn put(&mut self, key: &Bytes, value: Bytes, stay: Stay) -> Result<(), Refusal> {
         if is_hash(&value) {
             return Err(Refusal::of("ERR a string cannot begin with the mark of a hash"));
         }
-        if value.len() > self.value_bytes {
-            let (size, limit) = (value.len(), self.value_bytes);
+        let (size, limit) = (value.len(), self.value_bytes());
+        if size > limit {
             return Err(Refusal::new(format!("ERR {size} bytes exceed the limit of {limit}")));
         }
+        self.charge(size);
         self.change(key, Change::Put(value, stay))
     }
 
     /// Deletes a key; says whether it was there.
     pub(crate) fn delete(&mut self, key: &Bytes) -> Result<bool, Refusal> {
-        let is_there = self.value(key)?.is_some();
+        let is_there = self.has(key)?;
+        self.scope.writable(key)?;
         if is_there {
             self.change(key, Change::Delete)?;
-        } else {
-            self.check_writable(text(key)?)?;
         }
         Ok(is_there)
     }
 
-    /// What is left of a key's time to live; `None` for one that stays or is absent.
-    pub(crate) fn left(&mut self, key: &Bytes) -> Result<Option<Duration>, Refusal> {
-        let key = self.readable(key)?;
-        match self.changes.get(key) {
-            Some(Change::Put(_, stay) | Change::Hash(stay)) => match stay {
-                Stay::For(ttl) | Stay::Extended(ttl) => return Ok(Some(*ttl)),
-                Stay::Ever => return Ok(None),
-                Stay::AsBefore => {}
-            },
-            Some(Change::Delete) => return Ok(None),
-            None => {}
+    /// Whether a key will expire.
+    pub(crate) fn expires(&mut self, key: &Bytes) -> Result<bool, Refusal> {
+        let key = self.scope.readable(key)?;
+        Ok(self
+            .written_stay(key)
+            .map_or_else(|| self.row(key).is_some_and(|row| row.lease.is_some()), |stay| stay != Stay::Ever))
+    }
+
+    /// How long a key stays. Never [`Stay::AsBefore`].
+    pub(crate) fn stay(&mut self, key: &Bytes) -> Result<Stay, Refusal> {
+        let key = self.scope.readable(key)?;
+        if let Some(stay) = self.written_stay(key).filter(|stay| *stay != Stay::AsBefore) {
+            return Ok(stay);
         }
-        let lease = self.row(key).and_then(|row| row.lease);
-        self.needs_clock |= lease.is_some() && !self.has_clock;
-        Ok(lease.map(|lease| lease.left))
+        let Some(row @ Leased { lease: Some(lease), .. }) = self.row(key).cloned() else {
+            return Ok(Stay::Ever);
+        };
+        let date = self.known.date(&row);
+        self.needs_clock |= date.is_none() && !self.known.has_clock;
+        // One that has run out by now ends at once.
+        Ok(date.map_or(Stay::For(lease.left.max(Duration::from_millis(1))), Stay::Until))
+    }
+
+    /// Gives a key that is there another time to live.
+    pub(crate) fn set_stay(&mut self, key: &Bytes, stay: Stay) -> Result<(), Refusal> {
+        let name = self.scope.writable(key)?;
+        let change = match self.changes.get(name) {
+            Some(Change::Hash(_)) => Change::Hash(stay),
+            _ => Change::Put(self.value(key)?.ok_or(Refusal::NO_SUCH_KEY)?, stay),
+        };
+        self.record(name, change);
+        Ok(())
     }
 
     /// Lets a key become something else, as it is: also a hash.
     pub(crate) fn change(&mut self, key: &Bytes, change: Change) -> Result<(), Refusal> {
-        let key = text(key)?;
-        self.check_writable(key)?;
+        let key = self.scope.writable(key)?;
         let change = match change {
             Change::Put(value, Stay::AsBefore) => Change::Put(value, self.stay_as_before(key)),
             change => change,
         };
+        self.record(key, change);
         self.hashes.remove(key);
-        self.changes.insert(key.to_owned(), change);
         Ok(())
     }
 
-    /// A key that the client may read.
-    fn readable<'b>(&self, key: &'b Bytes) -> Result<&'b str, Refusal> {
-        let key = text(key)?;
-        self.scope.caller.check(self.scope.group.as_deref(), Need::Read(key))?;
-        Ok(key)
+    /// A hash that is known, to be changed.
+    fn change_hash(&mut self, key: &Bytes) -> Result<&mut Hash, Refusal> {
+        let name = self.scope.writable(key)?;
+        let stay = self.stay_as_before(name);
+        self.record(name, Change::Hash(stay));
+        Ok(self.hashes.get_mut(name).expect("it was looked at"))
     }
 
-    fn check_writable(&self, key: &str) -> Result<(), Refusal> {
-        key::check_writable(key)?;
-        Ok(self.scope.caller.check(self.scope.group.as_deref(), Need::Write(key))?)
+    fn record(&mut self, key: &str, change: Change) {
+        let before = self.changes.insert(key.to_owned(), change);
+        if let Some(undo) = self.undo.as_mut().filter(|undo| !undo.contains_key(key)) {
+            let hash = matches!(before, Some(Change::Hash(_))).then(|| self.hashes[key].clone());
+            undo.insert(key.to_owned(), (before, hash));
+        }
+    }
+
+    fn written_stay(&self, key: &str) -> Option<Stay> {
+        Some(match self.changes.get(key)? {
+            Change::Put(_, stay) | Change::Hash(stay) => *stay,
+            Change::Delete => Stay::Ever,
+        })
     }
 
     /// How long a key stays that is to stay as long as before.
     fn stay_as_before(&mut self, key: &str) -> Stay {
-        match self.changes.get(key) {
-            Some(Change::Put(_, stay) | Change::Hash(stay)) => return *stay,
-            Some(Change::Delete) => return Stay::Ever,
-            None => {}
+        if let Some(stay) = self.written_stay(key) {
+            return stay;
         }
-        match self.row(key).and_then(|row| row.lease) {
-            None => Stay::Ever,
-            Some(lease) => {
-                // Nobody else may use the lease of a single write: the key gets one of the same end.
-                self.needs_clock |= !lease.is_granted && !self.has_clock;
-                Stay::AsBefore
-            }
-        }
+        let Some(lease) = self.row(key).and_then(|row| row.lease) else { return Stay::Ever };
+        // Nobody else may use the lease of a single write: the key gets one of the same end.
+        self.needs_clock |= !lease.is_granted && !self.known.has_clock;
+        Stay::AsBefore
     }
 
     fn row(&mut self, key: &str) -> Option<&Leased> {
         if self.is_deciding && !self.depends.contains(key) {
             self.depends.insert(key.to_owned());
         }
-        match self.rows.get(key) {
-            Some(row) => row.as_ref(),
-            None => {
-                self.missing.insert(key.to_owned());
-                None
-            }
+        if !self.known.rows.contains_key(key) {
+            self.missing.insert(key.to_owned());
         }
+        self.known.live(key)
     }
-}
-
-/// A key as the map has it: text, with the map's rules.
-pub(crate) fn text(key: &Bytes) -> Result<&str, Refusal> {
-    let key = std::str::from_utf8(key).map_err(|_| Refusal::of("ERR bad key: it is not UTF-8"))?;
-    key::check(key)?;
-    Ok(key)
 }

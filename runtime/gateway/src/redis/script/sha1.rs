@@ -1,0 +1,8 @@
+//! The digest by which clients name a script.
+
+use ring::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
+
+/// The SHA-1 in 40 small hexadecimal digits.
+pub(super) fn sha1(bytes: &[u8]) -> String {
+    digest(&SHA1_FOR_LEGACY_USE_ONLY, bytes).as_ref().iter().map(|byte| format!("{byte:02x}")).collect()
+}
