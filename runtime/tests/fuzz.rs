@@ -21,6 +21,8 @@ mod log;
 mod message;
 #[path = "fuzz/mutation.rs"]
 mod mutation;
+#[path = "fuzz/redis.rs"]
+mod redis;
 #[path = "fuzz/snapshot.rs"]
 mod snapshot;
 #[path = "fuzz/storehouse.rs"]
@@ -38,7 +40,7 @@ use target::Target;
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
-const TARGETS: [Target; 7] = [
+const TARGETS: [Target; 8] = [
     frame::TARGET,
     hello::TARGET,
     envelope::TARGET,
@@ -46,6 +48,7 @@ const TARGETS: [Target; 7] = [
     log::TARGET,
     snapshot::TARGET,
     configuration::TARGET,
+    redis::TARGET,
 ];
 
 /// One test, because the allocator counts for the whole process.
