@@ -13,6 +13,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Each entry wakes a sleeping group. So its interval is this part of the remaining wait, up to [`SLEEPING_INTERVAL_MAX`].
 const SLEEPING_PARTS: u32 = 60;
 const SLEEPING_INTERVAL_MAX: Duration = Duration::from_secs(30);
+/// How much later an entry comes while leadership is handed over.
+const HANDOVER_PAUSE: Duration = Duration::from_secs(2);
 
 impl Raft {
     /// Appends an empty entry if one is due.
@@ -42,6 +44,8 @@ impl Raft {
         let interval = self.config.hibernate_after.map_or(INTERVAL, |_| {
             (Duration::from_nanos(wake.0 - last.0) / SLEEPING_PARTS).clamp(INTERVAL, SLEEPING_INTERVAL_MAX)
         });
-        Some(wake.min(last.after(interval)))
+        // An entry behind `TimeoutNow` would make the successor lose its election.
+        let pause = if self.handover.is_some() { HANDOVER_PAUSE } else { Duration::ZERO };
+        Some(wake.min(last.after(interval + pause)))
     }
 }
