@@ -25,7 +25,10 @@ pub(crate) fn nodes(text: &str, given: Option<char>) -> Result<Vec<RingNode>, Fa
         let fault = |reason| Fault { line: record.line, reason };
         let cells = cells(record, delimiter).map_err(fault)?;
         match Columns::of_header(&cells) {
-            Some(header) if place == 0 => columns = header,
+            Some(header) if place == 0 => {
+                header.check_unused(&cells).map_err(fault)?;
+                columns = header;
+            }
             Some(Columns { weight: Some(_), .. }) => {
                 return Err(fault("this row names the columns: remove the lines above it".to_owned()));
             }
@@ -71,6 +74,18 @@ impl Columns {
         let unnamed = || (0..).find(|&place| Some(place) != weight && Some(place) != zone);
         let name = find("name").or_else(|| find("node")).or_else(unnamed)?;
         Some(Self { name, weight, zone, count: cells.len().max(zone.map_or(0, |zone| zone + 1)) })
+    }
+
+    /// A column of another name may be the weight or zone that the header lacks.
+    fn check_unused(&self, header: &[&str]) -> Result<(), String> {
+        let used = [Some(self.name), self.weight, self.zone];
+        match header.iter().enumerate().find(|(place, _)| !used.contains(&Some(*place))) {
+            Some((_, name)) if used.contains(&None) => Err(format!(
+                "the column {:?} is not known: call it weight or zone, or remove it",
+                printable(name)
+            )),
+            Some(_) | None => Ok(()),
+        }
     }
 
     fn node(&self, cells: &[&str], decimal_mark: &mut Option<char>) -> Result<RingNode, String> {
@@ -139,6 +154,8 @@ mod tests {
             "Nodes,\nname,weight\na,1",
             "a,1\nb;2",
             "a,1,eu;west",
+            "name,capacity\na,4",
+            "name,weight,region,notes\na,4,eu,new",
         ] {
             assert!(nodes(bad, None).is_err(), "{bad}");
         }

@@ -59,8 +59,10 @@ impl<'a> Delimited<'a> {
         self.records.iter().filter(|record| record.fields.len() > 1).any(|record| {
             let first = &record.fields[0];
             let opens = |(at, _)| first.text[..at].trim_end_matches(' ').ends_with(DELIMITERS);
-            let is_unclosed = first.text.starts_with('"') && first.text.matches('"').count() % 2 == 1;
-            !first.quoted && (is_unclosed || first.text.match_indices('"').any(opens))
+            let is_unclosed = first.text.matches('"').count() % 2 == 1;
+            !first.quoted
+                && is_unclosed
+                && (first.text.starts_with('"') || first.text.match_indices('"').any(opens))
         })
     }
 
@@ -125,7 +127,8 @@ mod tests {
         for (text, first_fields) in [
             ("1,\"red;blue\"\n2,\"green;grey\"\n", Some("1 2")),
             ("1, \"red;blue\"\n2, \"green;grey\"\n", Some("1 2")),
-            ("1,\"red\",a;b\n", Some("1")),
+            ("1,\"red\",\"a;b\"\n", Some("1")),
+            ("Smith, \"Bob\";3\nJones, Ann;4\n", None),
             ("1,\"a\tb\"\n", Some("1")),
             ("id,tags\n7,\"red;blue\"\n8,green\n", Some("id 7 8")),
             ("id,tags\n7,red;blue\n", Some("id 7")),

@@ -2,11 +2,9 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 
 use synod_gateway::Clients;
-use tempfile::NamedTempFile;
 
 use crate::failure::Failure;
 
@@ -15,8 +13,8 @@ pub(super) struct TokenFile {
     /// Without symbolic links, so that a link stays one.
     path: PathBuf,
     text: String,
-    /// The directory, which holds the lock: the file itself is replaced.
-    directory: File,
+    /// The directory, which holds the lock.
+    _directory: File,
 }
 
 impl TokenFile {
@@ -26,7 +24,7 @@ impl TokenFile {
             let path = fs::canonicalize(path)?;
             let directory = File::open(directory_of(&path))?;
             directory.lock()?;
-            io::Result::Ok(Self { text: fs::read_to_string(&path)?, path, directory })
+            io::Result::Ok(Self { text: fs::read_to_string(&path)?, path, _directory: directory })
         };
         open().map_err(|error| Failure::at(path, "read it", error))
     }
@@ -88,7 +86,9 @@ impl TokenFile {
         Ok((clients, place))
     }
 
-    /// Replaces the file in one step by `edited`. If that does not list the `wanted` clients, they are written anew, without comments.
+    /// Overwrites the file with `edited`. If that does not list the `wanted` clients, they are written anew, without comments.
+    ///
+    /// A new file would lose access lists and links, and a container that mounts the old one would keep the revoked token.
     fn write(&self, edited: &str, wanted: &Clients) -> Result<(), Failure> {
         let write = || {
             let text = match Clients::parse(edited) {
@@ -96,15 +96,13 @@ impl TokenFile {
                 _ if wanted.clients.is_empty() => String::new(),
                 _ => toml::to_string(wanted).map_err(io::Error::other)?,
             };
-            let (old, mut new) =
-                (fs::metadata(&self.path)?, NamedTempFile::new_in(directory_of(&self.path))?);
-            // The node's user has to read it afterwards.
-            fchown(new.as_file(), Some(old.uid()), Some(old.gid()))?;
-            new.as_file().set_permissions(old.permissions())?;
-            new.write_all(text.as_bytes())?;
-            new.as_file().sync_all()?;
-            new.persist(&self.path)?;
-            self.directory.sync_all()
+            let mut file = File::options().write(true).open(&self.path)?;
+            // The padding hides the old end from a node that reads before the file is cut.
+            file.write_all(
+                format!("{text}{}", "\n".repeat(self.text.len().saturating_sub(text.len()))).as_bytes(),
+            )?;
+            file.set_len(text.len() as u64)?;
+            file.sync_all()
         };
         write().map_err(|error| Failure::at(&self.path, "replace it", error))
     }
@@ -127,7 +125,7 @@ fn without_client(text: &str, place: usize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::{PermissionsExt, symlink};
+    use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 
     use super::*;
 
