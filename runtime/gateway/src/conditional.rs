@@ -12,8 +12,6 @@ use synod::services::kv::{
     TxnOutcome,
 };
 
-use crate::fault::Fault;
-use crate::owner::Owners;
 use crate::patience::Patience;
 use crate::precondition::Plan;
 use crate::service::Map;
@@ -63,8 +61,7 @@ pub(crate) async fn put(
     ttl: Option<Duration>,
     plan: Plan,
     mut calls: Calls,
-    owners: &Owners<'_>,
-) -> Result<Written, Fault> {
+) -> Result<Written, KvError> {
     match plan {
         Plan::OneOf(expected) => {
             let mut present = None;
@@ -83,17 +80,20 @@ pub(crate) async fn put(
                 Some(ttl) => Some(map.grant(ttl, calls.next()).await?),
                 None => None,
             };
-            if let Some(lease) = granted {
-                owners.record(lease).await?;
-            }
             let Put { key, value, lease, .. } = put;
             let write = Operation::Put { key: key.clone(), value, lease: granted.or(lease) };
             let written = unless(map, &key, excluded, write, &mut calls).await;
-            if let (Ok(Written::Failed(_)), Some(lease)) = (&written, granted) {
-                // It would run out by itself.
-                let _ = map.revoke(lease, calls.next()).await;
+            // If one of these fails, the lease runs out by itself.
+            match (&written, granted) {
+                (Ok(Written::Failed(_)), Some(lease)) => drop(map.revoke(lease, calls.next()).await),
+                // The marker keeps clients from the lease, and it no longer counts among the map's.
+                (Ok(_), Some(lease)) => {
+                    let marker = Put { lease: Some(lease), ..Put::new(lease.expiry_key(), "") };
+                    drop(map.put(marker, None, calls.patience.call(None)).await);
+                }
+                (Err(_), _) | (_, None) => {}
             }
-            Ok(written?)
+            written
         }
     }
 }

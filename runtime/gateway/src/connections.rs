@@ -16,8 +16,10 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::stopping::Stopping;
 
-/// Minimum time that a connection has for its first byte, for its first request, and for each further one.
+/// Minimum time that a connection has for its first byte, and for each request after its first.
 const IDLE_GRACE: Duration = Duration::from_millis(250);
+/// Minimum time from the first byte to the first request, which covers the TLS handshake.
+const HANDSHAKE_GRACE: Duration = Duration::from_secs(1);
 /// The time for the first byte right after another connection was closed: hundreds more may wait to be accepted.
 const SHORT_GRACE: Duration = Duration::from_millis(20);
 /// Maximum time that a new connection has for its first byte.
@@ -101,7 +103,7 @@ impl Connections {
             () = connection.evicted.notified() => return Ok(()),
             () = async { stopping.wait().await; sleep(IDLE_GRACE).await } => return Ok(()),
         }
-        connection.grace_end.set(Instant::now() + IDLE_GRACE);
+        connection.grace_end.set(Instant::now() + HANDSHAKE_GRACE);
         let mut served = std::pin::pin!(http.call(stream));
         loop {
             tokio::select! {

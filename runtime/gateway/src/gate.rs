@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use actix_web::HttpRequest;
+use synod::services::kv::{KvCause, KvError};
 use synod::services::members::{ClusterMember, MemberState};
 use tokio::sync::Semaphore;
 
@@ -51,7 +52,12 @@ impl Gate {
     /// What a write and its retries have in common, and no request of another client has.
     pub(crate) fn idempotency_key(&self, request: &HttpRequest) -> Result<Option<String>, Fault> {
         let Some(key) = query::idempotency_key(request)? else { return Ok(None) };
+        let cluster = self.first.node().and_then(|node| node.cluster().ok());
         Ok(Some(match Caller::of(request)? {
+            // Right after a start, the node cannot tell which key the first attempt had.
+            Caller::Known(_) if cluster.is_some_and(|cluster| cluster.view().members.is_empty()) => {
+                return Err(KvError::not_executed(KvCause::NoLeader).into());
+            }
             // The map's own hash is weak enough for one client to hit the key of another.
             Caller::Known(client) if !self.has_earlier_member() => {
                 token_hash(&format!("{key}\n{}", client.name))
@@ -62,7 +68,7 @@ impl Gate {
 
     /// Whether a member runs a release in which all clients share their idempotency keys. A retry there has to find its first attempt.
     /// A member that is down counts as it was, so the answer changes only with an upgrade.
-    fn has_earlier_member(&self) -> bool {
+    pub(crate) fn has_earlier_member(&self) -> bool {
         let Some(cluster) = self.first.node().and_then(|node| node.cluster().ok()) else { return false };
         let is_earlier =
             |member: &ClusterMember| member.state != MemberState::Removed && member.version == "0.1.0";

@@ -40,12 +40,11 @@ pub(crate) async fn put(
     check_write(&request, &query, plan.as_ref(), &key)?;
     let service = gate.service(&request, patience).await?;
     let value = body::read(&request, payload, gate.config.body_limit, patience).await?;
-    let owners = Owners::new(&request, service.map(), patience);
-    owners.check_use(lease).await?;
+    Owners::new(&request, service.map(), patience).check_use(lease).await?;
     let put = Put { key, value, expect, lease };
     if let Some(plan) = plan {
         let calls = Calls::new(patience, retried);
-        return Ok(written(conditional::put(service.map(), put, ttl, plan, calls, &owners).await?));
+        return Ok(written(conditional::put(service.map(), put, ttl, plan, calls).await?));
     }
     Ok(match service.map().put(put, ttl, patience.call(retried)).await? {
         PutOutcome::Created { index } => written(Written::Created(index)),

@@ -3,6 +3,7 @@
 //! Leases of programs, of earlier versions and of nodes without a token file have no owner, and clients share them.
 
 use actix_web::HttpRequest;
+use actix_web::web::Data;
 use futures_util::future::try_join_all;
 use synod::protocols::LogIndex;
 use synod::services::kv::{
@@ -11,8 +12,10 @@ use synod::services::kv::{
 };
 
 use crate::fault::Fault;
+use crate::gate::Gate;
 use crate::guard::{self, Caller};
 use crate::patience::Patience;
+use crate::query;
 use crate::rights::Need;
 use crate::service::Map;
 
@@ -31,6 +34,11 @@ impl<'a> Owners<'a> {
     /// Records the caller as the owner of a lease that was just granted.
     pub(crate) async fn record(&self, lease: LeaseId) -> Result<(), Fault> {
         let Caller::Known(client) = Caller::of(self.request)? else { return Ok(()) };
+        // Clients share their idempotency keys then, so the grant may be another client's.
+        let is_keyed = query::idempotency_key(self.request)?.is_some();
+        if is_keyed && self.request.app_data::<Data<Gate>>().is_some_and(|gate| gate.has_earlier_member()) {
+            return Ok(());
+        }
         let row = LeaseOwner::Client(client.name.clone()).put(lease);
         match self.map.put(row, None, self.patience.call(None)).await {
             // The retry of a grant may come after the lease has ended.
@@ -74,7 +82,13 @@ impl<'a> Owners<'a> {
     async fn read(&self, lease: LeaseId) -> Result<Read<Option<LeaseOwner>>, Fault> {
         let row = self.map.get(LeaseOwner::key(lease), Consistency::Linearizable, self.patience.left());
         let Read { value, index } = self.patience.wait(row).await??;
-        Ok(Read { value: value.map(|row| LeaseOwner::from_value(&row.value)), index })
+        if let Some(row) = value {
+            return Ok(Read { value: Some(LeaseOwner::from_value(&row.value)), index });
+        }
+        // The time to live of some keys. No client has the empty name.
+        let marker = self.map.get(lease.expiry_key(), Consistency::Linearizable, self.patience.left());
+        let marker = self.patience.wait(marker).await??.value;
+        Ok(Read { value: marker.map(|_| LeaseOwner::Client(String::new())), index })
     }
 
     /// Keeps a node from relying on a lease that it has not recorded yet. Gives the owner, or `None` if there is no such lease.

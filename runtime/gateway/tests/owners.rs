@@ -56,9 +56,9 @@ async fn statuses(served: &Served, client: &str, map: &str, lease: u64) -> Vec<u
     statuses
 }
 
-/// A lease of the first map that has an owner.
-async fn first_owned(served: &Served) -> u64 {
-    let (_, rows) = ask(served, "root", None, "GET /kv?prefix=synod/names/leases/").await;
+/// A lease of the first map that has a row of this kind.
+async fn first_with(served: &Served, kind: &str) -> u64 {
+    let (_, rows) = ask(served, "root", None, &format!("GET /kv?prefix=synod/names/{kind}/")).await;
     let rows: serde_json::Value = serde_json::from_str(&rows).unwrap();
     rows[0]["key"].as_str().unwrap().rsplit('/').next().unwrap().parse().unwrap()
 }
@@ -96,7 +96,7 @@ async fn a_lease_and_an_idempotency_key_belong_to_their_client_in_every_map_and_
     // Under this condition, a lease stands in for the time to live.
     let headers = [("Authorization", "Bearer shop"), ("If-None-Match", "\"1\"")];
     assert_eq!(served.send("PUT", "/kv/shop/c?ttl=600", &headers, "").await.status(), 201);
-    assert_eq!(statuses(&served, "mail", "", first_owned(&served).await).await, [403; 5]);
+    assert_eq!(statuses(&served, "mail", "", first_with(&served, "expiry").await).await, [403; 5]);
     // As one that was granted before the upgrade.
     let map = served.node.cluster().unwrap().map().clone();
     let shared = map.grant(std::time::Duration::from_secs(600), Default::default()).await.unwrap().0;
@@ -110,7 +110,7 @@ async fn no_client_uses_the_lease_of_a_node() {
     let (guarded, open) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     for served in [start(guarded.path()).await, Served::start(open.path()).await] {
         let lock = served.node.lock("billing").await.unwrap();
-        let lease = first_owned(&served).await;
+        let lease = first_with(&served, "leases").await;
         assert_eq!(statuses(&served, "root", "", lease).await, [403; 5]);
         assert_eq!(ask(&served, "root", None, "GET /kv/synod/locks/billing").await.0, 200);
         drop(lock);

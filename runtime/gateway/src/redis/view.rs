@@ -35,6 +35,9 @@ pub(crate) enum Change {
     Delete,
 }
 
+/// The change that a key had, and its hash if that was the change.
+type Before = (Option<Change>, Option<Hash>);
+
 /// A map as some commands see it.
 pub(crate) struct View<'a> {
     /// On whose behalf the next command runs.
@@ -54,7 +57,7 @@ pub(crate) struct View<'a> {
     pub(crate) depends: BTreeSet<String>,
     pub(crate) changes: BTreeMap<String, Change>,
     /// Within [`View::all_or_nothing`], what the keys that were changed there had before.
-    undo: Option<HashMap<String, (Option<Change>, Option<Hash>)>>,
+    undo: Option<HashMap<String, Before>>,
     /// Bytes of the replies and values that commands have made.
     charged: usize,
     begun: Instant,

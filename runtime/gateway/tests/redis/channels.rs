@@ -18,7 +18,7 @@ async fn pair(directory: &Path) -> [Served; 2] {
             .directory(directory.join(name))
     };
     let a = builder("a").start().await.unwrap();
-    let b = builder("b").peer("a", &a.address().to_string()).unwrap().start().await.unwrap();
+    let b = builder("b").peer("a", a.address().to_string()).unwrap().start().await.unwrap();
     a.system().connect(Address { endpoint: b.address().to_string(), name: Some(b.name().clone()) });
     let pair = [Served::on(a, &["a", "b"], &config()).await, Served::on(b, &["a", "b"], &config()).await];
     for served in &pair {
