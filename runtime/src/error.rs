@@ -147,13 +147,11 @@ impl Cause {
             Self::Timeout => "no answer came before the deadline",
             Self::MailboxFull => "too many messages wait at the receiver (retry later)",
             Self::LinkFull => "too many bytes wait for the receiver's node (retry later)",
-            Self::NoSuchActor => {
-                "there is no such actor or kind of entities (check the name, or look it up again)"
-            }
+            Self::NoSuchActor => "there is no such actor (check the name, or look it up again)",
             Self::Stopped => "the receiver has stopped (look it up again)",
             Self::StaleIncarnation => "the receiver's node has restarted (look the actor up again)",
             Self::Unsupported => {
-                "the receiver does not know the message (check the interface, or upgrade its node)"
+                "the receiver does not know the message, or the kind of entities (check both, or upgrade its node)"
             }
             Self::Decode => {
                 "the message, its answer or the entity's stored data does not fit this version's types"

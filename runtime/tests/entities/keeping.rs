@@ -97,6 +97,6 @@ fn references_to_entities_travel_and_unknown_kinds_are_refused() {
         assert_eq!(world.system("writer").bind(&arrived).ask(Count).await, Ok(0));
 
         let stranger = world.entity::<Ledgers>("writer", "stranger", "one").ask(Count).await;
-        assert_eq!(stranger, Err(AskError::not_executed(Cause::NoSuchActor)));
+        assert_eq!(stranger, Err(AskError::not_executed(Cause::Unsupported)));
     });
 }

@@ -180,7 +180,7 @@ fn an_operator_sees_a_send_that_keeps_failing_and_drops_it_for_good() {
         sleep(Duration::from_secs(2)).await;
         let failed = world.entities().failed_sends().await;
         let [first, second] = &failed.sends[..] else { panic!("{failed:?}") };
-        assert_eq!((&*first.entity, &*first.cause, failed.silent.len()), ("stroe/one", "no_such_actor", 0));
+        assert_eq!((&*first.entity, &*first.cause, failed.silent.len()), ("stroe/one", "unsupported", 0));
         for is_there in [true, false] {
             assert_eq!(world.entities().drop_send(first.shard, first.number, PATIENCE).await, Ok(is_there));
         }

@@ -36,6 +36,10 @@ pub struct RecoverCommand {
     /// it is.
     #[arg(long, value_name = "NODE,…", value_delimiter = ',')]
     lost: Vec<String>,
+    /// Only make the registers of a cluster with one voter answer again, after they were damaged. Those that were lost stay absent, and their
+    /// versions begin at 1.
+    #[arg(long, conflicts_with = "lost")]
+    registers: bool,
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
@@ -67,6 +71,21 @@ impl RecoverCommand {
         let runtime = actix_rt::System::new();
         let remains = runtime.block_on(node.remains(&lost)).map_err(explained)?;
         let Remains { maps, .. } = &remains;
+        if self.registers {
+            if maps.first().is_none_or(|first| first.voters != [node.node.as_str()]) {
+                return Err(Failure::new(
+                    "--registers: this node is not the only voter, and the others keep the registers too",
+                ));
+            }
+            if !self.yes {
+                confirm(&node.node, form)?;
+            }
+            runtime.block_on(node.recover_registers(STORE)).map_err(explained)?;
+            return match form {
+                Form::People => print("the registers go on with what this node has: start it\n"),
+                Form::Programs => print_json(&json!({ "registers": STORE })),
+            };
+        }
         let is_voter =
             |name: &&PeerName| maps.iter().any(|map| map.voters.iter().any(|it| it == name.as_str()));
         if let Some(unknown) = lost.iter().find(|name| !is_voter(name)) {

@@ -201,7 +201,7 @@ impl Region {
         let Some(kind) = kind else {
             let reason = "this host has no such kind: check its spelling, or add it to the host's Kinds";
             self.complain(name, "a message to an entity fails", reason);
-            return Err(Cause::NoSuchActor);
+            return Err(Cause::Unsupported);
         };
         if id_of(name).len() > ID_BYTES_MAX {
             return Err(Cause::TooLarge);

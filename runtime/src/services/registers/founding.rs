@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use crate::services::kv::{Call, Consistency, Kv, KvCause, KvError, Put};
 use crate::services::registers::handle::Registers;
 
+/// Below the prefix of groups, whose rows a recovery carries over.
 const FOUNDED: &str = "synod/names/founded/registers/";
 const PAUSE: Duration = Duration::from_millis(500);
 /// The register that is read to see whether a store answers.
@@ -30,7 +31,7 @@ impl FoundingRow {
         Self { map, key: format!("{FOUNDED}{founder}/{store}") }
     }
 
-    /// Whether the store was founded since the first map was founded, restored or recovered. Waits for the map; `None` if it has stopped.
+    /// Whether the store was founded since the first map was founded or restored. Waits for the map; `None` if it has stopped.
     pub(super) async fn exists(&self) -> Option<bool> {
         loop {
             match self.map.get(&self.key, Consistency::Linearizable).await {

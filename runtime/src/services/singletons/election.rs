@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use crate::node::Node;
 use crate::services::kv::{KvCause, KvError};
-use crate::services::locks::{Leaseholder, Ownership};
+use crate::services::locks::{Leaseholder, Ownership, Vacancy};
 use crate::services::singletons::share::Share;
 
 /// The rows of singletons, by name.
@@ -21,11 +21,13 @@ pub(super) async fn campaign(holder: &Arc<Leaseholder>, name: &str, mut run: imp
     let _ward = holder.ward();
     let Some(share) = Node::around(&holder.system).and_then(|node| Share::offer(&node)) else { return };
     let key = format!("{SINGLETONS}{name}");
+    // After its own instance, a node does not wait for others to start.
+    let mut known = None;
     loop {
         let claimed = tokio::select! {
             biased;
             () = holder.leaving() => return,
-            claimed = holder.claim_in_turn(&key, async |vacancy| share.turn(vacancy).await) => claimed,
+            claimed = holder.claim_in_turn(&key, async |vacancy| share.turn(known.unwrap_or(vacancy)).await) => claimed,
         };
         let (claim, permit) = match claimed {
             Ok(claimed) => claimed,
@@ -39,6 +41,7 @@ pub(super) async fn campaign(holder: &Arc<Leaseholder>, name: &str, mut run: imp
         run(claim.ownership()).await;
         claim.release().await;
         drop(permit);
+        known = Some(Vacancy::Left);
         tokio::select! {
             () = sleep(REST) => {}
             () = holder.leaving() => return,
