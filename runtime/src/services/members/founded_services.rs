@@ -1,4 +1,4 @@
-//! The rows of the first map that say which founders have had which of a program's own replicated services.
+//! The rows of the first map that say which nodes have had which of a program's own replicated services.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::address::{MachineId, node_id};
 use crate::services::kv::{Call, Consistency, Expect, Kv, Put, Range, Read};
 use crate::services::replicated::FoundingRecords;
 
-/// A row's key goes on with the service's number and the founder's name. Its value is empty.
+/// A row's key goes on with a number for the service and its founders, and the node's name. Its value is empty.
 pub(crate) const FOUNDER_KEYS: &str = "synod/names/founders/";
 
 /// The rows as one node reads and writes them.

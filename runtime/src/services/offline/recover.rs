@@ -103,8 +103,10 @@ pub(crate) async fn survey(
     drop(first);
     for group in groups {
         maps.push(match read(store, &group.service()).await {
-            Ok(found) => survivor.remains(Some(group), &found),
-            Err(
+            Ok(found) if survivor.is_member(&found) => survivor.remains(Some(group), &found),
+            // The copy of a former member is old, and the group may work elsewhere.
+            Ok(_)
+            | Err(
                 OfflineFault::Nothing(_)
                 | OfflineFault::Witness
                 | OfflineFault::Recover(RecoverError::Removed { .. }),
@@ -251,6 +253,10 @@ fn rows(found: &Replayed<Map>, prefix: &str) -> Vec<KeyValue> {
 }
 
 impl Survivor<'_> {
+    fn is_member(&self, found: &Replayed<Map>) -> bool {
+        Membership::decode(&found.meta.configuration).is_none_or(|it| it.member(self.node).is_some())
+    }
+
     fn remains(&self, group: Option<Listed>, found: &Replayed<Map>) -> MapRemains {
         let membership = Membership::decode(&found.meta.configuration);
         let voters = membership.iter().flat_map(Membership::voters);

@@ -1,7 +1,7 @@
 //! Keeps founders that lost their disks from founding a program's own service a second time.
 //!
-//! Each founder leaves a record in the cluster once it shares the service with another node. A founder with an empty replica starts like a
-//! node that waits to be added, and becomes a founder only if no founder has a record. Nodes without a cluster have no records.
+//! Each member leaves a record in the cluster, unless it is the only founder and has the service alone. A founder with an empty replica starts
+//! like a node that waits to be added, and becomes a founder only if there is no record. Nodes without a cluster have no records.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,11 +19,14 @@ use crate::services::replicated::replicas::Answers;
 /// The first and the longest pause between two attempts.
 const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
 
-/// A founder's replica that has started.
+/// A replica that has started.
 pub(super) struct Founder {
     pub(super) records: Arc<dyn FoundingRecords>,
     pub(super) driver: DriverHandle<Raft>,
     pub(super) machine: MachineId,
+    /// Names the service and its founders in the records.
+    pub(super) founding: MachineId,
+    pub(super) is_founder: bool,
     pub(super) replica: Arc<dyn Answers>,
     /// The settings with the founders, if the replica was empty and started without them.
     pub(super) withheld: Option<Arc<Config>>,
@@ -46,15 +49,15 @@ impl Founder {
             Err(error) => return (error.cause == ReplicaCause::Stopped).then_some(()),
         };
         if let Some(config) = self.withheld.clone() {
-            if self.records.holders(self.machine).await?.is_disjoint(&config.voters) {
+            if self.records.holders(self.founding).await?.is_empty() {
                 self.driver.reconfigure(self.machine, config);
             }
             self.withheld = None;
         }
-        // The data of an only member goes with its disk. It starts empty then.
-        if status.commit == LogIndex::ZERO || status.membership.members().len() < 2 {
+        // The data of an only founder goes with its disk. It starts empty then.
+        if status.commit == LogIndex::ZERO || self.is_founder && status.membership.members().len() < 2 {
             return None;
         }
-        self.records.record(self.machine).await
+        self.records.record(self.founding).await
     }
 }

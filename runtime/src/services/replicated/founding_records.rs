@@ -7,7 +7,7 @@ use synod_protocols::NodeId;
 
 use crate::address::MachineId;
 
-/// The cluster's records of which founders have had which service. Each call gives `None` if the cluster does not answer.
+/// The cluster's records of which nodes have had which service. Each call gives `None` if the cluster does not answer.
 pub(crate) trait FoundingRecords: Send + Sync {
     /// The nodes that have a record of the service.
     fn holders(&self, machine: MachineId) -> BoxFuture<'_, Option<BTreeSet<NodeId>>>;

@@ -81,11 +81,14 @@ impl Node {
             }
         };
         let replicated = self.replicated_with(name, group, initial, adjust).await?;
-        replicas.own.lock().insert(name.into(), is_founder);
-        if is_founder {
-            let (driver, replica) = (self.driver()?, Arc::new(replicated.replica().clone()));
-            self.system().core.run(0, Founder { records, driver, machine, replica, withheld }.run());
-        }
+        // Other founders may have another service of this name.
+        let founders: Vec<String> = members_by_id(&group.voters)?.values().map(ToString::to_string).collect();
+        let founding = MachineId::of(name, &founders.join(" "));
+        replicas.own.lock().insert(name.into(), (is_founder, founding));
+        let (driver, replica) = (self.driver()?, Arc::new(replicated.replica().clone()));
+        self.system()
+            .core
+            .run(0, Founder { records, driver, machine, founding, is_founder, replica, withheld }.run());
         Ok(replicated)
     }
 
@@ -197,11 +200,10 @@ impl Node {
         let (replicas, patience) = (self.replicas(), self.raft().election_timeout * 2);
         let _late = tokio::time::timeout(patience, replicas.yield_leadership(name)).await;
         replicas.close(name);
-        let is_founder = replicas.own.lock().remove(name) == Some(true);
-        if let Some(records) = replicas.records.get().filter(|_| is_founder).cloned() {
-            let machine = MachineId::of(Raft::NAME, name);
+        let own = replicas.own.lock().remove(name);
+        if let Some((records, (_, founding))) = replicas.records.get().cloned().zip(own) {
             // A record that stays only keeps the same founders from using the name again.
-            self.system().core.run(0, async move { records.forget(machine).await.unwrap_or_default() });
+            self.system().core.run(0, async move { records.forget(founding).await.unwrap_or_default() });
         }
         driver
             .remove_for_good(name)

@@ -17,8 +17,10 @@ use synod_protocols::raft::{Config, Role, Status};
 use synod_protocols::{LogIndex, NodeId};
 use synod_transport::PeerName;
 use tokio::time::timeout;
+use tokio::time::{Instant, sleep};
 
 use crate::actor::{ActorSystem, Remote, Served, SpawnError};
+use crate::address::MachineId;
 use crate::node::{KV, Problem, Service};
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::door::{
@@ -44,6 +46,8 @@ const HANDOVERS: usize = 256;
 const MEASURED: usize = 100;
 /// Maximum number of services without a leader that a node reports.
 const LEADERLESS_MAX: usize = 8;
+/// How long a service may be without a leader before that is a problem.
+const ELECTION_GRACE: Duration = Duration::from_millis(800);
 /// How long the replicas of a node may take to answer a scrape.
 const PATIENCE: Duration = Duration::from_secs(1);
 
@@ -64,8 +68,8 @@ pub(crate) struct Replicas {
     pub(super) own_name: Arc<str>,
     /// Set when the node enters a cluster.
     pub(crate) records: OnceLock<Arc<dyn FoundingRecords>>,
-    /// The services that the program has started since, and whether this node is a founder of each.
-    pub(super) own: Mutex<BTreeMap<Arc<str>, bool>>,
+    /// The services that the program has started since, each with whether this node is a founder, and the number of its records.
+    pub(super) own: Mutex<BTreeMap<Arc<str>, (bool, MachineId)>>,
 }
 
 #[derive(Default)]
@@ -188,19 +192,29 @@ impl Replicas {
     /// The program's own services that have no leader. Nodes that never were their members leave that to the others.
     async fn leaderless(&self) -> Vec<Problem> {
         let (own, mut suspects) = (self.own.lock().clone(), Vec::new());
-        for (service, is_founder) in own {
+        for (service, (is_founder, _)) in own {
             let lacks_leader = |it: &Arc<dyn Answers>| it.standing().leader.is_none();
             let Some(replica) = self.replica(&service).filter(lacks_leader) else { continue };
             let Ok(status) = replica.status().await else { continue };
-            if suspects.len() < LEADERLESS_MAX
-                && (is_founder || status.membership.member(status.id).is_some())
-            {
-                suspects.push(service);
+            let is_member = status.membership.member(status.id).is_some();
+            if is_founder || is_member {
+                suspects.push((!is_member, service, replica));
             }
         }
-        let report = |service: Arc<str>| async move {
-            let is_led = has_other_leader(&self.system, &self.ways, &service).await;
-            (!is_led).then(|| problems::leaderless(&service))
+        // Members first: a former one knows no leader of a service that works.
+        suspects.sort_by_key(|(is_outside, ..)| *is_outside);
+        suspects.truncate(LEADERLESS_MAX);
+        let report = |(_, service, replica): (bool, Arc<str>, Arc<dyn Answers>)| async move {
+            let until = Instant::now() + ELECTION_GRACE;
+            while replica.standing().leader.is_none()
+                && !has_other_leader(&self.system, &self.ways, &service).await
+            {
+                if Instant::now() >= until {
+                    return Some(problems::leaderless(&service));
+                }
+                sleep(ELECTION_GRACE / 4).await;
+            }
+            None
         };
         join_all(suspects.into_iter().map(report)).await.into_iter().flatten().collect()
     }
