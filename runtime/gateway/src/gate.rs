@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use actix_web::HttpRequest;
-use synod::services::kv::{KvCause, KvError};
 use synod::services::members::{ClusterMember, MemberState};
 use tokio::sync::Semaphore;
 
@@ -50,14 +49,21 @@ impl Gate {
     }
 
     /// What a write and its retries have in common, and no request of another client has.
-    pub(crate) fn idempotency_key(&self, request: &HttpRequest) -> Result<Option<String>, Fault> {
+    pub(crate) async fn idempotency_key(
+        &self,
+        request: &HttpRequest,
+        patience: Patience,
+    ) -> Result<Option<String>, Fault> {
         let Some(key) = query::idempotency_key(request)? else { return Ok(None) };
-        let cluster = self.first.node().and_then(|node| node.cluster().ok());
-        Ok(Some(match Caller::of(request)? {
-            // Right after a start, the node cannot tell which key the first attempt had.
-            Caller::Known(_) if cluster.is_some_and(|cluster| cluster.view().members.is_empty()) => {
-                return Err(KvError::not_executed(KvCause::NoLeader).into());
-            }
+        let caller = Caller::of(request)?;
+        if let (Caller::Known(_), Some(cluster)) =
+            (&caller, self.first.node().and_then(|node| node.cluster().ok()))
+        {
+            // Without a view, as right after a start, the node cannot tell which key the first attempt had.
+            let mut views = cluster.views();
+            patience.wait(async { views.wait_for(|view| !view.members.is_empty()).await.is_ok() }).await?;
+        }
+        Ok(Some(match caller {
             // The map's own hash is weak enough for one client to hit the key of another.
             Caller::Known(client) if !self.has_earlier_member() => {
                 token_hash(&format!("{key}\n{}", client.name))

@@ -34,7 +34,7 @@ pub(crate) async fn put(
     let key = key::to_write(&request)?;
     let query = Query::of(&request, PUT)?;
     let patience = query.patience(&request, &gate.config)?;
-    let retried = gate.idempotency_key(&request)?;
+    let retried = gate.idempotency_key(&request, patience).await?;
     let (expect, ttl, lease) = (query.expect()?, query.ttl()?, query.lease()?);
     let plan = plan(&request, &query)?;
     check_write(&request, &query, plan.as_ref(), &key)?;
@@ -58,7 +58,7 @@ pub(crate) async fn delete(request: HttpRequest, gate: Data<Gate>) -> Result<Htt
     let key = key::to_write(&request)?;
     let query = Query::of(&request, WRITE)?;
     let patience = query.patience(&request, &gate.config)?;
-    let retried = gate.idempotency_key(&request)?;
+    let retried = gate.idempotency_key(&request, patience).await?;
     let (expect, plan) = (query.expect()?, plan(&request, &query)?);
     check_write(&request, &query, plan.as_ref(), &key)?;
     let service = gate.service(&request, patience).await?;

@@ -26,7 +26,7 @@ pub struct Granted {
 pub(crate) async fn grant(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
     let query = Query::of(&request, &["ttl", "timeout_ms"])?;
     let patience = query.patience(&request, &gate.config)?;
-    let retried = gate.idempotency_key(&request)?;
+    let retried = gate.idempotency_key(&request, patience).await?;
     let ttl = query.ttl()?.ok_or_else(|| malformed("ttl", "it has to be there: seconds"))?;
     guard::check(&request, [Need::WriteSome])?;
     let service = gate.service(&request, patience).await?;
@@ -37,7 +37,7 @@ pub(crate) async fn grant(request: HttpRequest, gate: Data<Gate>) -> Result<Http
 
 /// `PUT /leases/{lease}`
 pub(crate) async fn keep_alive(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    let (lease, patience, retried) = meant(&request, &gate)?;
+    let (lease, patience, retried) = meant(&request, &gate).await?;
     guard::check(&request, [Need::WriteSome])?;
     let service = gate.service(&request, patience).await?;
     Owners::new(&request, service.map(), patience).check_use([lease]).await?;
@@ -46,7 +46,7 @@ pub(crate) async fn keep_alive(request: HttpRequest, gate: Data<Gate>) -> Result
 
 /// `DELETE /leases/{lease}`
 pub(crate) async fn revoke(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    let (lease, patience, retried) = meant(&request, &gate)?;
+    let (lease, patience, retried) = meant(&request, &gate).await?;
     guard::check(&request, [Need::WriteSome])?;
     let service = gate.service(&request, patience).await?;
     if !Owners::new(&request, service.map(), patience).check_end(lease).await? {
@@ -56,14 +56,15 @@ pub(crate) async fn revoke(request: HttpRequest, gate: Data<Gate>) -> Result<Htt
 }
 
 /// Which lease a request is about, how long it may take, and what its retries have in common.
-fn meant(request: &HttpRequest, gate: &Gate) -> Result<(LeaseId, Patience, Option<String>), Fault> {
+async fn meant(request: &HttpRequest, gate: &Gate) -> Result<(LeaseId, Patience, Option<String>), Fault> {
     let query = Query::of(request, &["timeout_ms"])?;
     let lease = request
         .match_info()
         .query("lease")
         .parse()
         .map_err(|_| malformed("lease", "it is no whole number"))?;
-    Ok((LeaseId(lease), query.patience(request, &gate.config)?, gate.idempotency_key(request)?))
+    let patience = query.patience(request, &gate.config)?;
+    Ok((LeaseId(lease), patience, gate.idempotency_key(request, patience).await?))
 }
 
 fn done(outcome: Result<(), KvError>) -> Result<HttpResponse, Fault> {

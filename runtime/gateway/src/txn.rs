@@ -138,7 +138,7 @@ pub(crate) async fn post(
 ) -> Result<HttpResponse, Fault> {
     let query = Query::of(&request, &["timeout_ms"])?;
     let patience = query.patience(&request, &gate.config)?;
-    let retried = gate.idempotency_key(&request)?;
+    let retried = gate.idempotency_key(&request, patience).await?;
     let service = gate.service(&request, patience).await?;
     // The values are a third longer in base64, and more when it has line breaks; the map itself checks how long they are.
     let limit = gate.config.body_limit.saturating_mul(3) / 2 + WORDS_LIMIT;

@@ -36,8 +36,8 @@ pub struct RecoverCommand {
     /// it is.
     #[arg(long, value_name = "NODE,…", value_delimiter = ',')]
     lost: Vec<String>,
-    /// Only make the registers of a cluster with one voter answer again, after they were damaged. Those that were lost stay absent, and their
-    /// versions begin at 1.
+    /// Only let the registers of a cluster with one voter begin again, after their folder was lost or set aside as damaged. They are
+    /// empty then, and versions begin at 1.
     #[arg(long, conflicts_with = "lost")]
     registers: bool,
     /// Do not ask for confirmation.
@@ -82,7 +82,9 @@ impl RecoverCommand {
             }
             runtime.block_on(node.recover_registers(STORE)).map_err(explained)?;
             return match form {
-                Form::People => print("the registers go on with what this node has: start it\n"),
+                Form::People => print(
+                    "start the node. If the folder keys was lost or set aside as damaged, all registers are empty\n",
+                ),
                 Form::Programs => print_json(&json!({ "registers": STORE })),
             };
         }

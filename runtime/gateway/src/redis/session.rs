@@ -23,6 +23,7 @@ use crate::redis::socket::Socket;
 use crate::redis::subscriptions::Subscriptions;
 use crate::redis::watch::Watch;
 use crate::redis::{catalogue, databases, table};
+use crate::rights::Need;
 
 const NO_AUTH: Refusal = Refusal::of("NOAUTH Authentication required.");
 
@@ -207,7 +208,13 @@ impl Session {
             }
             Act::Info => Ok(databases::info(&self.backend, &self.scope()?.caller, words).await),
             Act::FlushAll => databases::flush_all(&self.backend, &self.scope()?.caller, words).await,
-            Act::Script => self.backend.scripts.command(words),
+            Act::Script => {
+                // It concerns the scripts of all clients.
+                if words[0].eq_ignore_ascii_case(b"flush") {
+                    self.scope()?.check(Need::WriteSome)?;
+                }
+                self.backend.scripts.command(words)
+            }
             Act::Multi => self.multi(),
             Act::Discard => self.discard(),
             Act::Watch if self.transaction.is_some() => {

@@ -36,7 +36,7 @@ impl Service for Stores {
             let nodes: BTreeSet<NodeId> = status.members.nodes().collect();
             if nodes.contains(&LOST_FOUNDER) {
                 let text = format!(
-                    "the registers of {name} do not answer: this node founded them alone and has lost that disk. Mount it, or start the store's other members. To begin empty, use another name, or for `default` on a single node `synod recover --registers`"
+                    "the registers of {name} do not answer: this node founded them alone and has lost that disk, or found its folder keys damaged (see its log). Put the folder back, or start the store's other members. To begin empty, use another name. For `default`, stop a single node and run `synod recover --config FILE --registers`"
                 );
                 return Some(Problem::new("registers", text));
             }
