@@ -21,6 +21,11 @@ impl Fleet {
         let quorums = self.quorums().await;
         let mut out = self.draw(3, quorums.0[&Kind::Map][0].clone());
         let survivor = out.pop().expect("three voters");
+        // Former voters have a first map from before the recovery, and are emptied too.
+        for name in self.others(&quorums.0[&Kind::Map][0]) {
+            let (_, status) = self.member(name).await.replica(Kind::Map).await.expect("it runs");
+            out.extend((status.last_index.0 > 0).then_some(name));
+        }
         println!("  {survivor} goes on without {out:?}");
         let is_group_recovered = self.recover_disk(survivor, &out, &quorums).await;
         self.files.borrow_mut().insert(survivor, File::founding(&[survivor]));

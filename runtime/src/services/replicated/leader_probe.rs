@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use synod_protocols::NodeId;
+use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
 use crate::address::node_id;
@@ -15,6 +16,25 @@ use crate::services::replicated::request::LeaderRequest;
 
 /// How long another node may take to show that it leads.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a service may be without a leader before that is a problem.
+const ELECTION_GRACE: Duration = Duration::from_millis(800);
+
+/// Whether this node comes to know a leader of the service, or another node leads it, within the time of an election.
+pub(super) async fn finds_leader(
+    system: &ActorSystem,
+    ways: &Ways,
+    service: &str,
+    knows_leader: impl Fn() -> bool,
+) -> bool {
+    let until = Instant::now() + ELECTION_GRACE;
+    while !knows_leader() && !has_other_leader(system, ways, service).await {
+        if Instant::now() >= until {
+            return false;
+        }
+        sleep(ELECTION_GRACE / 4).await;
+    }
+    true
+}
 
 /// Whether another node leads the service.
 pub(super) async fn has_other_leader(system: &ActorSystem, ways: &Ways, service: &str) -> bool {

@@ -17,7 +17,6 @@ use synod_protocols::raft::{Config, Role, Status};
 use synod_protocols::{LogIndex, NodeId};
 use synod_transport::PeerName;
 use tokio::time::timeout;
-use tokio::time::{Instant, sleep};
 
 use crate::actor::{ActorSystem, Remote, Served, SpawnError};
 use crate::address::MachineId;
@@ -30,7 +29,7 @@ use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::forward::LeaderAnswer;
 use crate::services::replicated::founding_records::FoundingRecords;
 use crate::services::replicated::gauges::Gauges;
-use crate::services::replicated::leader_probe::has_other_leader;
+use crate::services::replicated::leader_probe::finds_leader;
 use crate::services::replicated::names::SHARD_GROUPS;
 use crate::services::replicated::one_copy::OneCopy;
 use crate::services::replicated::problems;
@@ -46,8 +45,6 @@ const HANDOVERS: usize = 256;
 const MEASURED: usize = 100;
 /// Maximum number of services without a leader that a node reports.
 const LEADERLESS_MAX: usize = 8;
-/// How long a service may be without a leader before that is a problem.
-const ELECTION_GRACE: Duration = Duration::from_millis(800);
 /// How long the replicas of a node may take to answer a scrape.
 const PATIENCE: Duration = Duration::from_secs(1);
 
@@ -205,16 +202,9 @@ impl Replicas {
         suspects.sort_by_key(|(is_outside, ..)| *is_outside);
         suspects.truncate(LEADERLESS_MAX);
         let report = |(_, service, replica): (bool, Arc<str>, Arc<dyn Answers>)| async move {
-            let until = Instant::now() + ELECTION_GRACE;
-            while replica.standing().leader.is_none()
-                && !has_other_leader(&self.system, &self.ways, &service).await
-            {
-                if Instant::now() >= until {
-                    return Some(problems::leaderless(&service));
-                }
-                sleep(ELECTION_GRACE / 4).await;
-            }
-            None
+            let knows_leader = || replica.standing().leader.is_some();
+            let is_led = finds_leader(&self.system, &self.ways, &service, knows_leader).await;
+            (!is_led).then(|| problems::leaderless(&service))
         };
         join_all(suspects.into_iter().map(report)).await.into_iter().flatten().collect()
     }
