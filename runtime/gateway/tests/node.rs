@@ -199,7 +199,9 @@ async fn values_and_keys_over_the_limits_are_refused_before_the_log() {
     let named = async {
         loop {
             let members = served.ask("GET", "/members", None, "").await.body_mut().read_to_string().unwrap();
-            if serde_json::from_str::<Members>(&members).unwrap().index > 0 {
+            // The node also records the founding of its registers.
+            let founded = served.ask("GET", "/kv/synod/names/founded/registers/only/default", None, "").await;
+            if serde_json::from_str::<Members>(&members).unwrap().index > 0 && founded.status() == 200 {
                 break;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -211,8 +213,7 @@ async fn values_and_keys_over_the_limits_are_refused_before_the_log() {
         assert_eq!(served.ask("PUT", path, None, "x").await.status(), status, "{path}");
     }
     let next = served.ask("PUT", "/kv/a", None, "two").await;
-    // The node may record the founding of its registers in between.
-    assert!((1..=2).contains(&(index(&next) - index(&created))));
+    assert_eq!(index(&next), index(&created) + 1);
     served.stop().await;
 }
 
