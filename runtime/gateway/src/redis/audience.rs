@@ -1,4 +1,4 @@
-//! The subscribers of this node: who has which channel or pattern, and the delivery of a message to them.
+//! The subscribers of this node, by channel and pattern. Delivers each message to them.
 //!
 //! A channel is also the topic `redis/NAME`, to which programs and nodes of earlier versions publish. Those nodes repeat each message for patterns in
 //! the topic `redis/`.

@@ -107,7 +107,7 @@ impl StateMachine for Map {
         }
     }
 
-    /// What an index did is told as one: whoever goes on after it has heard all of it, and who goes on before it nothing.
+    /// Watchers get all changes of an index together, so a watch never resumes in the middle of one.
     fn settled(&mut self, index: LogIndex) {
         self.hub.publish(index);
     }
