@@ -3,6 +3,8 @@
 use std::fs;
 use std::process::Command;
 
+use rustix::process::Signal;
+
 use super::{BINARY, Cluster, NAMES, synod, until};
 
 impl Cluster {
@@ -115,4 +117,39 @@ fn a_removed_voter_returns_as_a_node_without_a_vote_and_drains_itself() {
     assert_eq!(cluster.request(2, "GET", "/kv/k?consistency=stale", ""), Some((200, "later".to_owned())));
     until("node-3 is up again", || is_listed(&cluster).then_some(()));
     synod(&["nodes", "drain", "node-3", "--addr", &last, "--timeout", "120"]);
+}
+
+#[test]
+fn a_single_node_whose_registers_lose_their_end_says_so_and_begins_again_when_told() {
+    let (mut cluster, _) = Cluster::stopped();
+    assert!(cluster.run("recover --config node-1.toml --yes").0);
+    cluster.begin(0);
+    let path = "/registers/default/a";
+    let put = |cluster: &Cluster, value: &str| {
+        let written = || cluster.request(0, "PUT", path, value).filter(|(status, _)| *status < 300);
+        until("the register is written", written);
+    };
+    put(&cluster, "earlier value");
+    put(&cluster, "later value");
+    cluster.signal(0, Signal::TERM);
+    cluster.running[0].take().unwrap().wait().unwrap();
+
+    let segment = cluster.root.path().join("node-1/keys/00000001.segment");
+    let bytes = fs::read(&segment).unwrap();
+    let later = bytes.windows(11).position(|it| it == b"later value").expect("the value is there");
+    fs::write(&segment, &bytes[..later]).unwrap();
+    cluster.begin(0);
+    until("status names the registers", || {
+        let (done, said) = cluster.run(&format!("status --addr 127.0.0.1:{}", cluster.http(0)));
+        (!done && said.contains("the registers of default do not answer")).then_some(())
+    });
+    let log = fs::read_to_string(cluster.root.path().join("node-1.log")).unwrap();
+    assert!(log.contains("00000001.segment") && log.contains("its end is lost"), "{log}");
+
+    cluster.kill(0);
+    let (done, said) = cluster.run("recover --config node-1.toml --registers --yes");
+    assert!(done && said.contains("all registers are empty"), "{said}");
+    cluster.begin(0);
+    until("it is empty", || cluster.request(0, "GET", path, "").filter(|(status, _)| *status == 404));
+    put(&cluster, "new value");
 }

@@ -15,6 +15,7 @@ use crate::storage::keys::moved::Moved;
 use crate::storage::keys::options::KeysOptions;
 use crate::storage::keys::record::{Deed, KeyRecord, MARK_BYTES, RecordPlace, SegmentSeal};
 use crate::storage::keys::view::View;
+use crate::storage::keys::watermark::{Flush, Watermark};
 
 /// Records are written as soon as so many bytes of them wait.
 const BUFFER_BYTES: usize = 1 << 20;
@@ -92,6 +93,15 @@ impl Appender {
             self.append(&KeyRecord { deed: Deed::Mark, closes: true, machine, key: &[], value: &value })?;
         }
         Ok(wanted)
+    }
+
+    /// Notes outside the segments what is durable. A failure leaves the earlier watermark or none, and both are true.
+    pub(super) fn write_watermark(&self, flush: Flush) {
+        let Some(newest) = &self.newest else { return };
+        let end = RecordPlace { segment: newest.number, offset: offset(newest.durable) };
+        if let Err(error) = (Watermark { store: self.store, end }).write(&*self.disk, flush) {
+            tracing::debug!(%error, "the watermark of the keyed store was not written");
+        }
     }
 
     /// Writes what is appended, with one write.

@@ -31,6 +31,7 @@ mod tests;
 mod tree;
 mod view;
 mod walk;
+mod watermark;
 
 pub use handle::Keys;
 pub use options::{

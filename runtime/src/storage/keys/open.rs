@@ -18,6 +18,7 @@ use crate::storage::keys::segment::{
     KeysSegment, catalog_number, catalog_path, directory, segment_number, segment_path,
 };
 use crate::storage::keys::walk::{CHUNK, SegmentWalk};
+use crate::storage::keys::watermark::{WATERMARK, Watermark};
 use crate::storage::log::OpenError;
 
 /// What was found of a store.
@@ -48,10 +49,10 @@ pub(super) struct Tail {
 /// Reads a store; none when there is none.
 pub(super) fn find(disk: &dyn Disk) -> Result<Option<FoundKeys>, OpenError> {
     let names = disk.list(directory()).map_err(|source| io_error("list", directory(), source))?;
-    let Some(number) = names.iter().filter_map(|name| segment_number(name)).max() else {
-        return Ok(None);
-    };
-    let newest = read_tail(disk, number)?;
+    let newest = names.iter().filter_map(|name| segment_number(name)).max();
+    let newest = newest.map(|number| read_tail(disk, number)).transpose()?;
+    check_watermark(disk, newest.as_ref())?;
+    let Some(newest) = newest else { return Ok(None) };
     let needed: Vec<(u32, u32)> =
         newest.header.others.iter().map(|(&number, &length)| (number, length)).collect();
     let needed = needed.into_iter().filter(|(number, _)| !newest.retired.contains(number));
@@ -66,10 +67,27 @@ pub(super) fn find(disk: &dyn Disk) -> Result<Option<FoundKeys>, OpenError> {
     report.torn_bytes = newest.used.saturating_sub(newest.end);
     let is_left = |name: &PathBuf| {
         let number = segment_number(name).or_else(|| catalog_number(name));
-        number.is_none_or(|number| !index.segments.contains_key(&number))
+        number.map_or(name != Path::new(WATERMARK), |number| !index.segments.contains_key(&number))
     };
     let left = names.into_iter().filter(is_left).map(|name| directory().join(name)).collect();
     Ok(Some(FoundKeys { index, newest, left, report }))
+}
+
+/// Refuses a store that ends before a position that was durable.
+fn check_watermark(disk: &dyn Disk, newest: Option<&Tail>) -> Result<(), OpenError> {
+    let Some(Watermark { store, end }) = Watermark::read(disk) else { return Ok(()) };
+    match newest {
+        Some(tail) if tail.header.store != store || tail.header.number > end.segment => Ok(()),
+        Some(tail) if tail.header.number == end.segment => {
+            let reason = format!("its end is lost: records up to {} had been made durable", end.offset);
+            if tail.end < u64::from(end.offset) {
+                Err(corrupt(end.segment, tail.end, reason))
+            } else {
+                Ok(())
+            }
+        }
+        Some(_) | None => Err(corrupt(end.segment, 0, "the segment is missing")),
+    }
 }
 
 /// Takes up a full segment, from its index file if there is a good one.

@@ -17,6 +17,7 @@ use crate::storage::keys::record::{Deed, KeyRecord, RecordPlace};
 use crate::storage::keys::segment::{directory, segment_path};
 use crate::storage::keys::submission::{Answer, Submission, Work};
 use crate::storage::keys::view::View;
+use crate::storage::keys::watermark::Flush;
 use crate::storage::log::{LogFailure, WriteFault};
 use crate::storage::worker::Worker;
 
@@ -248,8 +249,12 @@ impl SharedKeys {
             queue.marking = false;
             !queue.committing && !queue.ended
         };
+        if !is_idle {
+            return;
+        }
         let mut appender = self.appender.lock();
-        if is_idle && let Err(error) = appender.mark().and_then(|_| appender.flush()) {
+        appender.write_watermark(Flush::Eventually);
+        if let Err(error) = appender.mark().and_then(|_| appender.flush()) {
             self.fail(&appender, error);
         }
     }
@@ -260,6 +265,7 @@ impl SharedKeys {
             return Err(WriteFault::Failed);
         }
         let mut appender = self.appender.lock();
+        appender.write_watermark(Flush::Now);
         let closed = appender.mark().and_then(|_| appender.sync(&self.view));
         closed.map_err(|error| {
             self.fail(&appender, error);

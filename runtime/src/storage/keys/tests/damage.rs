@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use synod_protocols::prng::Prng;
 
 use super::*;
+use crate::storage::read_page;
 
 fn path(name: &str) -> PathBuf {
     Path::new("keys").join(name)
@@ -86,6 +87,42 @@ fn a_segment_that_is_missing_or_cut_is_named() {
     );
     disk.remove(&path("00000003.segment")).unwrap();
     assert_eq!(refusal(&disk), "keys/00000003.segment: corrupt at byte 0: the segment is missing");
+}
+
+#[test]
+fn a_newest_segment_that_loses_its_end_later_is_named() {
+    let newest = path("00000001.segment");
+    let stopped = |is_closed: bool| {
+        let process = open(&SimDisk::default());
+        process.write(vec![put(M, "a", "1")]).unwrap();
+        let first = process.keys.disk_bytes();
+        process.write(vec![put(M, "a", "2")]).unwrap();
+        if is_closed {
+            process.close().unwrap();
+        }
+        (if is_closed { process.disk.crash(1) } else { process.disk.restart() }, first)
+    };
+    for is_closed in [true, false] {
+        let (disk, first) = stopped(is_closed);
+        assert_eq!(open(&disk).text(M, "a"), "2");
+        let disk = disk.restart();
+        disk.open(&newest, false).unwrap().set_length(first).unwrap();
+        let error = refusal(&disk);
+        assert!(
+            error.starts_with(&format!("keys/00000001.segment: corrupt at byte {first}: its end is lost")),
+            "{error}"
+        );
+
+        let (disk, first) = stopped(is_closed);
+        disk.open(&newest, false).unwrap().write_at(first, &[0; 200]).unwrap();
+        assert!(refusal(&disk).contains("its end is lost"));
+        disk.remove(&newest).unwrap();
+        assert_eq!(refusal(&disk), "keys/00000001.segment: corrupt at byte 0: the segment is missing");
+    }
+
+    let (disk, _) = stopped(true);
+    assert!(disk.flip(&path("watermark"), 13, 1));
+    assert_eq!(open(&disk).text(M, "a"), "2", "a damaged watermark is ignored");
 }
 
 #[test]
@@ -186,6 +223,8 @@ fn no_damage_is_taken_for_data() {
             }
         };
         replaced += usize::from(process.report.replaced.is_some());
+        let has_watermark = read_page(&disk, &path("watermark"), 16).unwrap().is_some();
+        assert!(process.keys.len(M) == 100 || !has_watermark, "seed {seed}: keys are gone without a word");
         process.writer.run();
         for key in process.keys.scan(M, b"", None, usize::MAX) {
             match process.read(M, &key) {
