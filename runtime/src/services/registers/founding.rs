@@ -4,7 +4,6 @@
 
 use std::time::Duration;
 
-use synod_protocols::NodeId;
 use synod_protocols::raft::Restoration;
 use tokio::time::sleep;
 
@@ -16,8 +15,6 @@ const FOUNDED: &str = "synod/names/founded/registers/";
 const PAUSE: Duration = Duration::from_millis(500);
 /// The register that is read to see whether a store answers.
 pub(super) const PROBE_KEY: &str = "synod-probe";
-/// Takes the place of a founder that lost its disk. It never answers, so the store waits for the members of a later epoch.
-pub(super) const LOST_FOUNDER: NodeId = NodeId(u64::MAX);
 
 /// The row of one store.
 #[derive(Clone)]

@@ -18,7 +18,7 @@ use crate::node::Machine;
 use crate::services::registers::door::{AskStore, RegisterApi, Told};
 use crate::services::registers::error::{RegisterCause, RegisterError};
 use crate::services::registers::key::checked;
-use crate::services::registers::status::StoreStatus;
+use crate::services::registers::status::{LOST_FOUNDER, StoreStatus};
 
 /// Maximum size of a value in bytes.
 const VALUE_LIMIT: usize = 1 << 20;
@@ -163,7 +163,8 @@ impl Registers {
     /// [`RegisterError`].
     pub async fn status(&self) -> Result<StoreStatus, RegisterError> {
         let status = self.stand().await?;
-        let mut members: Vec<String> = status.members.nodes().map(|node| self.name_of(node)).collect();
+        let nodes = status.members.nodes().filter(|node| *node != LOST_FOUNDER);
+        let mut members: Vec<String> = nodes.map(|node| self.name_of(node)).collect();
         members.sort_unstable();
         Ok(StoreStatus {
             members,

@@ -14,8 +14,9 @@ use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
 use crate::services::registers::door::{Door, RegisterApi, door_of};
-use crate::services::registers::founding::{FoundingRow, LOST_FOUNDER};
+use crate::services::registers::founding::FoundingRow;
 use crate::services::registers::handle::Registers;
+use crate::services::registers::status::LOST_FOUNDER;
 use crate::services::registers::stores::Stores;
 use crate::services::replicated::Replicas;
 

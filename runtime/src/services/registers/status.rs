@@ -1,6 +1,10 @@
 //! How a store of registers stands, in words of its users.
 
+use synod_protocols::NodeId;
 use synod_protocols::paxos::registers::Standing;
+
+/// Takes the place of a founder that lost its disk. It never answers, so the store waits for the members of a later epoch.
+pub(super) const LOST_FOUNDER: NodeId = NodeId(u64::MAX);
 
 /// How a store stands, as far as one node knows.
 #[derive(Clone, Debug, PartialEq, Eq)]

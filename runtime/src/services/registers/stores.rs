@@ -12,8 +12,9 @@ use tokio::time::timeout;
 
 use crate::cluster::{Greetings, Links};
 use crate::node::{Node, Problem, Service};
-use crate::services::registers::founding::{LOST_FOUNDER, PROBE_KEY};
+use crate::services::registers::founding::PROBE_KEY;
 use crate::services::registers::handle::Registers;
+use crate::services::registers::status::LOST_FOUNDER;
 use crate::telemetry::GaugeFamily;
 
 /// How long the read may take that shows whether a store answers.
