@@ -88,7 +88,7 @@ impl Courier for Post {
     }
 
     fn holds_back(&self, from: NodeId, machine: MachineId) -> bool {
-        self.greetings.may_hold_back(machine) && {
+        self.greetings.may_hold_back(from, machine) && {
             let linked = self.links.member_peers();
             let sender = linked.iter().find(|peer| node_id(&peer.name) == from);
             sender.is_none_or(|sender| self.greetings.with(|admission| admission.holds_back(sender, &linked)))

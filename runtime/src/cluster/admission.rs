@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
-use synod_protocols::LogIndex;
+use synod_protocols::{LogIndex, NodeId};
 use synod_transport::{Peer, PeerName};
 
 use super::capability::Capability;
@@ -49,8 +49,8 @@ pub(crate) struct Admission {
     pub(crate) members: BTreeSet<PeerName>,
     pub(crate) is_only_voter: bool,
     pub(crate) has_leader: bool,
-    /// Whether a cluster that exists has other voters than this node.
-    pub(crate) is_outsider: bool,
+    /// The voters and witnesses of the first map, once a member has named them.
+    pub(crate) core: Option<BTreeSet<NodeId>>,
     /// The latest greeting of each member that was admitted, with its incarnation. Earlier versions send none.
     greetings: BTreeMap<PeerName, (u64, Greeting)>,
     eviction: Option<Eviction>,
@@ -68,7 +68,7 @@ impl Admission {
             members: BTreeSet::new(),
             is_only_voter: false,
             has_leader: false,
-            is_outsider: false,
+            core: None,
             greetings: BTreeMap::new(),
             eviction: None,
         }
@@ -189,6 +189,11 @@ impl Admission {
     /// Whether this node is an empty founder that other empty founders could elect, or the other way round.
     pub(crate) fn may_hold_back(&self) -> bool {
         !self.origin.has_entries && self.founders.as_ref().is_some_and(|others| !others.is_empty())
+    }
+
+    /// Whether this node or `sender` is known to have no vote in the first map. Its replica of that map stays empty for good.
+    pub(crate) fn involves_outsider(&self, sender: NodeId) -> bool {
+        self.core.as_ref().is_some_and(|core| !core.contains(&node_id(&self.name)) || !core.contains(&sender))
     }
 
     /// Whether this node ignores the messages that `sender` has for its replicas. Two empty founders would found a cluster with them.

@@ -133,6 +133,17 @@ fn two_nodes_link_take_an_identity_or_stop_as_their_pasts_say() {
 }
 
 #[test]
+fn only_two_voters_of_the_first_map_hold_back_the_messages_of_other_replicas() {
+    let mut a = empty("a", "a b c");
+    let [b, e] = ["b", "e"].map(|it| node_id(&name(it)));
+    assert!(!a.involves_outsider(e), "nothing is known yet");
+    a.core = Some(names("a b c").iter().map(node_id).collect());
+    assert!(!a.involves_outsider(b) && a.involves_outsider(e));
+    a.core = Some(names("b c d").iter().map(node_id).collect());
+    assert!(a.involves_outsider(b));
+}
+
+#[test]
 fn empty_founders_talk_only_while_all_are_linked_and_know_of_no_cluster() {
     let [mut a, mut b, mut c] = ["a", "b", "c"].map(|own| empty(own, "a b c"));
     let (to_b, to_c) = (peer(&b), peer(&c));

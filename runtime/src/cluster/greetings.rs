@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
-use synod_protocols::Timestamp;
+use synod_protocols::{NodeId, Timestamp};
 use synod_transport::{Peer, PeerName, Role};
 use tokio::sync::watch;
 
@@ -62,11 +62,11 @@ impl Greetings {
         self.changed.subscribe()
     }
 
-    /// Whether [`Admission::holds_back`] has to be asked about the messages of this machine. A founder that was removed stays empty for good, and
+    /// Whether [`Admission::holds_back`] has to be asked about the messages of this machine. A node without a vote stays empty for good, and
     /// its other replicas have to work.
-    pub(crate) fn may_hold_back(&self, machine: MachineId) -> bool {
+    pub(crate) fn may_hold_back(&self, sender: NodeId, machine: MachineId) -> bool {
         self.may_hold_back.load(Ordering::Acquire)
-            && (self.first_map.get() == Some(&machine) || !self.admission.lock().is_outsider)
+            && (self.first_map.get() == Some(&machine) || !self.admission.lock().involves_outsider(sender))
     }
 
     /// This node's greeting, encoded.

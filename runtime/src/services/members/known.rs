@@ -140,22 +140,18 @@ impl Known {
     /// Another node told who holds the first map.
     pub(super) fn set_core(&self, core: Core, leader: Option<String>) {
         let is_only_voter = core.is_only(self.system.name());
-        let is_outsider =
-            !core.voters.iter().chain(&core.witnesses).any(|it| it == self.system.name().as_str());
-        self.system
-            .core
-            .greetings
-            .with(|it| (it.is_only_voter, it.is_outsider) = (is_only_voter, is_outsider));
+        let ids = |names: &[String]| -> BTreeSet<NodeId> {
+            names.iter().filter_map(|name| PeerName::new(name)).map(|name| node_id(&name)).collect()
+        };
+        let voters = ids(&core.voters);
+        let all = Some(&voters | &ids(&core.witnesses));
+        self.system.core.greetings.with(|it| (it.is_only_voter, it.core) = (is_only_voter, all));
         let mut state = self.state.lock();
         let is_news = state.core != core;
         (state.core, state.leader) = (core, leader);
-        if is_news {
-            let voters = state.core.voters.iter().filter_map(|name| PeerName::new(name));
-            let voters: BTreeSet<NodeId> = voters.map(|name| node_id(&name)).collect();
-            drop(state);
-            if !voters.is_empty() {
-                self.map.meet(&voters);
-            }
+        drop(state);
+        if is_news && !voters.is_empty() {
+            self.map.meet(&voters);
         }
     }
 
