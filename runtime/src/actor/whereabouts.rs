@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use synod_protocols::NodeId;
-use synod_transport::{Address, Peer, PeerName, Role, check_endpoint};
+use synod_transport::{Peer, PeerName, Role, check_endpoint};
 use tokio::time::sleep;
 
 use super::core::Core;
@@ -53,7 +53,7 @@ async fn search(core: &Weak<Core>, node: NodeId) {
             found.filter(|(name, endpoint)| node_id(name) == node && check_endpoint(endpoint).is_ok());
         if let Some((name, endpoint)) = found.next() {
             tracing::info!(node = %core.name(), peer = %name, endpoint, "learned of a member from the others");
-            core.links.connect(Address { endpoint, name: Some(name) });
+            core.links.learn(&name, &endpoint);
             return;
         }
         drop(core);

@@ -2,7 +2,7 @@
 //!
 //! A table, told by the switchboard what comes and goes; it reads no frames.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -12,6 +12,7 @@ use synod_transport::{Address, CloseReason, Peer, PeerName, Refusal, Role, Trans
 use tokio::sync::Notify;
 
 use super::courier::{Inbox, Spoken};
+use super::dial_targets::DialTargets;
 use super::graves::Graves;
 use super::quarantine::Quarantine;
 use super::session::Session;
@@ -53,13 +54,7 @@ struct State {
     graves: Graves,
     /// The clients that have left, first those that left first.
     left: VecDeque<PeerName>,
-    /// The names that are dialled, each at its address, and the addresses of which the name is not known.
-    dialled: BTreeMap<PeerName, String>,
-    seeds: BTreeSet<String>,
-    /// The seeds that lead only to this node at present.
-    own: BTreeSet<String>,
-    /// Why somebody who was dialled was not reached last.
-    obstacle: Option<Refusal>,
+    targets: DialTargets,
 }
 
 /// How many clients that have left are remembered. Members are few, and those of a cluster.
@@ -103,15 +98,31 @@ impl Links {
             Some(name) => {
                 let mut state = self.state.write();
                 state.nodes.insert(node_id(name), name.clone());
-                state.dialled.insert(name.clone(), address.endpoint.clone());
+                state.targets.named.insert(name.clone(), address.endpoint.clone());
+                state.targets.learned.remove(name);
             }
             None => {
-                self.state.write().seeds.insert(address.endpoint.clone());
+                self.state.write().targets.seeds.insert(address.endpoint.clone());
             }
         }
         if let Some(transport) = self.transport.get() {
             transport.connect(address);
         }
+    }
+
+    /// Dials a peer at an address that another node reported. It replaces an earlier report while there is no link, but no configured address.
+    pub(crate) fn learn(&self, name: &PeerName, endpoint: &str) {
+        let state = self.state.read();
+        let is_linked = state.sessions.get(name).is_some_and(|session| session.carrier().is_some());
+        let stays =
+            |present: &String| present == endpoint || is_linked || !state.targets.learned.contains(name);
+        if endpoint.is_empty() || state.targets.named.get(name).is_some_and(stays) {
+            return;
+        }
+        drop(state);
+        self.forget(name);
+        self.connect(Address { endpoint: endpoint.to_owned(), name: Some(name.clone()) });
+        self.state.write().targets.learned.insert(name.clone());
     }
 
     /// The way to one incarnation of a peer, for an interface to which `quarantine` means this.
@@ -133,8 +144,8 @@ impl Links {
             return Way::Departed;
         }
         let awaited = latest.is_some()
-            || state.seeds.len() > state.own.len()
-            || state.dialled.contains_key(name)
+            || state.targets.foreign_seeds() > 0
+            || state.targets.named.contains_key(name)
             || self.view.incarnation_of(name).is_some();
         if awaited { Way::Expected } else { Way::Nowhere }
     }
@@ -150,18 +161,18 @@ impl Links {
         let name = state.nodes.get(&node)?.clone();
         let session = state.sessions.get(&name);
         let met = || Some(session?.link().remote_address()?.to_string());
-        let endpoint = state.dialled.get(&name).cloned().or_else(met);
+        let endpoint = state.targets.named.get(&name).cloned().or_else(met);
         Some((name, endpoint, session.is_some_and(|session| session.carrier().is_some())))
     }
 
     /// Whether this node keeps a link to a peer by an address of its own.
     pub(crate) fn is_dialled(&self, name: &PeerName) -> bool {
-        self.state.read().dialled.contains_key(name)
+        self.state.read().targets.named.contains_key(name)
     }
 
     /// Dials a peer no longer by the address that it has here.
     pub(crate) fn forget(&self, name: &PeerName) {
-        let endpoint = self.state.write().dialled.remove(name);
+        let endpoint = self.state.write().targets.named.remove(name);
         if let (Some(endpoint), Some(transport)) = (endpoint, self.transport.get()) {
             transport.forget(&Address { endpoint, name: Some(name.clone()) });
         }
@@ -170,42 +181,31 @@ impl Links {
     /// How many peers are dialled.
     pub(crate) fn dialled(&self) -> usize {
         let state = self.state.read();
-        state.dialled.len() + state.seeds.len() - state.own.len()
+        state.targets.named.len() + state.targets.foreign_seeds()
     }
 
     /// Notes why there is no link. Gives whether this node dials the peer.
     pub(crate) fn note_obstacle(&self, refusal: &Refusal) -> bool {
-        let mut state = self.state.write();
-        let is_seed = refusal.expected.is_none() && state.seeds.contains(&refusal.endpoint);
-        if is_seed && refusal.error == TransportError::Myself {
-            state.own.insert(refusal.endpoint.clone());
-            drop(state);
+        let is_dialled = self.state.write().targets.note(refusal);
+        if is_dialled && refusal.expected.is_none() && refusal.error == TransportError::Myself {
             self.changed.notify_waiters();
-            return true;
-        }
-        if is_seed {
-            state.own.remove(&refusal.endpoint);
-        }
-        let is_dialled = is_seed || refusal.expected.is_some();
-        if is_dialled {
-            state.obstacle = Some(refusal.clone());
         }
         is_dialled
     }
 
     /// An address that is dialled leads to a peer.
     pub(crate) fn is_reached(&self, endpoint: &str) {
-        self.state.write().own.remove(endpoint);
+        self.state.write().targets.own.remove(endpoint);
     }
 
     /// Why one of those whom this node dials cannot be reached, as far as known.
     pub(crate) fn obstacle(&self) -> Option<Refusal> {
         let state = self.state.read();
         let stands = |refusal: &&Refusal| match &refusal.expected {
-            Some(name) => state.dialled.contains_key(name) && !state.sessions.contains_key(name),
-            None => state.seeds.contains(&refusal.endpoint),
+            Some(name) => state.targets.named.contains_key(name) && !state.sessions.contains_key(name),
+            None => state.targets.seeds.contains(&refusal.endpoint),
         };
-        state.obstacle.as_ref().filter(stands).cloned()
+        state.targets.obstacle.as_ref().filter(stands).cloned()
     }
 
     /// Whether this incarnation of a peer stayed away for too long and has not been back.
@@ -264,7 +264,7 @@ impl Links {
         let state = self.state.read();
         let members = state.sessions.values().filter(|session| session.peer().role == Role::Member);
         let linked = members.map(|link| (link.peer().name.clone(), link.carrier().is_some()));
-        state.dialled.keys().map(|name| (name.clone(), false)).chain(linked).collect()
+        state.targets.named.keys().map(|name| (name.clone(), false)).chain(linked).collect()
     }
 
     /// All links, by name.
@@ -295,7 +295,7 @@ impl Links {
             }
             state.sessions.insert(peer.name, session.clone());
             // Whoever is not reached still says so again.
-            state.obstacle = None;
+            state.targets.obstacle = None;
         }
         self.carried(session);
     }
@@ -427,6 +427,18 @@ mod tests {
 
     async fn run(test: impl Future<Output = ()>) {
         tokio::task::LocalSet::new().run_until(test).await;
+    }
+
+    #[test]
+    fn a_reported_address_replaces_a_reported_one_but_no_configured_one() {
+        let links = Links::default();
+        links.connect(Address { endpoint: "b:1".into(), name: Some(name("b")) });
+        for (peer, reported, dialled) in
+            [("b", "b:2", "b:1"), ("c", "c:1", "c:1"), ("c", "c:2", "c:2"), ("c", "", "c:2")]
+        {
+            links.learn(&name(peer), reported);
+            assert_eq!(links.state.read().targets.named[&name(peer)], dialled, "after {reported:?}");
+        }
     }
 
     #[test]

@@ -8,6 +8,7 @@ mod arrivals;
 mod cancelled;
 mod capability;
 mod courier;
+mod dial_targets;
 mod flow;
 mod framed;
 mod graves;

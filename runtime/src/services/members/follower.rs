@@ -1,12 +1,11 @@
 //! Follows the views: from this node's replica of the first map where it holds the data, and from other nodes elsewhere.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use synod_protocols::prng::Prng;
-use synod_transport::{Address, PeerName};
+use synod_transport::PeerName;
 use tokio::time::{sleep, timeout};
 
 use crate::address::node_id;
@@ -23,8 +22,8 @@ const AGAIN: Duration = Duration::from_millis(500);
 /// How long to wait when nobody could be asked.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// Follows the views until the node ends. `learned` are the addresses that the node dials without being configured to.
-pub(super) async fn follow(known: Arc<Known>, mut learned: BTreeMap<PeerName, String>) {
+/// Follows the views until the node ends.
+pub(super) async fn follow(known: Arc<Known>) {
     let mut chance = Prng::fork(known.system.env().seed, node_id(known.system.name()).0);
     loop {
         // Before the look, so that no change falls between the two.
@@ -46,7 +45,7 @@ pub(super) async fn follow(known: Arc<Known>, mut learned: BTreeMap<PeerName, St
         let found = view.is_some();
         if let Some(view) = view {
             known.learn(view);
-            connect(&known, &mut learned);
+            connect(&known);
         }
         match changes {
             Some(mut changes) if told => drop(timeout(LOOK, changes.next()).await),
@@ -83,25 +82,14 @@ async fn ask_around(known: &Known, chance: &mut Prng) -> Option<View> {
 }
 
 /// Keeps links to all members, and to none that was removed and has gone. An address that was configured stays.
-fn connect(known: &Known, learned: &mut BTreeMap<PeerName, String>) {
+fn connect(known: &Known) {
     let (view, system) = (known.view(), &known.system);
     let (links, linked) = (&system.core.links, system.members());
     for (name, member) in view.members.iter().filter(|(name, _)| *name != system.name()) {
-        let is_dialled = links.is_dialled(name);
-        if member.state == MemberState::Removed {
-            if is_dialled && !linked.contains(name) {
-                links.forget(name);
-                learned.remove(name);
-            }
-            continue;
+        if member.state != MemberState::Removed {
+            links.learn(name, &member.endpoint);
+        } else if !linked.contains(name) {
+            links.forget(name);
         }
-        let has_moved =
-            !linked.contains(name) && learned.get(name).is_some_and(|before| *before != member.endpoint);
-        if member.endpoint.is_empty() || is_dialled && !has_moved {
-            continue;
-        }
-        links.forget(name);
-        system.connect(Address { endpoint: member.endpoint.clone(), name: Some(name.clone()) });
-        learned.insert(name.clone(), member.endpoint.clone());
     }
 }

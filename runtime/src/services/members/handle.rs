@@ -1,11 +1,9 @@
 //! [`Cluster`]: the members of a cluster as one node sees them.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, ready};
-use synod_transport::PeerName;
 use tokio::sync::watch;
 
 use crate::actor::ActorSystem;
@@ -56,7 +54,7 @@ impl Cluster {
     /// [`ServiceError`]; the node is no member then.
     pub async fn start(node: &Node, map: Kv) -> Result<Self, ServiceError> {
         prepare_for(node.system(), &map).await;
-        Self::begin(node, map, Founders::default(), Profile::default(), BTreeMap::new()).await
+        Self::begin(node, map, Founders::default(), Profile::default()).await
     }
 
     pub(super) async fn begin(
@@ -64,7 +62,6 @@ impl Cluster {
         map: Kv,
         founders: Founders,
         profile: Profile,
-        dialled: BTreeMap<PeerName, String>,
     ) -> Result<Self, ServiceError> {
         let system = node.system();
         if system.core.post_office.get().is_some() {
@@ -84,7 +81,7 @@ impl Cluster {
         run(Box::pin(agree(known.clone())));
         run(Box::pin(await_entries(known.clone())));
         run(Box::pin(remind(known.clone())));
-        run(Box::pin(follow(known.clone(), dialled)));
+        run(Box::pin(follow(known.clone())));
         run(Box::pin(announce(known.clone(), profile)));
         run(Box::pin(look_after(known.clone())));
         run(Box::pin(chronicle(known.clone())));

@@ -1,9 +1,9 @@
 //! How a node finds its cluster: by the founders it was told of, by what it remembers, or by asking the members it reaches.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
-use synod_transport::{Address, PeerName};
+use synod_transport::PeerName;
 use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
@@ -83,13 +83,12 @@ impl Cluster {
         let memory = recall(node).await;
         prepare(node.system(), &founders, memory.as_ref());
         let joins = founders.voters.is_empty() || has_lost_its_cluster(node, &founders).await?;
-        let mut dialled = BTreeMap::new();
         let (founders, others) = if joins {
             let memory = match memory {
                 Some(memory) => memory,
                 None => ask(node).await,
             };
-            dialled = memory.connect(node);
+            memory.connect(node);
             (memory.others_than(node.name())?, memory.everybody())
         } else {
             (founders, others)
@@ -104,7 +103,7 @@ impl Cluster {
             Kv::new(node.replicated_by(KV, &group, Map::default()).await?, limits)
         };
         check_first_map(node, &map).await?;
-        Self::begin(node, map, founders, profile, dialled).await
+        Self::begin(node, map, founders, profile).await
     }
 }
 
@@ -170,19 +169,13 @@ impl Memory {
         without(&self.founders).or_else(|| without(&self.core)).ok_or_else(nobody)
     }
 
-    /// Keeps links to those it tells of and this node does not dial. Gives their addresses, which later views may replace.
-    fn connect(&self, node: &Node) -> BTreeMap<PeerName, String> {
-        let mut dialled = BTreeMap::new();
+    /// Keeps links to those it tells of.
+    fn connect(&self, node: &Node) {
         for (name, endpoint) in &self.endpoints {
-            let name = PeerName::new(name).filter(|name| name != node.name() && !endpoint.is_empty());
-            if let Some(name) = name
-                && !node.system().core.links.is_dialled(&name)
-            {
-                node.system().connect(Address { endpoint: endpoint.clone(), name: Some(name.clone()) });
-                dialled.insert(name, endpoint.clone());
+            if let Some(name) = PeerName::new(name).filter(|name| name != node.name()) {
+                node.system().core.links.learn(&name, endpoint);
             }
         }
-        dialled
     }
 
     fn everybody(&self) -> Vec<PeerName> {
