@@ -89,6 +89,7 @@ pub mod error;
 mod inbound;
 pub mod node;
 pub mod prelude;
+mod retry;
 pub mod scope;
 pub mod services;
 #[cfg(feature = "sim")]

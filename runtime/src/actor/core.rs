@@ -5,7 +5,7 @@
 use std::any::Any;
 use std::future::Future;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
@@ -50,6 +50,8 @@ pub(crate) struct Core {
     pub(crate) counters: Counters,
     /// Where the next actor without a name goes.
     pub(crate) turn: AtomicUsize,
+    /// The seed of the next backoff.
+    pub(crate) jitter_seed: AtomicU64,
     /// Who takes messages to entities, once this node knows where they are.
     pub(crate) post_office: PostOffice,
     /// The same for transient entities.
@@ -137,6 +139,7 @@ impl Core {
             me,
             greetings: Arc::new(Greetings::new(Admission::new(settings.name.clone(), origin))),
             present: Present::new(settings.incarnation.0),
+            jitter_seed: AtomicU64::new(settings.env.seed),
             settings,
             registry: Registry::default(),
             catalogue: Catalogue::default(),

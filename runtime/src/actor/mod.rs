@@ -71,6 +71,7 @@ pub(crate) use registry::Watcher;
 pub(crate) use watch::{enter_watch, leave_watch};
 
 pub use crate::inbound::SystemError;
+pub use crate::retry::Backoff;
 pub use ask::Ask;
 pub use bond::BondError;
 pub use dispatch::Entry;
@@ -83,7 +84,7 @@ pub use named::{NamedAsk, NamedRef};
 pub use policy::{Callers, Policy};
 pub use reference::ActorRef;
 pub use remote_message::{RemoteMessage, RemoteValue};
-pub use restarts::{Backoff, Beyond, Restarts, When};
+pub use restarts::{Beyond, Restarts, When};
 pub use settings::{Limits, Settings};
 pub use spawn::{SpawnError, Spawned};
 pub use system::ActorSystem;

@@ -19,9 +19,10 @@ use super::reference::ActorRef;
 use super::remote_message::RemoteMessage;
 use super::system::ActorSystem;
 use crate::error::{AskError, Cause};
+use crate::retry::Backoff;
 
-/// The first pause after an attempt that failed; each further one is twice as long, up to the longest.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+/// The pauses between attempts.
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1)).jitter(0);
 
 /// An actor by its name, wherever in the cluster one answers to it. Clones share what was found.
 pub struct NamedRef<I> {
@@ -137,7 +138,8 @@ where
     async fn run(self) -> Result<M::Result, AskError> {
         let Self { to, message, deadline, is_repeatable } = self;
         let limit = deadline.unwrap_or(to.system.core.settings.limits.ask_timeout);
-        let (until, mut pause, mut outcome) = (Instant::now() + limit, PAUSES.0, Outcome::NotExecuted);
+        let (until, mut pauses, mut outcome) =
+            (Instant::now() + limit, to.system.pauses(BACKOFF), Outcome::NotExecuted);
         loop {
             let failure = match to.attempt(message.clone(), until, is_repeatable).await {
                 Ok(answer) => return Ok(answer),
@@ -146,12 +148,12 @@ where
             if failure.outcome == Outcome::Unknown {
                 outcome = Outcome::Unknown;
             }
+            let pause = pauses.take();
             let may_repeat = is_repeatable || outcome == Outcome::NotExecuted;
             if !(may_repeat && failure.cause.is_passing()) || Instant::now() + pause >= until {
                 return Err(AskError { outcome, ..failure });
             }
             sleep(pause).await;
-            pause = PAUSES.1.min(pause * 2);
         }
     }
 }

@@ -9,6 +9,8 @@ use std::time::Duration;
 use synod_protocols::Timestamp;
 use synod_protocols::prng::Prng;
 
+use crate::retry::Backoff;
+
 /// When an actor is started again: for which ends, after what wait, and at most `most` times in any span of `within`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Restarts {
@@ -42,19 +44,6 @@ pub enum Beyond {
     Escalate,
     /// It goes on; watching the child tells it.
     GoOn,
-}
-
-/// How long an actor stays down before it is started again: twice as long each time, in bounds, less a part that is drawn.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Backoff {
-    /// The first wait; without one it is started again at once.
-    pub first: Duration,
-    /// The longest wait.
-    pub most: Duration,
-    /// How much of each wait is drawn, in hundredths, so that actors that fell together do not rise together.
-    pub jitter: u8,
-    /// After so long without an end the next wait is the first again.
-    pub calm: Duration,
 }
 
 impl Restarts {
@@ -97,37 +86,6 @@ impl Restarts {
     /// Whether an actor under this policy that may not be started again takes its parent along.
     pub(crate) const fn escalates(&self) -> bool {
         matches!((self.when, self.beyond), (When::Panicked | When::Ended, Beyond::Escalate))
-    }
-}
-
-impl Backoff {
-    /// At once.
-    pub const NONE: Self =
-        Self { first: Duration::ZERO, most: Duration::ZERO, jitter: 0, calm: Duration::ZERO };
-
-    /// From `first` to `most`, a fifth of it drawn; after `most` without an end it begins from `first`.
-    #[must_use]
-    pub const fn between(first: Duration, most: Duration) -> Self {
-        Self { first, most, jitter: 20, calm: most }
-    }
-
-    /// With so many hundredths of each wait drawn; a hundred at most.
-    #[must_use]
-    pub const fn jitter(self, hundredths: u8) -> Self {
-        Self { jitter: if hundredths > 100 { 100 } else { hundredths }, ..self }
-    }
-
-    /// Beginning from the first wait after so long without an end.
-    #[must_use]
-    pub const fn calm(self, calm: Duration) -> Self {
-        Self { calm, ..self }
-    }
-
-    /// The wait after `before` others in a row.
-    fn wait(&self, before: u32, chance: &mut Prng) -> Duration {
-        let whole = self.first.saturating_mul(1 << before.min(30)).min(self.most.max(self.first));
-        let drawn = whole.mul_f64(f64::from(self.jitter.min(100)) / 100.0);
-        if whole.is_zero() { whole } else { chance.duration(whole.saturating_sub(drawn), whole) }
     }
 }
 
@@ -219,17 +177,5 @@ mod tests {
             history.started(at(now));
         }
         assert_eq!(waits, [1, 2, 4, 8, 16, 30, 30, 1, 2]);
-    }
-
-    #[test]
-    fn the_drawn_part_is_within_its_bounds_and_differs() {
-        let backoff = Backoff::between(seconds(10), seconds(10)).jitter(40);
-        let mut chance = Prng::new(7);
-        let waits: Vec<Duration> = (0..1_000).map(|_| backoff.wait(0, &mut chance)).collect();
-        assert!(waits.iter().all(|wait| (seconds(6)..=seconds(10)).contains(wait)));
-        assert!(waits.iter().any(|wait| *wait < Duration::from_millis(6_200)));
-        assert!(waits.iter().any(|wait| *wait > Duration::from_millis(9_800)));
-        let longest = Backoff::between(seconds(1), Duration::MAX).jitter(100);
-        assert!(longest.wait(u32::MAX, &mut chance) <= seconds(1 << 30));
     }
 }

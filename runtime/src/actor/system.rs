@@ -25,6 +25,7 @@ use super::terminated::Reason;
 use crate::cluster::Courier;
 use crate::env::Env;
 use crate::error::AskError;
+use crate::retry::{Backoff, Pauses};
 use crate::telemetry::Metrics;
 
 /// How often a node that goes down looks whether all has left.
@@ -57,6 +58,11 @@ impl ActorSystem {
     #[must_use]
     pub fn incarnation(&self) -> u64 {
         self.core.incarnation()
+    }
+
+    /// The pauses of one loop, with jitter of its own.
+    pub(crate) fn pauses(&self, backoff: Backoff) -> Pauses {
+        backoff.pauses(self.core.jitter_seed.fetch_add(1, Ordering::Relaxed))
     }
 
     /// Clock, spawner, seed, network and disk.

@@ -16,10 +16,11 @@ use super::lookup_words::{NODE, Question, Seen, Told};
 use super::route::request;
 use crate::address::node_id;
 use crate::cluster::Session;
+use crate::retry::{Backoff, Pauses};
 use crate::wire::{Head, decode, encode_body};
 
 /// The first and the longest wait between two rounds of questions.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(50), Duration::from_secs(5));
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(50), Duration::from_secs(5)).jitter(0);
 /// How many rounds a search has. The next message to the node begins another one.
 const ROUNDS: u32 = 10;
 
@@ -28,17 +29,16 @@ pub(crate) fn seek(core: &Core, node: NodeId) {
     if core.links.name_of(node).is_some() || !core.links.sought.begin(node) {
         return;
     }
-    let me = core.me();
+    let (me, pauses) = (core.me(), BACKOFF.pauses(core.settings.env.seed ^ node.0));
     core.run(0, async move {
-        search(&me, node).await;
+        search(&me, node, pauses).await;
         if let Some(core) = me.upgrade() {
             core.links.sought.end(node);
         }
     });
 }
 
-async fn search(core: &Weak<Core>, node: NodeId) {
-    let mut pause = PAUSES.0;
+async fn search(core: &Weak<Core>, node: NodeId, mut pauses: Pauses) {
     for _ in 0..ROUNDS {
         let Some(core) = core.upgrade() else { return };
         if core.links.name_of(node).is_some() {
@@ -57,8 +57,7 @@ async fn search(core: &Weak<Core>, node: NodeId) {
             return;
         }
         drop(core);
-        sleep(pause).await;
-        pause = (pause * 2).min(PAUSES.1);
+        sleep(pauses.take()).await;
     }
 }
 

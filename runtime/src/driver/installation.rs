@@ -13,12 +13,11 @@ use tokio::time::{Instant, sleep};
 
 use crate::address::MachineId;
 use crate::driver::thaw::{Thaw, ThawFault, Thawed};
+use crate::retry::Backoff;
 use crate::storage::{SnapshotFault, Snapshots};
 
-/// How long to wait after the first failure; twice as long after each further one, ...
-const PAUSE: Duration = Duration::from_millis(100);
-/// ... but no longer than this.
-const PAUSE_MAX: Duration = Duration::from_secs(10);
+/// The pauses between attempts.
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(100), Duration::from_secs(10)).jitter(0);
 
 /// How long a machine that is about to begin waits for its own snapshot: others may wait for it in turn, and whoever runs the node has to know.
 const BEGINNING: Duration = Duration::from_secs(60);
@@ -40,7 +39,7 @@ impl Installation {
     /// Ends with the state, or with a fault that does not pass.
     pub(crate) async fn carry_out(self) -> Result<(SnapshotMeta, Thawed), ThawFault> {
         let Self { snapshots, machine, received, mut thaw } = self;
-        let (mut pause, began, is_own) = (PAUSE, Instant::now(), received.is_none());
+        let (mut pauses, began, is_own) = (BACKOFF.pauses(machine.0), Instant::now(), received.is_none());
         loop {
             let (done, attempt) = oneshot::channel();
             // Who asked may have been removed.
@@ -53,10 +52,10 @@ impl Installation {
             if !fault.may_pass() || (is_own && began.elapsed() > BEGINNING) {
                 return Err(fault.into());
             }
+            let pause = pauses.take();
             tracing::warn!(?machine, %fault, ?pause, "a snapshot is not read yet; it is tried again");
             thaw = left;
             sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
         }
     }
 }

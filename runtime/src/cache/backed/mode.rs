@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use crate::retry::Backoff;
+
 /// What [`BackedCache::put`](super::BackedCache::put) does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteMode {
@@ -43,7 +45,6 @@ impl Default for WriteBehind {
 impl WriteBehind {
     /// The pause after a failure that follows so many others.
     pub(super) fn pause(&self, failures: u32) -> Duration {
-        let first = self.retry_min.max(Duration::from_millis(1));
-        first.saturating_mul(2_u32.saturating_pow(failures)).min(self.retry_max.max(first))
+        Backoff::between(self.retry_min.max(Duration::from_millis(1)), self.retry_max).whole(failures)
     }
 }

@@ -8,13 +8,14 @@ use tokio::time::{sleep, timeout};
 
 use crate::actor::{ActorRef, ActorSystem};
 use crate::error::AskError;
+use crate::retry::{Backoff, Pauses};
 use crate::services::entities::places::Places;
 use crate::services::entities::words::{
     AskStatus, ClientShardApi, Deliver, DeliverForClient, Delivered, ShardApi, ShardStatus, name_on,
 };
 
 /// The first pause between two nodes, and the longest.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(100));
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(5), Duration::from_millis(100)).jitter(0);
 /// How long a node may take to say where its region is, or who owns the shard.
 const PATIENCE: Duration = Duration::from_millis(500);
 
@@ -26,7 +27,7 @@ pub(super) struct Compass {
     /// The node that is asked now.
     node: String,
     region: Option<RegionRef>,
-    pause: Duration,
+    pauses: Pauses,
 }
 
 /// A region, by the interface that this node may call.
@@ -39,7 +40,7 @@ pub(super) enum RegionRef {
 impl Compass {
     pub(super) fn new(system: ActorSystem, shard: u32, places: Arc<Places>) -> Self {
         let node = places.nodes(shard).into_iter().next().unwrap_or_default();
-        Self { system, shard, places, node, region: None, pause: PAUSES.0 }
+        Self { pauses: system.pauses(BACKOFF), system, shard, places, node, region: None }
     }
 
     /// The region of the node that is asked now; `None` if that cannot be reached.
@@ -52,21 +53,21 @@ impl Compass {
 
     /// The node that was asked owns the shard.
     pub(super) fn is_right(&mut self) {
-        self.pause = PAUSES.0;
+        self.pauses.reset();
     }
 
     /// The node that was asked does not own the shard: asks the one it named, or the next one.
     pub(super) async fn turn(&mut self, host: Option<String>) {
         self.region = None;
+        let (is_first, pause) = (self.pauses.is_reset(), self.pauses.take());
         match host.filter(|host| *host != self.node) {
-            Some(host) if self.pause == PAUSES.0 => self.node = host,
+            Some(host) if is_first => self.node = host,
             // Two that name each other are not asked in a circle without a pause.
             named => {
-                sleep(self.pause).await;
+                sleep(pause).await;
                 self.node = named.unwrap_or_else(|| self.next());
             }
         }
-        self.pause = PAUSES.1.min(self.pause * 2);
     }
 
     fn next(&self) -> String {

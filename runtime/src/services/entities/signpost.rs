@@ -11,6 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::actor::ActorSystem;
 use crate::address::node_id;
+use crate::retry::Backoff;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::places::{Places, packed};
 use crate::services::entities::words::{AskPlacement, Directions, SignpostApi};
@@ -18,7 +19,7 @@ use crate::services::entities::words::{AskPlacement, Directions, SignpostApi};
 /// The name of the actor on each node.
 pub(super) const SIGNPOST: &str = "entities/signpost";
 /// The first pause between two questions, and the longest.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1)).jitter(0);
 
 /// Tells the placement.
 #[derive(crate::Remote)]
@@ -46,11 +47,12 @@ impl Handler<AskPlacement> for Signpost {
 
 /// Follows the placement until it is dropped.
 pub(super) async fn follow(system: &ActorSystem, places: &Places) {
-    let (mut pause, mut chance, mut dialled) = (PAUSES.0, Prng::new(system.env().seed), Vec::new());
+    let mut pauses = system.pauses(BACKOFF);
+    let (mut chance, mut dialled) = (Prng::new(system.env().seed), Vec::new());
     loop {
         let learned = if places.cluster.is_some() {
             places.read().await.map(drop)
-        } else if let Ok(Some(directions)) = timeout(PAUSES.1, ask(system, places, &mut chance)).await {
+        } else if let Ok(Some(directions)) = timeout(BACKOFF.most, ask(system, places, &mut chance)).await {
             connect(system, &directions.endpoints, &mut dialled);
             places.learn(LogIndex(directions.index), &directions.placement)
         } else {
@@ -62,8 +64,7 @@ pub(super) async fn follow(system: &ActorSystem, places: &Places) {
                 return tracing::error!(node = %system.name(), %error, "this node reaches no entities");
             }
         }
-        sleep(pause).await;
-        pause = PAUSES.1.min(pause * 2);
+        sleep(pauses.take()).await;
     }
 }
 

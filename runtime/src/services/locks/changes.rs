@@ -8,24 +8,26 @@ use std::time::Duration;
 use futures_util::{FutureExt, StreamExt};
 use tokio::time::sleep;
 
+use crate::actor::ActorSystem;
+use crate::retry::{Backoff, Pauses};
 use crate::services::kv::{Kv, WatchStream, is_told};
 
 /// The first and the longest pause of a node that is not told.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(100), Duration::from_secs(1)).jitter(0);
 
 /// The changes of all rows whose keys begin with a prefix.
 pub(crate) struct Changes {
     map: Kv,
     prefix: String,
     told: Option<WatchStream>,
-    pause: Duration,
+    pauses: Pauses,
 }
 
 impl Changes {
     /// Changes from here on. Begin before you read the rows, so that none is missed.
-    pub(crate) fn of(map: &Kv, prefix: &str) -> Self {
+    pub(crate) fn of(system: &ActorSystem, map: &Kv, prefix: &str) -> Self {
         let told = map.watch(prefix, None).ok();
-        Self { map: map.clone(), prefix: prefix.to_owned(), told, pause: PAUSES.0 }
+        Self { map: map.clone(), prefix: prefix.to_owned(), told, pauses: system.pauses(BACKOFF) }
     }
 
     /// Completes when it is time to read the rows again.
@@ -39,12 +41,12 @@ impl Changes {
             };
             tokio::select! {
                 change = told => {
-                    self.pause = PAUSES.0;
+                    self.pauses.reset();
                     self.go_on(matches!(change, Some(Ok(_))));
                     return;
                 }
-                () = sleep(self.pause) => {
-                    self.pause = PAUSES.1.min(self.pause * 2);
+                () = sleep(self.pauses.peek()) => {
+                    self.pauses.take();
                     if self.told.is_none() || !self.is_told().await {
                         return;
                     }

@@ -63,7 +63,7 @@ impl Leaseholder {
     }
 
     async fn wait_and_claim(self: &Arc<Self>, key: &str, note: &str) -> Result<Claim, KvError> {
-        let mut changes = Changes::of(&self.map, key);
+        let mut changes = Changes::of(&self.system, &self.map, key);
         loop {
             match self.claim(key, note).await {
                 Ok(Some(claim)) => return Ok(claim),
@@ -80,7 +80,7 @@ impl Leaseholder {
         key: &str,
         mut turn: impl AsyncFnMut(Vacancy) -> T,
     ) -> Result<(Claim, T), KvError> {
-        let (mut changes, mut vacancy) = (Changes::of(&self.map, key), Vacancy::Found);
+        let (mut changes, mut vacancy) = (Changes::of(&self.system, &self.map, key), Vacancy::Found);
         loop {
             let claimed = match self.map.get(key, Consistency::Linearizable).await {
                 Ok(read) if read.value.is_some() => Ok(None),

@@ -10,6 +10,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::cluster::{ClusterIdentity, Eviction, GREETING_BYTES_MAX};
 use crate::node::Node;
+use crate::retry::Backoff;
 use crate::services::error::ServiceError;
 use crate::services::kv::{Call, Consistency, Expect, Kv, KvError, Put, Read};
 use crate::services::members::founding::new_identity;
@@ -21,7 +22,7 @@ use crate::wire::decode;
 pub(crate) const IDENTITY_KEY: &str = "synod/names/cluster/identity";
 
 /// The first and the longest pause between two reads of the row, or of the replica's status.
-const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(2));
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(2)).jitter(0);
 
 /// Refuses a first map that another member wrote. Only directories of earlier versions lack their node's name.
 ///
@@ -50,7 +51,7 @@ pub(super) async fn check_first_map(node: &Node, map: &Kv) -> Result<(), Service
 
 /// Reads the identity from the first map. The leader writes it if the map has none since its founding, restore or recovery.
 pub(super) async fn agree(known: Arc<Known>) {
-    let mut pause = POLL_INTERVALS.0;
+    let mut pauses = known.system.pauses(BACKOFF);
     let agreed = loop {
         match read_or_propose(&known).await {
             Ok(Some(identity)) => break identity,
@@ -62,13 +63,12 @@ pub(super) async fn agree(known: Arc<Known>) {
                 if let Some(replicated) =
                     replicated.filter(|it| it.replica().shared.standing().get().leader.is_none())
                 {
-                    let _no_leader = timeout(POLL_INTERVALS.1, replicated.leader()).await;
-                    pause = POLL_INTERVALS.0;
+                    let _no_leader = timeout(BACKOFF.most, replicated.leader()).await;
+                    pauses.reset();
                 }
             }
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(POLL_INTERVALS.1);
+        sleep(pauses.take()).await;
     };
     let own = known.system.core.greetings.with(|admission| {
         if admission.origin().identity.is_none() {
@@ -107,14 +107,13 @@ async fn read_or_propose(known: &Known) -> Result<Option<ClusterIdentity>, KvErr
 pub(super) async fn await_entries(known: Arc<Known>) {
     let greetings = &known.system.core.greetings;
     let Some(replicated) = known.map.replicated() else { return };
-    let mut pause = POLL_INTERVALS.0;
+    let mut pauses = known.system.pauses(BACKOFF);
     while !greetings.with(|admission| admission.origin().has_entries) {
         replicated.leader().await;
         if replicated.status().await.is_ok_and(|status| knows_disks(&status)) {
             return greetings.with(|admission| admission.fill());
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(POLL_INTERVALS.1);
+        sleep(pauses.take()).await;
     }
 }
 
@@ -141,7 +140,7 @@ pub(super) async fn maintain(known: Arc<Known>) {
             if let Err(error) = store(&known, identity.clone()).await {
                 tracing::debug!(node = %system.name(), %error, "the cluster's identity is not stored yet");
                 // The disk may be full. An eviction does not wait for room.
-                let _unchanged = timeout(POLL_INTERVALS.1, changes.changed()).await;
+                let _unchanged = timeout(BACKOFF.most, changes.changed()).await;
                 continue;
             }
             tracing::info!(node = %system.name(), %identity, "the cluster has its identity");

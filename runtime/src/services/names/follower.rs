@@ -59,7 +59,7 @@ impl<I: Interface> Drop for Burden<'_, I> {
 impl<I: Interface> NamedActors<I> {
     /// Reads which actors have the name, and follows the changes from there on.
     pub(super) async fn follow(system: &ActorSystem, map: &Kv, place: Place) -> Result<Self, KvError> {
-        let changes = Changes::of(map, &place.prefix());
+        let changes = Changes::of(system, map, &place.prefix());
         let (sender, present) = watch::channel(place.read(system, map).await?.into());
         let work = update(system.clone(), map.clone(), place, changes, sender);
         let seed = system.env().seed;

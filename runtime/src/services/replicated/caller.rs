@@ -337,9 +337,9 @@ impl<S: StateMachine> Caller<S> {
             Seat::Member { me, replica, members } => {
                 let others = replica.shared.others(|| members.keys().copied().filter(|node| node != me));
                 let others = others.map(|guess| Others::new(self.forward.clone(), guess));
-                Search::at_member(*me, until, replica.shared.standing(), others)
+                Search::at_member(*me, until, replica.shared.standing(), others, self.lanes.jitter_seed())
             }
-            Seat::Client(guess) => Search::at_client(guess.clone(), until),
+            Seat::Client(guess) => Search::at_client(guess.clone(), until, self.lanes.jitter_seed()),
         }
     }
 

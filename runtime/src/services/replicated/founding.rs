@@ -12,12 +12,13 @@ use tokio::time::sleep;
 
 use crate::address::MachineId;
 use crate::driver::DriverHandle;
+use crate::retry::Backoff;
 use crate::services::replicated::error::ReplicaCause;
 use crate::services::replicated::founding_records::FoundingRecords;
 use crate::services::replicated::replicas::Answers;
 
 /// The first and the longest pause between two attempts.
-const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1)).jitter(0);
 
 /// A replica that has started.
 pub(super) struct Founder {
@@ -34,11 +35,10 @@ pub(super) struct Founder {
 
 impl Founder {
     /// Lets the replica found if the service is new, and then writes the record. Ends with the replica at the latest.
-    pub(super) async fn run(mut self) {
-        let mut pause = POLL_INTERVALS.0;
+    pub(super) async fn run(mut self, seed: u64) {
+        let mut pauses = BACKOFF.pauses(seed ^ self.machine.0);
         while self.step().await.is_none() {
-            sleep(pause).await;
-            pause = (pause * 2).min(POLL_INTERVALS.1);
+            sleep(pauses.take()).await;
         }
     }
 

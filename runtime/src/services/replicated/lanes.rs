@@ -3,6 +3,7 @@
 //! A lane is a client of the session table with one request at a time. There are no more lanes than requests were ever under
 //! way at once, so that they do not push others out of the table.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -22,6 +23,7 @@ pub(crate) struct Lanes {
     pool: Mutex<Pool>,
     /// From the first request on.
     permits: OnceLock<Arc<Semaphore>>,
+    jitter_seed: AtomicU64,
 }
 
 struct Pool {
@@ -42,7 +44,12 @@ impl Lanes {
     /// Lanes whose ids follow from `seed`, which no other handle in the cluster may ever have.
     pub(crate) fn new(seed: u64) -> Arc<Self> {
         let pool = Pool { idle: Vec::new(), prng: Prng::new(seed) };
-        Arc::new(Self { pool: Mutex::new(pool), permits: OnceLock::new() })
+        Arc::new(Self { pool: Mutex::new(pool), permits: OnceLock::new(), jitter_seed: seed.into() })
+    }
+
+    /// A seed for the backoff of one request.
+    pub(crate) fn jitter_seed(&self) -> u64 {
+        self.jitter_seed.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Takes a lane, waiting until fewer than [`IN_FLIGHT`] are taken.

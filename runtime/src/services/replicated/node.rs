@@ -86,9 +86,8 @@ impl Node {
         let founding = MachineId::of(name, &founders.join(" "));
         replicas.own.lock().insert(name.into(), (is_founder, founding));
         let (driver, replica) = (self.driver()?, Arc::new(replicated.replica().clone()));
-        self.system()
-            .core
-            .run(0, Founder { records, driver, machine, founding, is_founder, replica, withheld }.run());
+        let founder = Founder { records, driver, machine, founding, is_founder, replica, withheld };
+        self.system().core.run(0, founder.run(self.env().seed));
         Ok(replicated)
     }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use synod_protocols::NodeId;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
+use crate::retry::{Backoff, Pauses};
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
 use crate::services::replicated::forward::Forward;
 use crate::services::replicated::guess::Guess;
@@ -19,7 +20,7 @@ use crate::services::replicated::standing::Standing;
 use crate::services::replicated::watched::Watcher;
 
 /// The first and the longest wait between two attempts when nothing else happens.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(10), Duration::from_millis(200)).jitter(0);
 /// How many hints in a row are followed without a wait: nodes that take each other for the leader must not make a storm.
 const HOPS: u32 = 3;
 /// How often in a row a node's own replica knows no leader before others are asked: an election is over by then, most of the time.
@@ -36,7 +37,9 @@ pub(crate) struct Search {
     /// Whom the last node asked takes for the leader.
     hint: Option<NodeId>,
     hops: u32,
-    pause: Duration,
+    /// Of the jitter.
+    seed: u64,
+    pauses: Pauses,
     /// The node asked last, and who was known to lead then.
     last: (Option<NodeId>, Option<NodeId>),
 }
@@ -99,23 +102,30 @@ impl Search {
         until: Instant,
         standing: Watcher<Standing>,
         others: Option<Others>,
+        seed: u64,
     ) -> Self {
-        let mut search = Self::new(Seat::Member { me, others }, until, standing);
+        let mut search = Self::new(Seat::Member { me, others }, until, standing, seed);
         search.leave_stopped();
         search
     }
 
-    pub(crate) fn at_client(guess: Arc<Guess>, until: Instant) -> Self {
+    pub(crate) fn at_client(guess: Arc<Guess>, until: Instant, seed: u64) -> Self {
         let standing = guess.standing();
-        Self::new(
-            Seat::Client { guess, round: 0, silence: SILENCE, suspects: BTreeMap::new() },
-            until,
-            standing,
-        )
+        let seat = Seat::Client { guess, round: 0, silence: SILENCE, suspects: BTreeMap::new() };
+        Self::new(seat, until, standing, seed)
     }
 
-    fn new(seat: Seat, until: Instant, standing: Watcher<Standing>) -> Self {
-        Self { seat, until, standing, hint: None, hops: 0, pause: PAUSES.0, last: (None, None) }
+    fn new(seat: Seat, until: Instant, standing: Watcher<Standing>, seed: u64) -> Self {
+        Self {
+            seat,
+            until,
+            standing,
+            hint: None,
+            hops: 0,
+            seed,
+            pauses: BACKOFF.pauses(seed),
+            last: (None, None),
+        }
     }
 
     /// The other node to ask; `None` for this one, which also answers while nobody is known to lead.
@@ -209,8 +219,7 @@ impl Search {
             return Instant::now() < self.until;
         }
         (self.hint, self.hops) = (None, 0);
-        let wake = (Instant::now() + self.pause).min(self.until);
-        self.pause = (self.pause * 2).min(PAUSES.1);
+        let wake = (Instant::now() + self.pauses.take()).min(self.until);
         let busy = self.asked(target).filter(|_| failure.cause == ReplicaCause::Busy);
         tokio::select! {
             biased;
@@ -238,7 +247,7 @@ impl Search {
     fn leave_stopped(&mut self) -> bool {
         match &self.seat {
             Seat::Member { others: Some(others), .. } if self.standing.get().has_stopped => {
-                *self = Self::at_client(Arc::clone(&others.guess), self.until);
+                *self = Self::at_client(Arc::clone(&others.guess), self.until, self.seed);
                 true
             }
             Seat::Member { .. } | Seat::Client { .. } => false,

@@ -48,7 +48,7 @@ async fn a_member_whose_replica_still_believes_in_a_dead_leader_asks_others() {
     let guess = Arc::new(Guess::new(vec![FIRST, SECOND]));
     let search = || {
         let others = Others::new(Arc::new(Led), Arc::clone(&guess));
-        Search::at_member(ME, soon(), standing.watch(), Some(others))
+        Search::at_member(ME, soon(), standing.watch(), Some(others), 1)
     };
     let mut first = search();
     assert_eq!(first.target(), Some(FIRST));
@@ -67,7 +67,7 @@ async fn a_member_that_hears_nothing_of_a_leader_asks_others_before_its_link_bre
         let standing = Watched::new(led_by(FIRST, 1));
         let others = Others::new(Arc::new(Led), Arc::new(Guess::new(vec![FIRST, SECOND])));
         let until = Instant::now() + patience;
-        let mut search = Search::at_member(ME, until, standing.watch(), Some(others));
+        let mut search = Search::at_member(ME, until, standing.watch(), Some(others), 1);
         let target = search.target();
         assert_eq!(target, Some(FIRST));
         let failure = search.attempt(target, pending::<Result<(), _>>()).await.unwrap_err();
@@ -83,7 +83,7 @@ async fn only_another_leader_ends_the_wait_before_the_next_attempt() {
     let pause = Duration::from_millis(10);
     let guess = Arc::new(Guess::new(vec![ME, FIRST, SECOND]));
     guess.learn(FIRST);
-    let mut search = Search::at_client(Arc::clone(&guess), soon());
+    let mut search = Search::at_client(Arc::clone(&guess), soon(), 1);
     for failure in [ReplicaError::not_executed(ReplicaCause::Busy), unreached()] {
         guess.learn(FIRST);
         let began = Instant::now();
@@ -111,7 +111,7 @@ async fn only_another_leader_ends_the_wait_before_the_next_attempt() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_is_replaced_before_it_is_waited_for_is_waited_for_no_longer() {
     let standing = Watched::new(led_by(FIRST, 1));
-    let mut search = Search::at_member(ME, soon(), standing.watch(), None);
+    let mut search = Search::at_member(ME, soon(), standing.watch(), None, 1);
     let target = search.target();
     assert_eq!(target, Some(FIRST));
     standing.set(led_by(SECOND, 2));
