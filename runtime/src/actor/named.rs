@@ -10,8 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use synod_protocols::Outcome;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::interface::{Accepts, Interface};
 use super::lookup::LookupError;
@@ -19,7 +18,7 @@ use super::reference::ActorRef;
 use super::remote_message::RemoteMessage;
 use super::system::ActorSystem;
 use crate::error::{AskError, Cause};
-use crate::retry::Backoff;
+use crate::retry::{Backoff, Resolver, Retry};
 
 /// The pauses between attempts.
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1)).jitter(0);
@@ -96,15 +95,17 @@ impl<I: Interface> NamedRef<I> {
     }
 
     /// Asks one of them once. If the message `is_repeatable`, it stops waiting as soon as the connection to the node is lost.
-    async fn attempt<M>(&self, message: M, until: Instant, is_repeatable: bool) -> Result<M::Result, AskError>
+    async fn attempt<M>(
+        &self,
+        to: ActorRef<I>,
+        message: M,
+        until: Instant,
+        is_repeatable: bool,
+    ) -> Result<M::Result, AskError>
     where
         M: RemoteMessage,
         I: Accepts<M>,
     {
-        let to = match timeout_at(until, self.find()).await {
-            Ok(found) => found.map_err(|error| AskError::not_executed(not_found(&error)))?,
-            Err(_late) => return Err(AskError::not_executed(Cause::Unreachable)),
-        };
         let answer = tokio::select! {
             biased;
             answer = to.ask(message).deadline(until.duration_since(Instant::now())) => answer,
@@ -138,22 +139,20 @@ where
     async fn run(self) -> Result<M::Result, AskError> {
         let Self { to, message, deadline, is_repeatable } = self;
         let limit = deadline.unwrap_or(to.system.core.settings.limits.ask_timeout);
-        let (until, mut pauses, mut outcome) =
-            (Instant::now() + limit, to.system.pauses(BACKOFF), Outcome::NotExecuted);
-        loop {
-            let failure = match to.attempt(message.clone(), until, is_repeatable).await {
-                Ok(answer) => return Ok(answer),
-                Err(failure) => failure,
-            };
-            if failure.outcome == Outcome::Unknown {
-                outcome = Outcome::Unknown;
-            }
-            let pause = pauses.take();
-            let may_repeat = is_repeatable || outcome == Outcome::NotExecuted;
-            if !(may_repeat && failure.cause.is_passing()) || Instant::now() + pause >= until {
-                return Err(AskError { outcome, ..failure });
-            }
-            sleep(pause).await;
+        let (until, named) = (Instant::now() + limit, &to);
+        let retry = Retry::new(until, to.system.pauses(BACKOFF));
+        let retry = if is_repeatable { retry.repeatable() } else { retry };
+        retry.run(named, move |actor| named.attempt(actor, message.clone(), until, is_repeatable)).await
+    }
+}
+
+impl<I: Interface> Resolver for &NamedRef<I> {
+    type Target = ActorRef<I>;
+
+    async fn resolve(&mut self, until: Instant) -> Result<ActorRef<I>, AskError> {
+        match timeout_at(until, self.find()).await {
+            Ok(found) => found.map_err(|error| AskError::not_executed(not_found(&error))),
+            Err(_late) => Err(AskError::not_executed(Cause::Unreachable)),
         }
     }
 }

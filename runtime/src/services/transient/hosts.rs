@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use synod_protocols::shard::{Ring, RingNode};
 use tokio::time::Instant;
 
 use crate::actor::{ActorRef, ActorSystem};
+use crate::error::{AskError, Cause};
+use crate::retry::Resolver;
 use crate::services::names::NamedActors;
 use crate::services::transient::words::LobbyApi;
 
@@ -20,6 +23,20 @@ pub(super) struct Hosts {
     lobbies: Vec<ActorRef<LobbyApi>>,
     ring: Option<Ring>,
     stale_at: Instant,
+}
+
+/// Resolves an entity's id to the lobby of its host.
+pub(super) struct KeyOwner<'a> {
+    pub(super) hosts: &'a Mutex<Hosts>,
+    pub(super) id: &'a str,
+}
+
+impl Resolver for KeyOwner<'_> {
+    type Target = ActorRef<LobbyApi>;
+
+    async fn resolve(&mut self, _: Instant) -> Result<ActorRef<LobbyApi>, AskError> {
+        self.hosts.lock().owner(self.id).ok_or(AskError::not_executed(Cause::NoSuchActor))
+    }
 }
 
 impl Hosts {

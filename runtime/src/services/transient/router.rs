@@ -7,15 +7,15 @@ use std::task::Poll;
 use futures_util::FutureExt;
 use futures_util::future::poll_fn;
 use parking_lot::Mutex;
-use synod_protocols::Outcome;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use crate::actor::{ActorRef, ActorSystem, EntityLetter, Postman, TRANSIENT};
 use crate::address::stable_hash;
 use crate::error::{AskError, Cause, outcome_of};
 use crate::node::{Node, Service};
-use crate::services::transient::hosts::{FRESH, Hosts};
+use crate::retry::{Backoff, Retry};
+use crate::services::transient::hosts::{FRESH, Hosts, KeyOwner};
 use crate::services::transient::words::{LobbyApi, Visit, Visited, group_of};
 
 /// Maximum number of bytes that are on their way to one kind.
@@ -24,6 +24,8 @@ const WAITING_BYTES_MAX: usize = 32 << 20;
 const LETTER_BYTES: usize = 512;
 /// Maximum number of kinds. References that arrive in messages may name any.
 const KINDS_MAX: usize = 1_024;
+/// A retry waits until the ring is read again. Jitter would reorder the retries.
+const BACKOFF: Backoff = Backoff::between(FRESH, FRESH).jitter(0);
 
 /// The ways to all kinds.
 pub(crate) struct Router {
@@ -95,21 +97,16 @@ async fn send(
 ) {
     let (system, hosts, is_ask) = (system.clone(), hosts.clone(), letter.answer.is_some());
     let mut sending = Box::pin(async move {
-        let answer = loop {
-            let owner = hosts.lock().owner(parts(&letter).1);
-            let error = match attempt(owner, &letter).await {
-                Ok(Visited::Answered { answer }) => break Ok(answer),
-                Ok(Visited::Failed { cause, outcome }) => {
-                    break Err(AskError { cause: Cause::from_code(cause), outcome: outcome_of(outcome) });
-                }
-                Err(error) => error,
-            };
-            let may_repeat = error.outcome == Outcome::NotExecuted && error.cause.is_passing();
-            if !may_repeat || Instant::now() + 2 * FRESH >= letter.until {
-                break Err(error);
+        // The last attempt has some time for its answer.
+        let until = letter.until.checked_sub(FRESH).unwrap_or(letter.until);
+        let owner = KeyOwner { hosts: &hosts, id: parts(&letter).1 };
+        let visited = Retry::new(until, BACKOFF.pauses(0)).run(owner, |lobby| attempt(lobby, &letter)).await;
+        let answer = visited.and_then(|visited| match visited {
+            Visited::Answered { answer } => Ok(answer),
+            Visited::Failed { cause, outcome } => {
+                Err(AskError { cause: Cause::from_code(cause), outcome: outcome_of(outcome) })
             }
-            sleep(FRESH).await;
-        };
+        });
         system.finish_letter(letter, answer);
         drop(room);
     });
@@ -120,8 +117,7 @@ async fn send(
     }
 }
 
-async fn attempt(owner: Option<ActorRef<LobbyApi>>, letter: &EntityLetter) -> Result<Visited, AskError> {
-    let lobby = owner.ok_or(AskError::not_executed(Cause::NoSuchActor))?;
+async fn attempt(lobby: ActorRef<LobbyApi>, letter: &EntityLetter) -> Result<Visited, AskError> {
     let left =
         letter.until.checked_duration_since(Instant::now()).ok_or(AskError::not_executed(Cause::Timeout))?;
     let patience_ms = letter.answer.as_ref().map(|_| left.as_millis() as u64);

@@ -1,0 +1,30 @@
+//! [`Resolver`]: the choice of a target for each attempt of one request.
+//!
+//! A balancer or breaker is a resolver. It serves one request and is dropped with it, so it can hold a guard such as a permit.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use crate::error::AskError;
+
+/// Finds the targets of one request.
+pub(crate) trait Resolver {
+    /// The receiver of an attempt.
+    type Target;
+
+    /// The target of the next attempt, by `until` at the latest. An error counts as a failed attempt.
+    async fn resolve(&mut self, until: Instant) -> Result<Self::Target, AskError>;
+
+    /// Receives the result of the attempt at the last target.
+    fn report(&mut self, _result: Result<(), AskError>) {}
+
+    /// Waits before the next attempt. Returns `false` if that would not begin before `until`.
+    async fn wait(&mut self, pause: Duration, until: Instant) -> bool {
+        let is_in_time = Instant::now() + pause < until;
+        if is_in_time {
+            sleep(pause).await;
+        }
+        is_in_time
+    }
+}
