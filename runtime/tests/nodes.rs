@@ -13,6 +13,7 @@ mod queues;
 mod reach;
 mod records;
 mod registers;
+mod rows;
 mod service;
 mod stuck;
 mod talk;

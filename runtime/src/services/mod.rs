@@ -16,6 +16,7 @@ pub mod offline;
 pub mod queues;
 pub mod registers;
 pub mod replicated;
+pub mod rows;
 pub mod singletons;
 mod standard;
 mod state_machine;

@@ -11,10 +11,10 @@ use tokio::time::sleep;
 
 use crate::address::stable_hash;
 use crate::services::kv::{Call, Consistency, Expect, Kv, KvCause, KvError, Put, PutOutcome, Versioned};
-use crate::services::locks::changes::Changes;
 use crate::services::locks::lease::NodeLease;
 use crate::services::locks::leaseholder::Leaseholder;
 use crate::services::locks::ownership::Ownership;
+use crate::services::rows::Changes;
 
 /// The pause after a request that failed.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -8,7 +8,6 @@
 //! four fifths of the time only. So it regards the row as lost before the map can give it to another node, as long as clocks differ by less than a
 //! fifth.
 
-mod changes;
 mod claim;
 mod error;
 mod lease;
@@ -16,7 +15,6 @@ mod leaseholder;
 mod lock;
 mod ownership;
 
-pub(crate) use changes::Changes;
 pub(crate) use claim::{Claim, Vacancy};
 pub use error::LockError;
 pub use leaseholder::Leaseholder;

@@ -138,6 +138,11 @@ impl Cluster {
         self.known.views()
     }
 
+    /// Completes when the node has shut down.
+    pub(crate) async fn ended(&self) {
+        self.known.until_end(std::future::pending()).await;
+    }
+
     /// Completes when this node has left the cluster for good: it was drained, or removed while it was down.
     pub async fn left(&self) {
         self.known.left().await;

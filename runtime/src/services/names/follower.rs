@@ -15,9 +15,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 use crate::actor::{Accepts, ActorRef, ActorSystem, Interface, RemoteMessage};
 use crate::error::{AskError, Cause};
 use crate::services::kv::{Kv, KvCause, KvError};
-use crate::services::locks::Changes;
 use crate::services::names::choice::Choice;
 use crate::services::names::row::Place;
+use crate::services::rows::Changes;
 
 /// The pause after the names could not be read, and between two attempts of a request.
 const PAUSE: Duration = Duration::from_millis(100);

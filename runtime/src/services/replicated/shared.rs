@@ -118,7 +118,7 @@ impl<S> Shared<S> {
     }
 
     /// Completes when the replica is known to have stopped, or there is none any more.
-    async fn stopped(&self) {
+    pub(crate) async fn stopped(&self) {
         let (mut standing, mut ended) = (self.standing.watch(), self.ended.watch());
         while !standing.see().has_stopped && !ended.see() {
             tokio::select! {

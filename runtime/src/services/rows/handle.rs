@@ -1,0 +1,220 @@
+//! [`Rows`]: the typed handle of one service's rows.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::fmt;
+use std::marker::PhantomData;
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use futures_util::{Stream, StreamExt};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use tokio::time::{Instant, sleep};
+
+use crate::node::Node;
+use crate::retry::Backoff;
+use crate::services::error::ServiceError;
+use crate::services::kv::{Consistency, KeyValue};
+use crate::services::members::Cluster;
+use crate::services::replicated::DEADLINE;
+use crate::services::rows::error::RowsError;
+use crate::services::rows::leadership;
+use crate::services::rows::prefix::prefix_of;
+use crate::services::rows::requests::{compare_and_set, list};
+use crate::services::rows::watch::watch;
+use crate::wire::{Form, decode, encode};
+
+/// The pauses after conflicts. They are random throughout, so that writers that collided spread out.
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(5), Duration::from_millis(200)).jitter(100);
+
+/// The rows of one service in the cluster's first map: values of `T` by key. Clones are the same.
+///
+/// It works on every member, also without a vote or a directory. Reads are linearizable, and each request has five seconds.
+///
+/// ```no_run
+/// use futures_util::StreamExt;
+/// use synod::prelude::*;
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Quota { used: u32 }
+///
+/// async fn run(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+///     let quotas = node.rows::<Quota>("quotas")?;
+///     quotas.update("ada", |quota| Some(Quota { used: quota.unwrap_or_default().used + 1 })).await?;
+///     quotas.update("bob", |_| None).await?; // deletes
+///
+///     // One node at a time follows all rows.
+///     let report = || async {
+///         let mut changes = quotas.watch("");
+///         while let Some(Ok(all)) = changes.next().await {
+///             println!("{} users have a quota", all.len());
+///         }
+///     };
+///     quotas.while_leader(report).await;
+///     Ok(())
+/// }
+/// ```
+///
+/// A row is the key `synod/names/SERVICE/KEY` of the map, within the map's limits of 1,024 bytes for a key and 1 MiB for a value.
+/// Backups contain it. Clients cannot write it, and their lists and watches leave it out unless the prefix begins with `synod/`.
+/// They can read it, so store no secrets.
+///
+/// Values are MessagePack with field names. Give a new field `#[serde(default)]`. A version without that field drops it when it changes the row.
+pub struct Rows<T> {
+    cluster: Cluster,
+    prefix: String,
+    value: PhantomData<fn(T) -> T>,
+}
+
+impl Node {
+    /// The rows of a service. Use one type for each name. Names that begin with `synod-` are meant for synod's own services.
+    ///
+    /// # Errors
+    /// [`ServiceError::Name`] unless the name is 1 to 63 of a-z, 0-9 and inner hyphens. [`ServiceError::Settings`] on a node without a cluster, and for
+    /// `actors`, `cluster`, `expiry`, `founded`, `founders`, `groups`, `leases`, `map` and `schedules`, which hold synod's own rows.
+    pub fn rows<T: Serialize + DeserializeOwned>(&self, service: &str) -> Result<Rows<T>, ServiceError> {
+        Ok(Rows { prefix: prefix_of(service)?, cluster: self.cluster()?, value: PhantomData })
+    }
+}
+
+impl<T: Serialize + DeserializeOwned> Rows<T> {
+    /// Reads a row.
+    ///
+    /// # Errors
+    /// [`RowsError`]; a read changes nothing.
+    pub async fn get(&self, key: &str) -> Result<Option<T>, RowsError> {
+        let row = self.cluster.map().get(&self.full(key), Consistency::Linearizable).await?.value;
+        row.map(|row| decoded(key, &row.value)).transpose()
+    }
+
+    /// Reads all rows whose keys begin with `prefix`. It reads in pages, so it may show only some of the changes made during the call.
+    ///
+    /// # Errors
+    /// [`RowsError`], also if only one row does not fit `T`; a read changes nothing.
+    pub async fn list(&self, prefix: &str) -> Result<BTreeMap<String, T>, RowsError> {
+        decoded_all(self.prefix.len(), list(self.cluster.map(), &self.full(prefix)).await?)
+    }
+
+    /// Replaces a row atomically with the result of `change`, and returns that result. `None` is an absent row, so returning it deletes.
+    ///
+    /// After a conflict with another writer, `change` runs again with the new value, for five seconds at most. An unchanged value is not written.
+    ///
+    /// # Errors
+    /// [`RowsError`]. If its outcome is unknown, the last result of `change` may be written once, also after the call.
+    pub async fn update(
+        &self,
+        key: &str,
+        mut change: impl FnMut(Option<T>) -> Option<T>,
+    ) -> Result<Option<T>, RowsError> {
+        let Ok(value) = self.try_update(key, |value| Ok::<_, Infallible>(change(value))).await?;
+        Ok(value)
+    }
+
+    /// Like [`Rows::update`], but `change` may refuse. The row then stays as it is, and the inner result is the refusal.
+    ///
+    /// # Errors
+    /// As [`Rows::update`].
+    pub async fn try_update<E>(
+        &self,
+        key: &str,
+        mut change: impl FnMut(Option<T>) -> Result<Option<T>, E>,
+    ) -> Result<Result<Option<T>, E>, RowsError> {
+        let (map, full, until) = (self.cluster.map(), self.full(key), Instant::now() + DEADLINE);
+        let mut pauses = self.cluster.system().pauses(BACKOFF);
+        while Instant::now() < until {
+            let row = map.get(&full, Consistency::Linearizable).await?.value;
+            let present = row.as_ref().map(|row| decoded(key, &row.value)).transpose()?;
+            // Not the stored bytes, which may have fields of a later version.
+            let before = encoded(key, present.as_ref())?;
+            let value = match change(present) {
+                Ok(value) => value,
+                Err(refusal) => return Ok(Err(refusal)),
+            };
+            let after = encoded(key, value.as_ref())?;
+            if after == before
+                || compare_and_set(map, &full, row.map(|row| row.index), after, DEADLINE).await?
+            {
+                return Ok(Ok(value));
+            }
+            sleep(pauses.take()).await;
+        }
+        Err(RowsError::Contended { key: key.to_owned() })
+    }
+
+    /// The result of [`Rows::list`] now, and again after each change. Changes that follow each other quickly may arrive as one.
+    ///
+    /// A node with the map's data sees a change at once. Any other node polls, at least once a second. Each item reads all rows below `prefix`.
+    ///
+    /// The stream waits while the map does not answer, and ends with the node. Its only error is [`RowsError::Decode`], after which it continues.
+    pub fn watch(
+        &self,
+        prefix: &str,
+    ) -> impl Stream<Item = Result<BTreeMap<String, T>, RowsError>> + Send + Unpin + use<T> {
+        let prefix_bytes = self.prefix.len();
+        watch(&self.cluster, self.full(prefix)).map(move |rows| decoded_all(prefix_bytes, rows))
+    }
+
+    /// Runs a task while this node leads the first map. It drops the task when the node loses that role, and starts a new one when it leads again.
+    ///
+    /// Returns the output of the first task that completes, or `None` when the node shuts down. A node without a vote never starts the task.
+    ///
+    /// This is no lock: a leader that is cut off or paused may still run its task after the next one has begun. Decide inside [`Rows::update`],
+    /// or use a [singleton task](Node::singleton_task), which has a fencing token.
+    pub async fn while_leader<F: Future>(&self, mut task: impl FnMut() -> F) -> Option<F::Output> {
+        loop {
+            let term = leadership::gained(&self.cluster).await?;
+            tokio::select! {
+                biased;
+                () = leadership::lost(&self.cluster, term) => {}
+                output = task() => return Some(output),
+            }
+        }
+    }
+
+    fn full(&self, key: &str) -> String {
+        format!("{}{key}", self.prefix)
+    }
+}
+
+fn decoded<T: DeserializeOwned>(key: &str, value: &[u8]) -> Result<T, RowsError> {
+    decode(value, usize::MAX)
+        .map_err(|error| RowsError::Decode { key: key.to_owned(), reason: error.to_string() })
+}
+
+/// The values by their keys, without the service's prefix.
+fn decoded_all<T: DeserializeOwned>(
+    prefix_bytes: usize,
+    rows: Vec<KeyValue>,
+) -> Result<BTreeMap<String, T>, RowsError> {
+    let entry = |mut row: KeyValue| {
+        let key = row.key.split_off(prefix_bytes);
+        decoded(&key, &row.value).map(|value| (key, value))
+    };
+    rows.into_iter().map(entry).collect()
+}
+
+/// Refuses a value that does not read back: no update could repair its row.
+fn encoded<T: Serialize + DeserializeOwned>(
+    key: &str,
+    value: Option<&T>,
+) -> Result<Option<Bytes>, RowsError> {
+    let Some(value) = value else { return Ok(None) };
+    let refused = |reason: String| RowsError::Encode { key: key.to_owned(), reason };
+    let mut bytes = BytesMut::new();
+    encode(value, Form::Named, &mut bytes).map_err(|error| refused(error.to_string()))?;
+    decode::<T>(&bytes, usize::MAX).map_err(|error| refused(error.to_string()))?;
+    Ok(Some(bytes.freeze()))
+}
+
+impl<T> Clone for Rows<T> {
+    fn clone(&self) -> Self {
+        Self { cluster: self.cluster.clone(), prefix: self.prefix.clone(), value: PhantomData }
+    }
+}
+
+impl<T> fmt::Debug for Rows<T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Rows").field(&self.prefix).finish()
+    }
+}

@@ -1,0 +1,15 @@
+//! Typed rows in the cluster's first map, for the few facts that all nodes of a service have to agree on.
+//!
+//! [`Rows`] reads, updates and watches them on any node. Every voter keeps them in memory, so bulk data belongs elsewhere.
+
+mod changes;
+mod error;
+mod handle;
+mod leadership;
+mod prefix;
+mod requests;
+mod watch;
+
+pub(crate) use changes::Changes;
+pub use error::RowsError;
+pub use handle::Rows;

@@ -1,0 +1,48 @@
+//! Listing and compare-and-set of encoded rows, under any key of the first map.
+//!
+//! [`Rows`](super::Rows) rests on them, and so do the services whose rows have keys and formats of their own.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use synod_protocols::LogIndex;
+
+use crate::services::kv::{
+    Call, Consistency, DeleteOutcome, Expect, KeyValue, Kv, KvError, Put, PutOutcome, Range,
+};
+
+/// Maximum number of rows in one read.
+const PAGE: usize = 1000;
+
+/// All rows whose keys begin with `prefix`, in order. Each page is a linearizable read.
+pub(crate) async fn list(map: &Kv, prefix: &str) -> Result<Vec<KeyValue>, KvError> {
+    let mut rows: Vec<KeyValue> = Vec::new();
+    loop {
+        let range =
+            Range { prefix: prefix.to_owned(), after: rows.last().map(|row| row.key.clone()), limit: PAGE };
+        let page = map.range(range, Consistency::Linearizable).await?.value;
+        // A page may be short because its values are large: only an empty one is the last.
+        if page.is_empty() {
+            return Ok(rows);
+        }
+        rows.extend(page);
+    }
+}
+
+/// Writes or deletes a row if it was last written at `before`, or is absent for `None`. Returns whether it did.
+pub(crate) async fn compare_and_set(
+    map: &Kv,
+    key: &str,
+    before: Option<LogIndex>,
+    value: Option<Bytes>,
+    deadline: Duration,
+) -> Result<bool, KvError> {
+    let (expect, call) = (before.map_or(Expect::Absent, Expect::Index), Call { deadline, ..Call::default() });
+    Ok(match value {
+        Some(value) => {
+            let outcome = map.put(Put { expect, ..Put::new(key, value) }, call).await?;
+            matches!(outcome, PutOutcome::Created { .. } | PutOutcome::Replaced { .. })
+        }
+        None => matches!(map.delete(key, expect, call).await?, DeleteOutcome::Deleted { .. }),
+    })
+}
