@@ -13,8 +13,9 @@ use tokio::time::sleep;
 
 use crate::address::node_id;
 use crate::services::caches::engine::CacheEngine;
-use crate::services::kv::{CACHE_KEYS, Call, Consistency, Expect, KvCause, KvError, Put, VALUE_LIMIT};
+use crate::services::kv::{CACHE_KEYS, Consistency, KvCause, KvError, VALUE_LIMIT};
 use crate::services::members::Cluster;
+use crate::services::rows::compare_and_set;
 use crate::wire::{Form, decode, encode};
 
 /// The time between two reads of the roster: a sixth of the lease, so that the lease outlasts an election.
@@ -55,20 +56,20 @@ pub(super) async fn withdraw(engine: &CacheEngine, cluster: &Cluster) {
 async fn renew(engine: &CacheEngine, cluster: &Cluster) -> Result<bool, KvError> {
     let (key, asked) = (format!("{CACHE_KEYS}{}", engine.name), engine.clock.now());
     let read = cluster.map().get_within(DEADLINE, &key, Consistency::Linearizable).await?;
-    let (roster, expect) = match read.value {
+    let (roster, before) = match read.value {
         Some(row) => {
             let roster = decode(&row.value, VALUE_LIMIT);
-            (roster.map_err(|_| KvError::not_executed(KvCause::Unsupported))?, Expect::Index(row.index))
+            (roster.map_err(|_| KvError::not_executed(KvCause::Unsupported))?, Some(row.index))
         }
         // Each epoch takes an entry of the log, so this one is later than all of a row that was deleted.
-        None => (Roster { epoch: RosterEpoch(read.index.0), ..Roster::default() }, Expect::Absent),
+        None => (Roster { epoch: RosterEpoch(read.index.0), ..Roster::default() }, None),
     };
     let (view, incarnation) = (cluster.view(), Incarnation(cluster.system().incarnation()));
     let members =
         view.present().map(|(name, member)| (node_id(name), Incarnation(member.incarnation))).collect();
     let next = engine.step(|machine, now| {
         // Other nodes give an absent row another epoch, so it is never adopted.
-        if expect != Expect::Absent {
+        if before.is_some() {
             machine.confirm(now, asked, incarnation, &roster, placement);
         }
         machine.proposal(now, incarnation, &roster, view.number, &members)
@@ -78,8 +79,7 @@ async fn renew(engine: &CacheEngine, cluster: &Cluster) -> Result<bool, KvError>
     }
     let mut value = BytesMut::new();
     encode(&next, Form::Named, &mut value).expect("a derived Serialize of plain data does not refuse");
-    let put = Put { expect, ..Put::new(key, value.freeze()) };
-    cluster.map().put(put, Call { deadline: DEADLINE, ..Call::default() }).await?;
+    compare_and_set(cluster.map(), &key, before, Some(value.freeze()), DEADLINE).await?;
     Ok(true)
 }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
 use synod_protocols::raft::Restoration;
 use synod_protocols::shard::Placement;
@@ -11,9 +10,11 @@ use synod_protocols::{LogIndex, NodeId};
 
 use crate::address::node_id;
 use crate::services::entities::error::PlacementError;
-use crate::services::kv::{Call, Consistency, Expect, Put, PutOutcome, Read};
+use crate::services::kv::{Consistency, Read};
 use crate::services::members::{Cluster, MemberState};
-use crate::wire::{Form, decode, encode};
+use crate::services::replicated::DEADLINE;
+use crate::services::rows::compare_and_set;
+use crate::wire::{decode, encode_body};
 
 /// The row of the first map.
 pub(crate) const PLACEMENT_KEY: &str = "synod/entities/placement";
@@ -79,9 +80,8 @@ impl Places {
             if index != LogIndex::ZERO && after == *before {
                 return Ok(before);
             }
-            let put = Put { expect: found, ..Put::new(PLACEMENT_KEY, packed(&after)) };
-            let outcome = self.cluster()?.map().put(put, Call::default()).await?;
-            if matches!(outcome, PutOutcome::Created { .. } | PutOutcome::Replaced { .. }) {
+            let value = Some(encode_body(&after));
+            if compare_and_set(self.cluster()?.map(), PLACEMENT_KEY, found, value, DEADLINE).await? {
                 return self.read().await;
             }
         }
@@ -97,25 +97,19 @@ impl Places {
         Ok(up.map(node_id).collect())
     }
 
-    /// Reads the row; gives what a write has to expect.
-    async fn fetch(&self) -> Result<Expect, PlacementError> {
+    /// Reads the row; gives its index.
+    async fn fetch(&self) -> Result<Option<LogIndex>, PlacementError> {
         let Read { value, index } =
             self.cluster()?.map().get(PLACEMENT_KEY, Consistency::Linearizable).await?;
-        let Some(row) = value else { return Ok(Expect::Absent) };
+        let Some(row) = value else { return Ok(None) };
         // A row from before a restore is about the disks of another cluster.
         if !Restoration::parts(row.index, index) {
             self.learn(row.index, &row.value)?;
         }
-        Ok(Expect::Index(row.index))
+        Ok(Some(row.index))
     }
 
     fn cluster(&self) -> Result<&Cluster, PlacementError> {
         self.cluster.as_ref().ok_or(PlacementError::NoCluster)
     }
-}
-
-pub(super) fn packed(placement: &Placement) -> Bytes {
-    let mut value = BytesMut::new();
-    encode(placement, Form::Compact, &mut value).expect("a placement is texts and numbers");
-    value.freeze()
 }

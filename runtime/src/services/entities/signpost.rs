@@ -13,8 +13,9 @@ use crate::actor::ActorSystem;
 use crate::address::node_id;
 use crate::retry::Backoff;
 use crate::services::entities::error::PlacementError;
-use crate::services::entities::places::{Places, packed};
+use crate::services::entities::places::Places;
 use crate::services::entities::words::{AskPlacement, Directions, SignpostApi};
+use crate::wire::encode_body;
 
 /// The name of the actor on each node.
 pub(super) const SIGNPOST: &str = "entities/signpost";
@@ -39,7 +40,7 @@ impl Handler<AskPlacement> for Signpost {
         let hosts = view.present().filter(|(name, _)| placement.hosts.contains_key(&node_id(name)));
         MessageResult(Directions {
             index,
-            placement: if index > after { packed(&placement) } else { Default::default() },
+            placement: if index > after { encode_body(&*placement) } else { Default::default() },
             endpoints: hosts.map(|(name, member)| (name.to_string(), member.endpoint.clone())).collect(),
         })
     }

@@ -18,9 +18,10 @@ use crate::node::Founders;
 use crate::node::KV;
 use crate::services::groups::error::GroupError;
 use crate::services::kv::{
-    Call, Compare, Consistency, Expect, KeyValue, Kv, KvCause, KvError, Operation, Put, PutOutcome, Range,
-    Txn, Versioned,
+    Call, Compare, Consistency, Expect, KeyValue, Kv, KvCause, KvError, Operation, Put, PutOutcome, Txn,
+    Versioned,
 };
+use crate::services::rows;
 use crate::wire::{Form, decode, encode};
 
 const LISTED: &str = "synod/groups/listed/";
@@ -29,7 +30,6 @@ const LOGS: &str = "synod/groups/logs/";
 /// The groups that have had a leader. Clients that list keys do not see these rows.
 pub(crate) const FOUNDED: &str = "synod/names/founded/";
 const ROW_LIMIT: usize = 1 << 20;
-const PAGE: usize = 1000;
 
 /// A group in the list.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -185,15 +185,8 @@ impl Directory {
 
     /// All rows below `prefix`, with what follows it in their keys.
     async fn rows(&self, prefix: &str) -> Result<Vec<(String, KeyValue)>, KvError> {
-        let (mut rows, mut after) = (Vec::new(), None);
-        loop {
-            let range = Range { prefix: prefix.to_owned(), after, limit: PAGE };
-            let page = self.first.range(range, Consistency::Linearizable).await?.value;
-            // A page may be short because its values are large: only an empty one is the last.
-            let Some(last) = page.last() else { return Ok(rows) };
-            after = Some(last.key.clone());
-            rows.extend(page.into_iter().map(|row| (row.key[prefix.len()..].to_owned(), row)));
-        }
+        let rows = rows::list(&self.first, prefix).await?;
+        Ok(rows.into_iter().map(|row| (row.key[prefix.len()..].to_owned(), row)).collect())
     }
 }
 

@@ -12,10 +12,12 @@ use crate::cluster::{ClusterIdentity, Eviction, GREETING_BYTES_MAX};
 use crate::node::Node;
 use crate::retry::Backoff;
 use crate::services::error::ServiceError;
-use crate::services::kv::{Call, Consistency, Expect, Kv, KvError, Put, Read};
+use crate::services::kv::{Consistency, Kv, KvError, Read};
 use crate::services::members::founding::new_identity;
 use crate::services::members::known::Known;
 use crate::services::members::labels::{self, STOPPED};
+use crate::services::replicated::DEADLINE;
+use crate::services::rows::compare_and_set;
 use crate::wire::decode;
 
 /// The key of the identity in the first map.
@@ -97,8 +99,7 @@ async fn read_or_propose(known: &Known) -> Result<Option<ClusterIdentity>, KvErr
     if known.map.status().await.is_ok_and(|status| status.role == Role::Leader) {
         let own = known.system.core.greetings.with(|admission| admission.origin().identity.clone());
         let value = own.unwrap_or_else(|| new_identity(&known.system, index)).encoded();
-        let expect = row.map_or(Expect::Absent, |row| Expect::Index(row.index));
-        known.map.put(Put { expect, ..Put::new(IDENTITY_KEY, value) }, Call::default()).await?;
+        compare_and_set(&known.map, IDENTITY_KEY, row.map(|row| row.index), Some(value), DEADLINE).await?;
     }
     Ok(None)
 }

@@ -6,10 +6,11 @@ use synod_protocols::raft::Restoration;
 use synod_transport::PeerName;
 
 use crate::services::kv::{
-    Call, Compare, Consistency, Expect, KeyValue, Kv, KvError, MEMBER_KEYS, Operation, Put, PutOutcome,
-    Range, Read, Txn,
+    Call, Compare, Consistency, Expect, KeyValue, Kv, KvError, MEMBER_KEYS, Operation, Range, Read, Txn,
 };
 use crate::services::members::view::{ClusterMember, View};
+use crate::services::replicated::DEADLINE;
+use crate::services::rows::compare_and_set;
 use crate::wire::{Form, decode, encode};
 
 /// Maximum size of a member, in bytes.
@@ -48,9 +49,7 @@ pub(super) async fn write(
     member: &ClusterMember,
     before: Option<LogIndex>,
 ) -> Result<bool, KvError> {
-    let put = Put { expect: expected(before), ..Put::new(key(name), written(member)) };
-    let outcome = map.put(put, Call::default()).await?;
-    Ok(matches!(outcome, PutOutcome::Created { .. } | PutOutcome::Replaced { .. }))
+    compare_and_set(map, &key(name), before, Some(written(member)), DEADLINE).await
 }
 
 /// Writes several members in one view if none of them has changed since they were read. Says whether it did.
@@ -72,10 +71,6 @@ pub(super) async fn write_all(
 /// Deletes a member whose row was last written at `before`.
 pub(super) async fn delete(map: &Kv, name: &PeerName, before: LogIndex) -> Result<(), KvError> {
     map.delete(&key(name), Expect::Index(before), Call::default()).await.map(drop)
-}
-
-fn expected(before: Option<LogIndex>) -> Expect {
-    before.map_or(Expect::Absent, Expect::Index)
 }
 
 fn key(name: &PeerName) -> String {

@@ -3,14 +3,14 @@
 use bytes::BytesMut;
 
 use crate::actor::{ActorRef, ActorSystem, Interface};
-use crate::services::kv::{Consistency, Kv, KvError, Range};
+use crate::services::kv::{Consistency, Kv, KvError};
+use crate::services::rows;
 use crate::wire::{Form, decode, encode};
 
 /// The rows of names that one actor has.
 const ACTORS: &str = "synod/names/actors/";
 /// The rows of groups, one for each member.
 const GROUPS: &str = "synod/names/groups/";
-const PAGE: usize = 1000;
 /// The longest encoded reference, in bytes.
 const REFERENCE_BYTES: usize = 256;
 
@@ -59,17 +59,11 @@ impl Place {
             let row = map.get(&self.prefix(), Consistency::Linearizable).await?.value;
             return Ok(row.and_then(|row| actor(system, &row.value)).into_iter().collect());
         }
-        let (prefix, mut after, mut actors) = (self.prefix(), None, Vec::new());
-        loop {
-            let range = Range { prefix: prefix.clone(), after, limit: PAGE };
-            let page = map.range(range, Consistency::Linearizable).await?.value;
-            // A page may be short because its values are large: only an empty one is the last.
-            let Some(last) = page.last() else { return Ok(actors) };
-            after = Some(last.key.clone());
-            // The name of another group may begin with this one and a slash.
-            let own = page.iter().filter(|row| !row.key[prefix.len()..].contains('/'));
-            actors.extend(own.filter_map(|row| actor(system, &row.value)));
-        }
+        let prefix = self.prefix();
+        let rows = rows::list(map, &prefix).await?;
+        // The name of another group may begin with this one and a slash.
+        let own = rows.iter().filter(|row| !row.key[prefix.len()..].contains('/'));
+        Ok(own.filter_map(|row| actor(system, &row.value)).collect())
     }
 }
 

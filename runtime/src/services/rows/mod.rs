@@ -13,3 +13,4 @@ mod watch;
 pub(crate) use changes::Changes;
 pub use error::RowsError;
 pub use handle::Rows;
+pub(crate) use requests::{compare_and_set, list};
