@@ -3,7 +3,7 @@
 //! It looks when the list changes. A node that hears of no changes, because the first map's data is on others, looks from time to time.
 
 use std::collections::BTreeSet;
-use std::future::{pending, ready};
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,10 +17,12 @@ use crate::address::node_id;
 use crate::node::Group;
 use crate::node::Node;
 use crate::node::ServiceError;
+use crate::retry::Backoff;
 use crate::services::groups::candidates::Candidates;
 use crate::services::groups::directory::{Directory, Listed};
 use crate::services::groups::running::{Begun, Running};
-use crate::services::kv::{Call, GROUP_KEYS, Kv, KvCause, KvError, KvLimits, Map, WatchStream, is_told};
+use crate::services::kv::{Call, GROUP_KEYS, Kv, KvCause, KvError, KvLimits, Map};
+use crate::services::rows::Changes;
 
 /// How often a node looks that hears of no changes.
 const LOOK: Duration = Duration::from_secs(5);
@@ -44,11 +46,12 @@ pub(super) struct Keeper {
 impl Keeper {
     /// Goes on until the first map has stopped, as it does with its node.
     pub(super) async fn keep(self) {
+        let system = self.node.system();
+        let mut changes =
+            Changes::of(system, &self.first, GROUP_KEYS).polling(system.pauses(Backoff::between(LOOK, LOOK)));
         while !self.has_ended().await {
-            // Before the look, so that no change falls between the two.
-            let changes = self.first.watch(GROUP_KEYS, None).ok();
             match self.look().await {
-                Ok(done) => self.wait(changes, done).await,
+                Ok(done) => self.wait(&mut changes, done).await,
                 Err(error) => {
                     tracing::debug!(node = %self.node.name(), %error, "the list of groups was not read");
                     sleep(PAUSE).await;
@@ -63,32 +66,20 @@ impl Keeper {
     }
 
     /// Waits for a reason to look. What is not `done` is one after a while: room may come, of which no change tells.
-    async fn wait(&self, mut changes: Option<WatchStream>, done: bool) {
-        loop {
-            self.running.meet(self.candidates.names().iter().map(node_id).collect());
-            let hears = changes.is_some();
-            let change = async {
-                match &mut changes {
-                    Some(changes) => drop(changes.next().await),
-                    None => pending().await,
-                }
-            };
-            tokio::select! {
-                biased;
-                () = change => return,
-                () = self.running.asked() => return,
-                () = sleep(if done { LOOK } else { RETRY_INTERVAL }) => {
-                    if !(done && hears && self.is_told().await) {
-                        return;
-                    }
-                }
+    async fn wait(&self, changes: &mut Changes, done: bool) {
+        let meeting = async {
+            loop {
+                self.running.meet(self.candidates.names().iter().map(node_id).collect());
+                sleep(LOOK).await;
             }
+        };
+        tokio::select! {
+            biased;
+            () = meeting => {}
+            () = changes.next() => {}
+            () = self.running.asked() => {}
+            () = sleep(RETRY_INTERVAL), if !done => {}
         }
-    }
-
-    /// Whether this node is a member that changes of the first map are told.
-    async fn is_told(&self) -> bool {
-        self.first.status().await.is_ok_and(|status| is_told(&status))
     }
 
     /// Says whether all was done.

@@ -30,6 +30,11 @@ impl Changes {
         Self { map: map.clone(), prefix: prefix.to_owned(), told, pauses: system.pauses(BACKOFF) }
     }
 
+    /// Polls at other intervals while this node receives no changes.
+    pub(crate) fn polling(self, pauses: Pauses) -> Self {
+        Self { pauses, ..self }
+    }
+
     /// Completes when it is time to read the rows again.
     pub(crate) async fn next(&mut self) {
         loop {
@@ -40,6 +45,7 @@ impl Changes {
                 }
             };
             tokio::select! {
+                biased;
                 change = told => {
                     self.pauses.reset();
                     self.go_on(matches!(change, Some(Ok(_))));
