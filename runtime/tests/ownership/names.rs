@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use futures_util::StreamExt;
+use futures_util::{FutureExt, StreamExt};
 use synod::Node;
 use synod::prelude::*;
 use synod::protocols::sim::NetworkConfig;
@@ -47,7 +47,8 @@ async fn clerk(node: &Node, number: u64) -> (Spawned<Clerk>, ActorRef<Counter>) 
 async fn numbers(group: &NamedActors<Counter>, choices: impl Iterator<Item = Choice<'_>>) -> Vec<u64> {
     let mut numbers = Vec::new();
     for choice in choices {
-        numbers.push(group.ask(choice, Number, PATIENCE).await.expect("there is one"));
+        // Boxed as `Send`, which programs rely on.
+        numbers.push(group.ask(choice, Number, PATIENCE).boxed().await.expect("there is one"));
     }
     numbers
 }

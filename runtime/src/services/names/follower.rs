@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use futures_util::{Stream, stream};
 use parking_lot::Mutex;
-use synod_protocols::Outcome;
 use synod_transport::PeerName;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::actor::{Accepts, ActorRef, ActorSystem, Interface, RemoteMessage};
 use crate::error::{AskError, Cause};
+use crate::retry::{Backoff, Resolver, Retry};
 use crate::services::kv::{Kv, KvCause, KvError};
 use crate::services::names::choice::Choice;
 use crate::services::names::row::Place;
@@ -29,6 +29,15 @@ pub struct NamedActors<I> {
     here: PeerName,
     /// How many requests each has not answered.
     busy: Mutex<HashMap<ActorRef<I>, usize>>,
+}
+
+/// The resolver of one request.
+struct Chooser<'a, I: Interface> {
+    actors: &'a NamedActors<I>,
+    choice: Choice<'a>,
+    present: watch::Receiver<Arc<[ActorRef<I>]>>,
+    /// The error while no actor has the name.
+    failure: AskError,
 }
 
 /// A request that an actor has not answered.
@@ -110,37 +119,41 @@ impl<I: Interface> NamedActors<I> {
         I: Accepts<M>,
     {
         let until = Instant::now() + deadline;
-        let mut present = self.present.clone();
-        let mut failure = AskError::not_executed(Cause::NoSuchActor);
-        loop {
-            present.mark_unchanged();
-            if let Some(actor) = self.choose(choice) {
+        let failure = AskError::not_executed(Cause::NoSuchActor);
+        let chooser = Chooser { actors: self, choice, present: self.present.clone(), failure };
+        let send = move |actor: ActorRef<I>| {
+            let message = message.clone();
+            async move {
                 let _burden = Burden::on(&actor, &self.busy);
-                let left = until.saturating_duration_since(Instant::now());
-                match actor.ask(message.clone()).deadline(left).await {
-                    Ok(answer) => return Ok(answer),
-                    Err(error) if error.outcome == Outcome::NotExecuted && has_moved(error.cause) => {
-                        failure = error
-                    }
-                    Err(error) => return Err(error),
-                }
+                actor.ask(message).deadline(until.saturating_duration_since(Instant::now())).await
             }
-            let news = async {
-                tokio::select! {
-                    _ = present.changed() => {}
-                    () = sleep(PAUSE) => {}
-                }
-            };
-            if timeout_at(until, news).await.is_err() {
-                return Err(failure);
-            }
-        }
+        };
+        let pauses = Backoff::between(PAUSE, PAUSE).pauses(self.turn.load(Ordering::Relaxed));
+        Retry::new(until, pauses).run(chooser, send).await
     }
 }
 
-/// Whether the actor may have ended, or may be out of reach, so that another one has the name or will have it.
-fn has_moved(cause: Cause) -> bool {
-    cause.is_passing() && cause != Cause::Timeout
+impl<I: Interface> Resolver for Chooser<'_, I> {
+    type Target = ActorRef<I>;
+
+    async fn resolve(&mut self, _: Instant) -> Result<ActorRef<I>, AskError> {
+        self.present.mark_unchanged();
+        self.actors.choose(self.choice).ok_or(self.failure)
+    }
+
+    fn report(&mut self, result: Result<(), AskError>) {
+        self.failure = result.err().unwrap_or(self.failure);
+    }
+
+    /// A change of the actors ends the pause, so the request waits up to its deadline.
+    async fn wait(&mut self, pause: Duration, until: Instant) -> bool {
+        tokio::select! {
+            biased;
+            Ok(()) = self.present.changed() => {}
+            () = sleep_until(until.min(Instant::now() + pause)) => {}
+        }
+        Instant::now() < until
+    }
 }
 
 /// Reads the names after each change, until nothing follows them any more.
@@ -153,8 +166,9 @@ async fn update<I: Interface>(
 ) {
     loop {
         tokio::select! {
-            () = changes.next() => {}
+            biased;
             () = present.closed() => return,
+            () = changes.next() => {}
         }
         let read = loop {
             match place.read(&system, &map).await {
