@@ -21,7 +21,7 @@ use crate::error::{AskError, Cause};
 use crate::retry::{Backoff, Resolver, Retry};
 
 /// The pauses between attempts.
-const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1)).jitter(0);
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1));
 
 /// An actor by its name, wherever in the cluster one answers to it. Clones share what was found.
 pub struct NamedRef<I> {

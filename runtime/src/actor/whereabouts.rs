@@ -20,7 +20,7 @@ use crate::retry::{Backoff, Pauses};
 use crate::wire::{Head, decode, encode_body};
 
 /// The first and the longest wait between two rounds of questions.
-const BACKOFF: Backoff = Backoff::between(Duration::from_millis(50), Duration::from_secs(5)).jitter(0);
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(50), Duration::from_secs(5));
 /// How many rounds a search has. The next message to the node begins another one.
 const ROUNDS: u32 = 10;
 

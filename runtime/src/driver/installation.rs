@@ -17,7 +17,7 @@ use crate::retry::Backoff;
 use crate::storage::{SnapshotFault, Snapshots};
 
 /// The pauses between attempts.
-const BACKOFF: Backoff = Backoff::between(Duration::from_millis(100), Duration::from_secs(10)).jitter(0);
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(100), Duration::from_secs(10));
 
 /// How long a machine that is about to begin waits for its own snapshot: others may wait for it in turn, and whoever runs the node has to know.
 const BEGINNING: Duration = Duration::from_secs(60);

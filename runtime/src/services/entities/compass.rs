@@ -15,7 +15,7 @@ use crate::services::entities::words::{
 };
 
 /// The first pause between two nodes, and the longest.
-const BACKOFF: Backoff = Backoff::between(Duration::from_millis(5), Duration::from_millis(100)).jitter(0);
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(5), Duration::from_millis(100));
 /// How long a node may take to say where its region is, or who owns the shard.
 const PATIENCE: Duration = Duration::from_millis(500);
 

@@ -20,7 +20,7 @@ use crate::wire::encode_body;
 /// The name of the actor on each node.
 pub(super) const SIGNPOST: &str = "entities/signpost";
 /// The first pause between two questions, and the longest.
-const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1)).jitter(0);
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1));
 
 /// Tells the placement.
 #[derive(crate::Remote)]

@@ -24,7 +24,7 @@ use crate::wire::decode;
 pub(crate) const IDENTITY_KEY: &str = "synod/names/cluster/identity";
 
 /// The first and the longest pause between two reads of the row, or of the replica's status.
-const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(2)).jitter(0);
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(2));
 
 /// Refuses a first map that another member wrote. Only directories of earlier versions lack their node's name.
 ///

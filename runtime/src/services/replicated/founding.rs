@@ -18,7 +18,7 @@ use crate::services::replicated::founding_records::FoundingRecords;
 use crate::services::replicated::replicas::Answers;
 
 /// The first and the longest pause between two attempts.
-const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1)).jitter(0);
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1));
 
 /// A replica that has started.
 pub(super) struct Founder {

@@ -19,8 +19,8 @@ use crate::services::replicated::request::LeaderRequest;
 use crate::services::replicated::standing::Standing;
 use crate::services::replicated::watched::Watcher;
 
-/// The first and the longest wait between two attempts when nothing else happens.
-const BACKOFF: Backoff = Backoff::between(Duration::from_millis(10), Duration::from_millis(200)).jitter(0);
+/// The first and the longest wait between two attempts when nothing else happens. With jitter, the minimum is 10 ms.
+const BACKOFF: Backoff = Backoff::between(Duration::from_micros(12_500), Duration::from_millis(200));
 /// How many hints in a row are followed without a wait: nodes that take each other for the leader must not make a storm.
 const HOPS: u32 = 3;
 /// How often in a row a node's own replica knows no leader before others are asked: an election is over by then, most of the time.

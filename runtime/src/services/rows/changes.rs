@@ -13,7 +13,7 @@ use crate::retry::{Backoff, Pauses};
 use crate::services::kv::{Kv, WatchStream, is_told};
 
 /// The first and the longest pause of a node that is not told.
-const BACKOFF: Backoff = Backoff::between(Duration::from_millis(100), Duration::from_secs(1)).jitter(0);
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(100), Duration::from_secs(1));
 
 /// The changes of all rows whose keys begin with a prefix.
 pub(crate) struct Changes {
