@@ -6,19 +6,16 @@
 use std::io::Write;
 
 use bytes::{Bytes, BytesMut};
-use rmp_serde::Deserializer;
-use rmp_serde::decode::ReadRefReader;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_transport::FrameWriter;
 
-use super::budget::Budget;
 use super::codec_error::{DecodeError, EncodeError, Unwritten};
+use super::deserializer::ValueReader;
 use super::exact::{Exact, LEFT_OUT};
 use super::form::Form;
 use super::gather::{Bounded, Framed, Gathered, Gatherer};
-use super::hollow::Trail;
-use super::scan::{DEPTH_LIMIT, check};
+use super::scan::check;
 
 /// What a value may take in memory for each byte that the longest one may have. Honest ones take less for those that they have: a small number
 /// takes eight times its byte, and most take more bytes than one.
@@ -32,10 +29,7 @@ const COUNTED_BYTES_MIN: usize = 64 << 10;
 /// # Errors
 /// [`DecodeError`], before anything was allocated for a length that is not there.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8], limit: usize) -> Result<T, DecodeError> {
-    if checked(bytes, limit)? {
-        return counted(bytes, usize::MAX, Some(Trail::new(bytes)));
-    }
-    T::deserialize(&mut deserializer(bytes)).map_err(|error| DecodeError::Mismatch(error.to_string()))
+    decode_within(bytes, limit, usize::MAX)
 }
 
 /// The same for what others send: the parts of a long value may not take more memory than eight times `limit`.
@@ -43,41 +37,22 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8], limit: usize) -> Result<T, Deco
 /// # Errors
 /// As [`decode`], and [`DecodeError::TooLarge`].
 pub(crate) fn decode_frugally<T: DeserializeOwned>(bytes: &[u8], limit: usize) -> Result<T, DecodeError> {
-    if bytes.len() < COUNTED_BYTES_MIN {
-        return decode(bytes, limit);
-    }
-    let has_hollow = checked(bytes, limit)?;
-    counted(bytes, limit.saturating_mul(GROWTH), has_hollow.then(|| Trail::new(bytes)))
+    let budget = if bytes.len() < COUNTED_BYTES_MIN { usize::MAX } else { limit.saturating_mul(GROWTH) };
+    decode_within(bytes, limit, budget)
 }
 
-/// Reads a value whose parts take `most` bytes of memory at most; `trail` leads to its options that hold nothing.
-fn counted<T: DeserializeOwned>(
-    bytes: &[u8],
-    most: usize,
-    trail: Option<Trail<'_>>,
-) -> Result<T, DecodeError> {
-    let budget = Budget::new(most, trail);
-    T::deserialize(budget.pays(&mut deserializer(bytes))).map_err(|error| match budget.is_exceeded() {
-        true => DecodeError::TooLarge { limit: most },
-        false => DecodeError::Mismatch(error.to_string()),
-    })
-}
-
-/// Looks at the length and the nesting of the value in `bytes`; gives whether it has options that hold nothing.
-fn checked(bytes: &[u8], limit: usize) -> Result<bool, DecodeError> {
+/// Reads a value of at most `limit` bytes whose parts take at most `budget` bytes of memory.
+fn decode_within<T: DeserializeOwned>(bytes: &[u8], limit: usize, budget: usize) -> Result<T, DecodeError> {
     if bytes.len() > limit {
         return Err(DecodeError::TooLong { size: bytes.len(), limit });
     }
-    check(bytes)
-}
-
-/// What reads a value that was checked.
-#[expect(clippy::disallowed_methods, reason = "the one place with the limits")]
-fn deserializer(bytes: &[u8]) -> Deserializer<ReadRefReader<'_, [u8]>> {
-    let mut deserializer = Deserializer::from_read_ref(bytes);
-    // The deserializer refuses the level at which its counter reaches zero.
-    deserializer.set_max_depth(DEPTH_LIMIT + 1);
-    deserializer
+    check(bytes)?;
+    let mut reader = ValueReader::new(bytes, budget);
+    match T::deserialize(&mut reader) {
+        Ok(value) => Ok(value),
+        Err(_) if reader.is_over_budget() => Err(DecodeError::TooLarge { limit: budget }),
+        Err(error) => Err(DecodeError::Mismatch(error.to_string())),
+    }
 }
 
 /// Appends one value to `out`.

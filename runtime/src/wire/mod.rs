@@ -3,10 +3,10 @@
 //! Knows nothing of actors. Compact arrays are for peers with the same schema, named maps for all others; who has which is
 //! told by manifests.
 
-mod budget;
 mod codec;
 mod codec_error;
 mod decoder;
+mod deserializer;
 mod envelope;
 mod exact;
 mod fields;
@@ -20,6 +20,7 @@ mod scan;
 mod schema;
 mod shapes;
 pub mod slice;
+mod tokens;
 mod trace;
 mod unknown;
 

@@ -75,16 +75,6 @@ pub(super) fn parts(value: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Where the first part of the value begins that stands first in `bytes`; as an error, where a value without parts ends.
-pub(super) fn first_part(bytes: &[u8]) -> Result<usize, usize> {
-    let mut rest = Rest { bytes, has_hollow: false };
-    match rest.value() {
-        Ok(Value::Branch(_)) => Ok(bytes.len() - rest.bytes.len()),
-        Ok(Value::Leaf(length)) if rest.skip(length).is_ok() => Err(bytes.len() - rest.bytes.len()),
-        Ok(Value::Leaf(_)) | Err(_) => Err(bytes.len()),
-    }
-}
-
 enum Value {
     /// Bytes that follow the marker and its length.
     Leaf(u64),
