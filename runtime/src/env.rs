@@ -8,9 +8,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use synod_protocols::{Incarnation, Timestamp};
 use synod_transport::{PeerName, Receiver, Role, Transport};
 use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
 
 use crate::storage::{Disk, Worker};
 
@@ -65,6 +67,13 @@ pub trait Clock: Send + Sync + 'static {
 
 /// What begins work on a thread.
 pub type Start = Box<dyn FnOnce() + Send>;
+
+/// Spawns a task on this thread, for one more allocation than `actix::spawn` takes.
+///
+/// Tokio compiles about 4,000 lines of LLVM IR for each type of future that it spawns. Boxed futures share one copy.
+pub(crate) fn spawn_boxed(task: impl Future<Output = ()> + 'static) -> JoinHandle<()> {
+    actix_rt::spawn(task.boxed_local())
+}
 
 /// Where work runs.
 pub trait Spawner: Send + Sync + 'static {

@@ -27,6 +27,7 @@ use super::registry::{Registry, Watcher};
 use super::settings::Settings;
 use super::terminated::{Reason, Terminated};
 use crate::cluster::{Admission, Greetings, Links, Origin, SendError, Session, Unsent, put};
+use crate::env::spawn_boxed;
 use crate::error::{AskError, Cause};
 use crate::telemetry::{Counter, CounterFamily, Gauge};
 use crate::wire::{Gathered, Head, encode_body};
@@ -174,10 +175,7 @@ impl Core {
 
     /// Runs a future on one of the places for actors.
     pub(crate) fn run(&self, place: usize, work: impl Future<Output = ()> + Send + 'static) {
-        let start = move || {
-            actix_rt::spawn(work);
-        };
-        self.settings.env.spawner.start_at(place, Box::new(start));
+        self.settings.env.spawner.start_at(place, Box::new(move || drop(spawn_boxed(work))));
     }
 
     /// Reports a message that came back or never left.

@@ -164,21 +164,9 @@ where
     let response = ask(actor, ctx, message)
         .inspect_err(|_| core.refuse(session, &head, &body.keep(), AskError::unknown(Cause::Panicked)))?;
     match response {
-        Response::Ready(result) => answering.give(core, Ok(&result)),
-        Response::Never => answering.give::<M::Result>(core, Err(AskError::unknown(Cause::Cancelled))),
-        Response::Later(receiver) => {
-            let core = core.clone();
-            let session = session.clone();
-            session.shares.asks.add(1);
-            let answering = Answering { within_turn: false, ..answering };
-            actix_rt::spawn(async move {
-                match receiver.await {
-                    Ok(result) => answering.give(&core, Ok(&result)),
-                    Err(_) => answering.give::<M::Result>(&core, Err(AskError::unknown(Cause::Cancelled))),
-                }
-                session.shares.asks.give(1);
-            });
-        }
+        Response::Ready(result) => answering.give(core, &result),
+        Response::Never => answering.fail(core, AskError::unknown(Cause::Cancelled)),
+        Response::Later(receiver) => answering.give_later(core.clone(), receiver),
     }
     Ok(())
 }
@@ -246,13 +234,9 @@ struct Answering {
 }
 
 impl Answering {
-    fn give<R: Serialize>(self, core: &Core, result: Result<&R, AskError>) {
+    fn give<R: Serialize>(self, core: &Core, result: &R) {
         let correlation = self.correlation;
         let head = Head::Reply { correlation, stream: false };
-        let result = match result {
-            Ok(result) => result,
-            Err(error) => return self.fail(core, error),
-        };
         // A `Serialize` that panics spoils this answer and nothing else: the actor has done its work.
         let sent = catch_unwind(AssertUnwindSafe(|| {
             let body = &mut |out: &mut FrameWriter| put_value(result, self.form, out, slice_of_field);
@@ -275,6 +259,20 @@ impl Answering {
                 Ok(body) => core.send_later(self.session, self.lane, head, body),
             },
         }
+    }
+
+    /// Spawns the task that waits for the answer. Its type depends on the answer alone, so that messages share its code.
+    fn give_later<R: Serialize + 'static>(self, core: Arc<Core>, receiver: oneshot::Receiver<R>) {
+        let session = self.session.clone();
+        session.shares.asks.add(1);
+        let answering = Self { within_turn: false, ..self };
+        actix_rt::spawn(async move {
+            match receiver.await {
+                Ok(result) => answering.give(&core, &result),
+                Err(_) => answering.fail(&core, AskError::unknown(Cause::Cancelled)),
+            }
+            session.shares.asks.give(1);
+        });
     }
 
     fn fail(self, core: &Core, error: AskError) {

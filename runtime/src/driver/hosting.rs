@@ -20,6 +20,7 @@ use crate::driver::machines::{Coming, Hosted};
 use crate::driver::seat::Seat;
 use crate::driver::state::Driver;
 use crate::driver::thaw::{ThawFault, Thawed};
+use crate::env::spawn_boxed;
 
 impl<P: Protocol> Driver<P> {
     /// Begins to host a machine: at once, or when its snapshot has been read beside this thread.
@@ -49,7 +50,7 @@ impl<P: Protocol> Driver<P> {
         let (feed, snapshots) = (Arc::clone(&self.feed), self.store.snapshots().clone());
         self.coming.insert(machine, coming);
         // Its records were handed over: it could not begin once more in the life of the process.
-        actix::spawn(async move {
+        spawn_boxed(async move {
             let result = Installation { snapshots, machine, received: None, thaw }.carry_out().await;
             feed.push(Arrival::Thawed { machine, result });
         });

@@ -17,6 +17,7 @@ use crate::address::{MachineId, ProtocolId};
 use crate::cluster::Courier;
 use crate::driver::frame::{self, LARGE_FRAME_BYTES};
 use crate::driver::meters::Meters;
+use crate::env::spawn_boxed;
 use crate::wire::Form;
 
 const FRAME_BYTES: usize = 256 << 10;
@@ -187,7 +188,7 @@ impl<P: Protocol> Links<P> {
         header.put_u8(BULK_FRAME);
         let stream = self.courier.open_bulk(to, self.protocol, header.freeze());
         let meters = self.meters.clone();
-        actix::spawn(async move {
+        spawn_boxed(async move {
             if let Err(error) = send_stream(stream.await, body.freeze()).await {
                 meters.dropped("link");
                 tracing::debug!(protocol = P::NAME, peer = %to, %error, "a large message was not sent");

@@ -23,6 +23,7 @@ use crate::driver::meters::Meters;
 use crate::driver::shipment::{Direction, Mark, Shipment, receive, tell_held};
 use crate::driver::state::Driver;
 use crate::driver::thaw::{ThawFault, Thawed};
+use crate::env::spawn_boxed;
 use crate::storage::{SnapshotFault, StoreFailure, Write};
 use crate::wire::{Form, encode};
 
@@ -99,7 +100,7 @@ impl<P: Protocol> Driver<P> {
             held: hosted.transfers().listen(to),
             throttle: self.throttle.clone(),
         };
-        let task = actix::spawn(async move {
+        let task = spawn_boxed(async move {
             let known = Cell::new(index);
             let sent = shipment.send(&known).await;
             if let Err(error) = &sent {
@@ -122,7 +123,7 @@ impl<P: Protocol> Driver<P> {
             Ok(BULK_FRAME) => {
                 let (feed, meters) = (Arc::clone(&self.feed), self.meters.clone());
                 let peer = self.links.name_of(from);
-                actix::spawn(receive_frame((from, peer), session, stream, feed, meters));
+                spawn_boxed(receive_frame((from, peer), session, stream, feed, meters));
             }
             Ok(BULK_SNAPSHOT) => self.receive_snapshot(from, header, stream),
             Ok(BULK_HELD) => match Mark::take(&mut header) {
@@ -164,12 +165,12 @@ impl<P: Protocol> Driver<P> {
         if let Some(held) = left.further(mark) {
             let (courier, protocol) = self.links.courier();
             // Without an answer the whole snapshot comes, which is as good.
-            actix::spawn(async move { drop(tell_held(courier, protocol, from, held).await) });
+            spawn_boxed(async move { drop(tell_held(courier, protocol, from, held).await) });
         }
         let whole = hosted.transfers().expect(from);
         let (seat, feed) = (hosted.seat, Arc::clone(&self.feed));
         let (meters, peer) = (self.meters.clone(), self.links.name_of(from));
-        let task = actix::spawn(async move {
+        let task = spawn_boxed(async move {
             match receive(receiver, stream, &whole, left).await {
                 Ok(meta) => feed.push(Arrival::SnapshotReceived { seat, from, message, meta }),
                 Err(error) => {
@@ -195,7 +196,7 @@ impl<P: Protocol> Driver<P> {
         let contradicting = vec![(machine, vec![Write::Truncate { from: meta.index }])];
         let (done, cleared) = oneshot::channel();
         self.store.log().write_patiently(contradicting, |cleared| drop(done.send(cleared)));
-        let task = actix::spawn(async move {
+        let task = spawn_boxed(async move {
             let result = match cleared.await {
                 Ok(Ok(())) => {
                     Installation { snapshots, machine, received: Some((from, meta)), thaw }.carry_out().await

@@ -8,6 +8,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
+use futures_util::FutureExt;
 use tokio::task::{AbortHandle, LocalSet};
 
 /// A living process; dropping it kills it.
@@ -32,7 +33,8 @@ impl Process {
     /// Starts a process; `main` runs in it, and everything it spawns locally.
     pub(crate) fn start(main: impl Future<Output = ()> + 'static) -> Self {
         let local = LocalSet::new();
-        local.spawn_local(main);
+        // Boxed, so that Tokio's code for a task is compiled once.
+        local.spawn_local(main.boxed_local());
         let switch = Rc::new(Switch::default());
         let body = Body { local, switch: switch.clone() };
         let abort = tokio::task::spawn_local(body).abort_handle();

@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{FutureExt, LocalBoxFuture};
 use synod_protocols::NodeId;
 use synod_protocols::prng::Prng;
 use synod_protocols::sim::{FaultKind, NetworkConfig, Tally};
@@ -102,6 +103,20 @@ pub fn simulate_on<T, F>(
 where
     F: Future<Output = T>,
 {
+    let mut value = None;
+    let slot = &mut value;
+    let program = |simulation| async move { *slot = Some(program(simulation).await) }.boxed_local();
+    let Outcome { value: (), events, packets, simulated } = run_boxed(medium, seed, names, Box::new(program));
+    Outcome { value: value.expect("the program has ended"), events, packets, simulated }
+}
+
+/// Not generic, so that Tokio's runtime is not compiled again for each test.
+fn run_boxed<'a>(
+    medium: Medium,
+    seed: u64,
+    names: &[&str],
+    program: Box<dyn FnOnce(Simulation) -> LocalBoxFuture<'a, ()> + 'a>,
+) -> Outcome<()> {
     let system = actix_rt::System::with_tokio_rt(|| {
         tokio::runtime::Builder::new_current_thread()
             .enable_time()
@@ -112,17 +127,17 @@ where
     system.block_on(async {
         let start = Instant::now();
         let simulation = Simulation::new(medium, seed, names);
-        let value = tokio::select! {
+        tokio::select! {
             biased;
-            value = program(simulation.clone()) => value,
+            () = program(simulation.clone()) => {}
             passed = simulation.out_of_time() => panic!(
                 "seed {seed}: the program has not ended after {passed:?} of virtual time: what it waits for does not come. \
                  If it has to take longer, let it begin with `simulation.limit(…)`"
             ),
-        };
+        }
         simulation.inner.state.borrow_mut().processes.clear();
         let Inner { trace, .. } = &*simulation.inner;
-        Outcome { value, events: trace.events(), packets: trace.packets(), simulated: start.elapsed() }
+        Outcome { value: (), events: trace.events(), packets: trace.packets(), simulated: start.elapsed() }
     })
 }
 

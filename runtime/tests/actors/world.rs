@@ -4,6 +4,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use synod::actor::{ActorSystem, DeadLetter, DeadLetterHook, Limits, Policy, Settings};
 use synod::env::{Clock, Env, Network, NetworkError, Open, Spawner};
 use synod::protocols::{Incarnation, Timestamp};
@@ -21,6 +22,11 @@ const LONGEST: Duration = Duration::from_secs(7_200);
 
 /// Runs a test on one thread under a clock that jumps to the next timer.
 pub(crate) fn run(test: impl Future<Output = ()>) {
+    run_boxed(Box::pin(test));
+}
+
+/// Not generic, so that Tokio's runtime is not compiled again for each test.
+fn run_boxed(test: LocalBoxFuture<'_, ()>) {
     let runtime = || {
         tokio::runtime::Builder::new_current_thread()
             .enable_all()
