@@ -26,3 +26,35 @@ impl Complaint<'_> {
             .map_err(|_| self.about(key, format!("{text:?} is no address such as \"127.0.0.1:7400\"")))
     }
 }
+
+/// The first text that was left empty or that only a shell would read as it is meant: its key, and what is wrong with it.
+pub(super) fn flaw(key: &str, value: &toml::Value) -> Option<(String, String)> {
+    let found = |reason: String| Some((key.to_owned(), reason));
+    match value {
+        toml::Value::String(text) if text.trim().is_empty() => found("is empty".to_owned()),
+        toml::Value::String(text) if is_for_a_shell(text) => found(format!(
+            "{text:?} is not expanded: write the whole path, or ./{text} for a folder of this name"
+        )),
+        toml::Value::Array(list) => list.iter().find_map(|value| flaw(key, value)),
+        toml::Value::Table(table) => table.iter().find_map(|(part, value)| {
+            let key = if key.is_empty() { part.clone() } else { format!("{key}.{part}") };
+            flaw(&key, value)
+        }),
+        _ => None,
+    }
+}
+
+/// Whether a path begins with `~` or a variable, such as `$HOME`.
+fn is_for_a_shell(path: &str) -> bool {
+    let first = path.split('/').next().unwrap_or_default();
+    let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "_-{}".contains(c));
+    first.strip_prefix('~').is_some_and(is_name)
+        || first.strip_prefix('$').is_some_and(|name| !name.is_empty() && is_name(name))
+}
+
+/// What is wrong with a text, and in which line where that is known.
+pub(super) fn told(text: &str, error: &toml::de::Error) -> String {
+    let Some(span) = error.span() else { return error.to_string().trim().replace('\n', " ") };
+    let line = 1 + text.bytes().take(span.start).filter(|byte| *byte == b'\n').count();
+    format!("line {line}: {}", error.message().replace('\n', " "))
+}

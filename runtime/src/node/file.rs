@@ -10,13 +10,14 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use synod_transport::{PeerName, check_endpoint};
+use toml::de::{DeTable, Deserializer};
 
-use crate::node::complaint::Complaint;
+use crate::node::complaint::{Complaint, flaw, told};
 use crate::node::config::{
     BackupAccess, ConfigError, HttpConfig, KvConfig, LinkConfig, NodeConfig, Override, RaftConfig, TlsConfig,
 };
 use crate::node::founders::Founders;
-use crate::node::overrides::{from_environment, is_in_section, put, set};
+use crate::node::overrides::{APP, check_section, from_environment, is_in_section, put, set};
 use crate::node::profile::Profile;
 use crate::node::redis::Redis;
 use crate::storage::DamagedLog;
@@ -29,10 +30,23 @@ impl NodeConfig {
     /// # Errors
     /// [`ConfigError`] names the file or variable, the key and the reason.
     pub fn from_file(path: &Path, overrides: &[Override]) -> Result<Self, ConfigError> {
+        Self::from_file_skipping(&[], path, overrides)
+    }
+
+    /// As [`NodeConfig::from_file`], for a file with `sections` that features read by [`NodeConfig::section_from_file`].
+    ///
+    /// # Errors
+    /// Also if the name of a section is not made of a-z and 0-9, or is one of the node's own.
+    pub fn from_file_skipping(
+        sections: &[&str],
+        path: &Path,
+        overrides: &[Override],
+    ) -> Result<Self, ConfigError> {
         let text = fs::read_to_string(path)
             .map_err(|source| ConfigError::Read { path: path.to_path_buf(), source })?;
         let base = path.parent().unwrap_or(Path::new("."));
-        Self::parse(&text, &path.display().to_string(), base, &with_environment(overrides)?)
+        let overrides = with_environment(overrides, sections)?;
+        Self::parse_skipping(sections, &text, &path.display().to_string(), base, &overrides)
     }
 
     /// What is wrong with a value for whoever uses it, though it could be read. Blames the variable or override that set it, or else the
@@ -40,7 +54,7 @@ impl NodeConfig {
     #[must_use]
     pub fn refusal(path: &Path, overrides: &[Override], key: &str, reason: &str) -> ConfigError {
         let refusal = Complaint { origin: &path.display().to_string() }.about(key, reason);
-        refusal.of_its_origin(&with_environment(overrides).unwrap_or_default())
+        refusal.of_its_origin(&with_environment(overrides, &[]).unwrap_or_default())
     }
 
     /// Parses a configuration. `origin` names it in errors, `base` is what relative paths are relative to.
@@ -48,18 +62,29 @@ impl NodeConfig {
     /// # Errors
     /// [`ConfigError`] names the origin, the key and the reason.
     pub fn parse(text: &str, origin: &str, base: &Path, overrides: &[Override]) -> Result<Self, ConfigError> {
+        Self::parse_skipping(&[], text, origin, base, overrides)
+    }
+
+    fn parse_skipping(
+        sections: &[&str],
+        text: &str,
+        origin: &str,
+        base: &Path,
+        overrides: &[Override],
+    ) -> Result<Self, ConfigError> {
+        sections.iter().try_for_each(|name| check_section(name))?;
         let syntax = |error: toml::de::Error| ConfigError::Syntax {
             origin: origin.into(),
             reason: told(text, &error),
         };
         let mut table: toml::Table = toml::from_str(text).map_err(syntax)?;
-        table.remove("app");
-        for change in overrides.iter().filter(|change| !is_in_section(&change.key)) {
+        table.retain(|key, _| key != APP && !sections.contains(&key));
+        for change in overrides.iter().filter(|change| !is_in_section(&change.key, sections)) {
             set(&mut table, change, |value| fits(&change.key, value))?;
         }
         let file: FileConfig = table.clone().try_into().map_err(|error: toml::de::Error| {
             // Read from the text, the same error tells the line.
-            let direct = toml::from_str::<FileConfig>(text).err();
+            let direct = error_with_line(text, sections);
             let direct = direct.filter(|direct| overrides.is_empty() || direct.message() == error.message());
             syntax(direct.unwrap_or(error))
         })?;
@@ -72,10 +97,22 @@ impl NodeConfig {
 }
 
 #[expect(clippy::disallowed_methods, reason = "the one place where the environment is read")]
-pub(super) fn with_environment(overrides: &[Override]) -> Result<Vec<Override>, ConfigError> {
-    let mut all = from_environment(std::env::vars_os())?;
+pub(super) fn with_environment(
+    overrides: &[Override],
+    sections: &[&str],
+) -> Result<Vec<Override>, ConfigError> {
+    let mut all = from_environment(std::env::vars_os(), sections)?;
     all.extend_from_slice(overrides);
     Ok(all)
+}
+
+/// The first error of a file outside `sections`, with its position.
+fn error_with_line(text: &str, sections: &[&str]) -> Option<toml::de::Error> {
+    let mut table = DeTable::parse(text).ok()?;
+    for section in sections {
+        table.get_mut().remove(*section);
+    }
+    FileConfig::deserialize(Deserializer::from(table)).err()
 }
 
 /// The keys that have no default. Not parsed: it is made anew for every override.
@@ -95,38 +132,6 @@ fn fits(key: &str, value: &toml::Value) -> Result<(), String> {
     put(&mut table, key, value.clone()).map_err(|part| format!("{part} is not a table"))?;
     let read = table.try_into::<FileConfig>();
     read.map(drop).map_err(|error| error.message().replace('\n', " "))
-}
-
-/// The first text that was left empty or that only a shell would read as it is meant: its key, and what is wrong with it.
-fn flaw(key: &str, value: &toml::Value) -> Option<(String, String)> {
-    let found = |reason: String| Some((key.to_owned(), reason));
-    match value {
-        toml::Value::String(text) if text.trim().is_empty() => found("is empty".to_owned()),
-        toml::Value::String(text) if is_for_a_shell(text) => found(format!(
-            "{text:?} is not expanded: write the whole path, or ./{text} for a folder of this name"
-        )),
-        toml::Value::Array(list) => list.iter().find_map(|value| flaw(key, value)),
-        toml::Value::Table(table) => table.iter().find_map(|(part, value)| {
-            let key = if key.is_empty() { part.clone() } else { format!("{key}.{part}") };
-            flaw(&key, value)
-        }),
-        _ => None,
-    }
-}
-
-/// Whether a path begins with `~` or a variable, such as `$HOME`.
-fn is_for_a_shell(path: &str) -> bool {
-    let first = path.split('/').next().unwrap_or_default();
-    let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || "_-{}".contains(c));
-    first.strip_prefix('~').is_some_and(is_name)
-        || first.strip_prefix('$').is_some_and(|name| !name.is_empty() && is_name(name))
-}
-
-/// What is wrong with a text, and in which line where that is known.
-pub(super) fn told(text: &str, error: &toml::de::Error) -> String {
-    let Some(span) = error.span() else { return error.to_string().trim().replace('\n', " ") };
-    let line = 1 + text.bytes().take(span.start).filter(|byte| *byte == b'\n').count();
-    format!("line {line}: {}", error.message().replace('\n', " "))
 }
 
 #[derive(Deserialize)]
@@ -562,6 +567,27 @@ mod tests {
         assert!(error.contains("raft.heartbeat_ms"), "{error}");
         let error = parse(&TEXT.replace("quic =", "quick ="), &[change("node", "a")]).expect_err("unknown");
         assert!(error.starts_with("shop.toml: line 6: unknown field"), "{error}");
+    }
+
+    #[test]
+    fn only_the_sections_of_features_are_skipped() {
+        let read = |section, text: &str, overrides: &[Override]| {
+            NodeConfig::parse_skipping(&[section], text, "shop.toml", Path::new("etc"), overrides)
+                .map_err(|error| error.to_string())
+        };
+        let text = format!("{TEXT}\n[dns]\nzone = ''");
+        assert_eq!(read("dns", &text, &[change("dns.ttl", "5")]), parse(TEXT, &[]));
+        for (section, text, set, start) in [
+            ("dsn", &text, &[][..], "shop.toml: line 15: unknown field `dns`"),
+            ("dns", &text.replace("quic =", "quick ="), &[], "shop.toml: line 6: unknown field `quick`"),
+            ("dns", &text, &[change("dsn.ttl", "5")], "--set: there is no key"),
+            ("raft", &text, &[], "the program: raft: cannot name"),
+            ("app", &text, &[], "the program: app: cannot name"),
+            ("my_dns", &text, &[], "the program: my_dns: cannot name"),
+        ] {
+            let error = read(section, text, set).expect_err(start);
+            assert!(error.starts_with(start), "{error}");
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 //!
 //! A value, never a global: a hundred of them live in one test. What each part does stands in its own room.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
@@ -204,6 +205,16 @@ impl Node {
     /// What is wrong with the services of this node now, in the order in which they were added.
     pub async fn problems(&self) -> Vec<Problem> {
         self.inner.services.problems().await
+    }
+
+    /// The [`Service::status`] of each service that has one and answers in time, by name.
+    pub async fn statuses(&self) -> BTreeMap<String, serde_json::Value> {
+        self.inner.services.statuses().await
+    }
+
+    /// All services, in the order in which they were added.
+    pub(crate) fn services(&self) -> Vec<Arc<dyn Service>> {
+        self.inner.services.all()
     }
 
     /// What runs protocols here; `None` on a node without a directory.

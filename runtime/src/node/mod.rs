@@ -41,4 +41,4 @@ pub use handle::Node;
 pub use health::Problem;
 pub use machine::Machine;
 pub use profile::Profile;
-pub use service::Service;
+pub use service::{Drain, Service};

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 
+use crate::node::complaint::Complaint;
 use crate::node::config::{ConfigError, Override};
 use crate::node::kind::Kind;
 
@@ -71,12 +72,27 @@ pub(super) const KEYS: [&str; 59] = [
     "roles",
 ];
 
-/// The sections that other types than `NodeConfig` read.
-const SECTIONS: [&str; 1] = ["app"];
+/// The section of an application's own settings, which `NodeConfig` always skips.
+pub(super) const APP: &str = "app";
 
-/// Whether a key is in a section that `NodeConfig` skips.
-pub(super) fn is_in_section(key: &str) -> bool {
-    key.split_once('.').is_some_and(|(section, _)| SECTIONS.contains(&section))
+/// Whether a name is that of a key or section that `NodeConfig` reads.
+pub(super) fn is_built_in(name: &str) -> bool {
+    KEYS.iter().any(|key| key.split('.').next() == Some(name))
+}
+
+/// Checks that a feature may have a section of this name. With an underscore, the section of a variable would be ambiguous.
+pub(super) fn check_section(name: &str) -> Result<(), ConfigError> {
+    let is_word = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
+    if name.is_empty() || !is_word || name == APP || is_built_in(name) {
+        let rule = "cannot name the section of a feature: use a-z and 0-9, and no name that the node uses";
+        return Err(Complaint { origin: "the program" }.about(name, rule));
+    }
+    Ok(())
+}
+
+/// Whether a key is in `[app]` or one of `sections`.
+pub(super) fn is_in_section(key: &str, sections: &[&str]) -> bool {
+    key.split_once('.').is_some_and(|(section, _)| section == APP || sections.contains(&section))
 }
 
 /// The overrides that variables amount to, in the order of their keys. An empty variable is not set: that is how compose files and
@@ -89,6 +105,7 @@ pub(super) fn is_in_section(key: &str) -> bool {
 /// The value of a key is no UTF-8. Other variables may hold what they like.
 pub(super) fn from_environment(
     variables: impl Iterator<Item = (OsString, OsString)>,
+    sections: &[&str],
 ) -> Result<Vec<Override>, ConfigError> {
     let names: BTreeMap<String, &str> =
         KEYS.iter().map(|key| (format!("SYNOD_{}", key.replace('.', "_").to_uppercase()), *key)).collect();
@@ -96,7 +113,8 @@ pub(super) fn from_environment(
     for (name, value) in variables {
         let Some(name) = name.to_str() else { continue };
         let known = names.get(name).map(|key| (*key).to_owned());
-        let Some(key) = known.or_else(|| in_section(name, &value)).or_else(|| misnamed(name)) else {
+        let Some(key) = known.or_else(|| in_section(name, &value, sections)).or_else(|| misnamed(name))
+        else {
             continue;
         };
         let origin = format!("environment variable {name}");
@@ -111,9 +129,10 @@ pub(super) fn from_environment(
 }
 
 /// The key in a section that a variable sets: `SYNOD_APP_MAIL__RETRY_MS` sets `app.mail.retry_ms`.
-fn in_section(name: &str, value: &OsStr) -> Option<String> {
+fn in_section(name: &str, value: &OsStr, sections: &[&str]) -> Option<String> {
     let name = name.strip_prefix("SYNOD_")?.to_lowercase();
-    let (section, key) = name.split_once('_').filter(|(section, _)| SECTIONS.contains(section))?;
+    let (section, key) =
+        name.split_once('_').filter(|(section, _)| *section == APP || sections.contains(section))?;
     // Kubernetes announces a service called synod-app with variables of these forms.
     let is_port =
         key.strip_prefix("port_").is_some_and(|rest| rest.starts_with(|c: char| c.is_ascii_digit()));
@@ -185,7 +204,7 @@ mod tests {
 
     fn environment(variables: &[(&[u8], &[u8])]) -> Result<Vec<Override>, String> {
         let text = |bytes: &[u8]| OsString::from_vec(bytes.to_vec());
-        from_environment(variables.iter().map(|(name, value)| (text(name), text(value))))
+        from_environment(variables.iter().map(|(name, value)| (text(name), text(value))), &["zones"])
             .map_err(|error| error.to_string())
     }
 
@@ -198,9 +217,10 @@ mod tests {
             (b"SYNOD_APP_PORT_8000_TCP", b"tcp://10.0.0.1:8000"),
             (b"SYNOD_APP_SERVICE_HOST", b"10.0.0.1"),
             (b"SYNOD_APP_SERVICE_PORT", b"8000"),
+            (b"SYNOD_ZONES_SPARE_NODES", b"2"),
         ]);
         let found: Vec<_> = found.unwrap().into_iter().map(|it| format!("{}={}", it.key, it.value)).collect();
-        assert_eq!(found, ["app.mail.retry_ms=5", "app.port=25"]);
+        assert_eq!(found, ["app.mail.retry_ms=5", "app.port=25", "zones.spare_nodes=2"]);
     }
 
     #[test]

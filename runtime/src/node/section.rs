@@ -6,10 +6,10 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
 
-use crate::node::complaint::Complaint;
+use crate::node::complaint::{Complaint, told};
 use crate::node::config::{ConfigError, NodeConfig, Override};
-use crate::node::file::{told, with_environment};
-use crate::node::overrides::put;
+use crate::node::file::with_environment;
+use crate::node::overrides::{is_built_in, put};
 
 impl NodeConfig {
     /// Reads one section of a file into its own type, with overrides as in [`NodeConfig::from_file`]. A missing section is empty.
@@ -23,7 +23,8 @@ impl NodeConfig {
     ) -> Result<T, ConfigError> {
         let text = fs::read_to_string(path)
             .map_err(|source| ConfigError::Read { path: path.to_path_buf(), source })?;
-        Self::parse_section(name, &text, &path.display().to_string(), &with_environment(overrides)?)
+        let overrides = with_environment(overrides, (!is_built_in(name)).then_some(name).as_slice())?;
+        Self::parse_section(name, &text, &path.display().to_string(), &overrides)
     }
 
     /// Parses one section of a configuration. `origin` names it in errors.

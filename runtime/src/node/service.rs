@@ -1,16 +1,19 @@
 //! What a node runs beside its actors, as the node holds it: a list of services whose kinds it does not know.
 
 use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join, join_all, ready};
 use parking_lot::Mutex;
-use tokio::time::timeout;
+use serde_json::Value;
+use synod_protocols::NodeId;
+use tokio::time::{Instant, timeout};
 
 use crate::node::health::Problem;
 
-/// How long a service may take to report its problems.
+/// How long a service may take to report its problems or its status.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Something that a node runs until the node ends. [`Node::add_service`](crate::Node::add_service) takes it, and
@@ -34,8 +37,35 @@ pub trait Service: Any + Send + Sync {
         Box::pin(ready(Vec::new()))
     }
 
+    /// The service's name and state, which `GET /status` and `synod status --json` show under `services`. Answer within two seconds.
+    ///
+    /// Every client with a token can read it.
+    fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
+        Box::pin(ready(None))
+    }
+
+    /// Moves data and duties away from the members that leave the cluster. Returns whether the service can do without this node.
+    ///
+    /// Every member calls it about once a second while the view has a leaving or removed member. Do one step and return, because the other
+    /// services wait. A leaving node is removed after all its services returned `true` three times in a row.
+    fn drain<'a>(&'a self, _drain: &'a Drain) -> BoxFuture<'a, bool> {
+        Box::pin(ready(true))
+    }
+
     /// The node has ended, by a shutdown or without one. The service releases everybody who waits for it.
     fn end(&self) {}
+}
+
+/// The members that leave the cluster, for [`Service::drain`]. A drain can be called off, so the sets may shrink.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Drain {
+    /// The members that are leaving or were removed. This node may be one of them.
+    pub leaving: BTreeSet<NodeId>,
+    /// The members that are up, and can take over.
+    pub up: BTreeSet<NodeId>,
+    /// When this node saw `leaving` change last.
+    pub since: Instant,
 }
 
 /// The services of a node, in the order in which they were added.
@@ -88,6 +118,15 @@ impl Services {
         let mut problems = join_all(self.all().into_iter().map(report)).await.concat();
         problems.dedup();
         problems
+    }
+
+    pub(super) async fn statuses(&self) -> BTreeMap<String, Value> {
+        let report = |service: Arc<dyn Service>| async move {
+            let (name, status) = timeout(REPORT_TIMEOUT, service.status()).await.ok()??;
+            Some((name.to_owned(), status))
+        };
+        // Of two services with one name, the first counts.
+        join_all(self.all().into_iter().rev().map(report)).await.into_iter().flatten().collect()
     }
 
     pub(super) fn end(&self) {

@@ -24,7 +24,7 @@ pub mod topics;
 pub mod transient;
 
 pub use crate::driver::Frozen;
-pub use crate::node::Service;
+pub use crate::node::{Drain, Service};
 pub use error::ServiceError;
 pub(crate) use standard::start_all;
 pub use state_machine::{Applied, ClientCheck, Objection, StateMachine, decode_command};

@@ -1,18 +1,22 @@
 //! A service that the framework does not know: this file is all of it, and a node runs it like its own.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use serde_json::{Value, json};
 use synod::Node;
 use synod::prelude::*;
-use synod::services::Service;
+use synod::services::members::MemberState;
+use synod::services::{Drain, Service};
 use synod::sim::simulate;
 use synod::telemetry::Counter;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use super::cluster::{found, sees};
 use crate::ground::start;
 
 #[derive(Clone, Message, Wire, Serialize, Deserialize)]
@@ -105,5 +109,49 @@ fn a_service_ends_with_a_process_that_is_killed() {
         assert!(simulation.kill(a));
         let ended = timeout(Duration::from_secs(5), stage.wait_for(|stage| *stage == Stage::Ended)).await;
         assert!(ended.is_ok_and(|stage| stage.is_ok()));
+    });
+}
+
+/// Needs its node until the test releases it.
+#[derive(Default)]
+struct Pinned {
+    is_released: AtomicBool,
+    drain: watch::Sender<Option<Drain>>,
+}
+
+impl Service for Pinned {
+    fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
+        Box::pin(async { Some(("pinned", json!({ "released": self.is_released.load(Ordering::Relaxed) }))) })
+    }
+
+    fn drain<'a>(&'a self, drain: &'a Drain) -> BoxFuture<'a, bool> {
+        self.drain.send_replace(Some(drain.clone()));
+        Box::pin(async { self.is_released.load(Ordering::Relaxed) })
+    }
+}
+
+#[test]
+fn a_node_is_removed_only_when_all_its_services_are_drained() {
+    simulate(3, &["a", "b", "c"], |simulation| async move {
+        let (names, mut members) = (simulation.names(), Vec::new());
+        for name in names {
+            let (node, cluster) = found(&simulation, names, name, simulation.boot(name)).await;
+            let pinned = Arc::<Pinned>::default();
+            node.add_service(pinned.clone());
+            members.push((node, cluster, pinned));
+        }
+        let (node, cluster, pinned) = &members[1];
+        sees(cluster, names, MemberState::Up).await;
+        assert_eq!(json!(node.statuses().await), json!({ "pinned": { "released": false } }));
+        assert!(pinned.drain.borrow().is_none(), "no member leaves");
+
+        cluster.drain("b").await.expect("it runs");
+        assert!(timeout(Duration::from_secs(20), cluster.left()).await.is_err(), "a service needs the node");
+        for (_, _, pinned) in &members {
+            let drain = pinned.drain.borrow().clone().expect("every member drains");
+            assert_eq!((drain.leaving, drain.up.len()), ([node.id()].into(), 2));
+        }
+        pinned.is_released.store(true, Ordering::Relaxed);
+        timeout(Duration::from_secs(5), cluster.left()).await.expect("it has left");
     });
 }

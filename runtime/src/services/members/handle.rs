@@ -24,7 +24,6 @@ use crate::services::members::relief::relieve;
 use crate::services::members::steward::look_after;
 use crate::services::members::view::View;
 use crate::services::members::watchman::{host, watch_over};
-use crate::services::registers::Stores;
 use crate::services::replicated::Replicas;
 
 /// The cluster of a node. Clones are the same.
@@ -88,8 +87,8 @@ impl Cluster {
         if let Some(replicas) = node.service::<Replicas>() {
             let records = FoundedServices { map: known.map.clone(), own: node.name().clone() };
             replicas.records.get_or_init(|| Arc::new(records));
-            run(Box::pin(relieve(known.clone(), replicas, Stores::of(node))));
         }
+        run(Box::pin(relieve(known.clone())));
         run(Box::pin(watch_over(known.clone(), detector)));
         match system.env().spawner.worker("members") {
             Ok(worker) => run(Box::pin(remember(known.clone(), worker))),

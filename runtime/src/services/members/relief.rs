@@ -1,4 +1,4 @@
-//! Relieves nodes that leave: others take their places in replicated groups. What a node has besides ends with it.
+//! Drains members that leave: calls [`Service::drain`](crate::node::Service::drain) of every service, and removes this node once all are done.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -8,46 +8,42 @@ use synod_protocols::NodeId;
 use tokio::time::{Instant, timeout};
 
 use crate::address::node_id;
+use crate::node::{Drain, Node};
 use crate::services::kv::KvError;
 use crate::services::members::known::Known;
 use crate::services::members::rows;
 use crate::services::members::view::{ClusterMember, MemberState};
-use crate::services::registers::Stores;
-use crate::services::replicated::Replicas;
 
-/// How often places are looked for while nodes leave, or were removed.
+/// How often the services are drained while nodes leave, or were removed.
 const PAUSE: Duration = Duration::from_secs(1);
-/// How often in a row a node that leaves finds no place of its own before it is removed.
+/// How often in a row all services of a leaving node have to be drained before it is removed.
 const LOOKS: u32 = 3;
 /// How often otherwise.
 const CALM: Duration = Duration::from_secs(60);
-/// How long a store of registers keeps a member that goes. One that follows the voters gets a new member meanwhile, and never has fewer.
-const STORE_DELAY: Duration = Duration::from_secs(4);
 
-/// Lets others take the places of nodes that leave. A node that leaves and has no place any more is removed, by itself.
-pub(super) async fn relieve(known: Arc<Known>, replicas: Arc<Replicas>, stores: Arc<Stores>) {
+/// Drains the services while members leave. A leaving node whose services are all drained removes itself.
+pub(super) async fn relieve(known: Arc<Known>) {
     let (mut views, mut free) = (known.views(), 0);
-    let mut went = (BTreeSet::new(), Instant::now());
+    let mut drain = Drain { leaving: BTreeSet::new(), up: BTreeSet::new(), since: Instant::now() };
     loop {
         let view = views.borrow_and_update().clone();
         let with = |states: &[MemberState]| -> BTreeSet<NodeId> {
             let members = view.members.iter().filter(|(_, member)| states.contains(&member.state));
             members.map(|(name, _)| node_id(name)).collect()
         };
-        let going = with(&[MemberState::Leaving, MemberState::Removed]);
-        if going != went.0 {
-            went = (going.clone(), Instant::now());
-        }
-        let mut places = 0;
-        if !going.is_empty() {
-            places = replicas.relieve(&going, &with(&[MemberState::Up])).await + stores.places(&going).await;
-            if went.1.elapsed() >= STORE_DELAY {
-                stores.relieve(&going).await;
+        let leaving = with(&[MemberState::Leaving, MemberState::Removed]);
+        let since = if leaving == drain.leaving { drain.since } else { Instant::now() };
+        drain = Drain { leaving, up: with(&[MemberState::Up]), since };
+        let mut is_drained = true;
+        if !drain.leaving.is_empty() {
+            let Some(services) = Node::around(&known.system).map(|node| node.services()) else { return };
+            for service in services {
+                is_drained &= service.drain(&drain).await;
             }
         }
         let own = view.members.get(known.system.name());
         let leaves = own.is_some_and(|member| member.state == MemberState::Leaving);
-        free = if leaves && places == 0 { free + 1 } else { 0 };
+        free = if leaves && is_drained { free + 1 } else { 0 };
         // An election in the middle of a change looks the same for a moment.
         if free >= LOOKS
             && let Err(error) = strike_off(&known).await
@@ -55,7 +51,7 @@ pub(super) async fn relieve(known: Arc<Known>, replicas: Arc<Replicas>, stores: 
             tracing::debug!(node = %known.system.name(), %error, "still a member");
         }
         // A change of members may have to be asked for again.
-        let _ = timeout(if going.is_empty() { CALM } else { PAUSE }, views.changed()).await;
+        let _ = timeout(if drain.leaving.is_empty() { CALM } else { PAUSE }, views.changed()).await;
     }
 }
 

@@ -15,5 +15,4 @@ mod stores;
 pub use error::{RegisterCause, RegisterError};
 pub use handle::{Registers, Written};
 pub use status::StoreStatus;
-pub(crate) use stores::Stores;
 pub use synod_protocols::paxos::registers::{Change, Condition, Register, Standing};

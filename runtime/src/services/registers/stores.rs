@@ -11,7 +11,7 @@ use synod_protocols::paxos::registers::Standing;
 use tokio::time::timeout;
 
 use crate::cluster::{Greetings, Links};
-use crate::node::{Node, Problem, Service};
+use crate::node::{Drain, Node, Problem, Service};
 use crate::services::registers::founding::PROBE_KEY;
 use crate::services::registers::handle::Registers;
 use crate::services::registers::status::LOST_FOUNDER;
@@ -19,6 +19,8 @@ use crate::telemetry::GaugeFamily;
 
 /// How long the read may take that shows whether a store answers.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a store keeps a member that leaves. One that follows the voters gets a new member meanwhile, and never has fewer.
+const LEAVE_DELAY: Duration = Duration::from_secs(4);
 
 /// The stores in which a node takes part, by name.
 pub(crate) struct Stores {
@@ -62,6 +64,16 @@ impl Service for Stores {
             async move { join_all(stores.into_iter().map(report)).await.into_iter().flatten().collect() },
         )
     }
+
+    fn drain<'a>(&'a self, drain: &'a Drain) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let places = self.places(&drain.leaving).await;
+            if drain.since.elapsed() >= LEAVE_DELAY {
+                self.relieve(&drain.leaving).await;
+            }
+            places == 0
+        })
+    }
 }
 
 impl Stores {
@@ -87,7 +99,7 @@ impl Stores {
     }
 
     /// The number of stores in which this node has a part.
-    pub(crate) async fn places(&self, going: &BTreeSet<NodeId>) -> usize {
+    async fn places(&self, going: &BTreeSet<NodeId>) -> usize {
         let (stores, mut places) = (self.stores.lock().clone(), 0);
         for registers in stores.values() {
             let Ok(status) = registers.stand().await else { continue };
@@ -104,7 +116,7 @@ impl Stores {
     }
 
     /// Lets the other members go on without nodes that go. Only members ask for that: other nodes may know members that are out of date.
-    pub(crate) async fn relieve(&self, going: &BTreeSet<NodeId>) {
+    async fn relieve(&self, going: &BTreeSet<NodeId>) {
         let stores = self.stores.lock().clone();
         for (name, registers) in stores {
             let Ok(status) = registers.stand().await else { continue };

@@ -22,7 +22,7 @@ const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 impl Replicas {
     /// Lets others take the places of nodes that go, in every group that this node leads. The maps of the command line run on every node, so any
     /// `free` one can take a place there. Gives the number of groups in which this node has a place itself.
-    pub(crate) async fn relieve(&self, going: &BTreeSet<NodeId>, free: &BTreeSet<NodeId>) -> usize {
+    pub(super) async fn relieve(&self, going: &BTreeSet<NodeId>, free: &BTreeSet<NodeId>) -> usize {
         let mut places = 0;
         for service in self.services() {
             // Their placement moves shards, and ends a replica when its group can do without it.

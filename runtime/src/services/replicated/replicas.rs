@@ -20,7 +20,7 @@ use tokio::time::timeout;
 
 use crate::actor::{ActorSystem, Remote, Served, SpawnError};
 use crate::address::MachineId;
-use crate::node::{KV, Problem, Service};
+use crate::node::{Drain, KV, Problem, Service};
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::door::{
     ChangeHere, ExecuteHere, QueryHere, ReadIndexHere, ReplicaApi, TransferHere, Ways, desk,
@@ -245,6 +245,10 @@ impl Service for Replicas {
                 join(join_all(opened.into_iter().map(report)), self.leaderless()).await;
             [flawed.concat(), leaderless].concat()
         })
+    }
+
+    fn drain<'a>(&'a self, drain: &'a Drain) -> BoxFuture<'a, bool> {
+        Box::pin(async move { self.relieve(&drain.leaving, &drain.up).await == 0 })
     }
 
     fn hand_over(&self) -> BoxFuture<'_, ()> {
