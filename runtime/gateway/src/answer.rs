@@ -17,8 +17,6 @@ use crate::connections::Busy;
 use crate::fault::Fault;
 use crate::gate::Gate;
 use crate::guard::Caller;
-use crate::key::KEYS;
-use crate::registers::{REGISTER, REGISTERS};
 
 /// The challenge for a known client that is refused (RFC 6750 §3.1).
 const INSUFFICIENT_SCOPE: &str = r#"Bearer realm="synod", error="insufficient_scope""#;
@@ -45,18 +43,15 @@ pub(crate) async fn complete(
 
 /// Refuses strangers, and what would be carried out otherwise than it is meant.
 fn check(request: &ServiceRequest) -> Result<(), Fault> {
-    if let Some(gate) = request.app_data::<Data<Gate>>() {
-        gate.guard.admit(request)?;
-    }
+    let gate = request.app_data::<Data<Gate>>().expect("the router adds it to every app");
+    gate.guard.admit(request, &gate.paths.open)?;
     let headers = request.headers();
     if request.method() == Method::PUT && headers.contains_key(CONTENT_RANGE) {
         let words = "a part of a value cannot be written (Content-Range): send the whole";
         return Err(Fault::Malformed(words.to_owned()));
     }
     let is_conditional = headers.contains_key(IF_MATCH) || headers.contains_key(IF_NONE_MATCH);
-    let is_of_key =
-        |pattern: String| pattern.ends_with(KEYS) || pattern.strip_prefix(REGISTERS) == Some(REGISTER);
-    let knows_conditions = || request.match_pattern().is_some_and(is_of_key);
+    let knows_conditions = || request.match_pattern().is_some_and(|it| gate.paths.conditional.contains(&it));
     if is_conditional && !request.method().is_safe() && !knows_conditions() {
         let words = "of writes only those of single keys know If-Match and If-None-Match";
         return Err(Fault::Malformed(words.to_owned()));

@@ -19,7 +19,6 @@ use futures_util::stream::LocalBoxStream;
 use synod::services::kv::KvCause;
 use tokio::time::{Instant, sleep};
 
-use crate::access::admit;
 use crate::fault::Fault;
 use crate::gate::Gate;
 use crate::patience::Patience;
@@ -40,7 +39,6 @@ const SLICE: usize = 16 << 10;
 
 /// `GET /backup`
 pub(crate) async fn backup(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    admit(&request, &gate.config, gate.config.backup, "http.backup", "gives backups")?;
     let asked = Query::of(&request, PARAMETERS)?.asked_patience_of(&request, TIMEOUT_MAX)?;
     let patience = asked.unwrap_or_else(|| Patience::new(gate.config.timeout_max));
     let service = gate.service(&request, patience).await?;

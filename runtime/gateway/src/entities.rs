@@ -15,14 +15,10 @@ use synod::wire::{Form, decode, encode};
 use crate::body;
 use crate::fault::Fault;
 use crate::gate::Gate;
-use crate::guard;
 use crate::key;
-use crate::page;
 use crate::query::{Query, refuse_idempotency_key};
-use crate::rights::Need;
 
-/// The route, and what each of its paths begins with.
-pub(crate) const ENTITIES: &str = "/entities/{entity:.*}";
+/// The beginning of each path.
 const PREFIX: &str = "/entities/";
 
 /// `POST /entities/{kind}/{id}/{message}`
@@ -31,10 +27,7 @@ pub(crate) async fn post(
     payload: Payload,
     gate: Data<Gate>,
 ) -> Result<HttpResponse, Fault> {
-    // A page of another site may send such a request without a question.
-    page::check_origin(&request)?;
     let (kind, id, message) = parts(request.uri().path())?;
-    guard::check(&request, [Need::Write(&format!("entities/{kind}/{id}"))])?;
     let entities = entities(&gate)?;
     refuse_idempotency_key(&request)?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
@@ -50,6 +43,12 @@ pub(crate) async fn post(
     // What has bytes in it is no JSON.
     let answer = answer.map_err(|_| Fault::Entity(AskError::unknown(Cause::Encode)))?;
     Ok(HttpResponse::Ok().json(answer))
+}
+
+/// The key of the first map whose rights cover an entity.
+pub(crate) fn right_key(request: &HttpRequest) -> Result<String, Fault> {
+    let (kind, id, _) = parts(request.uri().path())?;
+    Ok(format!("entities/{kind}/{id}"))
 }
 
 /// The cluster's entities, if this node reaches them.

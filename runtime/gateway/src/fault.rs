@@ -1,4 +1,4 @@
-//! Everything that may be wrong with a request, and the one place where it becomes a response.
+//! The errors of the gateway's own routes, and their responses. A feature's routes use [`HttpError`](crate::HttpError) instead.
 //!
 //! The body is JSON: `error` in words, and `outcome` wherever a write may be in doubt.
 
@@ -43,7 +43,7 @@ pub(crate) enum Fault {
         /// The client's.
         method: String,
         /// The methods that do.
-        allowed: &'static str,
+        allowed: String,
     },
     /// No route knows the method; nothing changed.
     #[error("the method {0} is not known")]
@@ -140,7 +140,8 @@ struct Body {
 }
 
 impl Fault {
-    fn outcome(&self) -> Outcome {
+    /// Whether the request may have had an effect.
+    pub(crate) fn outcome(&self) -> Outcome {
         match self {
             Self::Map(error) => error.outcome,
             Self::Members(unchanged) => unchanged.error.outcome,
@@ -241,7 +242,7 @@ impl ResponseError for Fault {
                 response.insert_header((WWW_AUTHENTICATE, r#"Bearer realm="synod", error="invalid_token""#));
             }
             Self::Method { allowed, .. } => {
-                response.insert_header((ALLOW, *allowed));
+                response.insert_header((ALLOW, allowed.as_str()));
             }
             Self::Map(KvError { cause: KvCause::Busy, .. }) => {
                 response.insert_header((RETRY_AFTER, "1"));

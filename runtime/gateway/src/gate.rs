@@ -10,7 +10,6 @@ use crate::config::Config;
 use crate::fault::Fault;
 use crate::guard::{Caller, Guard};
 use crate::measures::Measures;
-use crate::page;
 use crate::patience::Patience;
 use crate::query;
 use crate::readiness::CaughtUp;
@@ -31,18 +30,24 @@ pub(crate) struct Gate {
     pub(crate) stopping: Stopping,
     /// A place for each watch that there may be.
     pub(crate) watches: Arc<Semaphore>,
+    pub(crate) paths: SpecialPaths,
+}
+
+/// The facts from the table of routes that the middleware needs before a request is routed.
+pub(crate) struct SpecialPaths {
+    /// The paths that need no token.
+    pub(crate) open: Vec<String>,
+    /// The patterns of the paths whose writes may have `If-Match` and `If-None-Match`.
+    pub(crate) conditional: Vec<String>,
 }
 
 impl Gate {
-    /// The map that a request is about: that of the group in its path, or the first one. No web page of another site changes any.
+    /// The map that a request is about: that of the group in its path, or the first one.
     pub(crate) async fn service(
         &self,
         request: &HttpRequest,
         patience: Patience,
     ) -> Result<Arc<dyn Service>, Fault> {
-        if !request.method().is_safe() {
-            page::check_origin(request)?;
-        }
         let Some(name) = whose::group(request) else { return Ok(self.first.clone()) };
         let found = patience.wait(self.first.group(name.clone(), patience.left())).await?;
         found?.ok_or(Fault::NoGroup(name))

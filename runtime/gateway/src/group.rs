@@ -11,7 +11,6 @@ use synod::node::{Founders, GroupError, Listed};
 use synod::protocols::LogIndex;
 use synod::transport::PeerName;
 
-use crate::access::admit;
 use crate::body;
 use crate::fault::Fault;
 use crate::gate::Gate;
@@ -64,7 +63,6 @@ pub(crate) async fn put(
     payload: Payload,
     gate: Data<Gate>,
 ) -> Result<HttpResponse, Fault> {
-    admit(&request, &gate.config, gate.config.members, "http.members", "lets groups be made")?;
     let patience = Query::of(&request, PARAMETERS)?.patience(&request, &gate.config)?;
     let body = body::read(&request, payload, BODY_LIMIT, patience).await?;
     let founders = if body.is_empty() { None } else { Some(founders(&body)?) };
@@ -75,7 +73,6 @@ pub(crate) async fn put(
 
 /// `DELETE /groups/{group}`
 pub(crate) async fn delete(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    admit(&request, &gate.config, gate.config.members, "http.members", "lets groups be removed")?;
     let query = Query::of(&request, &["timeout_ms", "index"])?;
     let (patience, index) = (query.patience(&request, &gate.config)?, query.number("index")?.map(LogIndex));
     let name = named(&request);

@@ -19,8 +19,6 @@ use crate::whose;
 
 /// How often the file is looked at, unless a test is in a hurry. What has changed is taken once it was the same twice, so not while it is being written.
 pub(crate) const LOOK: Duration = Duration::from_secs(1);
-/// What probes ask, which have no token.
-const OPEN: [&str; 2] = ["/healthz", "/readyz"];
 
 /// Who may do what; without a file, everybody everything.
 #[derive(Clone, Debug, Default)]
@@ -74,11 +72,15 @@ impl Guard {
         }
     }
 
-    /// Finds out who asks, and keeps it with the request. Strangers get no further than to what is open.
-    pub(crate) fn admit(&self, request: &ServiceRequest) -> Result<(), Fault> {
+    /// Finds out who asks, and keeps it with the request. Unknown clients reach only the `open` paths.
+    pub(crate) fn admit(&self, request: &ServiceRequest, open: &[String]) -> Result<(), Fault> {
         let caller = match &self.clients {
             None => Caller::Anybody,
-            Some(_) if OPEN.contains(&request.path()) || request.method() == Method::OPTIONS => return Ok(()),
+            Some(_)
+                if open.iter().any(|path| path == request.path()) || request.method() == Method::OPTIONS =>
+            {
+                return Ok(());
+            }
             Some(clients) => Caller::Known(find(&clients.borrow(), request)?),
         };
         request.extensions_mut().insert(caller);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
-use synod::node::Problem;
+use futures_util::future::join;
 use synod::services::kv::Consistency;
 
 use crate::fault::Fault;
@@ -73,15 +73,12 @@ pub(crate) async fn status(request: HttpRequest, gate: Data<Gate>) -> Result<Htt
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let service = gate.service(&request, patience).await?;
     let status = patience.wait(service.status()).await?.map_err(Fault::NotReady)?;
-    let identity = gate.first.node().and_then(|node| node.cluster().ok()?.identity());
-    Ok(HttpResponse::Ok().json(StatusReport { status, identity, problems: problems(&gate).await }))
-}
-
-async fn problems(gate: &Gate) -> Vec<Problem> {
-    match gate.first.node() {
-        Some(node) => node.problems().await,
-        None => Vec::new(),
+    let mut report = StatusReport::from(status);
+    if let Some(node) = gate.first.node() {
+        report.identity = node.cluster().ok().and_then(|cluster| cluster.identity());
+        (report.problems, report.services) = join(node.problems(), node.statuses()).await;
     }
+    Ok(HttpResponse::Ok().json(report))
 }
 
 /// `GET /metrics` in the Prometheus text format, or as OpenMetrics for those who ask for it.

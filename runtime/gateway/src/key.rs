@@ -74,6 +74,12 @@ pub(crate) fn check_prefix(prefix: &str) -> Result<(), Fault> {
     Ok(())
 }
 
+/// A parameter of the path. The router has decoded all escapes but those of `%`, `/` and `+`.
+pub(crate) fn parameter(request: &HttpRequest, name: &str) -> Result<String, Fault> {
+    let found = request.match_info().get(name).ok_or("the path has no such parameter");
+    found.and_then(text).map_err(|reason| Fault::Malformed(format!("bad {name}: {reason}")))
+}
+
 /// The UTF-8 text that is spelt.
 pub(crate) fn text(encoded: &str) -> Result<String, &'static str> {
     String::from_utf8(bytes(encoded)?.into_owned()).map_err(|_| "it is not UTF-8")

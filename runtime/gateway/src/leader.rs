@@ -5,7 +5,6 @@
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 
-use crate::access::admit;
 use crate::fault::Fault;
 use crate::gate::Gate;
 use crate::query::Query;
@@ -15,7 +14,6 @@ const PARAMETERS: &[&str] = &["to", "timeout_ms"];
 
 /// `PUT /leader`
 pub(crate) async fn put(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    admit(&request, &gate.config, gate.config.members, "http.members", "lets its leader be chosen")?;
     let query = Query::of(&request, PARAMETERS)?;
     let patience = query.patience(&request, &gate.config)?;
     let service = gate.service(&request, patience).await?;

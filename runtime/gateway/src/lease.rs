@@ -9,11 +9,9 @@ use synod::services::kv::{KvCause, KvError, LeaseId};
 
 use crate::fault::Fault;
 use crate::gate::Gate;
-use crate::guard;
 use crate::owner::Owners;
 use crate::patience::Patience;
 use crate::query::{Query, malformed};
-use crate::rights::Need;
 
 /// The answer to `POST /leases`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +26,6 @@ pub(crate) async fn grant(request: HttpRequest, gate: Data<Gate>) -> Result<Http
     let patience = query.patience(&request, &gate.config)?;
     let retried = gate.idempotency_key(&request, patience).await?;
     let ttl = query.ttl()?.ok_or_else(|| malformed("ttl", "it has to be there: seconds"))?;
-    guard::check(&request, [Need::WriteSome])?;
     let service = gate.service(&request, patience).await?;
     let lease = service.map().grant(ttl, patience.call(retried)).await?;
     Owners::new(&request, service.map(), patience).record(lease).await?;
@@ -38,7 +35,6 @@ pub(crate) async fn grant(request: HttpRequest, gate: Data<Gate>) -> Result<Http
 /// `PUT /leases/{lease}`
 pub(crate) async fn keep_alive(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
     let (lease, patience, retried) = meant(&request, &gate).await?;
-    guard::check(&request, [Need::WriteSome])?;
     let service = gate.service(&request, patience).await?;
     Owners::new(&request, service.map(), patience).check_use([lease]).await?;
     done(service.map().keep_alive(lease, patience.call(retried)).await)
@@ -47,7 +43,6 @@ pub(crate) async fn keep_alive(request: HttpRequest, gate: Data<Gate>) -> Result
 /// `DELETE /leases/{lease}`
 pub(crate) async fn revoke(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
     let (lease, patience, retried) = meant(&request, &gate).await?;
-    guard::check(&request, [Need::WriteSome])?;
     let service = gate.service(&request, patience).await?;
     if !Owners::new(&request, service.map(), patience).check_end(lease).await? {
         return done(Err(KvError::not_executed(KvCause::LeaseUnknown)));

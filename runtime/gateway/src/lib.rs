@@ -1,7 +1,7 @@
 //! Everything outsiders speak to: the HTTP gateway of a synod node.
 //!
-//! Handlers are thin: they read a request, ask the node's [`Service`], and write the answer down. What may go wrong is one
-//! enumeration, turned into a response in one place (`fault`). Routes, status codes and headers stand in `runtime/docs/http.md`.
+//! The gateway's own handlers read a request, call the node's [`Service`], and write the answer. A feature adds [`Route`]s, whose
+//! handlers get the node. `runtime/docs/http.md` lists routes, status codes and headers.
 
 mod access;
 mod answer;
@@ -38,6 +38,7 @@ mod registers;
 mod rights;
 mod roster;
 mod routes;
+mod routing;
 mod sends;
 mod server;
 mod service;
@@ -64,6 +65,7 @@ pub use redis::{RedisError, RedisListener, RedisOptions};
 pub use registers::RegisterStore;
 pub use rights::{Client, Clients, Rights, TOKEN_PREFIX, token_hash};
 pub use roster::{Leads, Members, MembersChanged, Roster, SnapshotTaken};
+pub use routing::{HttpError, HttpResult, Right, Route, RouteRequest};
 pub use server::{Gateway, GatewayError};
 pub use service::{Answer, Backup, Map, Service, Unchanged};
 pub use shards::{Shard, Shards};

@@ -7,7 +7,6 @@ use std::time::Duration;
 use actix_web::web::{Data, Payload};
 use actix_web::{HttpRequest, HttpResponse};
 
-use crate::access::admit;
 use crate::body;
 use crate::fault::Fault;
 use crate::gate::Gate;
@@ -41,7 +40,6 @@ pub(crate) async fn put(
     payload: Payload,
     gate: Data<Gate>,
 ) -> Result<HttpResponse, Fault> {
-    admit(&request, &gate.config, gate.config.members, "http.members", "lets its members be changed")?;
     let asked = Query::of(&request, PARAMETERS)?.asked_patience(&request, &gate.config)?;
     let patience = asked.unwrap_or_else(|| Patience::new(PATIENCE));
     let body = body::read(&request, payload, BODY_LIMIT, patience).await?;

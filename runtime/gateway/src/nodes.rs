@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 use synod::services::members::{ClusterMember, ClusterStatus, MemberState};
 use synod::transport::PeerName;
 
-use crate::access::admit;
 use crate::fault::Fault;
 use crate::gate::Gate;
 use crate::patience::Patience;
@@ -71,7 +70,7 @@ pub(crate) async fn list(request: HttpRequest, gate: Data<Gate>) -> Result<HttpR
 
 /// `PUT /nodes/{node}/drain`
 pub(crate) async fn drain(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    let patience = admitted(&request, &gate)?;
+    let patience = patience_of(&request, &gate)?;
     let name = named(&request);
     let member = patience.finish(gate.first.drain_node(name.clone())).await??;
     Ok(HttpResponse::Ok().json(MemberNode::of(&name, &member)))
@@ -79,7 +78,7 @@ pub(crate) async fn drain(request: HttpRequest, gate: Data<Gate>) -> Result<Http
 
 /// `DELETE /nodes/{node}/drain`
 pub(crate) async fn cancel_drain(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    let (patience, name) = (admitted(&request, &gate)?, named(&request));
+    let (patience, name) = (patience_of(&request, &gate)?, named(&request));
     let cluster = gate.first.node().and_then(|node| node.cluster().ok());
     let cluster = cluster.ok_or_else(|| Fault::NoRoute(request.path().to_owned()))?;
     let member = patience.finish(cluster.cancel_drain(&name)).await??;
@@ -88,14 +87,13 @@ pub(crate) async fn cancel_drain(request: HttpRequest, gate: Data<Gate>) -> Resu
 
 /// `DELETE /nodes/{node}`
 pub(crate) async fn remove(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    let patience = admitted(&request, &gate)?;
+    let patience = patience_of(&request, &gate)?;
     let name = named(&request);
     let member = patience.finish(gate.first.remove_node(name.clone())).await??;
     Ok(HttpResponse::Ok().json(MemberNode::of(&name, &member)))
 }
 
-fn admitted(request: &HttpRequest, gate: &Gate) -> Result<Patience, Fault> {
-    admit(request, &gate.config, gate.config.members, "http.members", "lets nodes be removed")?;
+fn patience_of(request: &HttpRequest, gate: &Gate) -> Result<Patience, Fault> {
     Query::of(request, &["timeout_ms"])?.patience(request, &gate.config)
 }
 

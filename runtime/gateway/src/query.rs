@@ -43,6 +43,12 @@ impl<'a> Query<'a> {
         Ok(Self { parameters })
     }
 
+    /// One parameter of a query whose others the handler reads itself.
+    pub(crate) fn only(request: &'a HttpRequest, name: &str) -> Self {
+        let pairs = request.query_string().split('&').map(|part| part.split_once('=').unwrap_or((part, "")));
+        Self { parameters: pairs.filter(|(other, _)| *other == name).collect() }
+    }
+
     /// Whether the query has the parameter.
     pub(crate) fn has(&self, name: &str) -> bool {
         self.parameters.contains_key(name)

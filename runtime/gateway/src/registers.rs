@@ -13,19 +13,10 @@ use synod::services::registers::{
 use crate::body;
 use crate::fault::Fault;
 use crate::gate::Gate;
-use crate::guard;
 use crate::key;
-use crate::page;
 use crate::patience::Patience;
 use crate::precondition::{Plan, Preconditions, Verdict, entity_tag};
 use crate::query::{Query, refuse_idempotency_key};
-use crate::rights::Need;
-
-/// Where the routes of registers begin.
-pub(crate) const REGISTERS: &str = "/registers";
-
-/// The route of single registers, below [`REGISTERS`].
-pub(crate) const REGISTER: &str = "/{store}/{key:.*}";
 
 /// A store of registers as one node knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,12 +31,8 @@ pub struct RegisterStore {
     pub marks: usize,
 }
 
-/// The route of a whole store, below [`REGISTERS`].
-pub(crate) const STORE: &str = "/{store}";
-
 /// `GET /registers/{store}`: who keeps the registers.
 pub(crate) async fn status(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    guard::check(&request, [Need::Read(&right(&request, ""))])?;
     let store = store(&request, &gate)?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let StoreStatus { members, is_changing: changing, standing, marks } =
@@ -57,7 +44,6 @@ pub(crate) async fn status(request: HttpRequest, gate: Data<Gate>) -> Result<Htt
 /// `GET /registers/{store}/{key}`
 pub(crate) async fn get(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
     let key = key::of_register(&request)?;
-    guard::check(&request, [Need::Read(&right(&request, &key))])?;
     let store = store(&request, &gate)?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let preconditions = Preconditions::of(&request)?;
@@ -78,9 +64,7 @@ pub(crate) async fn put(
     payload: Payload,
     gate: Data<Gate>,
 ) -> Result<HttpResponse, Fault> {
-    page::check_origin(&request)?;
     let key = key::of_register(&request)?;
-    guard::check(&request, [Need::Write(&right(&request, &key))])?;
     let store = store(&request, &gate)?;
     refuse_idempotency_key(&request)?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
@@ -103,9 +87,7 @@ pub(crate) async fn put(
 
 /// `DELETE /registers/{store}/{key}`
 pub(crate) async fn delete(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    page::check_origin(&request)?;
     let key = key::of_register(&request)?;
-    guard::check(&request, [Need::Write(&right(&request, &key))])?;
     let store = store(&request, &gate)?;
     refuse_idempotency_key(&request)?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
@@ -136,9 +118,14 @@ fn store(request: &HttpRequest, gate: &Gate) -> Result<Registers, Fault> {
     gate.first.registers(name).ok_or_else(|| Fault::NoStore(name.to_owned()))
 }
 
-/// The key by whose prefixes rights in the first map cover a register.
-fn right(request: &HttpRequest, key: &str) -> String {
-    format!("registers/{}/{key}", request.match_info().query("store"))
+/// The key of the first map whose rights cover a register.
+pub(crate) fn right_key(request: &HttpRequest) -> Result<String, Fault> {
+    Ok(["registers/", request.match_info().query("store"), "/", &key::of_register(request)?].concat())
+}
+
+/// The prefix of the first map whose rights cover a whole store.
+pub(crate) fn right_prefix(request: &HttpRequest) -> Result<String, Fault> {
+    Ok(format!("registers/{}/", request.match_info().query("store")))
 }
 
 /// The conditions of which one has to hold. A version never comes back, so they may be tried one after another.

@@ -4,28 +4,19 @@ use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use serde_json::json;
 
-use crate::access::admit;
 use crate::entities::entities;
 use crate::fault::Fault;
 use crate::gate::Gate;
-use crate::guard;
 use crate::query::Query;
-use crate::rights::Need;
-
-/// The route of one send.
-pub(crate) const SEND: &str = "/shards/sends/{shard}/{number}";
 
 /// `GET /shards/sends`
 pub(crate) async fn list(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    // The list has the ids of entities.
-    guard::check(&request, [Need::Administer])?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     Ok(HttpResponse::Ok().json(patience.wait(entities(&gate)?.failed_sends()).await?))
 }
 
 /// `DELETE /shards/sends/{shard}/{number}`
 pub(crate) async fn delete(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    admit(&request, &gate.config, gate.config.members, "http.members", "lets sends be dropped")?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let part = |name| request.match_info().query(name);
     let (Ok(shard), Ok(number)) = (part("shard").parse(), part("number").parse()) else {

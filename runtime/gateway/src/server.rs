@@ -31,7 +31,8 @@ use crate::gate::Gate;
 use crate::guard::{self, Guard, TokensError};
 use crate::measures::Measures;
 use crate::readiness::CaughtUp;
-use crate::routes::configure;
+use crate::routes::built_in;
+use crate::routing::{Route, Router};
 use crate::service::Service;
 use crate::stopping::Stop;
 use crate::tls::{self, TlsError};
@@ -61,7 +62,7 @@ pub enum GatewayError {
         /// What the operating system said.
         source: io::Error,
     },
-    /// The server has no threads, or has lost them.
+    /// The server has no threads or has lost them, or an added route is refused.
     #[error("listen.http: cannot serve HTTP on {address}: {reason}")]
     Serve {
         /// Where it listened.
@@ -93,8 +94,22 @@ impl Gateway {
     ///
     /// # Errors
     /// [`GatewayError`]; nothing listens then.
-    pub async fn start(mut config: Config, service: Arc<dyn Service>) -> Result<Self, GatewayError> {
+    pub async fn start(config: Config, service: Arc<dyn Service>) -> Result<Self, GatewayError> {
+        Self::start_with(config, service, Vec::new()).await
+    }
+
+    /// As [`Gateway::start`], with the routes of features beside the gateway's own.
+    ///
+    /// # Errors
+    /// Also [`GatewayError::Serve`] for a route that breaks a rule of [`Route`].
+    pub async fn start_with(
+        mut config: Config,
+        service: Arc<dyn Service>,
+        routes: Vec<Route>,
+    ) -> Result<Self, GatewayError> {
         let address = config.bind;
+        let router =
+            Router::new(built_in(), routes).map_err(|reason| GatewayError::Serve { address, reason })?;
         let bind = |source| GatewayError::Bind { address, source };
         let tls = config.credential.as_ref().map(tls::server).transpose()?;
         let tls = tls.map(|tls| {
@@ -123,10 +138,11 @@ impl Gateway {
             caught_up: CaughtUp::default(),
             stopping: stop.stopping(),
             watches,
+            paths: router.special_paths(),
         });
         let listener = listen(address).map_err(bind)?;
         let address = listener.local_addr().map_err(bind)?;
-        let mut server = server(listener, tls, gate).map_err(bind)?;
+        let mut server = server(listener, tls, router, gate).map_err(bind)?;
         let handle = server.handle();
         begin(&mut server).await.map_err(|reason| GatewayError::Serve { address, reason })?;
         tracing::info!(%address, "serving HTTP");
@@ -178,7 +194,12 @@ fn listen(address: SocketAddr) -> io::Result<TcpListener> {
 }
 
 /// Not actix's `HttpServer`, which cannot close an idle connection for a new one.
-fn server(listener: TcpListener, tls: Option<ServerConfig>, gate: Data<Gate>) -> io::Result<Server> {
+fn server(
+    listener: TcpListener,
+    tls: Option<ServerConfig>,
+    router: Router,
+    gate: Data<Gate>,
+) -> io::Result<Server> {
     let limit = gate.config.connections_each();
     let builder = Server::build()
         .workers(gate.config.workers.get())
@@ -192,7 +213,7 @@ fn server(listener: TcpListener, tls: Option<ServerConfig>, gate: Data<Gate>) ->
     };
     let app = move || {
         let app = App::new().wrap(from_fn(complete)).wrap(from_fn(count));
-        map_config(app.configure(|app| configure(app, gate.clone())), |()| AppConfig::default())
+        map_config(app.configure(|app| router.configure(app, gate.clone())), |()| AppConfig::default())
     };
     let builder = match tls {
         None => builder.listen("http", listener, move || {

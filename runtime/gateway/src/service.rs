@@ -31,6 +31,8 @@ use crate::status::Status;
 pub type Answer<T, E = KvError> = LocalBoxFuture<'static, Result<T, E>>;
 
 /// A node, as HTTP shows it.
+///
+/// It gets no further methods: the handler of a new [`Route`](crate::Route) finds its service on the node.
 pub trait Service: Send + Sync + 'static {
     /// The replicated map.
     fn map(&self) -> &dyn Map;

@@ -6,7 +6,6 @@ use actix_web::{HttpRequest, HttpResponse};
 use serde::{Deserialize, Serialize};
 use synod::services::entities::ShardStatus;
 
-use crate::access::admit;
 use crate::entities::entities;
 use crate::fault::Fault;
 use crate::gate::Gate;
@@ -59,7 +58,6 @@ pub(crate) async fn plan(request: HttpRequest, gate: Data<Gate>) -> Result<HttpR
 
 /// `PUT` and `DELETE /shards/drained/{node}`
 pub(crate) async fn drained(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    admit(&request, &gate.config, gate.config.members, "http.members", "lets nodes be drained")?;
     let patience = Query::of(&request, &["timeout_ms"])?.patience(&request, &gate.config)?;
     let (entities, node) = (entities(&gate)?, request.match_info().query("node"));
     let plan = if request.method() == Method::PUT {

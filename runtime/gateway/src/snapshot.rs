@@ -6,7 +6,6 @@ use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use synod::services::kv::{KvCause, KvError};
 
-use crate::access::admit;
 use crate::fault::Fault;
 use crate::gate::Gate;
 use crate::query::Query;
@@ -16,7 +15,6 @@ const PARAMETERS: &[&str] = &["timeout_ms"];
 
 /// `PUT /snapshot`
 pub(crate) async fn put(request: HttpRequest, gate: Data<Gate>) -> Result<HttpResponse, Fault> {
-    admit(&request, &gate.config, gate.config.members, "http.members", "takes snapshots")?;
     let patience = Query::of(&request, PARAMETERS)?.patience(&request, &gate.config)?;
     let service = gate.service(&request, patience).await?;
     let taken = tokio::time::timeout(patience.left(), service.snapshot()).await;

@@ -1,5 +1,6 @@
 //! What `/status` says, for those who write it and those who read it.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -54,11 +55,14 @@ pub struct StatusReport {
     /// What is wrong with the node's services.
     #[serde(default)]
     pub problems: Vec<Problem>,
+    /// The [status](synod::node::Service::status) of each service that has one, by name.
+    #[serde(default)]
+    pub services: BTreeMap<String, serde_json::Value>,
 }
 
 impl From<Status> for StatusReport {
     fn from(status: Status) -> Self {
-        Self { status, identity: None, problems: Vec::new() }
+        Self { status, identity: None, problems: Vec::new(), services: BTreeMap::new() }
     }
 }
 

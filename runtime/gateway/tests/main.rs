@@ -1,5 +1,6 @@
 //! The integration tests of the gateway, in one binary. A new file in this folder needs a line here.
 
+mod added_routes;
 mod node;
 mod owners;
 mod redis;

@@ -13,7 +13,7 @@ use synod::services::kv::KvLimits;
 use synod::services::members::Cluster;
 use synod::transport::{Address, Authority, Identity, PeerName, Role, Validity};
 use synod_gateway::{
-    Config, Gateway, Member, Members, Shards, SnapshotTaken, Status, StepResult, Transacted,
+    Config, Gateway, Member, Members, Route, Shards, SnapshotTaken, Status, StepResult, Transacted,
 };
 use tokio::time::Instant;
 use ureq::http::{Request, Response};
@@ -36,6 +36,15 @@ impl Served {
     }
 
     pub(crate) async fn with(directory: &Path, members: &[&str], config: Config) -> Self {
+        Self::with_routes(directory, members, config, Vec::new()).await
+    }
+
+    pub(crate) async fn with_routes(
+        directory: &Path,
+        members: &[&str],
+        config: Config,
+        routes: Vec<Route>,
+    ) -> Self {
         let name = PeerName::new("only").unwrap();
         let authority = Authority::create("test", Validity::days(1)).unwrap();
         let credential = authority.issue(&name, Role::Member, Validity::days(1)).unwrap();
@@ -60,7 +69,7 @@ impl Served {
             set_aside: node.set_aside(),
             started: Instant::now(),
         };
-        let gateway = Gateway::start(config, Arc::new(member)).await.unwrap();
+        let gateway = Gateway::start_with(config, Arc::new(member), routes).await.unwrap();
         let config = Agent::config_builder().http_status_as_error(false).proxy(None);
         let agent = config.timeout_global(Some(Duration::from_secs(30))).build().new_agent();
         Self { node, gateway, agent }

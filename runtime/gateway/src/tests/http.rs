@@ -27,13 +27,15 @@ use crate::gate::Gate;
 use crate::guard::Guard;
 use crate::measures::Measures;
 use crate::readiness::CaughtUp;
-use crate::routes::configure;
+use crate::routes::built_in;
+use crate::routing::Router;
 use crate::service::Service;
 use crate::status::Role;
 use crate::stopping::Stop;
 
 pub(super) struct Node {
     pub(super) memory: Arc<Memory>,
+    router: Router,
     gate: Data<Gate>,
     stop: Stop,
 }
@@ -66,6 +68,7 @@ impl Node {
     pub(super) fn guarded(config: Config, guard: Guard) -> Self {
         let memory = Memory::new();
         let stop = Stop::new();
+        let router = Router::new(built_in(), Vec::new()).unwrap();
         let gate = Data::new(Gate {
             measures: Measures::new(memory.metrics()),
             first: memory.clone(),
@@ -74,14 +77,18 @@ impl Node {
             caught_up: CaughtUp::default(),
             stopping: stop.stopping(),
             watches: Arc::new(Semaphore::new(1)),
+            paths: router.special_paths(),
         });
-        Self { memory, gate, stop }
+        Self { memory, router, gate, stop }
     }
 
     pub(super) async fn ask(&self, request: TestRequest) -> Answer {
         let gate = self.gate.clone();
         let app = init_service(
-            App::new().wrap(from_fn(complete)).wrap(from_fn(count)).configure(|app| configure(app, gate)),
+            App::new()
+                .wrap(from_fn(complete))
+                .wrap(from_fn(count))
+                .configure(|app| self.router.configure(app, gate)),
         )
         .await;
         let response = call_service(&app, request.to_request()).await;
@@ -492,6 +499,9 @@ async fn other_routes_and_methods_are_refused_in_json() {
         ("/kv", Method::PUT, "GET, HEAD, OPTIONS"),
         ("/txn", Method::GET, "POST, OPTIONS"),
         ("/status", Method::DELETE, "GET, HEAD, OPTIONS"),
+        ("/registers/r/a", Method::POST, "GET, HEAD, PUT, DELETE, OPTIONS"),
+        ("/groups/x/members", Method::POST, "GET, HEAD, PUT, OPTIONS"),
+        ("/nodes/n/drain", Method::GET, "PUT, DELETE, OPTIONS"),
     ];
     for (path, method, allowed) in cases {
         let answer = node.ask(TestRequest::default().uri(path).method(method)).await;

@@ -1,0 +1,121 @@
+//! One line of the table of routes.
+
+use std::fmt;
+use std::sync::Arc;
+
+use actix_web::dev::Payload;
+use actix_web::http::Method;
+use actix_web::web::{self, Data};
+use actix_web::{FromRequest, Handler, HttpRequest, HttpResponse, Responder};
+use futures_util::future::LocalBoxFuture;
+
+use crate::gate::Gate;
+use crate::routing::http_error::HttpResult;
+use crate::routing::right::Right;
+use crate::routing::route_request::RouteRequest;
+
+/// A route on the operator's port. [`Gateway::start_with`](crate::Gateway::start_with) takes those of features.
+///
+/// The path is a pattern of actix-web, such as `/tickets/{queue}`. Its first segment is literal, and none that the gateway uses itself.
+/// No parameter is called `group`. The gateway checks the right, reads the body, and drops the handler at the request's deadline.
+/// It answers `HEAD`, `OPTIONS` and wrong methods itself.
+#[derive(Clone)]
+pub struct Route {
+    pub(super) method: Method,
+    /// The pattern before `path`, which the router compares once for neighbouring lines. Empty for none.
+    pub(super) scope: &'static str,
+    pub(super) path: &'static str,
+    pub(super) right: Right,
+    pub(super) is_conditional: bool,
+    pub(super) handler: Arc<ErasedHandler>,
+}
+
+type ErasedHandler = dyn Fn(HttpRequest, Payload) -> LocalBoxFuture<'static, HttpResponse> + Send + Sync;
+
+impl Route {
+    /// Serves `GET` and `HEAD`.
+    pub fn get<F, R>(path: &'static str, right: Right, handler: fn(RouteRequest) -> F) -> Self
+    where
+        F: Future<Output = HttpResult<R>> + 'static,
+        R: Responder + 'static,
+    {
+        Self::added(Method::GET, path, right, handler)
+    }
+
+    /// Serves `POST`.
+    pub fn post<F, R>(path: &'static str, right: Right, handler: fn(RouteRequest) -> F) -> Self
+    where
+        F: Future<Output = HttpResult<R>> + 'static,
+        R: Responder + 'static,
+    {
+        Self::added(Method::POST, path, right, handler)
+    }
+
+    /// Serves `PUT`.
+    pub fn put<F, R>(path: &'static str, right: Right, handler: fn(RouteRequest) -> F) -> Self
+    where
+        F: Future<Output = HttpResult<R>> + 'static,
+        R: Responder + 'static,
+    {
+        Self::added(Method::PUT, path, right, handler)
+    }
+
+    /// Serves `DELETE`.
+    pub fn delete<F, R>(path: &'static str, right: Right, handler: fn(RouteRequest) -> F) -> Self
+    where
+        F: Future<Output = HttpResult<R>> + 'static,
+        R: Responder + 'static,
+    {
+        Self::added(Method::DELETE, path, right, handler)
+    }
+
+    /// A route of the gateway itself, whose handler minds the limits of the body and the deadline.
+    pub(crate) fn new<H, Args>(method: Method, path: &'static str, right: Right, handler: H) -> Self
+    where
+        H: Handler<Args, Output: Responder> + Send + Sync,
+        Args: FromRequest + 'static,
+    {
+        let handler: Arc<ErasedHandler> = Arc::new(move |request, mut payload| {
+            let handler = handler.clone();
+            Box::pin(async move {
+                let arguments = match Args::from_request(&request, &mut payload).await {
+                    Ok(arguments) => arguments,
+                    Err(error) => return HttpResponse::from_error(error),
+                };
+                handler.call(arguments).await.respond_to(&request).map_into_boxed_body()
+            })
+        });
+        Self { method, scope: "", path, right, is_conditional: false, handler }
+    }
+
+    /// The same route below another pattern.
+    pub(crate) fn below(self, scope: &'static str) -> Self {
+        Self { scope, ..self }
+    }
+
+    /// Lets writes to the path have `If-Match` and `If-None-Match`. Other paths refuse them.
+    pub(crate) fn conditional(self) -> Self {
+        Self { is_conditional: true, ..self }
+    }
+
+    /// The whole pattern of the path.
+    pub(super) fn pattern(&self) -> String {
+        [self.scope, self.path].concat()
+    }
+
+    fn added<F, R>(method: Method, path: &'static str, right: Right, handler: fn(RouteRequest) -> F) -> Self
+    where
+        F: Future<Output = HttpResult<R>> + 'static,
+        R: Responder + 'static,
+    {
+        Self::new(method, path, right, move |http: HttpRequest, payload: web::Payload, gate: Data<Gate>| {
+            RouteRequest::serve(http, payload, gate, handler)
+        })
+    }
+}
+
+impl fmt::Debug for Route {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}", self.method, self.pattern())
+    }
+}

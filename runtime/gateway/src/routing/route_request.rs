@@ -1,0 +1,102 @@
+//! The request that the handler of an added route gets: it has passed the check of its right, and its body is complete.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix_web::HttpRequest;
+use actix_web::web::{Data, Payload};
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use synod::node::{Node, Service};
+
+use crate::body;
+use crate::fault::Fault;
+use crate::gate::Gate;
+use crate::key;
+use crate::patience::Patience;
+use crate::query::{Query, refuse_idempotency_key};
+use crate::routing::http_error::{HttpError, HttpResult};
+
+const NO_SERVICE: Fault = Fault::Elsewhere("this node does not run the service of this route");
+
+/// A request to a [`Route`](crate::Route).
+pub struct RouteRequest {
+    http: HttpRequest,
+    node: Node,
+    body: Bytes,
+    patience: Patience,
+}
+
+impl RouteRequest {
+    /// The node that received the request.
+    #[must_use]
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+
+    /// The node's service of this type.
+    ///
+    /// # Errors
+    /// Status 503 if the node has none.
+    pub fn service<S: Service>(&self) -> HttpResult<Arc<S>> {
+        Ok(self.node.service().ok_or(NO_SERVICE)?)
+    }
+
+    /// A parameter of the path, decoded as it was for the check of the right.
+    ///
+    /// # Errors
+    /// Status 400 if it is not encoded properly, or the path has no such parameter.
+    pub fn parameter(&self, name: &str) -> HttpResult<String> {
+        Ok(key::parameter(&self.http, name)?)
+    }
+
+    /// The body, of at most `http.max_body_bytes`.
+    #[must_use]
+    pub fn body(&self) -> &Bytes {
+        &self.body
+    }
+
+    /// The body as JSON.
+    ///
+    /// # Errors
+    /// Status 400 if it is no `T`.
+    pub fn json<T: DeserializeOwned>(&self) -> HttpResult<T> {
+        serde_json::from_slice(&self.body)
+            .map_err(|error| HttpError::bad_request(format!("the body: {error}")))
+    }
+
+    /// The time until the request's deadline, which `timeout_ms` or `Synod-Timeout-Ms` may set.
+    #[must_use]
+    pub fn time_left(&self) -> Duration {
+        self.patience.left()
+    }
+
+    /// The query and the headers.
+    #[must_use]
+    pub fn http(&self) -> &HttpRequest {
+        &self.http
+    }
+
+    /// Reads a request, and runs a handler until the deadline.
+    pub(super) async fn serve<F: Future<Output = HttpResult<R>>, R>(
+        http: HttpRequest,
+        payload: Payload,
+        gate: Data<Gate>,
+        handler: fn(Self) -> F,
+    ) -> Result<HttpResult<R>, Fault> {
+        let request = Self::read(http, payload, &gate).await?;
+        let (patience, is_read) = (request.patience, request.http.method().is_safe());
+        let answer = handler(request);
+        if is_read { patience.wait(answer).await } else { patience.finish(answer).await }
+    }
+
+    async fn read(http: HttpRequest, payload: Payload, gate: &Gate) -> Result<Self, Fault> {
+        if !http.method().is_safe() {
+            refuse_idempotency_key(&http)?;
+        }
+        let patience = Query::only(&http, "timeout_ms").patience(&http, &gate.config)?;
+        let node = gate.first.node().ok_or(NO_SERVICE)?;
+        let body = body::read(&http, payload, gate.config.body_limit, patience).await?;
+        Ok(Self { http, node, body, patience })
+    }
+}
