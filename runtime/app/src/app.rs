@@ -9,25 +9,31 @@ use actix_web::web::{self, ServiceConfig};
 use actix_web::{FromRequest, Handler, Responder};
 use serde::de::DeserializeOwned;
 use synod::actor::{Factory, Remote, Scope};
-use synod::node::{Node, NodeBuilder};
+use synod::node::{ConfigError, Node, NodeBuilder};
 use synod::services::caches::CacheOptions;
 use synod::services::entities::{EntityOptions, HostedEntity, Kinds};
 use synod::services::locks::Ownership;
 use synod::services::singletons::{Schedule, ScheduledRun};
+use synod_gateway::Route;
 
+use crate::feature::{self, Feature, Prepare};
 use crate::server::Server;
-use crate::settings::{self, Reader};
+use crate::settings::{self, Reader, Settings, Source};
 use crate::startup::{Program, Step};
 
 /// A program that runs as a node of a cluster.
 ///
 /// [`run`](App::run) reads the command line and the node's file, enters the cluster, and serves the operator's routes. Each node
-/// starts the entities first, then the other parts in the order of these calls, then its HTTP.
+/// starts the entities first, then the features, then the other parts in the order of these calls, then its HTTP.
 #[must_use = "call run"]
 pub struct App {
     pub(crate) name: &'static str,
     pub(crate) program: Program,
-    pub(crate) settings: Reader,
+    settings: Reader,
+    /// In the order of the calls, each with the name of its section.
+    features: Vec<(&'static str, Prepare)>,
+    /// The routes of the features.
+    pub(crate) operator_routes: Vec<Route>,
     pub(crate) server: Option<Server>,
     pub(crate) configure: Box<dyn FnOnce(NodeBuilder) -> NodeBuilder>,
     /// The first call that contradicts another one.
@@ -44,6 +50,8 @@ impl App {
             name,
             program: Program::default(),
             settings: settings::read_none,
+            features: Vec::new(),
+            operator_routes: Vec::new(),
             server: None,
             configure: Box::new(|builder| builder),
             mistake: None,
@@ -130,6 +138,16 @@ impl App {
         self
     }
 
+    /// Adds a feature: reads its section of the node's file, starts it on every node, and serves its routes on `listen.http`.
+    pub fn feature<F: Feature>(mut self) -> Self {
+        if self.sections().contains(&F::NAME) {
+            self.mistake = Some("App::feature: two features have the same name");
+        }
+        self.features.push((F::NAME, feature::prepare::<F>));
+        self.operator_routes.extend(F::routes());
+        self
+    }
+
     /// Changes how the node is built, after the file was applied: limits, threads, the hook for dead letters.
     pub fn configure_node(mut self, change: impl FnOnce(NodeBuilder) -> NodeBuilder + 'static) -> Self {
         let before = self.configure;
@@ -176,6 +194,18 @@ impl App {
             self.mistake = Some(TWO_SERVERS);
         }
         self
+    }
+
+    /// The sections of the node's file that features read.
+    pub(crate) fn sections(&self) -> Vec<&'static str> {
+        self.features.iter().map(|(name, _)| *name).collect()
+    }
+
+    /// Reads all settings, and puts the starts of the features before the other steps. Gives the program's own settings. Call it once.
+    pub(crate) fn read_settings(&mut self, source: Source<'_>) -> Result<Arc<dyn Settings>, ConfigError> {
+        let starts = self.features.iter().map(|(_, prepare)| prepare(source));
+        self.program.steps.splice(..0, starts.collect::<Result<Vec<_>, _>>()?);
+        (self.settings)(source)
     }
 
     fn route<H, Args>(self, method: Method, path: &'static str, handler: H) -> Self

@@ -69,16 +69,19 @@ impl Arguments {
             return Err(Failure::new(mistake));
         }
         let form = if self.json { Form::Programs } else { Form::People };
+        let sections = app.sections();
         match (self.offline, self.config) {
-            (Some(Offline::Backup(backup)), _) => backup.options.run(form, backup.group.as_deref(), |_| {
-                let advice =
-                    "give --config FILE of a stopped node, or use `synod backup` for a running cluster";
-                Err(Failure::new(advice))
-            }),
-            (Some(Offline::Restore(restore)), _) => restore.run(form),
-            (Some(Offline::Recover(recover)), _) => recover.run(form),
+            (Some(Offline::Backup(backup)), _) => {
+                backup.options.skipping(sections).run(form, backup.group.as_deref(), |_| {
+                    let advice =
+                        "give --config FILE of a stopped node, or use `synod backup` for a running cluster";
+                    Err(Failure::new(advice))
+                })
+            }
+            (Some(Offline::Restore(restore)), _) => restore.skipping(sections).run(form),
+            (Some(Offline::Recover(recover)), _) => recover.skipping(sections).run(form),
             (None, Some(config)) => run_node(app, config, self.node),
-            (None, None) => self.development.run(&app, &self.node, form),
+            (None, None) => self.development.run(app, &self.node, form),
         }
     }
 }

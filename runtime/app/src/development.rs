@@ -50,18 +50,19 @@ pub(crate) struct DevelopmentOptions {
 
 impl DevelopmentOptions {
     /// Runs the cluster until a signal comes.
-    pub(crate) fn run(self, app: &App, node: &NodeOptions, form: Form) -> Result<(), Failure> {
+    pub(crate) fn run(self, mut app: App, node: &NodeOptions, form: Form) -> Result<(), Failure> {
         if PeerName::new(app.name).is_none() {
             let rule = "1 to 63 of a-z, 0-9 and inner hyphens";
             return Err(Failure::new(format!("App::new: {:?} cannot name a cluster: {rule}", app.name)));
         }
         let stop = stop_requests_with(node.input())?;
         let root = Root::open(self.dir.as_deref(), app.name)?;
-        let places = self.places(app, root.path())?;
+        let places = self.places(&app, root.path())?;
         prepare(root.path(), &places)?;
         // A wrong setting is reported once, before any process starts.
-        NodeConfig::from_file(&places[0].config(), &node.set).map_err(Failure::of)?;
-        (app.settings)(Source::File(&places[0].config(), &node.set)).map_err(Failure::of)?;
+        NodeConfig::from_file_skipping(&app.sections(), &places[0].config(), &node.set)
+            .map_err(Failure::of)?;
+        app.read_settings(Source::File(&places[0].config(), &node.set)).map_err(Failure::of)?;
         let binary = std::env::current_exe()
             .map_err(|error| Failure::new(format!("cannot find the path of this program: {error}")))?;
         let children = Children::start(&places, GRACE, |place| command(&binary, place, &node.set))?;

@@ -8,6 +8,7 @@ mod app;
 pub mod cli;
 mod command;
 mod development;
+mod feature;
 pub mod http;
 pub mod prelude;
 #[doc(hidden)]
@@ -20,6 +21,7 @@ mod startup;
 
 pub use actix_web;
 pub use app::App;
+pub use feature::Feature;
 pub use settings::settings;
 pub use synod;
 pub use tracing;

@@ -4,12 +4,11 @@ use std::path::Path;
 use std::sync::Arc;
 
 use actix_web::web::{Data, ServiceConfig};
-use futures_util::future::{BoxFuture, ready};
 use serde::de::DeserializeOwned;
 use synod::node::{ConfigError, Node, NodeConfig, Override, Service};
 use synod::services::entities::Kinds;
 
-const SECTION: &str = "app";
+pub(crate) const SECTION: &str = "app";
 
 /// The settings of the program that runs `node`. `None` unless it called [`App::settings`](crate::App::settings) with this type.
 #[must_use]
@@ -32,19 +31,17 @@ pub(crate) type Reader = fn(Source<'_>) -> Result<Arc<dyn Settings>, ConfigError
 pub(crate) enum Source<'a> {
     /// A file, the environment and these overrides.
     File(&'a Path, &'a [Override]),
-    /// The lines of the section.
+    /// The text of a file.
     #[cfg(feature = "sim")]
-    Lines(&'a str),
+    Text(&'a str),
 }
 
 impl Source<'_> {
-    fn read<T: DeserializeOwned>(self) -> Result<T, ConfigError> {
+    pub(crate) fn read<T: DeserializeOwned>(self, section: &str) -> Result<T, ConfigError> {
         match self {
-            Self::File(path, overrides) => NodeConfig::section_from_file(SECTION, path, overrides),
+            Self::File(path, overrides) => NodeConfig::section_from_file(section, path, overrides),
             #[cfg(feature = "sim")]
-            Self::Lines(lines) => {
-                NodeConfig::parse_section(SECTION, &format!("[{SECTION}]\n{lines}"), "the settings", &[])
-            }
+            Self::Text(text) => NodeConfig::parse_section(section, text, "the settings", &[]),
         }
     }
 }
@@ -54,12 +51,12 @@ pub(crate) fn read<T>(source: Source<'_>) -> Result<Arc<dyn Settings>, ConfigErr
 where
     T: DeserializeOwned + Send + Sync + 'static,
 {
-    Ok(Arc::new(Typed(Arc::new(source.read::<T>()?))))
+    Ok(Arc::new(Typed(Arc::new(source.read::<T>(SECTION)?))))
 }
 
 /// The [`Reader`] of a program without settings.
 pub(crate) fn read_none(source: Source<'_>) -> Result<Arc<dyn Settings>, ConfigError> {
-    for key in source.read::<toml::Table>()?.keys() {
+    for key in source.read::<toml::Table>(SECTION)?.keys() {
         tracing::warn!("{SECTION}.{key} is ignored: this program has no settings");
     }
     Ok(Arc::new(Typed(Arc::new(()))))
@@ -81,10 +78,4 @@ impl<T: Send + Sync + 'static> Settings for Typed<T> {
     }
 }
 
-impl<T: Send + Sync + 'static> Service for Typed<T> {
-    fn hand_over(&self) -> BoxFuture<'_, ()> {
-        Box::pin(ready(()))
-    }
-
-    fn end(&self) {}
-}
+impl<T: Send + Sync + 'static> Service for Typed<T> {}

@@ -8,18 +8,27 @@ use synod::sim::Boot;
 use synod::transport::PeerName;
 
 use crate::app::App;
-use crate::settings::Source;
+use crate::settings::{SECTION, Source};
 use crate::startup::Services;
 
 impl App {
     /// Starts the program on a node of a [`SimCluster`](synod::sim::SimCluster), whose nodes all found the cluster.
     ///
-    /// `settings` holds the lines of the section `[app]`. No route is served, so tests call entities and actors through the node.
+    /// `settings` holds the lines of the section `[app]`. The sections of features may follow, as in the node's file. No route is served, so
+    /// tests call entities, actors and services through the node.
     ///
     /// # Errors
     /// The sentence with which a real process would end.
-    pub async fn start_simulated(self, boot: Boot, settings: &str) -> Result<Node, Box<dyn Error>> {
-        let settings = (self.settings)(Source::Lines(settings))?;
+    pub async fn start_simulated(mut self, boot: Boot, settings: &str) -> Result<Node, Box<dyn Error>> {
+        if let Some(mistake) = self.mistake {
+            return Err(mistake.into());
+        }
+        let text = format!("[{SECTION}]\n{settings}");
+        let settings = self.read_settings(Source::Text(&text))?;
+        let is_unknown = |name: &&String| *name != SECTION && !self.sections().contains(&name.as_str());
+        if let Some(name) = text.parse::<toml::Table>()?.keys().find(is_unknown) {
+            return Err(format!("the settings: no feature has the section [{name}]").into());
+        }
         let node = (self.configure)(boot.builder()).start().await?;
         let voters: Vec<PeerName> = boot.names().iter().filter_map(|name| PeerName::new(name)).collect();
         let others = voters.iter().filter(|name| *name != node.name()).cloned().collect();

@@ -43,6 +43,8 @@ pub struct RecoverCommand {
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
+    #[arg(skip)]
+    sections: Vec<&'static str>,
 }
 
 /// What is told of a recovery.
@@ -54,13 +56,18 @@ struct Plan<'a> {
 }
 
 impl RecoverCommand {
+    /// Accepts the sections of these features in a node's file.
+    #[must_use]
+    pub fn skipping(self, sections: Vec<&'static str>) -> Self {
+        Self { sections, ..self }
+    }
+
     /// Does it.
     ///
     /// # Errors
     /// One sentence on why nothing was changed, or that it has to be asked for again.
     pub fn run(self, form: Form) -> Result<(), Failure> {
-        let node =
-            NodeConfig::from_file(&self.config, &[]).map_err(|error| Failure::new(error.to_string()))?;
+        let node = NodeConfig::from_file_skipping(&self.sections, &self.config, &[]).map_err(Failure::of)?;
         let lost = self.lost.iter().map(|name| {
             PeerName::new(name).ok_or_else(|| Failure::new(format!("--lost: {name:?} is no name of a node")))
         });

@@ -38,9 +38,17 @@ pub struct RestoreCommand {
     /// start any node.
     #[arg(long)]
     partly: bool,
+    #[arg(skip)]
+    sections: Vec<&'static str>,
 }
 
 impl RestoreCommand {
+    /// Accepts the sections of these features in a node's file.
+    #[must_use]
+    pub fn skipping(self, sections: Vec<&'static str>) -> Self {
+        Self { sections, ..self }
+    }
+
     /// Does it.
     ///
     /// # Errors
@@ -83,7 +91,7 @@ impl RestoreCommand {
         let mut told: BTreeMap<String, &Path> = BTreeMap::new();
         for path in &self.config {
             let wrong = |what: String| Failure::new(format!("{}: {what}", path.display()));
-            let node = NodeConfig::from_file(path, &[]).map_err(|error| Failure::new(error.to_string()))?;
+            let node = NodeConfig::from_file_skipping(&self.sections, path, &[]).map_err(Failure::of)?;
             // Such a node would be restored as the only voter of a cluster of its own.
             if !node.join.is_empty() && node.founders.voters.is_empty() {
                 let rule = "it has join and no members.voters: name the voters of the new cluster";

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 use synod::node::{HttpConfig, Node, NodeConfig, RedisConfig};
 use synod::transport::PeerName;
-use synod_gateway::{Config, Gateway, Member, RedisListener, RedisOptions};
+use synod_gateway::{Config, Gateway, Member, RedisListener, RedisOptions, Route};
 use tokio::time::Instant;
 
 use crate::cli::failure::Failure;
@@ -24,6 +24,8 @@ const CONNECTIONS_MAX: usize = 10_000;
 #[derive(Default)]
 pub(crate) struct Listeners {
     http: Option<Config>,
+    /// The routes of features, for the gateway.
+    routes: Vec<Route>,
     /// Bound before the node starts. Connections wait there until the program is ready.
     bound: Option<(Server, TcpListener)>,
     /// Maximum number of connections to the program's routes.
@@ -48,6 +50,7 @@ impl Listeners {
         file: &NodeFile,
         config: &NodeConfig,
         server: Option<Server>,
+        routes: Vec<Route>,
     ) -> Result<Self, Failure> {
         let http = config.http.as_ref().map(Config::new).transpose();
         let mut http = http.map_err(|error| file.refusal(&error.to_string(), "listen.http"))?;
@@ -69,7 +72,15 @@ impl Listeners {
         };
         let (connections_max, redis_connections_max) = (CONNECTIONS_MAX.min(files / 4), files / 4);
         let redis_options = file.section("redis")?;
-        Ok(Self { http, bound, connections_max, redis_connections_max, redis_options, ..Self::default() })
+        Ok(Self {
+            http,
+            routes,
+            bound,
+            connections_max,
+            redis_connections_max,
+            redis_options,
+            ..Self::default()
+        })
     }
 
     /// Starts all listeners. The operator's is the last, so that `/readyz` also covers the others.
@@ -91,7 +102,8 @@ impl Listeners {
         }
         if let (Some(http), Some(given)) = (self.http.take(), &config.http) {
             let member = Arc::new(member(node, config, given, services));
-            self.gateway = Some(Gateway::start(http, member).await.map_err(Failure::of)?);
+            let started = Gateway::start_with(http, member, std::mem::take(&mut self.routes)).await;
+            self.gateway = Some(started.map_err(Failure::of)?);
         }
         Ok(())
     }

@@ -33,8 +33,8 @@ pub(crate) struct NodeFile {
 }
 
 impl NodeFile {
-    pub(crate) fn config(&self) -> Result<NodeConfig, Failure> {
-        NodeConfig::from_file(&self.path, &self.set).map_err(Failure::of)
+    pub(crate) fn config(&self, sections: &[&str]) -> Result<NodeConfig, Failure> {
+        NodeConfig::from_file_skipping(sections, &self.path, &self.set).map_err(Failure::of)
     }
 
     pub(crate) fn section<T: DeserializeOwned>(&self, name: &str) -> Result<T, Failure> {

@@ -34,11 +34,11 @@ pub fn run_node(app: App, config: PathBuf, options: NodeOptions) -> Result<(), F
     log.end(name, ended)
 }
 
-fn run_logged(app: App, path: PathBuf, options: NodeOptions, log: &Log) -> Result<(), Failure> {
+fn run_logged(mut app: App, path: PathBuf, options: NodeOptions, log: &Log) -> Result<(), Failure> {
     let (input, file) = (options.input(), NodeFile { path, set: options.set });
-    let config = file.config()?;
-    let settings = (app.settings)(Source::File(&file.path, &file.set)).map_err(Failure::of)?;
-    let mut listeners = Listeners::prepare(&file, &config, app.server)?;
+    let config = file.config(&app.sections())?;
+    let settings = app.read_settings(Source::File(&file.path, &file.set)).map_err(Failure::of)?;
+    let mut listeners = Listeners::prepare(&file, &config, app.server, app.operator_routes)?;
     // Relative to the file, it may be another one than expected.
     let directory = absolute(&config.directory).unwrap_or_else(|_| config.directory.clone());
     tracing::info!(node = %config.node, cluster = config.cluster, directory = %directory.display(), "starting");

@@ -10,6 +10,8 @@ use synod_app::prelude::*;
 use synod_app::process::{NodeOptions, run_node};
 use tempfile::TempDir;
 
+use crate::greeter::Greeter;
+
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Settings {
@@ -38,6 +40,7 @@ fn program() {
     let app = App::new("greeter").settings::<Settings>();
     let app = match program.as_str() {
         "routes" => app.get("/greet", greet),
+        "feature" => app.feature::<Greeter>(),
         "own" => app.serve(async |node, listener| {
             let (stream, _) = actix_rt::net::TcpListener::from_std(listener)?.accept().await?;
             stream.writable().await?;
@@ -67,6 +70,7 @@ impl Process {
         let mut child = Command::new(std::env::current_exe().unwrap())
             .args(["--exact", "process::program", "--ignored"])
             .envs([("APP_ARGUMENTS", &*line.join("\n")), ("SYNOD_APP_TIMES", "2"), ("SYNOD_LOG", "info")])
+            .env("SYNOD_GREETER_NAME", "you")
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
@@ -83,8 +87,12 @@ impl Process {
     }
 
     fn exchange(&mut self, request: &str) -> String {
-        let mut stream =
-            TcpStream::connect(self.logged_after("serving the program's routes address=")).unwrap();
+        self.exchange_with("serving the program's routes address=", request)
+    }
+
+    /// Sends a request to the address that the log has after `text`.
+    fn exchange_with(&mut self, text: &str, request: &str) -> String {
+        let mut stream = TcpStream::connect(self.logged_after(text)).unwrap();
         stream.write_all(request.as_bytes()).unwrap();
         let mut answer = String::new();
         stream.read_to_string(&mut answer).unwrap();
@@ -102,6 +110,16 @@ fn a_route_gets_the_node_and_the_settings_with_their_overrides() {
     let mut process = Process::start("routes", "greeting = 'hi'\ntimes = 1", &["--set", "app.greeting=42"]);
     let answer = process.exchange("GET /greet HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("4242 from node-1"), "{answer}");
+    assert!(process.succeeds());
+}
+
+#[test]
+fn a_feature_reads_its_section_and_serves_its_route_on_the_operators_port() {
+    let sections = "greeting = ''\n[greeter]\nword = 'hi'\nname = 'me'";
+    let mut process = Process::start("feature", sections, &["--set", "greeter.mark=!"]);
+    let request = "GET /greeter HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
+    let answer = process.exchange_with("serving HTTP address=", request);
+    assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("hi you!"), "{answer}");
     assert!(process.succeeds());
 }
 
@@ -124,6 +142,10 @@ fn a_wrong_setting_or_a_failed_hook_ends_the_process_with_its_cause() {
             &["--set", "listen.app=x"],
             "--set listen.app: listen.app: \"x\" is no address",
         ),
+        ("feature", "greeting = ''\n[greter]", &[], "unknown field `greter`"),
+        ("feature", "greeting = ''\n[greeter]\nwort = ''", &[], "node.toml: greeter.wort: unknown field"),
+        ("feature", "greeting = ''", &["--set", "greter.word=x"], "there is no key \"greter.word\""),
+        ("routes", "greeting = ''\n[greeter]", &[], "unknown field `greeter`"),
         ("hook", "greeting = ''", &[], "greeter: cannot run the start hook: no database"),
     ] {
         let mut process = Process::start(program, section, options);

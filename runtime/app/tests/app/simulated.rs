@@ -8,6 +8,8 @@ use synod::services::singletons::Schedule;
 use synod::sim::SimCluster;
 use synod_app::prelude::*;
 
+use crate::greeter::Greeter;
+
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -63,19 +65,21 @@ fn app(hooks: Arc<AtomicU64>) -> App {
         .cache("pages", CacheOptions::default())
         .on_start(async move |node| {
             node.lookup::<EchoApi>("local").await?;
+            assert_eq!(node.service::<Greeter>().ok_or("features start first")?.word, "hi");
             hooks.fetch_add(
                 synod_app::settings::<Settings>(&node).ok_or("no settings")?.step,
                 Ordering::Relaxed,
             );
             Ok(())
         })
+        .feature::<Greeter>()
 }
 
 #[test]
 fn all_parts_start_and_start_again_after_a_kill() {
     let hooks = Arc::new(AtomicU64::new(0));
     let counted = hooks.clone();
-    let start = move |boot| app(counted.clone()).start_simulated(boot, "step = 7");
+    let start = move |boot| app(counted.clone()).start_simulated(boot, "step = 7\n[greeter]\nword = 'hi'");
     SimCluster::run(1, &NODES, start, async |cluster| {
         let node = cluster.node("n1").await;
         cluster.sleep(Duration::from_secs(10)).await;

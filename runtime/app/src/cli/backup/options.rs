@@ -27,9 +27,17 @@ pub struct BackupOptions {
     /// majority, and keep the file with the highest term, then index.
     #[arg(long, value_name = "FILE", conflicts_with = "check")]
     config: Option<PathBuf>,
+    #[arg(skip)]
+    sections: Vec<&'static str>,
 }
 
 impl BackupOptions {
+    /// Accepts the sections of these features in a node's file.
+    #[must_use]
+    pub fn skipping(self, sections: Vec<&'static str>) -> Self {
+        Self { sections, ..self }
+    }
+
     /// Checks or takes a backup, of the first map or of `group`. Without `--config`, `online` takes it.
     ///
     /// # Errors
@@ -45,7 +53,10 @@ impl BackupOptions {
         } else {
             let target = Target::new(&self.file)?;
             let taken = match &self.config {
-                Some(config) => take_resting(config, group, &target)?,
+                Some(config) => {
+                    let node = NodeConfig::from_file_skipping(&self.sections, config, &[]);
+                    take_resting(&node.map_err(Failure::of)?, group, &target)?
+                }
                 None => online(&target)?,
             };
             target.keep()?;
@@ -59,8 +70,11 @@ impl BackupOptions {
     }
 }
 
-fn take_resting(config: &Path, group: Option<&str>, target: &Target) -> Result<(BackupHeader, u64), Failure> {
-    let node = NodeConfig::from_file(config, &[]).map_err(|error| Failure::new(error.to_string()))?;
+fn take_resting(
+    node: &NodeConfig,
+    group: Option<&str>,
+    target: &Target,
+) -> Result<(BackupHeader, u64), Failure> {
     let taken = actix_rt::System::new().block_on(async {
         let service = match group {
             None => KV.to_owned(),
