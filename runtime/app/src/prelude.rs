@@ -1,4 +1,4 @@
-//! What an application imports: synod's prelude, [`App`], and the types of HTTP handlers.
+//! The imports of an application: synod's prelude, [`App`], and the types of HTTP handlers.
 
 pub use actix_web::web::{self, Data, Json, Path};
 pub use serde_json::{self, json};

@@ -1,4 +1,4 @@
-//! How a node enters its cluster and starts the program's services.
+//! Enters the cluster and starts the program's services.
 //!
 //! Opens no listener or file and catches no signal, so it also runs on a simulated node.
 
@@ -91,12 +91,12 @@ pub(crate) fn entry(config: &NodeConfig) -> Entry {
     if founders.voters.is_empty() && config.join.is_empty() {
         founders.voters = others.iter().chain([&config.node]).cloned().collect();
     }
-    let http = config.http.as_ref().map_or_else(String::new, |http| told(http, config.quic));
+    let http = config.http.as_ref().map_or_else(String::new, |http| advertised(http, config.quic));
     Entry { founders, others, limits, profile: Profile { http, ..config.profile.clone() } }
 }
 
 /// Where clients reach the node's HTTP. Nothing, if only its own machine can and its peers are elsewhere.
-fn told(http: &HttpConfig, quic: SocketAddr) -> String {
+fn advertised(http: &HttpConfig, quic: SocketAddr) -> String {
     let is_private = http.address.ip().is_loopback() && !quic.ip().is_loopback();
     let scheme = if http.tls.is_some() { "https://" } else { "" };
     if is_private { String::new() } else { format!("{scheme}{}", http.address) }

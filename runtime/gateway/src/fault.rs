@@ -17,7 +17,7 @@ use synod::services::members::DepartureError;
 use synod::services::registers::{RegisterCause, RegisterError};
 use synod::services::replicated::ReplicaCause;
 
-use crate::service::Unchanged;
+use crate::backend::service::Unchanged;
 
 /// Why a request has no ordinary answer.
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +30,7 @@ pub(crate) enum Fault {
     NoRoute(String),
     /// Nobody knows who asks; nothing changed.
     #[error("{0}")]
-    Stranger(&'static str),
+    Unauthenticated(&'static str),
     /// The token is not in the file; nothing changed.
     #[error("{0}")]
     InvalidToken(&'static str),
@@ -154,7 +154,7 @@ impl Fault {
             Self::Unfinished(_) => Outcome::Unknown,
             Self::Malformed(_)
             | Self::NoRoute(_)
-            | Self::Stranger(_)
+            | Self::Unauthenticated(_)
             | Self::InvalidToken(_)
             | Self::Forbidden(_)
             | Self::Method { .. }
@@ -201,7 +201,7 @@ impl ResponseError for Fault {
                 Cause::Panicked => StatusCode::INTERNAL_SERVER_ERROR,
                 _ => StatusCode::SERVICE_UNAVAILABLE,
             },
-            Self::Stranger(_) | Self::InvalidToken(_) => StatusCode::UNAUTHORIZED,
+            Self::Unauthenticated(_) | Self::InvalidToken(_) => StatusCode::UNAUTHORIZED,
             Self::Forbidden(_) => StatusCode::FORBIDDEN,
             Self::Method { .. } => StatusCode::METHOD_NOT_ALLOWED,
             Self::UnknownMethod(_) => StatusCode::NOT_IMPLEMENTED,
@@ -235,7 +235,7 @@ impl ResponseError for Fault {
         let mut response = HttpResponse::build(self.status_code());
         let (mut oldest, mut last) = (None, None);
         match self {
-            Self::Stranger(_) => {
+            Self::Unauthenticated(_) => {
                 response.insert_header((WWW_AUTHENTICATE, "Bearer realm=\"synod\""));
             }
             Self::InvalidToken(_) => {

@@ -1,4 +1,4 @@
-//! What ends a process in order: a signal, or the end of standard input where the parent process holds it for that purpose.
+//! The requests to stop a process in order: a signal, or the end of standard input if the parent process holds it open.
 
 use std::io::{self, Read};
 use std::sync::mpsc::{self, Receiver};
@@ -11,7 +11,7 @@ use crate::cli::failure::Failure;
 use crate::cli::signals::Signals;
 
 /// How long after the first request others belong to it: `timeout`, supervisors and parents that forward Ctrl-C send several at once.
-const ECHO: Duration = Duration::from_secs(2);
+const REPEAT_WINDOW: Duration = Duration::from_secs(2);
 
 /// The exit code of a command that was told to end at once, as a shell gives it for SIGINT.
 const INTERRUPTED: i32 = 130;
@@ -57,12 +57,12 @@ impl Ends {
         }
     }
 
-    /// Waits for an end that insists: one that comes when the end in order has been under way for [`ECHO`].
+    /// Waits for an end that insists: one that comes when the end in order has been under way for [`REPEAT_WINDOW`].
     pub async fn insisted(&mut self) -> &'static str {
         let begun = Instant::now();
         loop {
             let reason = self.next().await;
-            if begun.elapsed() >= ECHO {
+            if begun.elapsed() >= REPEAT_WINDOW {
                 return reason;
             }
         }

@@ -1,4 +1,4 @@
-//! How a command fails: with one sentence for people. Not an error of a library: nothing branches on it.
+//! The failure of a command: one sentence and an exit code. No code branches on it.
 
 use std::fmt;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! For whom a command prints. Results go to standard output; progress and complaints to standard error.
+//! The output of a command, as text or JSON. Results go to standard output, progress and errors to standard error.
 
 use std::fmt::Display;
 use std::io::{self, Write};

@@ -1,4 +1,4 @@
-//! What signals mean to a command that runs until it is told to end. `docs/configuration.md` has the table.
+//! The signals of a command that runs until it is stopped. `docs/configuration.md` has the table.
 
 use std::fs::{self, File};
 use std::future::pending;
@@ -18,7 +18,7 @@ pub(crate) struct Signals {
 }
 
 /// The signals that ask a node to read its certificate, key and authorities again, caught from the moment this exists.
-pub(crate) struct Renewals {
+pub(crate) struct ReloadSignals {
     user: Caught,
     hangup: Caught,
 }
@@ -50,7 +50,7 @@ impl Signals {
     }
 }
 
-impl Renewals {
+impl ReloadSignals {
     /// Catches them.
     ///
     /// # Errors

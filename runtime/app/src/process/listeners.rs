@@ -11,7 +11,7 @@ use synod_gateway::{Config, Gateway, Member, RedisListener, RedisOptions, Route}
 use tokio::time::Instant;
 
 use crate::cli::failure::Failure;
-use crate::process::files;
+use crate::process::file_limit;
 use crate::process::options::NodeFile;
 use crate::server::{Server, Serving};
 use crate::settings::Settings;
@@ -57,7 +57,7 @@ impl Listeners {
         if let Some(redis) = &config.redis {
             RedisListener::check(redis).map_err(|error| file.refusal(&error.to_string(), "listen.redis"))?;
         }
-        let files = files::raise_limit();
+        let files = file_limit::raise_limit();
         if let Some(http) = &mut http {
             Gateway::check(http).map_err(Failure::of)?;
             limit_connections(http, config.http.as_ref().and_then(|http| http.connections_max), files);

@@ -1,4 +1,4 @@
-//! What a node logs: lines on standard error, chosen by `SYNOD_LOG`. How they get there is for `lines`.
+//! The log of a node: lines on standard error, filtered by `SYNOD_LOG`. `log_queue` writes them.
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::ffi::OsStr;
@@ -12,19 +12,19 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
 
 use crate::cli::failure::Failure;
-use crate::process::lines::Lines;
+use crate::process::log_queue::LogQueue;
 
 const VARIABLE: &str = "SYNOD_LOG";
 const DEFAULT: &str = "info";
 /// How the names of the crates begin that log something.
 const CRATES: [&str; 6] = ["synod", "actix", "quinn", "rustls", "tokio", "mio"];
 /// Maximum time without progress that the end of the process waits for its last lines to be written.
-const PATIENCE: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// The same for a panic, which may end the process at once.
-const PANIC_PATIENCE: Duration = Duration::from_millis(20);
+const PANIC_FLUSH_TIMEOUT: Duration = Duration::from_millis(20);
 
 /// The log of this process. Dropping it writes what still waits.
-pub(crate) struct Log(Lines);
+pub(crate) struct Log(LogQueue);
 
 /// Logs to standard error from here on, panics included. Once for each process.
 ///
@@ -34,7 +34,7 @@ pub(crate) fn start(program: &str) -> Result<Log, Failure> {
     let filter = filter(std::env::var_os(VARIABLE).as_deref(), program)?;
     let is_plain = std::env::var_os("NO_COLOR").is_some_and(|value| !value.is_empty());
     let failed = |error: &dyn std::fmt::Display| Failure::new(format!("cannot log: {error}"));
-    let lines = Lines::start(std::io::stderr()).map_err(|error| failed(&error))?;
+    let lines = LogQueue::start(std::io::stderr()).map_err(|error| failed(&error))?;
     let (writer, panics) = (lines.clone(), lines.clone());
     tracing_subscriber::fmt()
         .with_env_filter(filter)
@@ -46,7 +46,7 @@ pub(crate) fn start(program: &str) -> Result<Log, Failure> {
         .map_err(|error| failed(&error))?;
     panic::set_hook(Box::new(move |info| {
         panics.push(told(info).as_bytes());
-        panics.flush(PANIC_PATIENCE);
+        panics.flush(PANIC_FLUSH_TIMEOUT);
     }));
     Ok(Log(lines))
 }
@@ -69,7 +69,7 @@ impl Log {
 
 impl Drop for Log {
     fn drop(&mut self) {
-        self.0.flush(PATIENCE);
+        self.0.flush(FLUSH_TIMEOUT);
     }
 }
 

@@ -1,8 +1,8 @@
 //! The process of one node: its file, log, signals and listeners. `synod node` uses it. Not a supported API.
 
-mod files;
-mod lines;
+mod file_limit;
 mod listeners;
+mod log_queue;
 mod logging;
 mod options;
 mod run;

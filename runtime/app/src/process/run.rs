@@ -10,7 +10,7 @@ use synod::node::{Node, NodeBuilder, NodeConfig, TlsConfig};
 use crate::app::App;
 use crate::cli::ends::Ends;
 use crate::cli::failure::Failure;
-use crate::cli::signals::Renewals;
+use crate::cli::signals::ReloadSignals;
 use crate::process::listeners::Listeners;
 use crate::process::logging::{self, Log};
 use crate::process::options::{NodeFile, NodeOptions};
@@ -48,7 +48,7 @@ fn run_logged(mut app: App, path: PathBuf, options: NodeOptions, log: &Log) -> R
         let uncaught = |error| Failure::new(format!("cannot catch signals: {error}"));
         let mut ends = Ends::listen(input).map_err(uncaught)?;
         let builder = (app.configure)(builder(&file, &config)?);
-        let renewals = Renewals::catch().map_err(uncaught)?;
+        let reloads = ReloadSignals::catch().map_err(uncaught)?;
         let node = tokio::select! {
             started = builder.start() => started.map_err(Failure::of)?,
             reason = ends.next() => {
@@ -57,7 +57,7 @@ fn run_logged(mut app: App, path: PathBuf, options: NodeOptions, log: &Log) -> R
             }
         };
         log.count_in(node.metrics());
-        actix_rt::spawn(renew(node.clone(), config.tls.clone(), renewals));
+        actix_rt::spawn(renew(node.clone(), config.tls.clone(), reloads));
         let served = tokio::select! {
             served = serve(app.program, &node, &config, settings, &mut listeners) => served,
             reason = ends.next() => {
@@ -121,7 +121,7 @@ async fn serve(
 }
 
 /// Reads the node's identity from its files whenever a signal comes; one that is not taken leaves everything as it was.
-async fn renew(node: Node, files: TlsConfig, mut signals: Renewals) {
+async fn renew(node: Node, files: TlsConfig, mut signals: ReloadSignals) {
     loop {
         signals.next().await;
         let renewed = files.read().map_err(Failure::of).and_then(|identity| {

@@ -1,4 +1,4 @@
-//! What all connections of a node share: the node and its maps, and what is remembered from one command to the next.
+//! The state that all connections of a node share: the node, its databases, its scripts and its broker.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
@@ -9,14 +9,14 @@ use synod::node::Groups;
 use synod::services::kv::Kv;
 use tokio::time::{Instant, sleep};
 
-use crate::guard::{Caller, Guard};
+use crate::auth::authenticator::{Authenticator, Caller};
 use crate::redis::broker::Broker;
-use crate::redis::cached::CacheDatabase;
-use crate::redis::database::{DEADLINE, Database};
-use crate::redis::lanes::Lanes;
-use crate::redis::refusal::Refusal;
-use crate::redis::scope::Scope;
+use crate::redis::keyspace::scope::Scope;
+use crate::redis::protocol::refusal::Refusal;
 use crate::redis::script::Scripts;
+use crate::redis::storage::cache_database::CacheDatabase;
+use crate::redis::storage::database::{DEADLINE, Database};
+use crate::redis::storage::job_queues::JobQueues;
 
 /// How often the maps are searched for spent times to live.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -29,8 +29,8 @@ pub(crate) struct Backend {
     /// The names of the groups that are the databases from 1 on.
     pub(crate) names: Vec<String>,
     /// Of each database.
-    pub(crate) lanes: Vec<Arc<Lanes>>,
-    pub(crate) guard: Guard,
+    pub(crate) queues: Vec<Arc<JobQueues>>,
+    pub(crate) authenticator: Authenticator,
     pub(crate) caches: Vec<CacheDatabase>,
     /// Whether a cache runs a transaction key by key if it cannot do it in one step.
     pub(crate) splits_transactions: bool,
@@ -64,7 +64,7 @@ impl Selected {
 impl Backend {
     /// Database 0, and its name if it is a cache.
     pub(crate) fn first(&self) -> (Selected, Option<String>) {
-        let map = || Database::new(0, self.first.clone(), self.lanes[0].clone());
+        let map = || Database::new(0, self.first.clone(), self.queues[0].clone());
         self.cache(0).unwrap_or_else(|| (Selected::Map(map()), None))
     }
 
@@ -94,7 +94,7 @@ impl Backend {
             return Ok(Some(self.first()));
         }
         let Some(name) = self.names.get(number - 1) else { return Ok(self.cache(number)) };
-        let database = |kv| Database::new(number, kv, self.lanes[number].clone());
+        let database = |kv| Database::new(number, kv, self.queues[number].clone());
         Ok(self
             .groups
             .find(name, DEADLINE)

@@ -1,4 +1,4 @@
-//! What the Redis listeners of a cluster ask each other: to deliver messages, and where a scan goes on.
+//! Requests between the Redis listeners of a cluster: the delivery of messages, and the position of a scan.
 //!
 //! A message goes to every listener, and `PUBLISH` waits for their counts. So a confirmed subscription needs no announcement, and a publisher is no
 //! faster than the links. Nodes without a listener that answers get the message through the channel's topic, without these promises.
@@ -18,10 +18,10 @@ use synod::protocols::NodeId;
 use synod::transport::PeerName;
 use tokio::time::{sleep, timeout};
 
-use crate::redis::audience::Audience;
 use crate::redis::cursors::{self, Cursors};
-use crate::redis::refusal::Refusal;
-use crate::redis::reply::Message;
+use crate::redis::protocol::refusal::Refusal;
+use crate::redis::protocol::reply::Message;
+use crate::redis::pubsub::subscribers::LocalSubscribers;
 
 /// How long another listener may take. After that it counts as absent until it answers again.
 const TIMEOUT: Duration = Duration::from_secs(2);
@@ -32,7 +32,7 @@ const BATCH_BYTES: usize = 512 << 10;
 
 /// The channels and cursors of a node. Its listeners share one.
 pub(crate) struct Broker {
-    pub(crate) audience: Audience,
+    pub(crate) local_subscribers: LocalSubscribers,
     pub(crate) cursors: Cursors,
     node: Node,
     own: Mutex<Option<ListenerRef>>,
@@ -57,11 +57,11 @@ impl Listener {
         let deliver = |(name, message): (String, Bytes)| {
             // A slice would keep the whole request while a subscriber is slow.
             let message = (name, Bytes::copy_from_slice(&message));
-            if let Ok(topic) = broker.audience.topic(&message.0) {
+            if let Ok(topic) = broker.local_subscribers.topic(&message.0) {
                 // It goes to no other node, so it cannot fail.
                 let _ = topic.relay(message.1.clone(), |_| false);
             }
-            broker.audience.deliver(&message) as u64
+            broker.local_subscribers.deliver(&message) as u64
         };
         messages.into_iter().map(deliver).collect()
     }
@@ -90,7 +90,7 @@ impl Broker {
             return broker;
         }
         let broker = Arc::new(Self {
-            audience: Audience::new(node.clone()),
+            local_subscribers: LocalSubscribers::new(node.clone()),
             cursors: Cursors::new(node.name()),
             node: node.clone(),
             own: Mutex::default(),
@@ -170,10 +170,11 @@ impl Broker {
 
     /// Delivers a message to this node's subscribers, and to the topics of the nodes that are not `served`. Each of those counts once.
     fn publish_here(&self, message: &Message, served: &BTreeSet<NodeId>) -> Result<usize, Refusal> {
-        let (count, is_meant) = (self.audience.deliver(message), |node| !served.contains(&node));
+        let (count, is_meant) = (self.local_subscribers.deliver(message), |node| !served.contains(&node));
         let refused = |error| Refusal::new(format!("ERR {error}"));
-        let channel = self.audience.topic(&message.0)?.relay(message.1.clone(), is_meant).map_err(refused)?;
-        let patterns = self.audience.topic("")?.relay(message.clone(), is_meant).map_err(refused)?;
+        let channel =
+            self.local_subscribers.topic(&message.0)?.relay(message.1.clone(), is_meant).map_err(refused)?;
+        let patterns = self.local_subscribers.topic("")?.relay(message.clone(), is_meant).map_err(refused)?;
         Ok(count + channel.nodes + patterns.nodes)
     }
 

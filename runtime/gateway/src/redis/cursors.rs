@@ -1,4 +1,4 @@
-//! Where scans go on. Clients take a cursor for a number, so the node that issues one remembers the place behind it.
+//! The cursors of scans. Clients expect a number, so the node that issues one remembers its position.
 
 use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
@@ -14,10 +14,10 @@ const COUNTER_BITS: u32 = 37;
 
 /// The cursors that this node has issued.
 #[derive(Debug)]
-pub(crate) struct Cursors(Mutex<Places>);
+pub(crate) struct Cursors(Mutex<Positions>);
 
 #[derive(Debug)]
-struct Places {
+struct Positions {
     /// The cursor of the first place.
     first: u64,
     places: VecDeque<String>,
@@ -27,7 +27,7 @@ impl Cursors {
     /// Counts from a random start, so that a cursor from before a restart is unknown.
     pub(crate) fn new(node: &PeerName) -> Self {
         let start = 1 + (RandomState::new().hash_one(0) >> (64 - COUNTER_BITS + 1));
-        Self(Mutex::new(Places { first: issuer(node) << COUNTER_BITS | start, places: VecDeque::new() }))
+        Self(Mutex::new(Positions { first: issuer(node) << COUNTER_BITS | start, places: VecDeque::new() }))
     }
 
     pub(crate) fn issue(&self, place: String) -> u64 {

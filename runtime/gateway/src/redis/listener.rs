@@ -22,18 +22,19 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::auth::authenticator;
+use crate::auth::authenticator::{Authenticator, TokensError};
 use crate::config::Credential;
-use crate::guard::{self, Guard, TokensError};
 use crate::redis::backend::Backend;
 use crate::redis::broker::Broker;
-use crate::redis::cached::CacheDatabase;
-use crate::redis::connection::serve;
-use crate::redis::frame::RequestLimits;
-use crate::redis::introduction::Introduction;
+use crate::redis::client::connection::serve;
+use crate::redis::client::handshake::Handshake;
+use crate::redis::client::session::Session;
+use crate::redis::client::socket::Socket;
+use crate::redis::protocol::parser::RequestLimits;
 use crate::redis::script::Scripts;
-use crate::redis::session::Session;
-use crate::redis::socket::Socket;
-use crate::stopping::{Stop, Stopping};
+use crate::redis::storage::cache_database::CacheDatabase;
+use crate::state::shutdown::{ShutdownSender, ShutdownSignal};
 use crate::tls::{self, TlsError};
 
 /// How many threads serve clients, as many as HTTP has.
@@ -48,7 +49,7 @@ const OTHER_BYTES: usize = 64 << 10;
 /// A node's maps, being served to Redis clients.
 pub struct RedisListener {
     address: SocketAddr,
-    stop: Stop,
+    stop: ShutdownSender,
     places: Arc<Semaphore>,
     connections_max: usize,
     accepting: JoinHandle<()>,
@@ -99,7 +100,7 @@ impl RedisListener {
     /// [`RedisError`], as [`RedisListener::start`] would give it.
     pub fn check(config: &RedisConfig) -> Result<(), RedisError> {
         acceptor(config)?;
-        config.tokens.as_deref().map(guard::read).transpose()?;
+        config.tokens.as_deref().map(authenticator::read).transpose()?;
         Ok(())
     }
 
@@ -133,11 +134,11 @@ impl RedisListener {
             }
             acceptor
         });
-        let guard = match config.tokens.clone() {
-            Some(tokens) => Guard::start(tokens, guard::LOOK)?,
-            None => Guard::default(),
+        let authenticator = match config.tokens.clone() {
+            Some(tokens) => Authenticator::start(tokens, authenticator::POLL_INTERVAL)?,
+            None => Authenticator::default(),
         };
-        guard.report_to(node);
+        authenticator.report_to(node);
         let bind = |source| RedisError::Bind { address: config.address, source };
         let listener = TcpListener::bind(config.address).await.map_err(bind)?;
         let address = listener.local_addr().map_err(bind)?;
@@ -146,8 +147,8 @@ impl RedisListener {
             first: kv,
             groups,
             names: config.groups.clone(),
-            lanes: (0..=config.groups.len()).map(|_| Arc::default()).collect(),
-            guard,
+            queues: (0..=config.groups.len()).map(|_| Arc::default()).collect(),
+            authenticator,
             caches: caches(config, node)?,
             splits_transactions: options.cache_splits_transactions,
             broker: Broker::of(node).await,
@@ -158,10 +159,10 @@ impl RedisListener {
             connections_max: config.connections_max,
             backlogs: Arc::default(),
         });
-        let (stop, places) = (Stop::new(), Arc::new(Semaphore::new(config.connections_max)));
+        let (stop, places) = (ShutdownSender::new(), Arc::new(Semaphore::new(config.connections_max)));
         let threads: Vec<Arbiter> = (0..THREADS).map(|_| Arbiter::new()).collect();
         let revoking = backend.clone().revoke_spent();
-        let door = Door {
+        let admission = Admission {
             backend,
             acceptor,
             limits: RequestLimits { arguments: ARGUMENTS_MAX, bytes },
@@ -170,7 +171,7 @@ impl RedisListener {
         };
         let handles = threads.iter().map(Arbiter::handle).collect();
         let accepting = rt::spawn(async move {
-            tokio::join!(door.accept(listener, handles), revoking);
+            tokio::join!(admission.accept(listener, handles), revoking);
         });
         tracing::info!(%address, "serving Redis clients");
         Ok(Self { address, stop, places, connections_max: config.connections_max, accepting, threads })
@@ -198,16 +199,16 @@ impl RedisListener {
 
 /// What a client passes on its way in.
 #[derive(Clone)]
-struct Door {
+struct Admission {
     backend: Arc<Backend>,
     acceptor: Option<Acceptor>,
     limits: RequestLimits,
     /// One for each client that there may be.
     places: Arc<Semaphore>,
-    stopping: Stopping,
+    stopping: ShutdownSignal,
 }
 
-impl Door {
+impl Admission {
     async fn accept(self, listener: TcpListener, threads: Vec<ArbiterHandle>) {
         for thread in threads.iter().cycle() {
             let (stream, peer) = loop {
@@ -225,12 +226,12 @@ impl Door {
                 continue;
             };
             let Ok(stream) = stream.into_std() else { continue };
-            let door = self.clone();
+            let admission = self.clone();
             thread.spawn_fn(move || {
                 rt::spawn(async move {
-                    door.backend.connected.fetch_add(1, Ordering::Relaxed);
-                    let ended = door.admit(stream, peer).await;
-                    door.backend.connected.fetch_sub(1, Ordering::Relaxed);
+                    admission.backend.connected.fetch_add(1, Ordering::Relaxed);
+                    let ended = admission.admit(stream, peer).await;
+                    admission.backend.connected.fetch_sub(1, Ordering::Relaxed);
                     if let Err(error) = ended {
                         tracing::debug!(%peer, %error, "a Redis client is gone");
                     }
@@ -244,7 +245,7 @@ impl Door {
         let stream = TcpStream::from_std(stream)?;
         stream.set_nodelay(true)?;
         let id = 1 + self.backend.clients.fetch_add(1, Ordering::Relaxed);
-        let client = Introduction::new(id, self.backend.guard.clone(), peer, stream.local_addr()?);
+        let client = Handshake::new(id, self.backend.authenticator.clone(), peer, stream.local_addr()?);
         let backlogs = self.backend.backlogs.clone();
         let socket = match &self.acceptor {
             None => Socket::new(stream, backlogs),

@@ -2,13 +2,14 @@
 
 use actix_web::HttpRequest;
 
-use crate::access::admit;
+use crate::auth::admin::admit;
+use crate::auth::authenticator;
+use crate::auth::authenticator::Caller;
+use crate::auth::clients::Need;
+use crate::auth::origin;
 use crate::config::Config;
 use crate::fault::Fault;
-use crate::guard::{self, Caller};
-use crate::key;
-use crate::page;
-use crate::rights::Need;
+use crate::request::key;
 
 /// The right that a [`Route`](crate::Route) needs by the file of `http.tokens`. Without that file, every client has all rights.
 #[derive(Clone, Copy, Debug)]
@@ -103,14 +104,14 @@ impl Right {
     /// Refuses a client that lacks the right, and a write from a web page of another site.
     pub(super) fn check(self, request: &HttpRequest, config: &Config) -> Result<(), Fault> {
         if !request.method().is_safe() {
-            page::check_origin(request)?;
+            origin::check_origin(request)?;
         }
         match self.0 {
             // The middleware has refused unknown clients.
             Rule::Open | Rule::Client => Ok(()),
             Rule::Read(key) => key.check(request, |key| Need::Read(key)),
             Rule::Write(key) => key.check(request, |key| Need::Write(key)),
-            Rule::Fixed(need) => guard::check(request, [need]),
+            Rule::Fixed(need) => authenticator::check(request, [need]),
             Rule::Admin(does) => admit(request, config, config.members, "http.members", does),
             Rule::Backup => admit(request, config, config.backup, "http.backup", "gives backups"),
         }

@@ -9,10 +9,10 @@ use actix_web::web::{self, Data};
 use actix_web::{FromRequest, Handler, HttpRequest, HttpResponse, Responder};
 use futures_util::future::LocalBoxFuture;
 
-use crate::gate::Gate;
 use crate::routing::http_error::HttpResult;
 use crate::routing::right::Right;
 use crate::routing::route_request::RouteRequest;
+use crate::state::gateway_state::GatewayState;
 
 /// A route on the operator's port. [`Gateway::start_with`](crate::Gateway::start_with) takes those of features.
 ///
@@ -108,9 +108,14 @@ impl Route {
         F: Future<Output = HttpResult<R>> + 'static,
         R: Responder + 'static,
     {
-        Self::new(method, path, right, move |http: HttpRequest, payload: web::Payload, gate: Data<Gate>| {
-            RouteRequest::serve(http, payload, gate, handler)
-        })
+        Self::new(
+            method,
+            path,
+            right,
+            move |http: HttpRequest, payload: web::Payload, state: Data<GatewayState>| {
+                RouteRequest::serve(http, payload, state, handler)
+            },
+        )
     }
 }
 

@@ -9,13 +9,13 @@ use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use synod::node::{Node, Service};
 
-use crate::body;
 use crate::fault::Fault;
-use crate::gate::Gate;
-use crate::key;
-use crate::patience::Patience;
-use crate::query::{Query, refuse_idempotency_key};
+use crate::request::body;
+use crate::request::deadline::Deadline;
+use crate::request::key;
+use crate::request::query::{Query, refuse_idempotency_key};
 use crate::routing::http_error::{HttpError, HttpResult};
+use crate::state::gateway_state::GatewayState;
 
 const NO_SERVICE: Fault = Fault::Elsewhere("this node does not run the service of this route");
 
@@ -24,7 +24,7 @@ pub struct RouteRequest {
     http: HttpRequest,
     node: Node,
     body: Bytes,
-    patience: Patience,
+    deadline: Deadline,
 }
 
 impl RouteRequest {
@@ -68,7 +68,7 @@ impl RouteRequest {
     /// The time until the request's deadline, which `timeout_ms` or `Synod-Timeout-Ms` may set.
     #[must_use]
     pub fn time_left(&self) -> Duration {
-        self.patience.left()
+        self.deadline.left()
     }
 
     /// The query and the headers.
@@ -81,22 +81,22 @@ impl RouteRequest {
     pub(super) async fn serve<F: Future<Output = HttpResult<R>>, R>(
         http: HttpRequest,
         payload: Payload,
-        gate: Data<Gate>,
+        state: Data<GatewayState>,
         handler: fn(Self) -> F,
     ) -> Result<HttpResult<R>, Fault> {
-        let request = Self::read(http, payload, &gate).await?;
-        let (patience, is_read) = (request.patience, request.http.method().is_safe());
+        let request = Self::read(http, payload, &state).await?;
+        let (deadline, is_read) = (request.deadline, request.http.method().is_safe());
         let answer = handler(request);
-        if is_read { patience.wait(answer).await } else { patience.finish(answer).await }
+        if is_read { deadline.wait(answer).await } else { deadline.finish(answer).await }
     }
 
-    async fn read(http: HttpRequest, payload: Payload, gate: &Gate) -> Result<Self, Fault> {
+    async fn read(http: HttpRequest, payload: Payload, state: &GatewayState) -> Result<Self, Fault> {
         if !http.method().is_safe() {
             refuse_idempotency_key(&http)?;
         }
-        let patience = Query::only(&http, "timeout_ms").patience(&http, &gate.config)?;
-        let node = gate.first.node().ok_or(NO_SERVICE)?;
-        let body = body::read(&http, payload, gate.config.body_limit, patience).await?;
-        Ok(Self { http, node, body, patience })
+        let deadline = Query::only(&http, "timeout_ms").deadline(&http, &state.config)?;
+        let node = state.first.node().ok_or(NO_SERVICE)?;
+        let body = body::read(&http, payload, state.config.body_limit, deadline).await?;
+        Ok(Self { http, node, body, deadline })
     }
 }

@@ -12,9 +12,9 @@ use actix_web::{HttpRequest, HttpResponse, Resource, Responder};
 use futures_util::future::LocalBoxFuture;
 
 use crate::fault::Fault;
-use crate::gate::{Gate, SpecialPaths};
 use crate::routing::right::has_parameter;
 use crate::routing::route::Route;
+use crate::state::gateway_state::{GatewayState, SpecialPaths};
 
 /// The methods of RFC 9110 and RFC 5789, which every server knows, in the order of `Allow`.
 const KNOWN: [Method; 9] = [
@@ -69,27 +69,27 @@ impl Router {
     }
 
     /// Registers every route.
-    pub(crate) fn configure(&self, app: &mut ServiceConfig, gate: Data<Gate>) {
+    pub(crate) fn configure(&self, app: &mut ServiceConfig, state: Data<GatewayState>) {
         for routes in self.0.chunk_by(|a, b| a.scope == b.scope) {
             let paths = routes.chunk_by(|a, b| a.path == b.path);
             let resources: Vec<Resource> =
-                paths.map(|routes| resource(routes.into(), gate.clone())).collect();
+                paths.map(|routes| resource(routes.into(), state.clone())).collect();
             match routes[0].scope {
                 "" => app.service(resources),
                 scope => app.service(web::scope(scope).service(resources)),
             };
         }
         let allowed = allowed(&self.0);
-        app.app_data(gate)
+        app.app_data(state)
             .default_service(web::to(move |request: HttpRequest| ready(no_route(&request, &allowed))));
     }
 }
 
 /// The resource for the routes of one path.
-fn resource(routes: Rc<[Route]>, gate: Data<Gate>) -> Resource {
+fn resource(routes: Rc<[Route]>, state: Data<GatewayState>) -> Resource {
     web::resource(routes[0].path).default_service(fn_service(move |request: ServiceRequest| {
         let (request, payload) = request.into_parts();
-        let response = dispatch(&routes, &request, payload, &gate);
+        let response = dispatch(&routes, &request, payload, &state);
         async move { Ok(ServiceResponse::new(request, response.await)) }
     }))
 }
@@ -99,10 +99,10 @@ fn dispatch(
     routes: &[Route],
     request: &HttpRequest,
     payload: Payload,
-    gate: &Gate,
+    state: &GatewayState,
 ) -> LocalBoxFuture<'static, HttpResponse> {
     let answer = match routes.iter().find(|route| serves(route, request.method())) {
-        Some(route) => match route.right.check(request, &gate.config) {
+        Some(route) => match route.right.check(request, &state.config) {
             Ok(()) => return (route.handler)(request.clone(), payload),
             Err(fault) => Err(fault),
         },

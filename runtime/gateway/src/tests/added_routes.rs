@@ -1,6 +1,6 @@
 //! The rules for the routes of features. The integration tests serve such routes.
 
-use crate::routes::built_in;
+use crate::routes::table::built_in;
 use crate::routing::{HttpResult, Right, Route, RouteRequest, Router};
 
 async fn empty(_: RouteRequest) -> HttpResult<&'static str> {

@@ -20,24 +20,24 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 use super::memory::Memory;
-use crate::answer::complete;
+use crate::auth::authenticator::Authenticator;
+use crate::backend::service::Service;
+use crate::backend::status::Role;
 use crate::config::Config;
-use crate::count::count;
-use crate::gate::Gate;
-use crate::guard::Guard;
-use crate::measures::Measures;
-use crate::readiness::CaughtUp;
-use crate::routes::built_in;
+use crate::routes::table::built_in;
 use crate::routing::Router;
-use crate::service::Service;
-use crate::status::Role;
-use crate::stopping::Stop;
+use crate::server::middleware::complete;
+use crate::server::request_counter::count;
+use crate::state::gateway_state::GatewayState;
+use crate::state::metrics::HttpMetrics;
+use crate::state::readiness::CaughtUp;
+use crate::state::shutdown::ShutdownSender;
 
 pub(super) struct Node {
     pub(super) memory: Arc<Memory>,
     router: Router,
-    gate: Data<Gate>,
-    stop: Stop,
+    state: Data<GatewayState>,
+    stop: ShutdownSender,
 }
 
 pub(super) struct Answer {
@@ -62,33 +62,33 @@ impl Node {
     }
 
     fn of(config: Config) -> Self {
-        Self::guarded(config, Guard::default())
+        Self::with_authenticator(config, Authenticator::default())
     }
 
-    pub(super) fn guarded(config: Config, guard: Guard) -> Self {
+    pub(super) fn with_authenticator(config: Config, authenticator: Authenticator) -> Self {
         let memory = Memory::new();
-        let stop = Stop::new();
+        let stop = ShutdownSender::new();
         let router = Router::new(built_in(), Vec::new()).unwrap();
-        let gate = Data::new(Gate {
-            measures: Measures::new(memory.metrics()),
+        let state = Data::new(GatewayState {
+            metrics: HttpMetrics::new(memory.metrics()),
             first: memory.clone(),
             config: Config { body_limit: 100, ..config },
-            guard,
+            authenticator,
             caught_up: CaughtUp::default(),
             stopping: stop.stopping(),
             watches: Arc::new(Semaphore::new(1)),
             paths: router.special_paths(),
         });
-        Self { memory, router, gate, stop }
+        Self { memory, router, state, stop }
     }
 
     pub(super) async fn ask(&self, request: TestRequest) -> Answer {
-        let gate = self.gate.clone();
+        let state = self.state.clone();
         let app = init_service(
             App::new()
                 .wrap(from_fn(complete))
                 .wrap(from_fn(count))
-                .configure(|app| self.router.configure(app, gate)),
+                .configure(|app| self.router.configure(app, state)),
         )
         .await;
         let response = call_service(&app, request.to_request()).await;
@@ -704,16 +704,16 @@ async fn members_are_told_to_everybody_and_changed_by_whom_the_configuration_say
     let told = node.get("/members").await.json();
     assert_eq!(told["members"]["voters"], serde_json::json!(["node-1", "node-3"]));
     assert_eq!(told["members"]["learners"], serde_json::json!(["node-2"]));
-    for (patience, status, least, most) in
+    for (deadline, status, least, most) in
         [(None, 200, 59, 60), (Some("20000"), 200, 19, 20), (Some("soon"), 400, 0, 0)]
     {
-        let request = patience.into_iter().fold(asked(near, wanted), |request, patience| {
-            request.insert_header(("Synod-Timeout-Ms", patience))
+        let request = deadline.into_iter().fold(asked(near, wanted), |request, deadline| {
+            request.insert_header(("Synod-Timeout-Ms", deadline))
         });
-        assert_eq!(node.ask(request).await.status.as_u16(), status, "{patience:?}");
+        assert_eq!(node.ask(request).await.status.as_u16(), status, "{deadline:?}");
         if status == 200 {
             let left = node.memory.last_change_deadline();
-            assert!((least..=most).contains(&left.as_secs()), "{left:?} of {patience:?}");
+            assert!((least..=most).contains(&left.as_secs()), "{left:?} of {deadline:?}");
         }
     }
     for (body, status) in [("{}", 400), (r#"{"voters":[],"chairs":[]}"#, 400), (r#"{"voters":[]}"#, 400)] {

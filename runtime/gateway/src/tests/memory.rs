@@ -21,9 +21,9 @@ use synod::telemetry::Metrics;
 use synod::transport::PeerName;
 use tokio::sync::watch;
 
-use crate::roster::{Members, Roster};
-use crate::service::{Answer, Backup, Map, Service, Unchanged};
-use crate::status::{Role, Status};
+use crate::backend::roster::{Members, Roster};
+use crate::backend::service::{Answer, Backup, Map, Service, Unchanged};
+use crate::backend::status::{Role, Status};
 
 #[derive(Default)]
 struct State {

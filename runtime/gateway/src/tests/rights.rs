@@ -1,4 +1,4 @@
-//! Who may do what: requests, the rights of who makes them, and the answers.
+//! Tests of rights: requests, the rights of their clients, and the answers.
 
 use std::fs;
 use std::time::Duration;
@@ -9,9 +9,9 @@ use synod::node::BackupAccess;
 use tempfile::TempDir;
 
 use super::http::Node;
+use crate::auth::authenticator::Authenticator;
+use crate::auth::clients::token_hash;
 use crate::config::Config;
-use crate::guard::Guard;
-use crate::rights::token_hash;
 
 /// Clients by their tokens, and what stands in the file of each.
 const CLIENTS: [(&str, &str); 6] = [
@@ -42,8 +42,8 @@ fn node() -> (Node, TempDir) {
     fs::write(&path, file(&CLIENTS)).unwrap();
     let open =
         Config { backup: BackupAccess::Anybody, members: BackupAccess::Anybody, ..Config::loopback(0) };
-    let guard = Guard::start(path, Duration::from_millis(5)).unwrap();
-    (Node::guarded(open, guard), directory)
+    let authenticator = Authenticator::start(path, Duration::from_millis(5)).unwrap();
+    (Node::with_authenticator(open, authenticator), directory)
 }
 
 fn request(token: &str, line: &str, body: &'static str) -> TestRequest {
@@ -219,6 +219,7 @@ async fn the_file_is_read_again_when_it_changes() {
     until("new", 401).await;
     let refused = node.ask(request("new", "GET /status", "")).await.json();
     assert!(refused["error"].as_str().unwrap().contains("lists no client"), "{refused}");
-    let missing = Guard::start(directory.path().join("none.toml"), Duration::from_millis(5)).err().unwrap();
+    let missing =
+        Authenticator::start(directory.path().join("none.toml"), Duration::from_millis(5)).err().unwrap();
     assert!(missing.to_string().contains("none.toml"), "{missing}");
 }

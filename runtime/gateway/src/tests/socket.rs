@@ -10,11 +10,11 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::time::timeout;
 
 use super::memory::Memory;
+use crate::auth::clients::token_hash;
+use crate::backend::service::Service;
+use crate::backend::status::{Role, Status};
 use crate::config::Config;
-use crate::rights::token_hash;
-use crate::server::{Gateway, GatewayError};
-use crate::service::Service;
-use crate::status::{Role, Status};
+use crate::server::lifecycle::{Gateway, GatewayError};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 

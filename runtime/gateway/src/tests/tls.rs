@@ -11,7 +11,7 @@ use ureq::tls::{Certificate, ClientCert, PrivateKey, RootCerts, TlsConfig};
 
 use super::memory::Memory;
 use crate::config::{Config, Credential};
-use crate::server::{Gateway, GatewayError};
+use crate::server::lifecycle::{Gateway, GatewayError};
 
 fn credential(directory: &Path) -> (Credential, String) {
     let issued = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();

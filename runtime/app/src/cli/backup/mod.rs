@@ -1,11 +1,11 @@
 //! The command `backup`, without the part that asks running nodes.
 
-mod copy;
 mod options;
+mod progress;
 mod report;
 mod target;
 
-pub use copy::{bar, reading};
 pub use options::BackupOptions;
+pub use progress::{bar, reading};
 pub(crate) use report::{described, left_out};
 pub use target::Target;

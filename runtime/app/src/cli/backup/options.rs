@@ -9,7 +9,7 @@ use synod::node::{KV, NodeConfig};
 use synod::services::kv::Map;
 use synod::storage::{BackupHeader, BackupReader};
 
-use super::copy::{bar, reading};
+use super::progress::{bar, reading};
 use super::report::Report;
 use super::target::Target;
 use crate::cli::failure::Failure;

@@ -1,4 +1,4 @@
-//! What a backup is, for people and programs.
+//! The summary of a backup, as text or JSON.
 
 use std::path::Path;
 use std::time::Duration;

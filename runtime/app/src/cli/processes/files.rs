@@ -14,11 +14,11 @@ use crate::cli::failure::Failure;
 /// What a demo remembers between starts: a node's peers know it by its QUIC port.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Memory {
+struct SavedPorts {
     quic_ports: Vec<u16>,
 }
 
-const MEMORY: &str = "demo.toml";
+const PORTS_FILE: &str = "demo.toml";
 const DAYS: u32 = 3650;
 
 /// The QUIC ports of the demo in `root`: those of the last start, or fresh ones.
@@ -26,26 +26,26 @@ const DAYS: u32 = 3650;
 /// # Errors
 /// When the demo there has another number of nodes, a port is taken, or files cannot be read or written.
 pub fn quic_ports(root: &Path, nodes: u16) -> Result<Vec<u16>, Failure> {
-    let path = root.join(MEMORY);
+    let path = root.join(PORTS_FILE);
     if !path.exists() {
         let quic_ports = ports::choose_quic(nodes)?;
-        let text = toml::to_string(&Memory { quic_ports: quic_ports.clone() })
+        let text = toml::to_string(&SavedPorts { quic_ports: quic_ports.clone() })
             .map_err(|error| Failure::at(&path, "write it", error))?;
         write(&path, &text)?;
         return Ok(quic_ports);
     }
     let text = fs::read_to_string(&path).map_err(|error| Failure::at(&path, "read it", error))?;
-    let memory: Memory = toml::from_str(&text)
+    let saved: SavedPorts = toml::from_str(&text)
         .map_err(|error| Failure::at(&path, "read it", error.to_string().trim().replace('\n', " ")))?;
-    let found = memory.quic_ports.len();
+    let found = saved.quic_ports.len();
     if found != usize::from(nodes) {
         return Err(Failure::new(format!(
             "--nodes: the cluster in {} has {found} nodes; give --nodes {found} or another --dir",
             root.display()
         )));
     }
-    ports::check_quic(&memory.quic_ports)?;
-    Ok(memory.quic_ports)
+    ports::check_quic(&saved.quic_ports)?;
+    Ok(saved.quic_ports)
 }
 
 /// Writes what the nodes need to start: authority and certificates, if they are missing, and configurations, in which each node

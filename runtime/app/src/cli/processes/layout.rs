@@ -1,4 +1,4 @@
-//! Where everything of a cluster of processes is: names, addresses, files. Decides and writes nothing.
+//! The names, addresses and files of a cluster of processes. Writes nothing.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};

@@ -7,7 +7,7 @@ use std::ops::Range;
 use crate::cli::failure::Failure;
 
 /// Ports that Linux gives to nobody who connects, unless it is told to: one that is free stays so until its node listens.
-const QUIET: Range<u16> = 10_000..32_768;
+const NON_EPHEMERAL: Range<u16> = 10_000..32_768;
 
 /// The address for each node's HTTP: `first` and the ports after it, all of them free at this moment.
 ///
@@ -50,14 +50,14 @@ pub fn choose_quic(nodes: u16) -> Result<Vec<u16>, Failure> {
 /// So many ports that can be bound, beginning anywhere.
 fn choose<S>(nodes: u16, bind: impl Fn(u16) -> io::Result<S>) -> Result<Vec<u16>, Failure> {
     let first = getrandom::u32().map_err(|error| Failure::new(format!("no randomness: {error}")))?;
-    let first = QUIET.start + (first % u32::from(QUIET.end - QUIET.start)) as u16;
-    let ports: Vec<u16> = (first..QUIET.end)
-        .chain(QUIET.start..first)
+    let first = NON_EPHEMERAL.start + (first % u32::from(NON_EPHEMERAL.end - NON_EPHEMERAL.start)) as u16;
+    let ports: Vec<u16> = (first..NON_EPHEMERAL.end)
+        .chain(NON_EPHEMERAL.start..first)
         .filter(|&port| bind(port).is_ok())
         .take(nodes.into())
         .collect();
     if ports.len() < usize::from(nodes) {
-        let Range { start, end } = QUIET;
+        let Range { start, end } = NON_EPHEMERAL;
         return Err(Failure::new(format!(
             "from port {start} to {end} there are not {nodes} free ones on 127.0.0.1"
         )));

@@ -1,4 +1,4 @@
-//! What a script may do with keys.
+//! The access of a script to keys.
 
 /// Whether a script may write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,11 +5,11 @@ use std::collections::{HashMap, VecDeque};
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::redis::catalogue::{check_flush, unknown_part};
-use crate::redis::command::Invocation;
+use crate::redis::commands::command::Invocation;
+use crate::redis::commands::keyless::{check_flush, unknown_part};
 use crate::redis::interpreters::Interpreters;
-use crate::redis::refusal::{Answered, Refusal};
-use crate::redis::reply::Reply;
+use crate::redis::protocol::refusal::{CommandResult, Refusal};
+use crate::redis::protocol::reply::Reply;
 use crate::redis::script::eval::{EVAL, EVAL_RO, check_size};
 use crate::redis::script::interpreter;
 use crate::redis::script::sha1::sha1;
@@ -62,7 +62,7 @@ impl Scripts {
     }
 
     /// `SCRIPT LOAD`, `EXISTS`, `FLUSH` and `KILL`.
-    pub(crate) fn command(&self, words: &[Bytes]) -> Answered {
+    pub(crate) fn command(&self, words: &[Bytes]) -> CommandResult {
         let (part, rest) = words.split_first().ok_or(Refusal::SYNTAX)?;
         match (&part.to_ascii_lowercase()[..], rest) {
             (b"load", [source]) => self.load(source).map(Reply::bulk),

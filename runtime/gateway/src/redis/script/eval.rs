@@ -2,13 +2,13 @@
 
 use bytes::Bytes;
 
-use crate::redis::command::{Command, Does, Keys, Run};
-use crate::redis::number::integer;
-use crate::redis::refusal::{Answered, Refusal};
-use crate::redis::reply::Reply;
+use crate::redis::commands::command::{Command, Dispatch, Keys, Run};
+use crate::redis::keyspace::view::View;
+use crate::redis::protocol::number::integer;
+use crate::redis::protocol::refusal::{CommandResult, Refusal};
+use crate::redis::protocol::reply::Reply;
 use crate::redis::script::access::Access;
 use crate::redis::script::interpreter;
-use crate::redis::view::View;
 
 /// Maximum size of a script.
 const SOURCE_BYTES_MAX: usize = 256 << 10;
@@ -21,7 +21,7 @@ pub(crate) const COMMANDS: &[Command] =
     &[Command { ..*EVAL }, Command { ..*EVAL_RO }, script("evalsha", unknown), script("evalsha_ro", unknown)];
 
 const fn script(name: &'static str, run: Run) -> Command {
-    Command { name, arity: -3, keys: Keys::Counted, does: Does::Write(run) }
+    Command { name, arity: -3, keys: Keys::Counted, does: Dispatch::Write(run) }
 }
 
 pub(super) fn check_size(source: &[u8]) -> Result<(), Refusal> {
@@ -32,7 +32,7 @@ pub(super) fn check_size(source: &[u8]) -> Result<(), Refusal> {
 }
 
 /// `EVAL script count key... argument...`
-fn eval(view: &mut View<'_>, words: &[Bytes], access: Access) -> Answered {
+fn eval(view: &mut View<'_>, words: &[Bytes], access: Access) -> CommandResult {
     check_size(&words[0])?;
     let count = usize::try_from(integer(&words[1])?)
         .map_err(|_| Refusal::of("ERR Number of keys can't be negative"))?;
@@ -47,6 +47,6 @@ fn eval(view: &mut View<'_>, words: &[Bytes], access: Access) -> Answered {
     view.all_or_nothing(|view| interpreter::run(pool, view, &words[0], [keys, arguments], access))
 }
 
-fn unknown(_: &mut View<'_>, _: &[Bytes]) -> Answered {
+fn unknown(_: &mut View<'_>, _: &[Bytes]) -> CommandResult {
     Err(Refusal::of("NOSCRIPT No matching script. Please use EVAL."))
 }

@@ -9,16 +9,16 @@ use mlua::chunk::ChunkMode;
 use mlua::{Function, MultiValue, Value, VmState};
 use parking_lot::Mutex;
 
-use crate::redis::command::Invocation;
-use crate::redis::glob::Pattern;
+use crate::redis::commands::command::Invocation;
+use crate::redis::commands::{hashes, keyless, keys, strings};
 use crate::redis::interpreters::{Interpreter, Interpreters};
-use crate::redis::refusal::{Answered, Refusal};
-use crate::redis::reply::{Message, Reply};
+use crate::redis::keyspace::view::View;
+use crate::redis::protocol::glob::Pattern;
+use crate::redis::protocol::refusal::{CommandResult, Refusal};
+use crate::redis::protocol::reply::{Message, Reply};
 use crate::redis::script::access::Access;
 use crate::redis::script::library::{MEMORY_BYTES_MAX, new_state};
 use crate::redis::script::values::{arguments, to_lua, to_reply};
-use crate::redis::view::View;
-use crate::redis::{catalogue, hashes, keys, strings};
 
 /// Maximum time of one run. The other clients of its thread wait meanwhile.
 const TIME_MAX: Duration = Duration::from_secs(1);
@@ -26,7 +26,7 @@ const TIME_MAX: Duration = Duration::from_secs(1);
 const CALLS_MAX: usize = 100_000;
 
 /// The commands of one run.
-struct Calls<'v, 'a> {
+struct ScriptCalls<'v, 'a> {
     view: &'v mut View<'a>,
     access: Access,
     count: usize,
@@ -48,8 +48,8 @@ pub(super) fn run(
     source: &[u8],
     given: [&[Bytes]; 2],
     access: Access,
-) -> Answered {
-    let mut calls = Calls { view, access, count: 0, messages: Vec::new() };
+) -> CommandResult {
+    let mut calls = ScriptCalls { view, access, count: 0, messages: Vec::new() };
     let reply = with_state(pool, |interpreter| interpreter.run(&mut calls, source, given))?;
     Ok(if calls.messages.is_empty() { reply } else { Reply::Publishing(calls.messages, Some(reply.into())) })
 }
@@ -91,7 +91,7 @@ impl Interpreter {
         })
     }
 
-    fn run(&self, calls: &mut Calls<'_, '_>, source: &[u8], given: [&[Bytes]; 2]) -> Answered {
+    fn run(&self, calls: &mut ScriptCalls<'_, '_>, source: &[u8], given: [&[Bytes]; 2]) -> CommandResult {
         let (script, lua) = (self.compile(source)?, &self.lua);
         let list = |words: &[Bytes]| {
             lua.create_sequence_from(
@@ -137,9 +137,9 @@ impl Interpreter {
     }
 }
 
-impl Calls<'_, '_> {
+impl ScriptCalls<'_, '_> {
     /// `redis.pcall`
-    fn call(&mut self, words: &MultiValue) -> Answered {
+    fn call(&mut self, words: &MultiValue) -> CommandResult {
         self.count += 1;
         let mut arguments = arguments(words, self.view.value_bytes() + (64 << 10))?;
         let name = arguments.remove(0);
@@ -149,7 +149,7 @@ impl Calls<'_, '_> {
             ));
         }
         let mut commands =
-            [strings::COMMANDS, keys::COMMANDS, hashes::COMMANDS, catalogue::COMMANDS].into_iter().flatten();
+            [strings::COMMANDS, keys::COMMANDS, hashes::COMMANDS, keyless::COMMANDS].into_iter().flatten();
         let Some(command) = commands.find(|command| command.name.as_bytes().eq_ignore_ascii_case(&name))
         else {
             let name = name[..name.len().min(128)].escape_ascii();

@@ -3,9 +3,9 @@
 use bytes::Bytes;
 
 use crate::redis::interpreters::Interpreters;
-use crate::redis::refusal::{Answered, Refusal};
+use crate::redis::keyspace::view::View;
+use crate::redis::protocol::refusal::{CommandResult, Refusal};
 use crate::redis::script::access::Access;
-use crate::redis::view::View;
 
 const UNSUPPORTED: Refusal =
     Refusal::of("ERR this program was built without scripts: turn on the feature redis-scripts of synod-app");
@@ -20,6 +20,6 @@ pub(super) const fn run(
     _: &[u8],
     _: [&[Bytes]; 2],
     _: Access,
-) -> Answered {
+) -> CommandResult {
     Err(UNSUPPORTED)
 }

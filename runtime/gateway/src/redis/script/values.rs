@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use mlua::{Lua, MultiValue, Table, Value};
 
-use crate::redis::refusal::{Answered, Refusal};
-use crate::redis::reply::{PART_BYTES, REPLY_BYTES_MAX, Reply};
+use crate::redis::protocol::refusal::{CommandResult, Refusal};
+use crate::redis::protocol::reply::{PART_BYTES, REPLY_BYTES_MAX, Reply};
 
 /// Maximum depth of a table that a script returns or encodes.
 pub(super) const DEPTH_MAX: usize = 64;
@@ -57,12 +57,12 @@ pub(super) fn to_lua(lua: &Lua, reply: Reply) -> mlua::Result<Value> {
 }
 
 /// The reply for what a script returns.
-pub(super) fn to_reply(value: &Value) -> Answered {
+pub(super) fn to_reply(value: &Value) -> CommandResult {
     convert(value, DEPTH_MAX, &mut 0)
 }
 
 /// `bytes` counts as it goes, because a small table can hold another one many times.
-fn convert(value: &Value, depth: usize, bytes: &mut usize) -> Answered {
+fn convert(value: &Value, depth: usize, bytes: &mut usize) -> CommandResult {
     let reply = match value {
         Value::Boolean(true) => Reply::Integer(1),
         Value::Integer(number) => Reply::Integer(*number),
@@ -89,7 +89,7 @@ fn convert(value: &Value, depth: usize, bytes: &mut usize) -> Answered {
     within(reply, *bytes)
 }
 
-fn within(reply: Reply, bytes: usize) -> Answered {
+fn within(reply: Reply, bytes: usize) -> CommandResult {
     if bytes > REPLY_BYTES_MAX { Err(Refusal::REPLY_TOO_LARGE) } else { Ok(reply) }
 }
 

@@ -1,0 +1,122 @@
+//! The handlers of `/healthz`, `/readyz`, `/status` and `/metrics`.
+//!
+//! Probes and scrapers may write into the query what they like.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
+use actix_web::web::Data;
+use actix_web::{HttpRequest, HttpResponse};
+use futures_util::future::join;
+use synod::services::kv::Consistency;
+
+use crate::backend::status::{Role, Status, StatusReport};
+use crate::fault::Fault;
+use crate::request::deadline::Deadline;
+use crate::request::query::Query;
+use crate::state::gateway_state::GatewayState;
+
+const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
+const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+/// `GET /healthz`: the process answers.
+pub(crate) async fn healthz() -> HttpResponse {
+    HttpResponse::Ok().json(serde_json::json!({ "alive": true }))
+}
+
+/// How long one probe waits for a node that catches up.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// `GET /readyz`: all services are ready. The node knows a leader and has applied what was committed when it first asked that one. What the node itself knows to
+/// be committed says little: one that was away for long has no more than it had, and a snapshot before it.
+pub(crate) async fn readyz(state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
+    let deadline = Deadline::new(state.config.timeout);
+    let status = deadline.wait(state.first.status()).await?.map_err(Fault::NotReady)?;
+    if state.stopping.has_begun() {
+        return Err(Fault::NotReady("the node shuts down".to_owned()));
+    }
+    if let Some(node) = state.first.node() {
+        node.readiness().await.map_err(|problem| Fault::NotReady(problem.text))?;
+    }
+    // A voter that was removed while it was down never learns that from a leader.
+    if (status.role == Role::Outsider || status.leader.is_none()) && !is_voter(&state, &status).await {
+        // It holds nothing, and serves requests by asking the others.
+        let read = state.first.map().get(
+            "ready".to_owned(),
+            Consistency::Linearizable,
+            deadline.left().min(PROBE_TIMEOUT),
+        );
+        let reason = |error| format!("it does not reach the leader: {error}");
+        deadline.wait(read).await?.map_err(|error| Fault::NotReady(reason(error)))?;
+        return Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })));
+    }
+    if let Some(reason) = state.caught_up.missing(&status) {
+        return Err(Fault::NotReady(reason));
+    }
+    if status.role != Role::Witness && !state.caught_up.is_known() {
+        let read = state.first.map().get(
+            "ready".to_owned(),
+            Consistency::Follower,
+            deadline.left().min(PROBE_TIMEOUT),
+        );
+        let reason = |error| format!("it has not caught up with the leader: {error}");
+        deadline.wait(read).await?.map_err(|error| Fault::NotReady(reason(error)))?;
+        state.caught_up.know();
+    }
+    Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })))
+}
+
+/// Whether the cluster may count on a node's vote. A voter that lost its disk takes itself for an outsider, and is not ready.
+async fn is_voter(state: &GatewayState, status: &Status) -> bool {
+    let Ok(cluster) = state.first.nodes(0, Duration::ZERO).await;
+    let is_unknown = cluster.leader.is_none() && status.role != Role::Outsider;
+    is_unknown || cluster.voters.iter().chain(&cluster.witnesses).any(|voter| voter.as_str() == status.node)
+}
+
+/// `GET /status`
+pub(crate) async fn status(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
+    let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
+    let service = state.service(&request, deadline).await?;
+    let status = deadline.wait(service.status()).await?.map_err(Fault::NotReady)?;
+    let mut report = StatusReport::from(status);
+    if let Some(node) = state.first.node() {
+        report.identity = node.cluster().ok().and_then(|cluster| cluster.identity());
+        (report.problems, report.services) = join(node.problems(), node.statuses()).await;
+    }
+    Ok(HttpResponse::Ok().json(report))
+}
+
+/// `GET /metrics` in the Prometheus text format, or as OpenMetrics for those who ask for it.
+pub(crate) async fn metrics(request: HttpRequest, state: Data<GatewayState>) -> HttpResponse {
+    let accept = request.headers().get(ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
+    state.first.metrics().refresh().await;
+    let text = state.first.metrics().render();
+    let (kind, text) = if accept.contains("application/openmetrics-text") {
+        (OPENMETRICS, text)
+    } else {
+        (PROMETHEUS, with_whole_names(&text))
+    };
+    HttpResponse::Ok().insert_header((CONTENT_TYPE, kind)).body(text)
+}
+
+/// Describes counters by the names of their samples, which end in `_total`: OpenMetrics leaves that out, and the Prometheus text format
+/// takes a counter without it for one of no type.
+fn with_whole_names(text: &str) -> String {
+    let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE "));
+    let counters: BTreeSet<&str> = types.filter_map(|named| named.strip_suffix(" counter")).collect();
+    let mut whole = String::with_capacity(text.len() + 2 * "_total".len() * counters.len());
+    for line in text.lines() {
+        let about = line.strip_prefix("# TYPE ").or_else(|| line.strip_prefix("# HELP "));
+        let name = about.and_then(|about| about.split(' ').next());
+        match name.filter(|&name| counters.contains(name)) {
+            Some(name) => {
+                let (head, rest) = line.split_at("# TYPE ".len() + name.len());
+                whole.extend([head, "_total", rest]);
+            }
+            None => whole.push_str(line),
+        }
+        whole.push('\n');
+    }
+    whole
+}

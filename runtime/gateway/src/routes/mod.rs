@@ -1,0 +1,15 @@
+//! The gateway's own routes: their `table`, and a file of handlers for each path.
+
+pub(crate) mod backup;
+pub(crate) mod entities;
+pub(crate) mod groups;
+pub(crate) mod health;
+pub(crate) mod leader;
+pub(crate) mod map;
+pub(crate) mod members;
+pub(crate) mod nodes;
+pub(crate) mod registers;
+pub(crate) mod sends;
+pub(crate) mod shards;
+pub(crate) mod snapshot;
+pub(crate) mod table;

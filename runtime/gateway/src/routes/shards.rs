@@ -1,0 +1,85 @@
+//! `/shards`: where the cluster's entities are, and what moves.
+
+use actix_web::http::Method;
+use actix_web::web::Data;
+use actix_web::{HttpRequest, HttpResponse};
+use serde::{Deserialize, Serialize};
+use synod::services::entities::ShardStatus;
+
+use crate::fault::Fault;
+use crate::request::query::Query;
+use crate::routes::entities::entities;
+use crate::state::gateway_state::GatewayState;
+
+/// The shards of a cluster's entities.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shards {
+    /// Each shard, by its number.
+    pub shards: Vec<Shard>,
+}
+
+/// One shard.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shard {
+    /// Its number.
+    pub shard: u32,
+    /// The node that hosts its entities. `null` while there is none.
+    pub host: Option<String>,
+    /// The nodes that keep it. The first one hosts it when it can.
+    pub nodes: Vec<String>,
+    /// How many entities are awake.
+    pub awake: u64,
+    /// How many entities have a state.
+    pub entities: u64,
+    /// How many messages its entities have handled on this host.
+    pub handled: u64,
+    /// How many messages its entities have sent to others that are not handled yet.
+    pub sending: u64,
+    /// How often it has begun to move.
+    #[serde(default)]
+    pub moves: u64,
+}
+
+/// `GET /shards`
+pub(crate) async fn list(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
+    let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
+    let shards = deadline.wait(entities(&state)?.shards()).await?;
+    Ok(HttpResponse::Ok().json(Shards { shards: shards.into_iter().map(Shard::from).collect() }))
+}
+
+/// `GET /shards/plan`
+pub(crate) async fn plan(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
+    let query = Query::of(&request, &["add", "drain", "timeout_ms"])?;
+    let (add, drain) = (query.text("add")?.unwrap_or_default(), query.text("drain")?.unwrap_or_default());
+    let (add, drain) = (names(&add)?, names(&drain)?);
+    let plan = query.deadline(&request, &state.config)?.wait(entities(&state)?.plan(&add, &drain)).await??;
+    Ok(HttpResponse::Ok().json(plan))
+}
+
+/// `PUT` and `DELETE /shards/drained/{node}`
+pub(crate) async fn drained(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
+    let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
+    let (entities, node) = (entities(&state)?, request.match_info().query("node"));
+    let plan = if request.method() == Method::PUT {
+        deadline.finish(entities.drain(node)).await??
+    } else {
+        deadline.finish(entities.undrain(node)).await??
+    };
+    Ok(HttpResponse::Ok().json(plan))
+}
+
+fn names(list: &str) -> Result<Vec<&str>, Fault> {
+    const NAMES_MAX: usize = 100;
+    let names: Vec<&str> = list.split(',').map(str::trim).filter(|name| !name.is_empty()).collect();
+    if names.len() > NAMES_MAX {
+        return Err(Fault::Malformed(format!("a plan adds or drains at most {NAMES_MAX} nodes")));
+    }
+    Ok(names)
+}
+
+impl From<ShardStatus> for Shard {
+    fn from(status: ShardStatus) -> Self {
+        let ShardStatus { shard, host, nodes, awake, entities, handled, sending, moves, applied: _ } = status;
+        Self { shard, host, nodes, awake, entities, handled, sending, moves }
+    }
+}

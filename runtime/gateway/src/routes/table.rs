@@ -1,0 +1,89 @@
+//! The table of the gateway's own routes: method, path, right and handler.
+
+use actix_web::http::Method;
+
+use crate::auth::clients::Need;
+use crate::request::key::KEYS;
+use crate::routes::map::{kv, leases, txn};
+use crate::routes::{backup, entities, groups, health};
+use crate::routes::{leader, members, nodes, registers, sends, shards, snapshot};
+use crate::routing::{Right, Route};
+
+const GET: Method = Method::GET;
+const POST: Method = Method::POST;
+const PUT: Method = Method::PUT;
+const DELETE: Method = Method::DELETE;
+
+/// All routes, in the order in which paths are compared. The lines of one path have to be neighbours.
+pub(crate) fn built_in() -> Vec<Route> {
+    // First, as a fixed beginning costs less to compare than the patterns of the others.
+    let mut routes = Vec::from(of_registers().map(|route| route.below("/registers")));
+    routes.extend(of_a_map());
+    routes.extend(of_groups());
+    routes.extend(of_a_map().map(|route| route.below("/groups/{group}")));
+    routes.extend(of_the_cluster());
+    routes
+}
+
+fn of_registers() -> [Route; 4] {
+    const REGISTER: &str = "/{store}/{key:.*}";
+    let (read, write) = (Right::read_of(registers::right_key), Right::write_of(registers::right_key));
+    [
+        Route::new(GET, "/{store}", Right::read_of(registers::right_prefix), registers::status),
+        Route::new(GET, REGISTER, read, registers::get),
+        Route::new(PUT, REGISTER, write, registers::put).conditional(),
+        Route::new(DELETE, REGISTER, write, registers::delete).conditional(),
+    ]
+}
+
+/// The routes of every map: the first one, and that of each group below its path.
+fn of_a_map() -> [Route; 14] {
+    let write_some = Right::fixed(Need::WriteSome);
+    [
+        Route::new(GET, "/kv", Right::EACH_KEY, kv::range_or_watch),
+        Route::new(GET, KEYS, Right::EACH_KEY, kv::get),
+        Route::new(PUT, KEYS, Right::EACH_KEY, kv::put).conditional(),
+        Route::new(DELETE, KEYS, Right::EACH_KEY, kv::delete).conditional(),
+        Route::new(POST, "/txn", Right::EACH_KEY, txn::post),
+        Route::new(POST, "/leases", write_some, leases::grant),
+        Route::new(PUT, "/leases/{lease}", write_some, leases::keep_alive),
+        Route::new(DELETE, "/leases/{lease}", write_some, leases::revoke),
+        Route::new(GET, "/backup", Right::BACKUP, backup::backup),
+        Route::new(GET, "/members", Right::client(), members::get),
+        Route::new(PUT, "/members", Right::admin("lets its members be changed"), members::put),
+        Route::new(PUT, "/leader", Right::admin("lets its leader be chosen"), leader::put),
+        Route::new(PUT, "/snapshot", Right::admin("takes snapshots"), snapshot::put),
+        Route::new(GET, "/status", Right::client(), health::status),
+    ]
+}
+
+fn of_groups() -> [Route; 4] {
+    [
+        Route::new(GET, "/groups", Right::client(), groups::list),
+        Route::new(GET, "/groups/{group}", Right::client(), groups::get),
+        Route::new(PUT, "/groups/{group}", Right::admin("lets groups be made"), groups::put),
+        Route::new(DELETE, "/groups/{group}", Right::admin("lets groups be removed"), groups::delete),
+    ]
+}
+
+fn of_the_cluster() -> [Route; 14] {
+    let (drain, remove) = (Right::admin("lets nodes be drained"), Right::admin("lets nodes be removed"));
+    let drop_send = Right::admin("lets sends be dropped");
+    [
+        Route::new(POST, "/entities/{entity:.*}", Right::write_of(entities::right_key), entities::post),
+        Route::new(GET, "/nodes", Right::client(), nodes::list),
+        Route::new(GET, "/shards", Right::client(), shards::list),
+        Route::new(GET, "/shards/plan", Right::client(), shards::plan),
+        // The list has the ids of entities.
+        Route::new(GET, "/shards/sends", Right::fixed(Need::Administer), sends::list),
+        Route::new(DELETE, "/shards/sends/{shard}/{number}", drop_send, sends::delete),
+        Route::new(PUT, "/shards/drained/{node}", drain, shards::drained),
+        Route::new(DELETE, "/shards/drained/{node}", drain, shards::drained),
+        Route::new(DELETE, "/nodes/{node}", remove, nodes::remove),
+        Route::new(PUT, "/nodes/{node}/drain", remove, nodes::drain),
+        Route::new(DELETE, "/nodes/{node}/drain", remove, nodes::cancel_drain),
+        Route::new(GET, "/healthz", Right::OPEN, health::healthz),
+        Route::new(GET, "/readyz", Right::OPEN, health::readyz),
+        Route::new(GET, "/metrics", Right::client(), health::metrics),
+    ]
+}

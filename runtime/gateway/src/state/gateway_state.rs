@@ -1,0 +1,88 @@
+//! The node, the settings and the limits that every handler uses.
+
+use std::sync::Arc;
+
+use actix_web::HttpRequest;
+use synod::services::members::{ClusterMember, MemberState};
+use tokio::sync::Semaphore;
+
+use crate::auth::authenticator::{Authenticator, Caller};
+use crate::auth::clients::token_hash;
+use crate::backend::service::Service;
+use crate::config::Config;
+use crate::fault::Fault;
+use crate::request::deadline::Deadline;
+use crate::request::group_path;
+use crate::request::query;
+use crate::state::metrics::HttpMetrics;
+use crate::state::readiness::CaughtUp;
+use crate::state::shutdown::ShutdownSignal;
+
+/// One node's gateway, as its handlers see it.
+pub(crate) struct GatewayState {
+    /// The node and the cluster's first map.
+    pub(crate) first: Arc<dyn Service>,
+    pub(crate) config: Config,
+    /// Who may do what.
+    pub(crate) authenticator: Authenticator,
+    pub(crate) metrics: HttpMetrics,
+    pub(crate) caught_up: CaughtUp,
+    pub(crate) stopping: ShutdownSignal,
+    /// A place for each watch that there may be.
+    pub(crate) watches: Arc<Semaphore>,
+    pub(crate) paths: SpecialPaths,
+}
+
+/// The facts from the table of routes that the middleware needs before a request is routed.
+pub(crate) struct SpecialPaths {
+    /// The paths that need no token.
+    pub(crate) open: Vec<String>,
+    /// The patterns of the paths whose writes may have `If-Match` and `If-None-Match`.
+    pub(crate) conditional: Vec<String>,
+}
+
+impl GatewayState {
+    /// The map that a request is about: that of the group in its path, or the first one.
+    pub(crate) async fn service(
+        &self,
+        request: &HttpRequest,
+        deadline: Deadline,
+    ) -> Result<Arc<dyn Service>, Fault> {
+        let Some(name) = group_path::group(request) else { return Ok(self.first.clone()) };
+        let found = deadline.wait(self.first.group(name.clone(), deadline.left())).await?;
+        found?.ok_or(Fault::NoGroup(name))
+    }
+
+    /// What a write and its retries have in common, and no request of another client has.
+    pub(crate) async fn idempotency_key(
+        &self,
+        request: &HttpRequest,
+        deadline: Deadline,
+    ) -> Result<Option<String>, Fault> {
+        let Some(key) = query::idempotency_key(request)? else { return Ok(None) };
+        let caller = Caller::of(request)?;
+        if let (Caller::Known(_), Some(cluster)) =
+            (&caller, self.first.node().and_then(|node| node.cluster().ok()))
+        {
+            // Without a view, as right after a start, the node cannot tell which key the first attempt had.
+            let mut views = cluster.views();
+            deadline.wait(async { views.wait_for(|view| !view.members.is_empty()).await.is_ok() }).await?;
+        }
+        Ok(Some(match caller {
+            // The map's own hash is weak enough for one client to hit the key of another.
+            Caller::Known(client) if !self.has_earlier_member() => {
+                token_hash(&format!("{key}\n{}", client.name))
+            }
+            Caller::Known(_) | Caller::Anybody => key,
+        }))
+    }
+
+    /// Whether a member runs a release in which all clients share their idempotency keys. A retry there has to find its first attempt.
+    /// A member that is down counts as it was, so the answer changes only with an upgrade.
+    pub(crate) fn has_earlier_member(&self) -> bool {
+        let Some(cluster) = self.first.node().and_then(|node| node.cluster().ok()) else { return false };
+        let is_earlier =
+            |member: &ClusterMember| member.state != MemberState::Removed && member.version == "0.1.0";
+        cluster.view().members.values().any(is_earlier)
+    }
+}
