@@ -6,17 +6,11 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
 
 use crate::backup::BackupCommand;
-use crate::bench::BenchCommand;
 use crate::ca::CaCommand;
-use crate::cache::CacheCommand;
-use crate::chaos::ChaosCommand;
-use crate::check::CheckCommand;
 use crate::demo::DemoCommand;
 use crate::failure::Failure;
 use crate::group::GroupCommand;
-use crate::hash::HashCommand;
 use crate::kv::KvCommand;
-use crate::lab::LabCommand;
 use crate::member::MemberCommand;
 use crate::node::NodeCommand;
 use crate::nodes::NodesCommand;
@@ -24,12 +18,11 @@ use crate::output::Form;
 use crate::recover::RecoverCommand;
 use crate::register::RegisterCommand;
 use crate::restore::RestoreCommand;
-use crate::scenario::ScenarioCommand;
 use crate::shards::ShardsCommand;
-use crate::sim::SimCommand;
 use crate::snapshot::SnapshotCommand;
 use crate::status::StatusCommand;
 use crate::token::TokenCommand;
+use crate::tools::{self, ToolCommand};
 
 /// What a new user tries first.
 const EXAMPLES: &str = "\
@@ -37,13 +30,11 @@ Examples:
   synod demo                              start three nodes on this machine
   synod kv put greeting hello             write a key, at 127.0.0.1:8080
   synod node --config node.toml           run one node of a cluster
-  synod status --addr 10.0.0.1:8080       show the nodes of that cluster
-
-The commands from `sim` on are for developers. They need no cluster.";
+  synod status --addr 10.0.0.1:8080       show the nodes of that cluster";
 
 /// Run, operate and test clusters of synod nodes.
 #[derive(Parser, Debug)]
-#[command(name = "synod", version, after_help = EXAMPLES)]
+#[command(name = "synod", version, after_help = format!("{EXAMPLES}\n\n{}", tools::HELP))]
 pub(crate) struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -69,14 +60,8 @@ enum Command {
     Backup(BackupCommand),
     Restore(RestoreCommand),
     Recover(RecoverCommand),
-    Sim(SimCommand),
-    Scenario(ScenarioCommand),
-    Bench(BenchCommand),
-    Chaos(ChaosCommand),
-    Check(CheckCommand),
-    Lab(LabCommand),
-    Cache(CacheCommand),
-    Hash(HashCommand),
+    #[command(flatten)]
+    Tool(ToolCommand),
 }
 
 /// Reads the arguments, of which the first is the program's name.
@@ -131,14 +116,7 @@ impl Cli {
             Command::Backup(backup) => backup.run(form),
             Command::Restore(restore) => restore.run(form),
             Command::Recover(recover) => recover.run(form),
-            Command::Sim(sim) => sim.run(form),
-            Command::Scenario(scenario) => scenario.run(form),
-            Command::Bench(bench) => bench.run(form),
-            Command::Chaos(chaos) => chaos.run(form),
-            Command::Check(check) => check.run(form),
-            Command::Lab(lab) => lab.run(form),
-            Command::Cache(cache) => cache.run(form),
-            Command::Hash(hash) => hash.run(form),
+            Command::Tool(tool) => tool.run(form),
         }
     }
 }

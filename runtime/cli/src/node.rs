@@ -7,8 +7,8 @@ use synod::node::LinkThread;
 use synod_app::App;
 use synod_app::process::{NodeOptions, run_node};
 
-use crate::cells;
 use crate::failure::Failure;
+use crate::tools;
 
 /// Runs one node in the foreground.
 ///
@@ -39,7 +39,7 @@ impl NodeCommand {
         // The map is all that runs here, and quick.
         let mut app = App::new("synod").configure_node(|node| node.link_thread(LinkThread::WithProtocols));
         if self.chaos_entities {
-            app = app.on_start(async |node| Ok(cells::host(&node, &node.cluster()?).await?));
+            app = tools::host("entities", app)?;
         }
         run_node(app, self.config, self.options)
     }

@@ -88,9 +88,21 @@ pub(crate) const LAWS: &[Law] = &[
     },
     Law { package: "shop", floor: 4, house: &["synod-app"], outside: Outside::Except(OF_LOWER_FLOORS) },
     Law {
-        package: "synod-cli",
+        package: "synod-cli-core",
         floor: 4,
-        house: &["synod", "synod-gateway", "synod-app"],
+        house: &["synod", "synod-app"],
+        outside: Outside::Except(OF_LOWER_FLOORS),
+    },
+    Law {
+        package: "synod-tools",
+        floor: 5,
+        house: &["synod", "synod-gateway", "synod-app", "synod-cli-core"],
+        outside: Outside::Except(OF_LOWER_FLOORS),
+    },
+    Law {
+        package: "synod-cli",
+        floor: 6,
+        house: &["synod", "synod-gateway", "synod-app", "synod-cli-core", "synod-tools"],
         outside: Outside::Except(OF_LOWER_FLOORS),
     },
     Law {

@@ -2,18 +2,15 @@
 //!
 //! Every write carries an `Idempotency-Key`, so an attempt whose answer was lost may be made again, at the same node or another.
 
-mod attempt;
-mod endpoint;
+mod connection;
 mod events;
-mod path;
 mod retry;
 mod token;
 
 #[cfg(test)]
 mod tests;
 
-pub(crate) use attempt::{Answer, NoAnswer, Refusals, Request, attempt, is_for_another_node};
-pub(crate) use endpoint::{Connection, Endpoint, Whose, local_agent, seconds};
+pub(crate) use connection::{Connection, Whose};
 pub(crate) use events::{Parser, Sent};
-pub(crate) use path::Path;
 pub(crate) use retry::{Client, Patience};
+pub(crate) use synod_cli_core::client::*;

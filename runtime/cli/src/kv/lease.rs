@@ -5,7 +5,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use synod_gateway::Granted;
 
-use crate::client::{Answer, Client, Connection, Path, Patience, Request, seconds};
+use crate::client::{Answer, Client, Connection, Path, Patience, Request};
+use crate::duration::seconds;
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 

@@ -6,7 +6,8 @@ use clap::Args;
 
 use super::once::Once;
 use super::words::Expect;
-use crate::client::{Client, Connection, Path, Request, seconds};
+use crate::client::{Client, Connection, Path, Request};
+use crate::duration::seconds;
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 use crate::text;

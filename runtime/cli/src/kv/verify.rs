@@ -28,7 +28,7 @@ pub(crate) struct Verify {
     #[arg(long, default_value = "stale")]
     consistency: Consistency,
     /// Seconds that a node has to catch up with the file.
-    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = crate::client::seconds)]
+    #[arg(long, value_name = "SECONDS", default_value = "10", value_parser = crate::duration::seconds)]
     settle: Duration,
     /// Maximum number of requests at a time.
     #[arg(long, value_name = "N", default_value_t = 32, value_parser = clap::value_parser!(u16).range(1..=1024))]

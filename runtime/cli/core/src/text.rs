@@ -1,0 +1,128 @@
+//! Files of text as people, spreadsheets and other systems save them, read as one: UTF-8, lines ended by a line feed. Does not know
+//! what stands in the lines.
+
+use std::borrow::Cow;
+use std::io::Read;
+use std::path::Path;
+
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE};
+
+use crate::failure::Failure;
+use crate::table::{printable, shortened};
+
+/// How much of a line that cannot be read is shown.
+const SHOWN: usize = 40;
+
+/// What is wrong with a text, and the line that has it, from 1.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Fault {
+    /// The line, from 1.
+    pub line: usize,
+    /// The problem with it.
+    pub reason: String,
+}
+
+impl Fault {
+    /// The failure of a command that needs the file.
+    pub fn in_file(&self, file: &Path) -> Failure {
+        Failure::new(format!("{}:{}: {}", name(file), self.line, self.reason))
+    }
+}
+
+/// The bytes of a file, or of standard input for `-`.
+///
+/// # Errors
+/// The sentence names the file.
+pub fn read(file: &Path) -> Result<Vec<u8>, Failure> {
+    let read = if is_standard_input(file) {
+        let mut bytes = Vec::new();
+        std::io::stdin().lock().read_to_end(&mut bytes).map(|_| bytes)
+    } else {
+        std::fs::read(file)
+    };
+    read.map_err(|error| Failure::new(format!("{}: cannot read it: {error}", name(file))))
+}
+
+/// What a file is called in sentences.
+pub fn name(file: &Path) -> String {
+    if is_standard_input(file) { "standard input".to_owned() } else { file.display().to_string() }
+}
+
+fn is_standard_input(file: &Path) -> bool {
+    file.as_os_str() == "-"
+}
+
+/// The text of a file's bytes.
+///
+/// # Errors
+/// When it is neither UTF-8 nor UTF-16. A guess at its code page would change what it says.
+pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Fault> {
+    let (encoding, mark) = Encoding::for_bom(bytes).unwrap_or((unmarked(bytes), 0));
+    let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes[mark..]);
+    text.map(line_feeds).ok_or_else(|| undecoded(encoding, &bytes[mark..]))
+}
+
+/// The encoding of a text that does not say: one of the first two bytes is zero in UTF-16 only.
+fn unmarked(bytes: &[u8]) -> &'static Encoding {
+    match bytes {
+        [1..=255, 0, ..] => UTF_16LE,
+        [0, 1..=255, ..] => UTF_16BE,
+        _ => UTF_8,
+    }
+}
+
+/// The first line with what the encoding does not have.
+fn undecoded(encoding: &'static Encoding, bytes: &[u8]) -> Fault {
+    let text = line_feeds(encoding.decode_without_bom_handling(bytes).0);
+    let mut lines = (1..).zip(text.lines());
+    let (line, broken) =
+        lines.find(|(_, line)| line.contains(char::REPLACEMENT_CHARACTER)).unwrap_or_default();
+    let (shown, name) = (shortened(&printable(broken), SHOWN), encoding.name());
+    let way = if encoding == UTF_8 { ", or convert it, as in `iconv -f WINDOWS-1252 -t UTF-8`" } else { "" };
+    Fault { line, reason: format!("{shown:?} is not {name}: save the file as UTF-8{way}") }
+}
+
+/// The text with every line ended by a line feed, as those of Windows and of old Macs are not.
+fn line_feeds(text: Cow<'_, str>) -> Cow<'_, str> {
+    if text.contains('\r') { text.replace("\r\n", "\n").replace('\r', "\n").into() } else { text }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn utf_16(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.encode_utf16().flat_map(bytes).collect()
+    }
+
+    #[test]
+    fn a_text_is_the_same_whatever_saved_it() {
+        let text = "1;Köln\n2;Łódź\n";
+        let (little, big) = (u16::to_le_bytes, u16::to_be_bytes);
+        let marked = format!("\u{feff}{text}");
+        for bytes in [
+            text.as_bytes().to_vec(),
+            marked.as_bytes().to_vec(),
+            text.replace('\n', "\r\n").into(),
+            text.replace('\n', "\r").into(),
+            utf_16(text, little),
+            utf_16(text, big),
+            utf_16(&marked, little),
+            utf_16(&marked.replace('\n', "\r\n"), big),
+        ] {
+            assert_eq!(decode(&bytes).unwrap(), text, "{bytes:?}");
+        }
+        assert_eq!(decode(b"").unwrap(), "");
+    }
+
+    #[test]
+    fn a_code_page_is_not_guessed_and_the_line_is_named() {
+        let fault = decode(b"1;Lyon\r\n2;\xC3\xA9t\xE9;x\r\n3;x\r\n").unwrap_err();
+        assert_eq!(fault.line, 2);
+        assert!(fault.reason.starts_with("\"2;ét\u{fffd};x\" is not UTF-8"), "{}", fault.reason);
+        let mut cut = utf_16("\u{feff}1;a\n2;b", u16::to_le_bytes);
+        cut.pop();
+        let fault = decode(&cut).unwrap_err();
+        assert!(fault.line == 2 && fault.reason.contains("is not UTF-16LE"), "{fault:?}");
+    }
+}

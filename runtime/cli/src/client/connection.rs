@@ -1,0 +1,215 @@
+//! The options that name the nodes of a command, and HTTP connections to them.
+
+use std::fmt;
+use std::path::PathBuf;
+use std::str::FromStr;
+use std::time::Duration;
+
+use clap::Args;
+use synod_cli_core::client::Endpoint;
+use ureq::Agent;
+use ureq::config::{Config, ConfigBuilder};
+use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
+use ureq::typestate::AgentScope;
+
+use super::token::Bearer;
+use crate::duration::seconds;
+use crate::failure::Failure;
+
+/// How long one attempt may take before the next node is asked.
+const ATTEMPT: Duration = Duration::from_secs(4);
+/// How long a download may be silent.
+const SILENCE: Duration = Duration::from_secs(60);
+/// How long a watch may be silent: a node that has missed two of its heartbeats, which come every ten seconds, hangs.
+const WATCH_SILENCE: Duration = Duration::from_secs(25);
+
+/// The options of every command that speaks to nodes.
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Connection {
+    /// HTTP addresses of nodes, separated by commas: host:port or https://host:port. A command that needs one node uses the
+    /// first that answers.
+    #[arg(long, global = true, default_value = "127.0.0.1:8080", value_name = "ADDRESS,…")]
+    pub(crate) addr: Endpoints,
+    /// PEM file with the authorities for https addresses. Default: the public authorities.
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(crate) ca: Option<PathBuf>,
+    /// File with the token, for nodes that require one. Instead, SYNOD_TOKEN may hold the token.
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(crate) token_file: Option<PathBuf>,
+    /// Stop retrying after this many seconds. Default 10; 60 for `member`, `backup`, `snapshot` and `kv import`; 120 for `nodes
+    /// drain`.
+    #[arg(long, global = true, value_name = "SECONDS", value_parser = seconds)]
+    pub(crate) timeout: Option<Duration>,
+}
+
+/// The option of commands that speak of one map, of which a cluster may have several.
+#[derive(Args, Clone, Debug, Default)]
+pub(crate) struct Whose {
+    /// Use the map of this group (see `synod group`). Default: the cluster's first map.
+    #[arg(long, global = true, value_name = "NAME")]
+    pub(crate) group: Option<String>,
+}
+
+/// One or more endpoints, in the order given.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Endpoints(pub(crate) Vec<Endpoint>);
+
+impl Connection {
+    /// The same nodes, asked of one map.
+    pub(crate) fn of(mut self, whose: &Whose) -> Self {
+        self.addr.0.iter_mut().for_each(|endpoint| endpoint.set_group(whose.group.as_deref()));
+        self
+    }
+
+    /// The options with which a command reaches the same nodes and the same map, as a shell takes them.
+    pub(crate) fn options(&self, whose: &Whose) -> String {
+        let addresses: Vec<String> = self.addr.0.iter().map(Endpoint::base).collect();
+        let group = whose.group.as_ref().map(|group| format!(" --group {}", quoted(group)));
+        let ca = self.ca.as_ref().map(|ca| format!(" --ca {}", quoted(&ca.to_string_lossy())));
+        let token = self.token_file.as_ref();
+        let token = token.map(|file| format!(" --token-file {}", quoted(&file.to_string_lossy())));
+        let rest = [group, ca, token].map(Option::unwrap_or_default).concat();
+        format!(" --addr {}{rest}", addresses.join(","))
+    }
+
+    /// Connections for requests, pooled.
+    ///
+    /// # Errors
+    /// When the certificates cannot be read.
+    pub(crate) fn agent(&self) -> Result<Agent, Failure> {
+        let attempt = self.timeout.map_or(ATTEMPT, |timeout| timeout.min(ATTEMPT));
+        self.build(Config::builder().timeout_per_call(Some(attempt)))
+    }
+
+    /// Connections for requests that may each take so long.
+    ///
+    /// # Errors
+    /// When the certificates cannot be read.
+    pub(crate) fn patient(&self, patience: Duration) -> Result<Agent, Failure> {
+        self.build(Config::builder().timeout_per_call(Some(patience)))
+    }
+
+    /// Connections for answers that begin at once and then go on.
+    ///
+    /// # Errors
+    /// When the certificates cannot be read.
+    pub(crate) fn watcher(&self) -> Result<Agent, Failure> {
+        let config = Config::builder().timeout_per_read(Some(WATCH_SILENCE));
+        self.build(config.timeout_recv_response(Some(ATTEMPT)))
+    }
+
+    /// Connections for answers that begin within `patience` and may then go on.
+    ///
+    /// # Errors
+    /// When the certificates cannot be read.
+    pub(crate) fn downloader(&self, patience: Duration) -> Result<Agent, Failure> {
+        let config = Config::builder().timeout_per_read(Some(SILENCE));
+        self.build(config.timeout_recv_response(Some(patience)))
+    }
+
+    fn build(&self, config: ConfigBuilder<AgentScope>) -> Result<Agent, Failure> {
+        let config = config
+            .http_status_as_error(false)
+            .proxy(None)
+            .max_redirects(0)
+            .max_idle_connections(512)
+            .max_idle_connections_per_host(256)
+            .timeout_connect(Some(Duration::from_secs(1)));
+        let schemes = self.addr.0.iter().map(Endpoint::scheme).collect();
+        let config = match Bearer::find(self.token_file.as_deref(), schemes)? {
+            Some(bearer) => config.middleware(bearer),
+            None => config,
+        };
+        let Some(path) = &self.ca else { return Ok(config.build().new_agent()) };
+        let pem = std::fs::read(path).map_err(|error| Failure::at(path, "read the certificates", error))?;
+        let roots = certificates(&pem).map_err(|error| Failure::at(path, "read the certificates", error))?;
+        let tls = TlsConfig::builder().root_certs(RootCerts::new_with_certs(&roots)).build();
+        Ok(config.tls_config(tls).build().new_agent())
+    }
+}
+
+impl FromStr for Endpoints {
+    type Err = Failure;
+
+    fn from_str(text: &str) -> Result<Self, Failure> {
+        text.split(',').map(|part| part.trim().parse()).collect::<Result<_, _>>().map(Self)
+    }
+}
+
+impl fmt::Display for Endpoints {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names: Vec<String> = self.0.iter().map(Endpoint::to_string).collect();
+        f.write_str(&names.join(", "))
+    }
+}
+
+/// A word as a shell takes it.
+fn quoted(word: &str) -> String {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:,@%+=".contains(&byte);
+    if word.bytes().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
+}
+
+fn certificates(pem: &[u8]) -> Result<Vec<Certificate<'static>>, String> {
+    let mut found = Vec::new();
+    for item in parse_pem(pem) {
+        if let PemItem::Certificate(certificate) = item.map_err(|error| error.to_string())? {
+            found.push(certificate);
+        }
+    }
+    if found.is_empty() { Err("it holds no certificate".into()) } else { Ok(found) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn several_addresses_keep_their_order() {
+        let endpoints: Endpoints = "127.0.0.1:8080, https://node-2.example:443/".parse().unwrap();
+        assert_eq!(endpoints.0[0].url("/kv/a"), "http://127.0.0.1:8080/kv/a");
+        assert_eq!(endpoints.0[1].url("/kv/a"), "https://node-2.example:443/kv/a");
+        assert!("[::1]:8080".parse::<Endpoint>().is_ok());
+    }
+
+    #[test]
+    fn a_group_stands_before_the_path() {
+        let mut endpoint: Endpoint = "127.0.0.1:8080".parse().unwrap();
+        endpoint.set_group(Some("a/b"));
+        assert_eq!(endpoint.url("/kv/a"), "http://127.0.0.1:8080/groups/a%2Fb/kv/a");
+        assert_eq!(endpoint.to_string(), "127.0.0.1:8080");
+    }
+
+    #[test]
+    fn options_reach_the_same_nodes_when_they_are_typed_again() {
+        let connection = Connection {
+            addr: "127.0.0.1:8080,https://node-2.example:443".parse().unwrap(),
+            ca: Some("it's here/ca.pem".into()),
+            token_file: Some("token".into()),
+            timeout: None,
+        };
+        let whose = Whose { group: Some("orders".to_owned()) };
+        assert_eq!(
+            connection.options(&whose),
+            r" --addr 127.0.0.1:8080,https://node-2.example:443 --group orders --ca 'it'\''s here/ca.pem' --token-file token"
+        );
+    }
+
+    #[test]
+    fn what_is_no_address_is_refused_by_name() {
+        for bad in [
+            "",
+            "8080",
+            ":8080",
+            "host",
+            "host:port",
+            "host:0",
+            "host:70000",
+            "host:1/path",
+            "ftp://host:1",
+            "a b:1",
+        ] {
+            let error = bad.parse::<Endpoints>().expect_err(bad);
+            assert!(error.to_string().contains(&format!("{bad:?}")), "{error}");
+        }
+    }
+}

@@ -1,0 +1,18 @@
+//! The development tools of the command `synod`: simulation, chaos, checks, experiments and benchmarks.
+
+mod bench;
+mod cache;
+mod cells;
+mod chaos;
+mod check;
+mod command;
+mod hash;
+mod lab;
+mod ring_nodes;
+mod scenario;
+mod sim;
+
+pub use cells::host_cells;
+pub use command::{add_commands, run};
+use synod_app::cli::{ends, failure, output, processes, table};
+use synod_cli_core::{client, delimited, duration, text};
