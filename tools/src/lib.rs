@@ -2,7 +2,6 @@
 
 mod bench;
 mod cache;
-mod cells;
 mod chaos;
 mod check;
 mod command;
@@ -11,8 +10,9 @@ mod lab;
 mod ring_nodes;
 mod scenario;
 mod sim;
+mod workloads;
 
-pub use cells::host_cells;
 pub use command::{add_commands, run};
 use synod_app::cli::{ends, failure, output, processes, table};
 use synod_cli_core::{client, delimited, duration, text};
+pub use workloads::{Workload, Workloads};

@@ -25,8 +25,11 @@ pub(crate) struct NodeCommand {
     config: PathBuf,
     #[command(flatten)]
     options: NodeOptions,
-    /// Host the entities of `synod chaos --entities`.
-    #[arg(long, hide = true)]
+    /// Add the set-up of this workload of `synod chaos`.
+    #[arg(long, hide = true, value_name = "NAME")]
+    chaos_workload: Option<String>,
+    /// The same as `--chaos-workload entities`.
+    #[arg(long, hide = true, conflicts_with = "chaos_workload")]
     chaos_entities: bool,
 }
 
@@ -38,8 +41,8 @@ impl NodeCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
         // The map is all that runs here, and quick.
         let mut app = App::new("synod").configure_node(|node| node.link_thread(LinkThread::WithProtocols));
-        if self.chaos_entities {
-            app = tools::host("entities", app)?;
+        if let Some(workload) = self.chaos_workload.as_deref().or(self.chaos_entities.then_some("entities")) {
+            app = tools::host(workload, app)?;
         }
         run_node(app, self.config, self.options)
     }

@@ -11,3 +11,4 @@ mod node;
 mod scenario;
 mod scripts;
 mod stored_cluster;
+mod workloads;

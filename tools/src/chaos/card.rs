@@ -7,6 +7,7 @@ use serde_json::{Value as Json, json};
 use super::crash::Crash;
 use super::fault::Fault;
 use super::recorder::{MarkId, Recorder, Tally};
+use super::workload::Assessment;
 use crate::check::Findings;
 use crate::duration::readable;
 use crate::table::{Align, Table};
@@ -44,8 +45,7 @@ pub(super) struct Card {
     pub(super) clients: u64,
     pub(super) keys: usize,
     pub(super) tally: Tally,
-    /// What is wrong with the versions of registers.
-    pub(super) version_faults: Vec<String>,
+    pub(super) assessment: Assessment,
     pub(super) course: Course,
     pub(super) findings: Findings,
 }
@@ -59,8 +59,6 @@ pub(super) struct Course {
     pub(super) settled: Option<Duration>,
     /// The nodes that did not answer the last reads, and why.
     pub(super) silent: Vec<String>,
-    /// With entities: how many replicas of shards have left a drained node.
-    pub(super) moves: Option<u64>,
     pub(super) seconds: f64,
 }
 
@@ -156,14 +154,14 @@ impl Card {
         if settled.is_none() {
             complaints.push("not all nodes were well after the last fault".to_owned());
         }
-        complaints.extend(silent.iter().chain(&self.version_faults).cloned());
+        complaints.extend(silent.iter().chain(&self.assessment.violations).cloned());
         complaints
     }
 
     /// The card for people.
     pub(super) fn text(&self) -> String {
-        let Self { seed, nodes, clients, keys, tally, version_faults, course, .. } = self;
-        let Course { rows, crashes, settled, silent, moves, seconds } = course;
+        let Self { seed, nodes, clients, keys, tally, assessment, course, .. } = self;
+        let Course { rows, crashes, settled, silent, seconds } = course;
         let mut text = format!(
             "run card: seed {seed}, {nodes} nodes, {clients} clients on {keys} keys, {seconds:.0} s\n\
              operations: {} ok, {} failed, {} unknown; longest time without an answer {}\n\n",
@@ -203,8 +201,8 @@ impl Card {
             Some(took) => format!("\nall nodes well {} after the last fault\n", readable(*took)),
             None => "\nnot all nodes were well after the last fault\n".to_owned(),
         });
-        text.extend(moves.map(|moves| format!("moves of shards: {moves}\n")));
-        for complaint in silent.iter().chain(version_faults) {
+        text.push_str(&assessment.text);
+        for complaint in silent.iter().chain(&assessment.violations) {
             text.push_str(&format!("{complaint}\n"));
         }
         text.push_str(&format!("verdict: {}", self.findings.text()));
@@ -214,7 +212,7 @@ impl Card {
     /// The card for programs.
     pub(super) fn json(&self) -> Json {
         let seconds = |duration: Duration| duration.as_secs_f64();
-        let Course { rows, crashes, settled, silent, moves, seconds: lasted } = &self.course;
+        let Course { rows, crashes, settled, silent, seconds: lasted } = &self.course;
         let rows: Vec<Json> = rows
             .iter()
             .map(|row| {
@@ -226,15 +224,20 @@ impl Card {
                 })
             })
             .collect();
-        json!({
+        // Released versions print `moves` and `version_faults` for every workload.
+        let mut json = json!({
             "seed": self.seed, "nodes": self.nodes, "clients": self.clients, "keys": self.keys,
             "seconds": lasted,
             "operations": { "ok": self.tally.ok, "fail": self.tally.fail, "info": self.tally.info },
             "longest_silence_s": seconds(self.tally.silence), "settled_s": settled.map(seconds),
             "faults": rows, "crashes": crashes.iter().map(Crash::to_string).collect::<Vec<_>>(),
-            "silent": silent, "moves": moves, "version_faults": self.version_faults,
+            "silent": silent, "moves": null, "version_faults": [],
             "verdict": self.findings.word(), "check": self.findings.json(),
-        })
+        });
+        for (name, value) in &self.assessment.json {
+            json[name] = value.clone();
+        }
+        json
     }
 }
 

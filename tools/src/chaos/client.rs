@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use synod::protocols::prng::Prng;
 
-use super::http::{Service, Speaker};
+use super::http::Speaker;
 use super::question::{Question, Seen, Told};
 use super::recorder::Recorder;
 use super::schedule::shuffle;
+use super::workload::{ChaosWorkload, Response};
 use crate::client::Endpoint;
 
 /// How long a client thinks before it asks again.
@@ -24,7 +25,7 @@ pub(super) struct Work<'a> {
     pub(super) endpoints: &'a [Endpoint],
     pub(super) keys: &'a [String],
     pub(super) clients: u64,
-    pub(super) service: Service,
+    pub(super) workload: &'a dyn ChaosWorkload,
     pub(super) recorder: &'a Recorder,
     pub(super) stop: &'a AtomicBool,
     pub(super) written: &'a AtomicU64,
@@ -35,7 +36,7 @@ impl Work<'_> {
     /// Asks until it is told to stop, as the client of this number.
     pub(super) fn run(&self, number: u64) {
         let mut prng = Prng::fork(self.seed, 0xC11E_0000 + number);
-        let speaker = Speaker::new(self.service);
+        let speaker = Speaker::new(self.workload);
         let mut seen: BTreeMap<&str, Seen> = BTreeMap::new();
         let mut process = number;
         while !self.stop.load(Ordering::Relaxed) {
@@ -64,21 +65,32 @@ impl Work<'_> {
         process: u64,
         key: &str,
         question: Question,
-    ) -> (Told, Option<u64>) {
+    ) -> Response {
         let mut nodes = self.endpoints.to_vec();
         shuffle(&mut nodes, prng);
         // Half of the clients' questions are asked again elsewhere when nobody knows what came of them.
         nodes.truncate(prng.between(1, 2) as usize);
         let mark = format!("{:016x}{:016x}", self.seed, prng.next_u64());
+        self.record(process, key, question, &|| speaker.ask(&nodes, key, question, &mark))
+    }
+
+    /// Performs an operation, and shows it to the history and to the workload's checker.
+    fn record(
+        &self,
+        process: u64,
+        key: &str,
+        question: Question,
+        perform: &dyn Fn() -> Response,
+    ) -> Response {
         let asked = self.recorder.ask(process, key, question);
-        let (told, version) = speaker.ask(&nodes, key, question, &mark);
+        let (told, version) = self.workload.observe(key, question, perform);
         self.recorder.end(asked, &told, version);
         (told, version)
     }
 
     /// Reads every key at every node, as a process that comes after all others. Gives the numbers of the nodes that do not answer, and why.
     pub(super) fn read_all(&self) -> Vec<(usize, String)> {
-        let speaker = Speaker::new(self.service);
+        let speaker = Speaker::new(self.workload);
         let refusal = |node| self.keys.iter().find_map(|key| self.read_last(&speaker, node, key));
         self.endpoints
             .iter()
@@ -94,9 +106,8 @@ impl Work<'_> {
             if attempt > 0 {
                 thread::sleep(PAUSE);
             }
-            let asked = self.recorder.ask(u64::MAX / 2, key, Question::Read);
-            let (told, version) = speaker.ask(std::slice::from_ref(node), key, Question::Read, "");
-            self.recorder.end(asked, &told, version);
+            let read = || speaker.ask(std::slice::from_ref(node), key, Question::Read, "");
+            let (told, _) = self.record(u64::MAX / 2, key, Question::Read, &read);
             match told {
                 Told::Nothing(why) | Told::Unknown(why) => refusal = Some(why),
                 Told::Value(_) | Told::Done | Told::Swapped(_) => return None,
@@ -109,7 +120,8 @@ impl Work<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chaos::http::Reads;
+    use crate::workloads::map::{MapChaos, Reads};
+    use crate::workloads::registers::chaos::RegisterChaos;
     use std::io::{Read, Write};
     use std::net::{Shutdown, TcpListener};
 
@@ -139,7 +151,7 @@ mod tests {
             endpoints: &[answers(&["503 Busy", "404 Not Found"]), answers(&[])],
             keys: &["x".to_owned()],
             clients: 1,
-            service: Service::Map(Reads::Linearizable),
+            workload: &MapChaos(Reads::Linearizable),
             recorder: &recorder,
             stop: &AtomicBool::new(false),
             written: &AtomicU64::new(0),
@@ -149,14 +161,15 @@ mod tests {
         assert_eq!(silent, [1]);
         assert_eq!((recorder.tally().ok, recorder.tally().fail), (1, 1 + u64::from(ATTEMPTS)));
     }
+
     #[test]
     fn a_write_of_unknown_outcome_is_repeated_in_the_map_only() {
-        for (service, expected) in [
-            (Service::Map(Reads::Linearizable), Told::Done),
-            (Service::Registers, Told::Unknown("502 ".into())),
+        for (workload, expected) in [
+            (&MapChaos(Reads::Linearizable) as &dyn ChaosWorkload, Told::Done),
+            (&RegisterChaos::default(), Told::Unknown("502 ".into())),
         ] {
             let nodes = [answers(&["502 Bad Gateway"]), answers(&["200 OK"])];
-            let (told, _) = Speaker::new(service).ask(&nodes, "x", Question::Write(1), "mark");
+            let (told, _) = Speaker::new(workload).ask(&nodes, "x", Question::Write(1), "mark");
             assert_eq!(told, expected);
         }
     }

@@ -11,7 +11,6 @@ use synod_gateway::{Role, Status};
 use ureq::Agent;
 
 use super::crash::Crash;
-use super::http::Service;
 use super::proxy::Proxy;
 use crate::client::{Endpoint, Path as HttpPath, Request, attempt, local_agent};
 use crate::failure::Failure;
@@ -33,7 +32,7 @@ pub(super) struct Cluster {
     crashes: Vec<Crash>,
     children: Children,
     binary: PathBuf,
-    service: Service,
+    workload: &'static str,
     agent: Agent,
 }
 
@@ -54,7 +53,7 @@ impl Cluster {
         root: &Path,
         places: Vec<Place>,
         seed: u64,
-        service: Service,
+        workload: &'static str,
     ) -> Result<Self, Failure> {
         let listen: Vec<_> = places.iter().map(|place| place.quic).collect();
         let proxy = Proxy::start(&listen, seed)?;
@@ -65,14 +64,14 @@ impl Cluster {
         })?;
         let binary = std::env::current_exe()
             .map_err(|error| Failure::new(format!("cannot find the path of this program: {error}")))?;
-        let children = Children::start(&places, GRACE, |place| command(&binary, place, service))?;
+        let children = Children::start(&places, GRACE, |place| command(&binary, place, workload))?;
         Ok(Self {
             places,
             proxy,
             crashes: Vec::new(),
             children,
             binary,
-            service,
+            workload,
             agent: local_agent(PATIENCE),
         })
     }
@@ -123,7 +122,7 @@ impl Cluster {
     /// When the program cannot be run.
     pub(super) fn restart(&mut self, node: usize) -> Result<(), Failure> {
         let place = &self.places[node];
-        self.children.restart(node, place, command(&self.binary, place, self.service))
+        self.children.restart(node, place, command(&self.binary, place, self.workload))
     }
 
     /// Lets a node stand still.
@@ -192,9 +191,9 @@ impl Cluster {
     }
 }
 
-fn command(binary: &Path, place: &Place, service: Service) -> Command {
+fn command(binary: &Path, place: &Place, workload: &str) -> Command {
     let mut command = Command::new(binary);
     command.args(["node", "--exit-with-stdin", "--set", SNAPSHOT_ENTRIES, "--config"]).arg(place.config());
-    command.args((service == Service::Entities).then_some("--chaos-entities"));
+    command.args(["--chaos-workload", workload]);
     command
 }

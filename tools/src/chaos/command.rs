@@ -18,12 +18,12 @@ use super::card::{Card, Course, FaultRow};
 use super::client::Work;
 use super::cluster::Cluster;
 use super::fault::Fault;
-use super::http::{Reads, Service};
 use super::nemesis::Nemesis;
-use super::operator::{NODES_MIN, POLL_INTERVAL, drain_in_turn};
 use super::recorder::Recorder;
 use super::schedule::Schedule;
+use super::selection::Selection;
 use super::small_disk::{SmallDisk, enter_namespace};
+use super::workload::ChaosWorkload;
 use crate::check::{Limits, judge};
 use crate::duration::seconds;
 use crate::ends::stop_requests;
@@ -32,12 +32,12 @@ use crate::output::{Form, print, print_json};
 
 /// How long the cluster may take until it is well, at first and after the last fault.
 const PATIENCE: Duration = Duration::from_secs(30);
+/// How often a run checks whether its workload is still inconclusive.
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// The exit code when something speaks against the cluster.
 const FAILED: u8 = 1;
 /// The exit code when there is no verdict.
 const UNKNOWN: u8 = 2;
-/// The exit code for wrong arguments.
-const USAGE: u8 = 64;
 
 /// Runs clients against a cluster of real processes while faults strike, and checks what the clients saw.
 ///
@@ -67,17 +67,6 @@ pub(crate) struct ChaosCommand {
     /// Number of keys.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=1000))]
     keys: u16,
-    /// Consistency of reads. With `stale` the run should fail, which tests the checker.
-    #[arg(long, value_enum, default_value = "linearizable")]
-    reads: Reads,
-    /// Clients use registers instead of the replicated map. The run also fails if a change does not give a key a greater version.
-    #[arg(long, conflicts_with = "reads")]
-    registers: bool,
-    /// Clients use entities instead of the replicated map. One node after the other is drained, so that shards move. Needs four nodes or more.
-    ///
-    /// Clients go on for up to 30 s more until a shard has moved. Without a move the verdict is unknown.
-    #[arg(long, conflicts_with_all = ["reads", "registers"])]
-    entities: bool,
     /// Whether this process has a mount namespace of its own.
     #[arg(long, hide = true)]
     own_mounts: bool,
@@ -94,11 +83,7 @@ impl ChaosCommand {
     ///
     /// # Errors
     /// When the cluster does not start or does not recover, and when the history is not linearizable or that is unknown.
-    pub(crate) fn run(mut self, form: Form) -> Result<(), Failure> {
-        if self.entities && self.nodes < NODES_MIN {
-            let rule = format!("--entities needs --nodes {NODES_MIN} or more: with fewer, no shard can move");
-            return Err(Failure::new(rule).with_code(USAGE));
-        }
+    pub(crate) fn run(mut self, selection: &Selection, form: Form) -> Result<(), Failure> {
         self.faults.sort_unstable();
         self.faults.dedup();
         // Before anything starts, even this program again in another namespace.
@@ -114,7 +99,7 @@ impl ChaosCommand {
         let root = tempfile::Builder::new().prefix("synod-chaos-").tempdir();
         let root =
             root.map_err(|error| Failure::new(format!("cannot make a temporary directory: {error}")))?;
-        let outcome = self.strike(&root, seed, &recorder, mounts, &stop);
+        let outcome = self.strike(&root, seed, selection, &recorder, mounts, &stop);
         let closed = root.close().map_err(|error| Failure::new(format!("cannot clean up: {error}")));
         let course = outcome?;
         closed?;
@@ -127,7 +112,7 @@ impl ChaosCommand {
             clients: self.clients,
             keys: usize::from(self.keys),
             tally: recorder.tally(),
-            version_faults: recorder.version_faults(),
+            assessment: selection.workload.assess(),
             course,
             findings,
         };
@@ -136,14 +121,6 @@ impl ChaosCommand {
             Form::Programs => print_json(&card.json())?,
         }
         self.conclude(&card)
-    }
-
-    const fn service(&self) -> Service {
-        match (self.registers, self.entities) {
-            (true, _) => Service::Registers,
-            (_, true) => Service::Entities,
-            (false, false) => Service::Map(self.reads),
-        }
     }
 
     /// Starts again in a mount namespace of its own when a fault needs one; gives why there is none.
@@ -160,6 +137,7 @@ impl ChaosCommand {
         &self,
         root: &TempDir,
         seed: u64,
+        selection: &Selection,
         recorder: &Recorder,
         mounts: Result<(), String>,
         stop: &Stop,
@@ -175,19 +153,18 @@ impl ChaosCommand {
         });
         // Dropped in the opposite order: the processes end before their disk is taken away.
         let mut nemesis = Nemesis { recorder, prng, small_disk, entries: Vec::new() };
-        let mut cluster = Cluster::start(root.path(), places, seed, self.service())?;
+        let mut cluster = Cluster::start(root.path(), places, seed, selection.name)?;
         if !cluster.settle(PATIENCE, || stop.asked()) {
             let otherwise = stop.reason(&format!("the cluster did not start within {PATIENCE:?}"));
             let crash = cluster.crashes().into_iter().next().filter(|_| !stop.asked());
             return Err(crash.map_or(otherwise, |crash| Failure::new(crash.to_string())));
         }
-        let (begun, moves) = (Instant::now(), AtomicU64::new(0));
-        let (settled, silent) = self.load(seed, recorder, &mut cluster, &mut nemesis, &moves, stop)?;
-        let moves = self.entities.then(|| moves.into_inner());
+        let (begun, workload) = (Instant::now(), &*selection.workload);
+        let (settled, silent) = self.load(seed, recorder, &mut cluster, &mut nemesis, workload, stop)?;
         let crashes = cluster.crashes();
         cluster.stop();
         let rows = self.faults.iter().map(|&fault| FaultRow::of(fault, &nemesis.entries, recorder)).collect();
-        Ok(Course { rows, crashes, settled, silent, moves, seconds: begun.elapsed().as_secs_f64() })
+        Ok(Course { rows, crashes, settled, silent, seconds: begun.elapsed().as_secs_f64() })
     }
 
     /// Clients ask, faults strike; then peace, and the last reads. Gives how long it took until all nodes were well, and which did not
@@ -198,7 +175,7 @@ impl ChaosCommand {
         recorder: &Recorder,
         cluster: &mut Cluster,
         nemesis: &mut Nemesis<'_>,
-        moves: &AtomicU64,
+        workload: &dyn ChaosWorkload,
         stop: &Stop,
     ) -> Result<(Option<Duration>, Vec<String>), Failure> {
         let (endpoints, written, over) = (cluster.endpoints(), AtomicU64::new(0), AtomicBool::new(false));
@@ -207,7 +184,7 @@ impl ChaosCommand {
             endpoints: &endpoints,
             keys: &keys,
             clients: self.clients,
-            service: self.service(),
+            workload,
             recorder,
             stop: &over,
             written: &written,
@@ -215,17 +192,15 @@ impl ChaosCommand {
         };
         let names: Vec<String> = cluster.places.iter().map(|place| place.name.clone()).collect();
         let settled = thread::scope(|scope| {
-            if self.entities {
-                scope.spawn(|| drain_in_turn(&names, &endpoints, moves, &over));
-            }
+            scope.spawn(|| workload.disturb(&names, &endpoints, &over));
             for number in 0..self.clients {
                 let work = &work;
                 scope.spawn(move || work.run(number));
             }
             let settled = self.strike_until_time_is_up(seed, cluster, nemesis, stop);
             let until = Instant::now() + PATIENCE;
-            let lacks_move = || self.entities && moves.load(Ordering::Relaxed) == 0;
-            while matches!(settled, Ok(Some(_))) && lacks_move() && Instant::now() < until && !stop.asked() {
+            let is_early = || workload.assess().inconclusive.is_some();
+            while matches!(settled, Ok(Some(_))) && is_early() && Instant::now() < until && !stop.asked() {
                 stop.wait(POLL_INTERVAL);
             }
             over.store(true, Ordering::Relaxed);
@@ -286,11 +261,12 @@ impl ChaosCommand {
         let (verdict, code) = (card.findings.sentence(), card.findings.code());
         let complaints = card.complaints();
         match (complaints.is_empty(), code) {
-            (true, 0) if card.course.moves == Some(0) => failure(
-                format!("{verdict}, but no shard has moved: run longer, or with fewer faults"),
-                UNKNOWN,
-            ),
-            (true, 0) => Ok(()),
+            (true, 0) => match card.assessment.inconclusive {
+                Some(why) => {
+                    failure(format!("{verdict}, but {why}: run longer, or with fewer faults"), UNKNOWN)
+                }
+                None => Ok(()),
+            },
             (true, _) => failure(verdict, code),
             (false, _) => failure(format!("{verdict}; {}", complaints.join("; ")), FAILED),
         }
@@ -332,6 +308,7 @@ mod tests {
     use super::*;
     use crate::chaos::question::{Question, Told};
     use crate::chaos::recorder::Tally;
+    use crate::chaos::workload::Assessment;
 
     #[test]
     fn an_unknown_verdict_hides_no_failure() {
@@ -346,19 +323,14 @@ mod tests {
             seed: None,
             clients: 1,
             keys: 1,
-            reads: Reads::Linearizable,
-            registers: false,
-            entities: false,
             own_mounts: false,
         };
         let conclude = |settled, silent: &[&str]| {
             let findings = judge(&command.history, Model::CasRegister, Limits::default()).unwrap();
             let silent = silent.iter().map(|&node| node.to_owned()).collect();
-            let course =
-                Course { rows: Vec::new(), crashes: Vec::new(), settled, silent, moves: None, seconds: 1.0 };
-            let (tally, version_faults) = (Tally::default(), Vec::new());
-            let card =
-                Card { seed: 1, nodes: 3, clients: 1, keys: 1, tally, version_faults, course, findings };
+            let course = Course { rows: Vec::new(), crashes: Vec::new(), settled, silent, seconds: 1.0 };
+            let (tally, assessment) = (Tally::default(), Assessment::default());
+            let card = Card { seed: 1, nodes: 3, clients: 1, keys: 1, tally, assessment, course, findings };
             command.conclude(&card).unwrap_err()
         };
         assert_eq!(conclude(Some(Duration::ZERO), &[]).code(), FAILED);
@@ -371,13 +343,13 @@ mod tests {
         let recorder = Recorder::create(&command.history).unwrap();
         recorder.end(recorder.ask(0, "x", Question::Read), &Told::Value(None), None);
         recorder.finish().unwrap();
-        for (moves, code) in [(None, None), (Some(1), None), (Some(0), Some(UNKNOWN))] {
+        for (inconclusive, code) in [(None, None), (Some("no shard has moved"), Some(UNKNOWN))] {
             let findings = judge(&command.history, Model::CasRegister, Limits::default()).unwrap();
-            let (rows, crashes, silent, version_faults) = Default::default();
-            let course = Course { rows, crashes, settled: Some(Duration::ZERO), silent, moves, seconds: 1.0 };
+            let (rows, crashes, silent) = Default::default();
+            let assessment = Assessment { inconclusive, ..Assessment::default() };
+            let course = Course { rows, crashes, settled: Some(Duration::ZERO), silent, seconds: 1.0 };
             let tally = Tally::default();
-            let card =
-                Card { seed: 1, nodes: 4, clients: 1, keys: 1, tally, version_faults, course, findings };
+            let card = Card { seed: 1, nodes: 4, clients: 1, keys: 1, tally, assessment, course, findings };
             assert_eq!(command.conclude(&card).err().map(|failure| failure.code()), code);
         }
     }

@@ -3,60 +3,33 @@
 use std::time::Duration;
 
 use ureq::Agent;
-use ureq::http::Method;
 
 use super::question::{Question, Told};
-use crate::cells::CellAccess;
-use crate::client::{Answer, Endpoint, NoAnswer, Path, Request, attempt, local_agent};
+use super::workload::{ChaosWorkload, Response};
+use crate::client::{Answer, Endpoint, NoAnswer, attempt, local_agent};
 
 /// How long one node may take, and how much longer the client waits for its answer.
 const NODE: Duration = Duration::from_millis(800);
 const SLACK: Duration = Duration::from_millis(400);
 
-/// What reads are asked for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Reads {
-    /// What was written last.
-    Linearizable,
-    /// What the node that is asked has applied: a run with these is expected to be judged not linearizable.
-    Stale,
-}
-
-/// What clients ask for keys.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Service {
-    /// The replicated map.
-    Map(Reads),
-    /// The registers of the store `default`.
-    Registers,
-    /// Entities, one for each key.
-    Entities,
-}
-
 /// One client's connections.
-pub(super) struct Speaker {
+pub(super) struct Speaker<'a> {
     agent: Agent,
-    service: Service,
+    workload: &'a dyn ChaosWorkload,
 }
 
-impl Speaker {
+impl<'a> Speaker<'a> {
     /// A client without connections yet.
-    pub(super) fn new(service: Service) -> Self {
-        Self { agent: local_agent(NODE + SLACK), service }
+    pub(super) fn new(workload: &'a dyn ChaosWorkload) -> Self {
+        Self { agent: local_agent(NODE + SLACK), workload }
     }
 
     /// Asks one node after the other, at most all of these, until one says what came of it. A write to the map bears the same mark at each.
     /// One to a register could take effect twice, so no other node is asked when its outcome is unknown.
     ///
     /// Gives also the version of the register.
-    pub(super) fn ask(
-        &self,
-        nodes: &[Endpoint],
-        key: &str,
-        question: Question,
-        mark: &str,
-    ) -> (Told, Option<u64>) {
-        let request = self.request(key, question, mark);
+    pub(super) fn ask(&self, nodes: &[Endpoint], key: &str, question: Question, mark: &str) -> Response {
+        let request = self.workload.request(key, question, mark);
         let headers = [("Synod-Timeout-Ms", NODE.as_millis().to_string())];
         let mut doubt = None;
         let mut refusal = String::new();
@@ -65,13 +38,8 @@ impl Speaker {
             // Zero is the version of a register without a value.
             let version =
                 answer.as_ref().ok().and_then(|answer| answer.version).filter(|&version| version > 0);
-            let told = match answer {
-                Ok(answer) if self.service == Service::Entities && answer.status == 200 => {
-                    found(question, &answer)
-                }
-                answer => heard(question, answer),
-            };
-            match told {
+            let own = answer.as_ref().ok().and_then(|answer| self.workload.interpret(question, answer));
+            match own.unwrap_or_else(|| heard(question, answer)) {
                 // The refusal of a later attempt says nothing of an earlier one.
                 Told::Nothing(why) => refusal = why,
                 Told::Unknown(why) => {
@@ -91,73 +59,10 @@ impl Speaker {
         };
         (told, None)
     }
-
-    fn request(&self, key: &str, question: Question, mark: &str) -> Request {
-        match self.service {
-            Service::Map(reads) => of_map(reads, key, question, mark.to_owned()),
-            Service::Registers => of_register(key, question),
-            Service::Entities => of_entity(key, question),
-        }
-    }
 }
 
-fn of_map(reads: Reads, key: &str, question: Question, mark: String) -> Request {
-    let path = Path::of_key(key);
-    match question {
-        Question::Read => Request::read(match reads {
-            Reads::Linearizable => path,
-            Reads::Stale => path.with("consistency", "stale"),
-        }),
-        Question::Write(value) => Request::put(path, mark, text(value)),
-        Question::CompareAndSet(Some(seen), new) => {
-            Request::put(path.with("expect", seen.value), mark, text(new))
-        }
-        Question::CompareAndSet(None, new) => Request::put(path.with("expect_absent", true), mark, text(new)),
-        Question::Delete => Request::delete(path, mark),
-    }
-}
-
-fn of_register(key: &str, question: Question) -> Request {
-    let path = Path::of_register("default", key);
-    match question {
-        Question::Read => Request::read(path),
-        Question::Write(value) => Request::write(path, text(value)),
-        Question::CompareAndSet(seen, new) => {
-            let condition = match seen.and_then(|seen| seen.version) {
-                Some(version) => ("If-Match", format!("\"{version}\"")),
-                None => ("If-None-Match", "*".to_owned()),
-            };
-            Request { condition: Some(condition), ..Request::write(path, text(new)) }
-        }
-        Question::Delete => Request::erase(path),
-    }
-}
-
-fn of_entity(key: &str, question: Question) -> Request {
-    let access = match question {
-        Question::Read => CellAccess::Read,
-        Question::Write(value) => CellAccess::Write(Some(value)),
-        Question::CompareAndSet(seen, new) => {
-            CellAccess::CompareAndSet { expected: seen.map(|it| it.value), new }
-        }
-        Question::Delete => CellAccess::Write(None),
-    };
-    let body = serde_json::to_vec(&access).expect("numbers are JSON");
-    Request { method: Method::POST, ..Request::write(Path::of_entity("cell", key, "chaos.Access"), body) }
-}
-
-/// What the value means that an entity had before a question.
-fn found(question: Question, answer: &Answer) -> Told {
-    // Nobody wrote what cannot be read: let the judge find it.
-    let before = serde_json::from_slice(&answer.body).unwrap_or(Some(u64::MAX));
-    match question {
-        Question::Read => Told::Value(before),
-        Question::Write(_) | Question::Delete => Told::Done,
-        Question::CompareAndSet(seen, _) => Told::Swapped(seen.map(|it| it.value) == before),
-    }
-}
-
-fn text(value: u64) -> Vec<u8> {
+/// A value as the body of a request.
+pub(crate) fn decimal(value: u64) -> Vec<u8> {
     value.to_string().into_bytes()
 }
 

@@ -6,7 +6,7 @@ use synod::protocols::prng::Prng;
 
 /// What is asked of a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Question {
+pub(crate) enum Question {
     /// Its value.
     Read,
     /// That it has this value from now on.
@@ -19,15 +19,15 @@ pub(super) enum Question {
 
 /// A value, as a client saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Seen {
-    pub(super) value: u64,
+pub(crate) struct Seen {
+    pub(crate) value: u64,
     /// The version that a register had with it.
-    pub(super) version: Option<u64>,
+    pub(crate) version: Option<u64>,
 }
 
 /// What a client was told in the end.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Told {
+pub(crate) enum Told {
     /// The value that was read, or that there was none to delete.
     Value(Option<u64>),
     /// It is written.
@@ -70,7 +70,7 @@ impl Question {
     }
 
     /// What the key held when it was answered, as far as the answer tells.
-    pub(super) const fn holds(self, told: &Told) -> Option<Option<u64>> {
+    pub(crate) const fn holds(self, told: &Told) -> Option<Option<u64>> {
         match (self, told) {
             (_, Told::Value(value)) => Some(*value),
             (Self::Write(value), Told::Done) | (Self::CompareAndSet(_, value), Told::Swapped(true)) => {

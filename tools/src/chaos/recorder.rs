@@ -10,7 +10,6 @@ use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 
 use super::question::{Question, Told};
-use super::versions::Versions;
 use crate::failure::Failure;
 
 /// The exit code for a history that cannot be written (`EX_IOERR`).
@@ -29,7 +28,6 @@ struct State {
     tally: Tally,
     marks: Vec<Mark>,
     last_ok: Instant,
-    versions: Versions,
 }
 
 /// How operations ended, and the longest time in which none ended well.
@@ -62,8 +60,6 @@ pub(super) struct Asked {
     key: String,
     question: Question,
     at: Instant,
-    /// The greatest version of the key that had been told.
-    version: u64,
 }
 
 impl Recorder {
@@ -83,7 +79,6 @@ impl Recorder {
             tally: Tally::default(),
             marks: Vec::new(),
             last_ok: begun,
-            versions: Versions::default(),
         };
         Ok(Self { path: path.to_owned(), begun, state: Mutex::new(state) })
     }
@@ -97,14 +92,14 @@ impl Recorder {
             "time": self.nanos(at),
         });
         state.write(&line);
-        Asked { process, key: key.to_owned(), question, at, version: state.versions.greatest(key) }
+        Asked { process, key: key.to_owned(), question, at }
     }
 
     /// Notes how it ended, and the version of the register that the answer tells.
     pub(super) fn end(&self, asked: Asked, told: &Told, version: Option<u64>) {
         let mut state = self.state.lock();
         let at = Instant::now();
-        let Asked { process, key, question, at: since, version: before } = asked;
+        let Asked { process, key, question, at: since } = asked;
         let (kind, value) = match told {
             Told::Value(value) => ("ok", json!(value)),
             Told::Done | Told::Swapped(_) => ("ok", question.value()),
@@ -122,7 +117,6 @@ impl Recorder {
         }
         if let Some(version) = version {
             line["version"] = json!(version);
-            state.versions.note(&key, before, question, told, version);
         }
         state.write(&line);
         match kind {
@@ -151,11 +145,6 @@ impl Recorder {
     /// How long it took after a mark; `None` when nothing was answered.
     pub(super) fn recovered(&self, mark: MarkId) -> Option<Duration> {
         self.state.lock().marks[mark.0].recovered
-    }
-
-    /// What is wrong with the versions of registers.
-    pub(super) fn version_faults(&self) -> Vec<String> {
-        self.state.lock().versions.faults()
     }
 
     /// How operations ended so far.

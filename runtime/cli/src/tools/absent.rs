@@ -57,6 +57,7 @@ mod tests {
     #[test]
     fn the_names_are_those_of_the_tools() {
         let tools = crate::tools::present::add_commands(Command::new("synod"));
-        assert_eq!(tools.get_subcommands().map(Command::get_name).collect::<Vec<_>>(), NAMES);
+        let names: std::collections::BTreeSet<_> = tools.get_subcommands().map(Command::get_name).collect();
+        assert_eq!(names, NAMES.into());
     }
 }

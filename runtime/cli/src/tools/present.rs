@@ -15,6 +15,6 @@ pub(super) fn run(matches: &ArgMatches, form: Form) -> Result<(), Failure> {
 }
 
 /// Adds to a node the set-up of a workload of `synod chaos`.
-pub(crate) fn host(_workload: &str, app: App) -> Result<App, Failure> {
-    Ok(synod_tools::host_cells(app))
+pub(crate) fn host(workload: &str, app: App) -> Result<App, Failure> {
+    synod_tools::Workloads::builtin().host(workload, app)
 }

@@ -14,7 +14,7 @@ pub(super) const NODES_MIN: u16 = 4;
 /// How long a node stays drained, and how long at most until the first shard has moved.
 const TURN: Duration = Duration::from_secs(4);
 const FIRST_TURN: Duration = Duration::from_secs(12);
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(400);
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
 
 /// Drains until it is told to stop. Counts in `moves` the replicas that have left a drained node.
 pub(super) fn drain_in_turn(names: &[String], endpoints: &[Endpoint], moves: &AtomicU64, stop: &AtomicBool) {

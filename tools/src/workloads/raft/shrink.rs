@@ -7,18 +7,21 @@ use std::panic;
 use std::time::{Duration, Instant};
 
 use indicatif::ProgressBar;
+use serde_json::{Value, json};
 use synod::protocols::raft::simulation::{Options, Shrunk, shrink};
 
+use crate::sim::lines;
+
 /// The smallest run found.
-pub(crate) struct Smaller {
+pub(super) struct Smaller {
     /// What it is.
-    pub(crate) run: Shrunk,
+    pub(super) run: Shrunk,
     /// How many faults the seed's own run has.
-    pub(crate) faults_before: usize,
+    pub(super) faults_before: usize,
 }
 
 /// Looks for at most so long; `None` when the seed breaks nothing.
-pub(crate) fn find_smaller(seed: u64, options: &Options, longest: Duration) -> Option<Smaller> {
+pub(super) fn find_smaller(seed: u64, options: &Options, longest: Duration) -> Option<Smaller> {
     let bar = ProgressBar::new_spinner();
     let start = Instant::now();
     // The sweep has shown where a machine panics; hundreds of repetitions say nothing more.
@@ -34,6 +37,25 @@ pub(crate) fn find_smaller(seed: u64, options: &Options, longest: Duration) -> O
     Some(Smaller { run: run?, faults_before: options.schedule(seed).faults.len() })
 }
 
+impl Smaller {
+    /// The run as JSON, with the command that repeats it.
+    pub(super) fn json(&self, replay: &str) -> Value {
+        let Self { run, faults_before } = self;
+        let faults = run.faults.iter();
+        let faults =
+            faults.map(|(at, fault)| json!({"at_seconds": at.0 as f64 / 1e9, "fault": format!("{fault:?}")}));
+        json!({
+            "runs": run.runs,
+            "nodes": run.options.nodes_of(run.seed),
+            "violation": run.failure.violation.to_string(),
+            "faults_before": faults_before,
+            "faults": faults.collect::<Vec<_>>(),
+            "tail": lines(&run.failure.tail),
+            "replay": replay,
+        })
+    }
+}
+
 impl fmt::Display for Smaller {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { run, faults_before } = self;
@@ -44,7 +66,7 @@ impl fmt::Display for Smaller {
         for (at, fault) in &run.faults {
             writeln!(f, "  {:>12.6} {fault:?}", at.0 as f64 / 1e9)?;
         }
-        writeln!(f, "its last events")?;
-        run.failure.tail.iter().try_for_each(|line| writeln!(f, "  {line}"))
+        write!(f, "its last events")?;
+        run.failure.tail.iter().try_for_each(|line| write!(f, "\n  {line}"))
     }
 }

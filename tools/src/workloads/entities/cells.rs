@@ -1,4 +1,4 @@
-//! The entities of `synod chaos --entities`: cells with one value each, which clients read, write and swap.
+//! The entities of `synod chaos --workload entities`: cells with one value each, which clients read, write and swap.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use synod_app::App;
 #[derive(Message, Wire, Serialize, Deserialize)]
 #[rtype(result = "Option<u64>")]
 #[wire(id = "chaos.Access")]
-pub(crate) enum CellAccess {
+pub(super) enum CellAccess {
     Read,
     Write(Option<u64>),
     CompareAndSet { expected: Option<u64>, new: u64 },
@@ -44,7 +44,7 @@ impl Receive<CellAccess> for ValueCell {
 }
 
 /// Hosts cells that fall asleep and go to the disk as often as they can.
-pub fn host_cells(app: App) -> App {
+pub(super) fn host_cells(app: App) -> App {
     app.on_start(async |node| Ok(host(&node, &node.cluster()?).await?))
 }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use super::question::{Question, Told};
+use crate::chaos::{Question, Told};
 
 /// What was told so far.
 #[derive(Default)]

@@ -1,0 +1,14 @@
+//! The workloads of `synod sim NAME` and `synod chaos --workload NAME`.
+//!
+//! A new workload is a file or folder here with a function `workload`, and one line in `table.rs`.
+
+mod entities;
+pub(crate) mod map;
+mod nodes;
+mod raft;
+pub(crate) mod registers;
+mod table;
+mod workload;
+
+pub use table::Workloads;
+pub use workload::Workload;
