@@ -7,7 +7,7 @@ use crate::cache::CacheCommand;
 use crate::chaos::{self, ChaosCommand};
 use crate::check::CheckCommand;
 use crate::failure::Failure;
-use crate::hash::HashCommand;
+use crate::hash::command::HashCommand;
 use crate::lab::LabCommand;
 use crate::output::Form;
 use crate::scenario::ScenarioCommand;

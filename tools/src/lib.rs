@@ -7,7 +7,6 @@ mod check;
 mod command;
 mod hash;
 mod lab;
-mod ring_nodes;
 mod scenario;
 mod sim;
 mod workloads;

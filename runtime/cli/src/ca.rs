@@ -22,11 +22,11 @@ use crate::table::{Align, Table};
   synod ca issue --dir ca --name node-1 --out node-1")]
 pub(crate) struct CaCommand {
     #[command(subcommand)]
-    deed: Deed,
+    action: CaAction,
 }
 
 #[derive(Subcommand, Debug)]
-enum Deed {
+enum CaAction {
     /// Creates an authority: its certificate ca.pem for all nodes, and its secret key ca-key.pem.
     ///
     /// Keep ca-key.pem off the nodes: it can issue certificates for new members.
@@ -95,13 +95,13 @@ impl CaCommand {
     /// # Errors
     /// The sentence names the file and the reason.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        match self.deed {
-            Deed::Init { dir, cluster, days } => {
+        match self.action {
+            CaAction::Init { dir, cluster, days } => {
                 Authority::create(&cluster, Validity::days(days))
                     .and_then(|authority| authority.save(&dir))?;
                 written(&[dir.join(AUTHORITY_FILE), dir.join(AUTHORITY_KEY_FILE)], form)
             }
-            Deed::Issue { dir, name, client, days, out } => {
+            CaAction::Issue { dir, name, client, days, out } => {
                 let peer = PeerName::new(&name).ok_or_else(|| {
                     Failure::new(format!(
                         "--name: {name:?} is no name: 1 to 63 of a-z, 0-9 and inner hyphens"
@@ -118,11 +118,11 @@ impl CaCommand {
                 }
                 written(&[out.join(format!("{name}.pem")), out.join(format!("{name}-key.pem"))], form)
             }
-            Deed::Bundle { authorities, out } => {
+            CaAction::Bundle { authorities, out } => {
                 bundle(&authorities, &out)?;
                 written(&[out], form)
             }
-            Deed::Inspect { file } => {
+            CaAction::Inspect { file } => {
                 let pem = read(&file)?;
                 let now = unix_seconds(SystemTime::now());
                 let found = Certificate::inspect(&pem, &file.display().to_string())?;
@@ -312,14 +312,14 @@ mod tests {
         let day = Duration::from_secs(86_400);
         let expired = Validity { not_before: now - 2 * day, not_after: now - day };
         Authority::create("shop", expired).unwrap().save(directory.path()).unwrap();
-        let issue = Deed::Issue {
+        let issue = CaAction::Issue {
             dir: directory.path().to_owned(),
             name: "a".into(),
             client: false,
             days: 1,
             out: None,
         };
-        let refusal = CaCommand { deed: issue }.run(Form::Programs).unwrap_err().to_string();
+        let refusal = CaCommand { action: issue }.run(Form::Programs).unwrap_err().to_string();
         assert!(refusal.contains("ca init --dir NEW --cluster shop"), "{refusal}");
         assert!(!directory.path().join("a.pem").exists());
         assert_eq!(outlives(now + day - Duration::from_secs(1), now), None);
@@ -355,7 +355,7 @@ mod tests {
     fn nothing_is_overwritten_and_the_file_is_named() {
         let directory = tempfile::tempdir().unwrap();
         let init = || CaCommand {
-            deed: Deed::Init { dir: directory.path().to_owned(), cluster: "shop".into(), days: 1 },
+            action: CaAction::Init { dir: directory.path().to_owned(), cluster: "shop".into(), days: 1 },
         };
         init().run(Form::Programs).unwrap();
         let refusal = init().run(Form::Programs).unwrap_err().to_string();

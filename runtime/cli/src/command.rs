@@ -140,9 +140,9 @@ mod tests {
             let cli = parsed(&["kv", "put", "key", "--", value]).expect(value);
             assert!(cli.contains(&format!("value: {value:?}")), "{cli}");
         }
-        for deed in ["get", "delete", "range", "watch"] {
-            assert!(parsed(&["kv", deed, "-5"]).is_ok(), "{deed}");
-            assert!(parsed(&["kv", deed, "--jsn"]).is_err(), "{deed}");
+        for action in ["get", "delete", "range", "watch"] {
+            assert!(parsed(&["kv", action, "-5"]).is_ok(), "{action}");
+            assert!(parsed(&["kv", action, "--jsn"]).is_err(), "{action}");
         }
         let cli = parsed(&["kv", "put", "key", "--ttl", "5", "-1", "--expect", "-2"]).unwrap();
         assert!(cli.contains("ttl: Some(5s)") && cli.contains("expect: Some(\"-2\")"), "{cli}");

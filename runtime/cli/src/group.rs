@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 use synod_gateway::{Founding, Group};
 
-use crate::client::{Answer, Client, Connection, Path, Patience, Request};
+use crate::client::{Answer, Client, Connection, Path, Request, TimeLimit};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 use crate::table::{Align, Table};
@@ -14,13 +14,13 @@ use crate::table::{Align, Table};
 #[derive(Args, Debug)]
 pub(crate) struct GroupCommand {
     #[command(subcommand)]
-    deed: Deed,
+    action: GroupAction,
     #[command(flatten)]
     connection: Connection,
 }
 
 #[derive(Subcommand, Debug)]
-enum Deed {
+enum GroupAction {
     /// Lists the groups and their founders.
     List,
     /// Creates a group, and waits until it answers.
@@ -51,20 +51,20 @@ impl GroupCommand {
     /// # Errors
     /// One sentence on what was refused, or that nobody answered in time.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        let (client, patience) = (Client::new(&self.connection)?, Patience::of(&self.connection));
-        match self.deed {
-            Deed::List => list(&client, patience, form),
-            Deed::Add { name, voters, witnesses } => {
+        let (client, time_limit) = (Client::new(&self.connection)?, TimeLimit::of(&self.connection));
+        match self.action {
+            GroupAction::List => list(&client, time_limit, form),
+            GroupAction::Add { name, voters, witnesses } => {
                 let founders = (!voters.is_empty()).then_some(Founding { voters, witnesses });
-                add(&client, patience, &name, founders.as_ref(), form)
+                add(&client, time_limit, &name, founders.as_ref(), form)
             }
-            Deed::Remove { name } => remove(&client, patience, &name, form),
+            GroupAction::Remove { name } => remove(&client, time_limit, &name, form),
         }
     }
 }
 
-fn list(client: &Client, patience: Patience, form: Form) -> Result<(), Failure> {
-    let answer = client.call(&Request::read(Path::new("/groups")), patience)?;
+fn list(client: &Client, time_limit: TimeLimit, form: Form) -> Result<(), Failure> {
+    let answer = client.call(&Request::read(Path::new("/groups")), time_limit)?;
     let groups: Vec<Group> = read(&served(answer, &[200])?)?;
     let Form::People = form else { return print_json(&groups) };
     let columns = ["name", "voters", "witnesses", "service"].map(|name| (name, Align::Left));
@@ -79,7 +79,7 @@ fn list(client: &Client, patience: Patience, form: Form) -> Result<(), Failure> 
 
 fn add(
     client: &Client,
-    patience: Patience,
+    time_limit: TimeLimit,
     name: &str,
     founders: Option<&Founding>,
     form: Form,
@@ -87,7 +87,7 @@ fn add(
     let body = founders.map(serde_json::to_vec).transpose();
     let body = body.map_err(|error| Failure::new(error.to_string()))?.unwrap_or_default();
     let put = Request::put(Path::of_group(name), client.idempotency_key(), body);
-    let answer = served(client.call(&put, patience)?, &[200, 201])?;
+    let answer = served(client.call(&put, time_limit)?, &[200, 201])?;
     let group: Group = read(&answer)?;
     match form {
         Form::People => print(format!("{name} runs, founded by {}\n", everybody(&group.founders))),
@@ -95,11 +95,12 @@ fn add(
     }
 }
 
-fn remove(client: &Client, patience: Patience, name: &str, form: Form) -> Result<(), Failure> {
+fn remove(client: &Client, time_limit: TimeLimit, name: &str, form: Form) -> Result<(), Failure> {
     // So that one which is absent below has been removed by an attempt whose answer was lost; and another one of the name is left alone.
-    let group: Group = read(&served(client.call(&Request::read(Path::of_group(name)), patience)?, &[200])?)?;
+    let group: Group =
+        read(&served(client.call(&Request::read(Path::of_group(name)), time_limit)?, &[200])?)?;
     let delete = Request::delete(Path::of_group(name).with("index", group.index), client.idempotency_key());
-    served(client.call(&delete, patience)?, &[204, 404])?;
+    served(client.call(&delete, time_limit)?, &[204, 404])?;
     match form {
         Form::People => print(format!("{name} is removed\n")),
         Form::Programs => print_json(&serde_json::json!({ "name": name, "outcome": "removed" })),
@@ -127,7 +128,7 @@ mod tests {
     use clap::Parser;
 
     use super::*;
-    use crate::scripted::{Asked, Deed as Answers, Scripted};
+    use crate::fake_node::{FakeNode, FakeReply, FakeRequest};
 
     #[derive(Parser)]
     struct Line {
@@ -135,7 +136,7 @@ mod tests {
         command: GroupCommand,
     }
 
-    fn run(node: &Scripted, arguments: &[&str]) -> Result<(), String> {
+    fn run(node: &FakeNode, arguments: &[&str]) -> Result<(), String> {
         let line = Line::try_parse_from([&["group", "--addr", &node.address], arguments].concat());
         line.map_err(|error| error.to_string())?
             .command
@@ -148,13 +149,13 @@ mod tests {
     #[test]
     fn a_removal_whose_answer_was_lost_is_no_failure_and_one_of_nothing_is() {
         let there = AtomicBool::new(true);
-        let node = Scripted::start(move |asked: &Asked| {
+        let node = FakeNode::start(move |asked: &FakeRequest| {
             if asked.line.starts_with("GET") && there.load(Ordering::Relaxed) {
-                Answers::Answer(200, Vec::new(), GROUP.into())
+                FakeReply::Answer(200, Vec::new(), GROUP.into())
             } else if there.swap(false, Ordering::Relaxed) {
-                Answers::Answer(503, Vec::new(), br#"{"error":"late","outcome":"unknown"}"#.to_vec())
+                FakeReply::Answer(503, Vec::new(), br#"{"error":"late","outcome":"unknown"}"#.to_vec())
             } else {
-                Answers::Answer(404, Vec::new(), br#"{"error":"there is no group x"}"#.to_vec())
+                FakeReply::Answer(404, Vec::new(), br#"{"error":"there is no group x"}"#.to_vec())
             }
         });
         assert_eq!(run(&node, &["remove", "x"]), Ok(()));
@@ -167,7 +168,7 @@ mod tests {
 
     #[test]
     fn founders_are_sent_when_they_are_named() {
-        let node = Scripted::start(|_: &Asked| Answers::Answer(201, Vec::new(), GROUP.into()));
+        let node = FakeNode::start(|_: &FakeRequest| FakeReply::Answer(201, Vec::new(), GROUP.into()));
         run(&node, &["add", "x"]).unwrap();
         run(&node, &["add", "x", "--voters", "a,b", "--witnesses", "c"]).unwrap();
         assert!(run(&node, &["add", "x", "--witnesses", "c"]).is_err());

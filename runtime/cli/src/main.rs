@@ -5,14 +5,14 @@ mod ca;
 mod client;
 mod command;
 mod demo;
+#[cfg(test)]
+mod fake_node;
 mod group;
 mod kv;
 mod member;
 mod node;
 mod nodes;
 mod register;
-#[cfg(test)]
-mod scripted;
 mod shards;
 mod snapshot;
 mod status;

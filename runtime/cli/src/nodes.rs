@@ -8,15 +8,15 @@ use synod::services::members::MemberState;
 use synod_gateway::{MemberNode, Nodes};
 use ureq::http::Method;
 
-use crate::client::{Answer, Client, Connection, Path, Patience, Request};
+use crate::client::{Answer, Client, Connection, Path, Request, TimeLimit};
 use crate::failure::Failure;
 use crate::output::{Form, note, print, print_json};
 use crate::table::{Align, Table};
 
 /// How long one question waits for a change.
-const TURN: Duration = Duration::from_secs(2);
+const LONG_POLL: Duration = Duration::from_secs(2);
 /// How long a node may take to leave unless it is said.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Lists the nodes of the cluster, and removes nodes from it.
 ///
@@ -27,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 #[derive(Args, Debug)]
 pub(crate) struct NodesCommand {
     #[command(subcommand)]
-    deed: Option<Deed>,
+    action: Option<NodesAction>,
     /// Print the list again after each change, until Ctrl-C.
     #[arg(long)]
     watch: bool,
@@ -36,7 +36,7 @@ pub(crate) struct NodesCommand {
 }
 
 #[derive(Subcommand, Debug)]
-enum Deed {
+enum NodesAction {
     /// Removes a running node for good. Other nodes take its votes, then its process ends.
     Drain {
         /// Name of the node.
@@ -64,16 +64,16 @@ impl NodesCommand {
     /// # Errors
     /// One sentence on what was refused, that nobody answered in time, or that a voter is down.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        match self.deed {
-            Some(Deed::Drain { node, cancel: false, connection }) => drain(&connection, &node, form),
-            Some(Deed::Drain { node, cancel: true, connection }) => {
+        match self.action {
+            Some(NodesAction::Drain { node, cancel: false, connection }) => drain(&connection, &node, form),
+            Some(NodesAction::Drain { node, cancel: true, connection }) => {
                 delete(&connection, Path::of_node(&node).below("drain"), form)
             }
-            Some(Deed::Remove { node, connection }) => delete(&connection, Path::of_node(&node), form),
+            Some(NodesAction::Remove { node, connection }) => delete(&connection, Path::of_node(&node), form),
             None if self.watch => watch(&self.connection, form),
             None => {
                 let client = Client::new(&self.connection)?;
-                let nodes = ask(&client, Path::new("/nodes"), Patience::of(&self.connection))?;
+                let nodes = ask(&client, Path::new("/nodes"), TimeLimit::of(&self.connection))?;
                 show(&nodes, form)?;
                 match down(&nodes) {
                     Some(down) => Err(Failure::new(format!("voters that are down: {down}"))),
@@ -85,8 +85,8 @@ impl NodesCommand {
     }
 }
 
-fn ask(client: &Client, path: Path, patience: Patience) -> Result<Nodes, Failure> {
-    read(&client.call(&Request::read(path), patience)?)
+fn ask(client: &Client, path: Path, time_limit: TimeLimit) -> Result<Nodes, Failure> {
+    read(&client.call(&Request::read(path), time_limit)?)
 }
 
 fn show(nodes: &Nodes, form: Form) -> Result<(), Failure> {
@@ -100,8 +100,8 @@ fn watch(connection: &Connection, form: Form) -> Result<(), Failure> {
     let (client, mut seen) = (Client::new(connection)?, None);
     loop {
         let after = seen.as_ref().map_or(0, |nodes: &Nodes| nodes.view);
-        let path = Path::new("/nodes").with("after", after).with("timeout_ms", TURN.as_millis());
-        let nodes = ask(&client, path, Patience::of(connection))?;
+        let path = Path::new("/nodes").with("after", after).with("timeout_ms", LONG_POLL.as_millis());
+        let nodes = ask(&client, path, TimeLimit::of(connection))?;
         // What cannot be reached changes without a new view.
         if seen.as_ref() != Some(&nodes) {
             show(&nodes, form)?;
@@ -111,20 +111,20 @@ fn watch(connection: &Connection, form: Form) -> Result<(), Failure> {
 }
 
 fn drain(connection: &Connection, node: &str, form: Form) -> Result<(), Failure> {
-    let (client, patience) = (Client::new(connection)?, connection.timeout.unwrap_or(PATIENCE));
+    let (client, time_limit) = (Client::new(connection)?, connection.timeout.unwrap_or(TIMEOUT));
     let path = Path::of_node(node).below("drain");
-    let mut member: MemberNode = read(&client.call(&change(Method::PUT, path), Patience::of(connection))?)?;
+    let mut member: MemberNode = read(&client.call(&change(Method::PUT, path), TimeLimit::of(connection))?)?;
     let begun = std::time::Instant::now();
     if form == Form::People && member.state == MemberState::Leaving {
         note(format_args!("{node} gives its duties to others"));
     }
     while member.state == MemberState::Leaving {
         std::thread::sleep(Duration::from_millis(200));
-        let nodes = ask(&client, Path::new("/nodes"), Patience::of(connection))?;
+        let nodes = ask(&client, Path::new("/nodes"), TimeLimit::of(connection))?;
         let is_leaving = |found: &MemberNode| found.name == node && found.state == MemberState::Leaving;
-        if begun.elapsed() > patience && nodes.nodes.iter().any(is_leaving) {
+        if begun.elapsed() > time_limit && nodes.nodes.iter().any(is_leaving) {
             return Err(Failure::new(format!(
-                "{node} still leaves after {patience:?}, because {}. The drain goes on; `synod nodes drain {node} --cancel` calls it off",
+                "{node} still leaves after {time_limit:?}, because {}. The drain goes on; `synod nodes drain {node} --cancel` calls it off",
                 obstacle(&nodes)
             )));
         }
@@ -152,7 +152,7 @@ fn obstacle(nodes: &Nodes) -> String {
 
 fn delete(connection: &Connection, path: Path, form: Form) -> Result<(), Failure> {
     let client = Client::new(connection)?;
-    let answer = client.call(&change(Method::DELETE, path), Patience::of(connection))?;
+    let answer = client.call(&change(Method::DELETE, path), TimeLimit::of(connection))?;
     told(&read(&answer)?, form)
 }
 

@@ -6,7 +6,7 @@ use std::path::Path as File;
 
 use synod_gateway::RegisterStore;
 
-use crate::client::{Answer, Client, Connection, Path, Patience, Request};
+use crate::client::{Answer, Client, Connection, Path, Request, TimeLimit};
 use crate::failure::Failure;
 use crate::kv::encoded;
 use crate::output::{Form, print, print_json};
@@ -18,7 +18,7 @@ use crate::text;
 #[derive(Args, Debug)]
 pub(crate) struct RegisterCommand {
     #[command(subcommand)]
-    deed: Deed,
+    action: RegisterAction,
     #[command(flatten)]
     connection: Connection,
     /// Name of the store. Every cluster has `default`.
@@ -27,7 +27,7 @@ pub(crate) struct RegisterCommand {
 }
 
 #[derive(Subcommand, Debug)]
-enum Deed {
+enum RegisterAction {
     /// Prints the value of a register, byte for byte. Only on a terminal, a line feed follows.
     Get {
         /// Key: 1 to 1,024 bytes.
@@ -84,18 +84,20 @@ impl RegisterCommand {
     /// # Errors
     /// The sentence says what was refused or failed.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        let (client, patience) = (Client::new(&self.connection)?, Patience::of(&self.connection));
+        let (client, time_limit) = (Client::new(&self.connection)?, TimeLimit::of(&self.connection));
         let path = |key: &str| Path::of_register(&self.store, key);
-        let (key, request, done) = match self.deed {
-            Deed::Status => {
-                return status(&client.call(&Request::read(Path::of_store(&self.store)), patience)?, form);
+        let (key, request, done) = match self.action {
+            RegisterAction::Status => {
+                return status(&client.call(&Request::read(Path::of_store(&self.store)), time_limit)?, form);
             }
-            Deed::Get { key } => {
-                let answer = client.call(&Request::read(path(&key)), patience)?;
+            RegisterAction::Get { key } => {
+                let answer = client.call(&Request::read(path(&key)), time_limit)?;
                 return show(&key, answer, form);
             }
-            Deed::Put { key, value } => (key.clone(), Request::write(path(&key), bytes(value)?), "set"),
-            Deed::Cas { key, value, expected } => {
+            RegisterAction::Put { key, value } => {
+                (key.clone(), Request::write(path(&key), bytes(value)?), "set")
+            }
+            RegisterAction::Cas { key, value, expected } => {
                 let condition = match expected.version {
                     Some(version) => ("If-Match", format!("\"{version}\"")),
                     None => ("If-None-Match", "*".to_owned()),
@@ -103,12 +105,12 @@ impl RegisterCommand {
                 let request = Request::write(path(&key), bytes(value)?);
                 (key, Request { condition: Some(condition), ..request }, "set")
             }
-            Deed::Delete { key, version } => {
+            RegisterAction::Delete { key, version } => {
                 let condition = version.map(|version| ("If-Match", format!("\"{version}\"")));
                 (key.clone(), Request { condition, ..Request::erase(path(&key)) }, "deleted")
             }
         };
-        let answer = client.call(&request, patience)?;
+        let answer = client.call(&request, time_limit)?;
         if !matches!(answer.status, 200 | 201 | 204) {
             return Err(refused(&key, &answer));
         }

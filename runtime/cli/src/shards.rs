@@ -9,14 +9,14 @@ use synod::services::entities::{FailedSends, PlannedMove, ShardPlan};
 use synod_gateway::{Shard, Shards};
 use ureq::http::Method;
 
-use crate::client::{Client, Connection, Path, Patience, Request};
+use crate::client::{Client, Connection, Path, Request, TimeLimit};
 use crate::failure::Failure;
 use crate::nodes::read;
 use crate::output::{Form, note, print, print_json};
 use crate::table::{Align, Table};
 
 /// How long a drain is waited for while no shard leaves the node, unless --timeout says otherwise.
-const PATIENCE: Duration = Duration::from_secs(120);
+const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Shows which nodes host the entities of the cluster, and moves shards off a node.
 ///
@@ -80,7 +80,7 @@ enum ShardsAction {
 
 /// What one node has to do.
 #[derive(Default)]
-struct Load {
+struct NodeLoad {
     hosts: u64,
     keeps: u64,
     awake: u64,
@@ -133,7 +133,7 @@ fn drain(connection: &Connection, node: &str, form: Form) -> Result<(), Failure>
         if news != told {
             note(news.trim_end());
             (told, since) = (news, Instant::now());
-        } else if since.elapsed() > connection.timeout.unwrap_or(PATIENCE) {
+        } else if since.elapsed() > connection.timeout.unwrap_or(TIMEOUT) {
             return Err(Failure::new(format!(
                 "{node} still has shards, and the drain goes on: see `synod shards plan`"
             )));
@@ -191,7 +191,7 @@ fn change(method: Method, node: &str) -> Request {
 }
 
 fn ask<T: DeserializeOwned>(connection: &Connection, request: &Request) -> Result<T, Failure> {
-    read(&Client::new(connection)?.call(request, Patience::of(connection))?)
+    read(&Client::new(connection)?.call(request, TimeLimit::of(connection))?)
 }
 
 fn show(plan: &ShardPlan, form: Form) -> Result<(), Failure> {
@@ -246,7 +246,7 @@ fn columns(texts: &[&'static str], numbers: &[&'static str]) -> Table {
 }
 
 fn table(shards: &[Shard]) -> String {
-    let mut loads = BTreeMap::<&str, Load>::new();
+    let mut loads = BTreeMap::<&str, NodeLoad>::new();
     for shard in shards {
         for node in &shard.nodes {
             loads.entry(node).or_default().keeps += 1;
@@ -259,7 +259,7 @@ fn table(shards: &[Shard]) -> String {
         }
     }
     let mut table = columns(&["node"], &["hosts", "keeps", "entities", "awake"]);
-    for (node, Load { hosts, keeps, awake, entities }) in loads {
+    for (node, NodeLoad { hosts, keeps, awake, entities }) in loads {
         let numbers = [hosts, keeps, entities, awake].map(|number| number.to_string());
         table.row([node.to_owned()].into_iter().chain(numbers).collect());
     }

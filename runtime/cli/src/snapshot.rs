@@ -6,12 +6,12 @@ use clap::Args;
 use synod_gateway::SnapshotTaken;
 use ureq::http::Method;
 
-use crate::client::{Answer, Connection, Path, Request, Whose, attempt};
+use crate::client::{Answer, Connection, GroupOption, Path, Request, attempt};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 
 /// How long a snapshot may take unless it is said.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// How much later than it should a node's answer may come.
 const GRACE: Duration = Duration::from_millis(300);
 
@@ -24,7 +24,7 @@ pub(crate) struct SnapshotCommand {
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
-    whose: Whose,
+    map: GroupOption,
 }
 
 impl SnapshotCommand {
@@ -33,11 +33,11 @@ impl SnapshotCommand {
     /// # Errors
     /// Names the first node that took none, and why; those after it were not asked.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        let patience = self.connection.timeout.unwrap_or(PATIENCE);
-        let agent = self.connection.patient(patience + GRACE)?;
-        let path = Path::new("/snapshot").with("timeout_ms", patience.as_millis());
+        let time_limit = self.connection.timeout.unwrap_or(TIMEOUT);
+        let agent = self.connection.agent_with_timeout(time_limit + GRACE)?;
+        let path = Path::new("/snapshot").with("timeout_ms", time_limit.as_millis());
         let request = Request::change(Method::PUT, path, Vec::new());
-        for endpoint in &self.connection.of(&self.whose).addr.0 {
+        for endpoint in &self.connection.of(&self.map).addr.0 {
             let refused = |reason: String| Failure::new(format!("{endpoint}: {reason}"));
             let answer = attempt(&agent, endpoint, &request, &[]).map_err(|none| refused(none.reason))?;
             let index = taken(&answer).map_err(refused)?;

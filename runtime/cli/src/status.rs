@@ -9,7 +9,7 @@ use synod::node::Problem;
 use synod_gateway::{Role, Status, StatusReport, Uncounted};
 use ureq::Agent;
 
-use crate::client::{Connection, Endpoint, Path, Request, Whose, attempt};
+use crate::client::{Connection, Endpoint, GroupOption, Path, Request, attempt};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 use crate::table::{Align, Table, printable};
@@ -25,7 +25,7 @@ pub(crate) struct StatusCommand {
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
-    whose: Whose,
+    map: GroupOption,
 }
 
 /// What one address answered.
@@ -51,8 +51,8 @@ impl StatusCommand {
     /// # Errors
     /// When nobody answers, a member does not or counts for nothing, no leader is known, or the leader has no room for writes.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        let options = self.connection.options(&self.whose);
-        let answers = ask_everybody(&self.connection.of(&self.whose))?;
+        let options = self.connection.options(&self.map);
+        let answers = ask_everybody(&self.connection.of(&self.map))?;
         match form {
             Form::People => print(text(&answers) + &mends(&uncounted(&answers), &options))?,
             Form::Programs => print_json(&answers)?,

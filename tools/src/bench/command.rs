@@ -2,13 +2,13 @@
 
 use clap::{Args, Subcommand};
 
-use crate::bench::echo::EchoCommand;
-use crate::bench::entities::EntitiesCommand;
-use crate::bench::entity_host::EntityHostCommand;
-use crate::bench::groups::GroupsCommand;
-use crate::bench::kv::KvCommand;
-use crate::bench::messaging::MessagingCommand;
-use crate::bench::storage::StorageCommand;
+use crate::bench::entities::command::EntitiesCommand;
+use crate::bench::entities::host::EntityHostCommand;
+use crate::bench::groups::command::GroupsCommand;
+use crate::bench::kv::command::KvBenchCommand;
+use crate::bench::messaging::command::MessagingCommand;
+use crate::bench::messaging::echo::EchoCommand;
+use crate::bench::storage::command::StorageCommand;
 use crate::failure::Failure;
 use crate::output::Form;
 
@@ -18,13 +18,13 @@ use crate::output::Form;
 #[derive(Args, Debug)]
 pub(crate) struct BenchCommand {
     #[command(subcommand)]
-    what: Option<What>,
+    benchmark: Option<Benchmark>,
 }
 
 #[derive(Subcommand, Debug)]
-enum What {
+enum Benchmark {
     Messaging(MessagingCommand),
-    Kv(KvCommand),
+    Kv(KvBenchCommand),
     Storage(StorageCommand),
     Groups(GroupsCommand),
     Entities(EntitiesCommand),
@@ -40,18 +40,18 @@ impl BenchCommand {
     /// # Errors
     /// When a process does not start, or an answer is wrong.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        match self.what {
+        match self.benchmark {
             None => {
                 MessagingCommand::default().run(form)?;
-                KvCommand::default().run(form)
+                KvBenchCommand::default().run(form)
             }
-            Some(What::Messaging(messaging)) => messaging.run(form),
-            Some(What::Kv(kv)) => kv.run(form),
-            Some(What::Storage(storage)) => storage.run(form),
-            Some(What::Groups(groups)) => groups.run(form),
-            Some(What::Entities(entities)) => entities.run(form),
-            Some(What::Echo(echo)) => echo.run(),
-            Some(What::EntityHost(host)) => host.run(),
+            Some(Benchmark::Messaging(messaging)) => messaging.run(form),
+            Some(Benchmark::Kv(kv)) => kv.run(form),
+            Some(Benchmark::Storage(storage)) => storage.run(form),
+            Some(Benchmark::Groups(groups)) => groups.run(form),
+            Some(Benchmark::Entities(entities)) => entities.run(form),
+            Some(Benchmark::Echo(echo)) => echo.run(),
+            Some(Benchmark::EntityHost(host)) => host.run(),
         }
     }
 }
@@ -64,17 +64,17 @@ mod tests {
     #[derive(Parser)]
     struct Line {
         #[command(subcommand)]
-        what: What,
+        benchmark: Benchmark,
     }
 
     #[test]
     fn what_is_measured_without_a_name_is_what_is_measured_by_default() {
         let parsed =
-            |name: &str| Line::try_parse_from(["bench", name]).map(|line| format!("{:?}", line.what));
+            |name: &str| Line::try_parse_from(["bench", name]).map(|line| format!("{:?}", line.benchmark));
         assert_eq!(
             parsed("messaging").unwrap(),
-            format!("{:?}", What::Messaging(MessagingCommand::default()))
+            format!("{:?}", Benchmark::Messaging(MessagingCommand::default()))
         );
-        assert_eq!(parsed("kv").unwrap(), format!("{:?}", What::Kv(KvCommand::default())));
+        assert_eq!(parsed("kv").unwrap(), format!("{:?}", Benchmark::Kv(KvBenchCommand::default())));
     }
 }

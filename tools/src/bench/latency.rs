@@ -1,4 +1,4 @@
-//! How long many requests took.
+//! A histogram of latencies.
 
 use std::time::Duration;
 

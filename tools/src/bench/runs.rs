@@ -1,4 +1,4 @@
-//! How long and how often a figure is measured.
+//! The duration and the number of the runs of a figure.
 
 use std::time::Duration;
 

@@ -37,7 +37,7 @@ pub(crate) struct CacheCommand {
     size: Vec<u64>,
     /// Policies to compare: adaptive, tiny-lfu, s3-fifo, sieve, lru, fifo, or all.
     #[arg(long, value_name = "POLICY,…", value_delimiter = ',', default_value = "all", value_parser = choice)]
-    policy: Vec<Choice>,
+    policy: Vec<PolicyChoice>,
     /// Also draw the percentages over the sizes, as an SVG picture. Takes eleven sizes unless you give some.
     #[arg(long, value_name = "FILE")]
     plot: Option<PathBuf>,
@@ -48,7 +48,7 @@ const FILES: u8 = 74;
 
 /// One policy, or every one.
 #[derive(Clone, Copy, Debug)]
-enum Choice {
+enum PolicyChoice {
     All,
     One(Eviction),
 }
@@ -104,18 +104,18 @@ fn size(text: &str) -> Result<u64, String> {
     }
 }
 
-fn choice(name: &str) -> Result<Choice, String> {
+fn choice(name: &str) -> Result<PolicyChoice, String> {
     match name.trim() {
-        "all" => Ok(Choice::All),
-        name => name.parse().map(Choice::One).map_err(|error| format!("{error}, or all")),
+        "all" => Ok(PolicyChoice::All),
+        name => name.parse().map(PolicyChoice::One).map_err(|error| format!("{error}, or all")),
     }
 }
 
 /// The policies in the order in which they were named, each once.
-fn evictions(choices: &[Choice]) -> Vec<Eviction> {
+fn evictions(choices: &[PolicyChoice]) -> Vec<Eviction> {
     let named = choices.iter().flat_map(|choice| match choice {
-        Choice::All => Eviction::ALL.to_vec(),
-        Choice::One(eviction) => vec![*eviction],
+        PolicyChoice::All => Eviction::ALL.to_vec(),
+        PolicyChoice::One(eviction) => vec![*eviction],
     });
     distinct(named.collect())
 }

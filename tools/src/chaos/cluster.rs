@@ -19,13 +19,13 @@ use crate::processes::{Children, Place, choose_http, choose_quic, prepare_by};
 /// How long a node may take to hand over, flush and close.
 const GRACE: Duration = Duration::from_secs(5);
 /// How long a node may take to say how it is.
-const PATIENCE: Duration = Duration::from_millis(400);
-const LOOK: Duration = Duration::from_millis(50);
+const TIMEOUT: Duration = Duration::from_millis(400);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Few, so that snapshots are taken and sent during a run.
 const SNAPSHOT_ENTRIES: &str = "raft.snapshot_entries=1000";
 
 /// Processes, and the network between them.
-pub(super) struct Cluster {
+pub(super) struct ChaosCluster {
     pub(super) places: Vec<Place>,
     pub(super) proxy: Proxy,
     /// The nodes that had ended when they were to be killed.
@@ -36,7 +36,7 @@ pub(super) struct Cluster {
     agent: Agent,
 }
 
-impl Cluster {
+impl ChaosCluster {
     /// The places of so many nodes below `root`.
     ///
     /// # Errors
@@ -72,7 +72,7 @@ impl Cluster {
             children,
             binary,
             workload,
-            agent: local_agent(PATIENCE),
+            agent: local_agent(TIMEOUT),
         })
     }
 
@@ -155,8 +155,8 @@ impl Cluster {
 
     /// Waits until every node knows a leader and has applied what was committed before; `false` when that takes too long, a node
     /// has ended, or `interrupted` says so.
-    pub(super) fn settle(&mut self, patience: Duration, mut interrupted: impl FnMut() -> bool) -> bool {
-        let deadline = Instant::now() + patience;
+    pub(super) fn settle(&mut self, time_limit: Duration, mut interrupted: impl FnMut() -> bool) -> bool {
+        let deadline = Instant::now() + time_limit;
         let mut goal = None;
         while Instant::now() < deadline && !interrupted() {
             if (0..self.nodes()).any(|node| self.children.ended(node).is_some()) {
@@ -174,7 +174,7 @@ impl Cluster {
                     None | Some(_) => {}
                 }
             }
-            thread::sleep(LOOK);
+            thread::sleep(POLL_INTERVAL);
         }
         false
     }

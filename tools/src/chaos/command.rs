@@ -1,4 +1,4 @@
-//! The course of a run: start, load under faults, peace, the last reads, the verdict.
+//! The phases of a run: start, load under faults, recovery, the last reads, the verdict.
 
 use std::ffi::OsString;
 use std::io::IsTerminal;
@@ -14,12 +14,12 @@ use synod::protocols::prng::Prng;
 use synod::protocols::sim::check::Model;
 use tempfile::TempDir;
 
-use super::card::{Card, Course, FaultRow};
-use super::client::Work;
-use super::cluster::Cluster;
+use super::client::Clients;
+use super::cluster::ChaosCluster;
 use super::fault::Fault;
 use super::nemesis::Nemesis;
 use super::recorder::Recorder;
+use super::run_card::{ClusterOutcome, FaultRow, RunCard};
 use super::schedule::Schedule;
 use super::selection::Selection;
 use super::small_disk::{SmallDisk, enter_namespace};
@@ -31,7 +31,7 @@ use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 
 /// How long the cluster may take until it is well, at first and after the last fault.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// How often a run checks whether its workload is still inconclusive.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
 /// The exit code when something speaks against the cluster.
@@ -73,7 +73,7 @@ pub(crate) struct ChaosCommand {
 }
 
 /// Hears of Ctrl-C, once and for all.
-struct Stop {
+struct Interrupt {
     requests: Receiver<&'static str>,
     asked: AtomicBool,
 }
@@ -89,7 +89,7 @@ impl ChaosCommand {
         // Before anything starts, even this program again in another namespace.
         let recorder = Recorder::create(&self.history)?;
         let mounts = self.own_mounts();
-        let stop = Stop { requests: stop_requests()?, asked: AtomicBool::new(false) };
+        let stop = Interrupt { requests: stop_requests()?, asked: AtomicBool::new(false) };
         let seed = match self.seed {
             Some(seed) => seed,
             None => getrandom::u32()
@@ -106,7 +106,7 @@ impl ChaosCommand {
         recorder.finish()?;
         let findings = judge(&self.history, Model::CasRegister, Limits::default())?;
         recorder.vouch(findings.operations())?;
-        let card = Card {
+        let card = RunCard {
             seed,
             nodes: usize::from(self.nodes),
             clients: self.clients,
@@ -140,10 +140,10 @@ impl ChaosCommand {
         selection: &Selection,
         recorder: &Recorder,
         mounts: Result<(), String>,
-        stop: &Stop,
-    ) -> Result<Course, Failure> {
+        stop: &Interrupt,
+    ) -> Result<ClusterOutcome, Failure> {
         let mut prng = Prng::fork(seed, 0x4E3E);
-        let places = Cluster::places(root.path(), self.nodes)?;
+        let places = ChaosCluster::places(root.path(), self.nodes)?;
         let small_disk = mounts.and_then(|()| {
             if !self.faults.contains(&Fault::DiskFull) {
                 return Err("nobody asked for it".to_owned());
@@ -153,9 +153,9 @@ impl ChaosCommand {
         });
         // Dropped in the opposite order: the processes end before their disk is taken away.
         let mut nemesis = Nemesis { recorder, prng, small_disk, entries: Vec::new() };
-        let mut cluster = Cluster::start(root.path(), places, seed, selection.name)?;
-        if !cluster.settle(PATIENCE, || stop.asked()) {
-            let otherwise = stop.reason(&format!("the cluster did not start within {PATIENCE:?}"));
+        let mut cluster = ChaosCluster::start(root.path(), places, seed, selection.name)?;
+        if !cluster.settle(TIMEOUT, || stop.asked()) {
+            let otherwise = stop.reason(&format!("the cluster did not start within {TIMEOUT:?}"));
             let crash = cluster.crashes().into_iter().next().filter(|_| !stop.asked());
             return Err(crash.map_or(otherwise, |crash| Failure::new(crash.to_string())));
         }
@@ -164,7 +164,7 @@ impl ChaosCommand {
         let crashes = cluster.crashes();
         cluster.stop();
         let rows = self.faults.iter().map(|&fault| FaultRow::of(fault, &nemesis.entries, recorder)).collect();
-        Ok(Course { rows, crashes, settled, silent, seconds: begun.elapsed().as_secs_f64() })
+        Ok(ClusterOutcome { rows, crashes, settled, silent, seconds: begun.elapsed().as_secs_f64() })
     }
 
     /// Clients ask, faults strike; then peace, and the last reads. Gives how long it took until all nodes were well, and which did not
@@ -173,14 +173,14 @@ impl ChaosCommand {
         &self,
         seed: u64,
         recorder: &Recorder,
-        cluster: &mut Cluster,
+        cluster: &mut ChaosCluster,
         nemesis: &mut Nemesis<'_>,
         workload: &dyn ChaosWorkload,
-        stop: &Stop,
+        stop: &Interrupt,
     ) -> Result<(Option<Duration>, Vec<String>), Failure> {
         let (endpoints, written, over) = (cluster.endpoints(), AtomicU64::new(0), AtomicBool::new(false));
         let keys: Vec<String> = (0..self.keys).map(|key| format!("key-{key}")).collect();
-        let work = Work {
+        let work = Clients {
             endpoints: &endpoints,
             keys: &keys,
             clients: self.clients,
@@ -198,7 +198,7 @@ impl ChaosCommand {
                 scope.spawn(move || work.run(number));
             }
             let settled = self.strike_until_time_is_up(seed, cluster, nemesis, stop);
-            let until = Instant::now() + PATIENCE;
+            let until = Instant::now() + TIMEOUT;
             let is_early = || workload.assess().inconclusive.is_some();
             while matches!(settled, Ok(Some(_))) && is_early() && Instant::now() < until && !stop.asked() {
                 stop.wait(POLL_INTERVAL);
@@ -219,9 +219,9 @@ impl ChaosCommand {
     fn strike_until_time_is_up(
         &self,
         seed: u64,
-        cluster: &mut Cluster,
+        cluster: &mut ChaosCluster,
         nemesis: &mut Nemesis<'_>,
-        stop: &Stop,
+        stop: &Interrupt,
     ) -> Result<Option<Duration>, Failure> {
         let mut schedule = Schedule::new(seed, &self.faults, usize::from(self.nodes));
         let (begun, bar) = (Instant::now(), bar(self.duration));
@@ -239,7 +239,7 @@ impl ChaosCommand {
             bar.set_message(round.first.to_string());
             let first = nemesis.begin(cluster, &round.first)?;
             pause(round.lasts / 2);
-            let second = round.second.map(|act| nemesis.begin(cluster, &act)).transpose()?;
+            let second = round.second.map(|injection| nemesis.begin(cluster, &injection)).transpose()?;
             pause(round.lasts / 2);
             nemesis.end(cluster, first)?;
             if let Some(second) = second {
@@ -250,11 +250,11 @@ impl ChaosCommand {
         }
         bar.finish_and_clear();
         let peace = Instant::now();
-        let well = cluster.settle(PATIENCE, || stop.asked());
+        let well = cluster.settle(TIMEOUT, || stop.asked());
         Ok(well.then(|| peace.elapsed()))
     }
 
-    fn conclude(&self, card: &Card) -> Result<(), Failure> {
+    fn conclude(&self, card: &RunCard) -> Result<(), Failure> {
         let history = self.history.display();
         let failure =
             |sentence: String, code| Err(Failure::new(format!("{history}: {sentence}")).with_code(code));
@@ -282,7 +282,7 @@ fn bar(duration: Duration) -> ProgressBar {
     ProgressBar::new(duration.as_secs()).with_style(style)
 }
 
-impl Stop {
+impl Interrupt {
     /// Waits, and less long when somebody wants an end.
     fn wait(&self, duration: Duration) {
         match self.requests.recv_timeout(duration) {
@@ -306,8 +306,8 @@ impl Stop {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chaos::question::{Question, Told};
-    use crate::chaos::recorder::Tally;
+    use crate::chaos::operation::{KeyOperation, Reply};
+    use crate::chaos::recorder::OperationCounts;
     use crate::chaos::workload::Assessment;
 
     #[test]
@@ -328,9 +328,11 @@ mod tests {
         let conclude = |settled, silent: &[&str]| {
             let findings = judge(&command.history, Model::CasRegister, Limits::default()).unwrap();
             let silent = silent.iter().map(|&node| node.to_owned()).collect();
-            let course = Course { rows: Vec::new(), crashes: Vec::new(), settled, silent, seconds: 1.0 };
-            let (tally, assessment) = (Tally::default(), Assessment::default());
-            let card = Card { seed: 1, nodes: 3, clients: 1, keys: 1, tally, assessment, course, findings };
+            let course =
+                ClusterOutcome { rows: Vec::new(), crashes: Vec::new(), settled, silent, seconds: 1.0 };
+            let (tally, assessment) = (OperationCounts::default(), Assessment::default());
+            let card =
+                RunCard { seed: 1, nodes: 3, clients: 1, keys: 1, tally, assessment, course, findings };
             command.conclude(&card).unwrap_err()
         };
         assert_eq!(conclude(Some(Duration::ZERO), &[]).code(), FAILED);
@@ -341,15 +343,17 @@ mod tests {
         assert!(failure.to_string().ends_with(reasons), "{failure}");
 
         let recorder = Recorder::create(&command.history).unwrap();
-        recorder.end(recorder.ask(0, "x", Question::Read), &Told::Value(None), None);
+        recorder.end(recorder.ask(0, "x", KeyOperation::Read), &Reply::Value(None), None);
         recorder.finish().unwrap();
         for (inconclusive, code) in [(None, None), (Some("no shard has moved"), Some(UNKNOWN))] {
             let findings = judge(&command.history, Model::CasRegister, Limits::default()).unwrap();
             let (rows, crashes, silent) = Default::default();
             let assessment = Assessment { inconclusive, ..Assessment::default() };
-            let course = Course { rows, crashes, settled: Some(Duration::ZERO), silent, seconds: 1.0 };
-            let tally = Tally::default();
-            let card = Card { seed: 1, nodes: 4, clients: 1, keys: 1, tally, assessment, course, findings };
+            let course =
+                ClusterOutcome { rows, crashes, settled: Some(Duration::ZERO), silent, seconds: 1.0 };
+            let tally = OperationCounts::default();
+            let card =
+                RunCard { seed: 1, nodes: 4, clients: 1, keys: 1, tally, assessment, course, findings };
             assert_eq!(command.conclude(&card).err().map(|failure| failure.code()), code);
         }
     }

@@ -1,4 +1,4 @@
-//! A node that ended although nobody had asked it to: how, and what it said last.
+//! A node that ended by itself, with its exit status and its last log lines.
 
 use std::fmt;
 use std::process::ExitStatus;

@@ -1,4 +1,4 @@
-//! The kinds of faults by name. What they do to whom is an act's.
+//! The kinds of faults. `injection.rs` gives them targets.
 
 use std::fmt;
 
@@ -42,7 +42,7 @@ impl Fault {
     }
 
     /// Whether it strikes the network, so that it goes together with one that does not.
-    pub(super) const fn is_weather(self) -> bool {
+    pub(super) const fn strikes_network(self) -> bool {
         match self {
             Self::Cut | Self::Delay | Self::Loss => true,
             Self::Kill | Self::Pause | Self::DiskFull | Self::Corrupt => false,

@@ -2,27 +2,27 @@
 //!
 //! The network between the nodes is a proxy of datagrams in this process: each node reaches each peer at an address of its own.
 
-mod act;
-mod card;
 mod client;
 mod cluster;
 mod command;
+mod conditions;
+mod corruption;
 mod crash;
-mod damage;
 mod fault;
 mod http;
+mod injection;
 mod nemesis;
+mod operation;
 mod proxy;
-mod question;
 mod recorder;
+mod run_card;
 mod schedule;
 mod selection;
 mod small_disk;
-mod weather;
 mod workload;
 
 pub(crate) use command::ChaosCommand;
 pub(crate) use http::decimal;
-pub(crate) use question::{Question, Told};
+pub(crate) use operation::{KeyOperation, Reply};
 pub(crate) use selection::{add_workloads, choose};
-pub(crate) use workload::{Assessment, ChaosEntry, ChaosWorkload, Response};
+pub(crate) use workload::{Assessment, ChaosEntry, ChaosWorkload, VersionedReply};

@@ -1,4 +1,4 @@
-//! The network between the nodes: a socket for each end of each pair, and a weather for each direction.
+//! The network between the nodes: a socket for each end of each pair, and conditions for each direction.
 //!
 //! Where node A reaches node B is a socket of this process: what A sends there leaves for B from the socket at which B reaches A, so
 //! that either may dial and both see one address of the other. Knows nothing of what the datagrams mean.
@@ -16,7 +16,7 @@ use tokio::net::UdpSocket;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 
-use super::weather::{Fate, Weather};
+use super::conditions::{Delivery, LinkConditions};
 use crate::failure::Failure;
 
 /// The largest datagram there is.
@@ -27,7 +27,7 @@ const LATE_MAX: usize = 8_192;
 /// Both directions of all pairs. Dropping it closes the sockets.
 pub(super) struct Proxy {
     nodes: usize,
-    wires: Vec<Arc<Wire>>,
+    wires: Vec<Arc<ProxyLink>>,
     addresses: Vec<SocketAddr>,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
@@ -35,14 +35,14 @@ pub(super) struct Proxy {
 
 /// One direction between two nodes.
 #[derive(Default)]
-struct Wire {
-    weather: Mutex<Weather>,
+struct ProxyLink {
+    conditions: Mutex<LinkConditions>,
     struck: AtomicU64,
 }
 
 /// One direction at work.
-struct Carrier {
-    wire: Arc<Wire>,
+struct Forwarder {
+    wire: Arc<ProxyLink>,
     /// Where the sender reaches the other.
     entry: Arc<UdpSocket>,
     /// Where the other reaches the sender.
@@ -74,10 +74,10 @@ impl Proxy {
         let addresses: io::Result<Vec<SocketAddr>> =
             sockets.iter().map(|socket| socket.local_addr()).collect();
         let addresses = addresses.map_err(failed)?;
-        let wires: Vec<Arc<Wire>> = (0..count * count).map(|_| Arc::default()).collect();
+        let wires: Vec<Arc<ProxyLink>> = (0..count * count).map(|_| Arc::default()).collect();
         let mut carriers = Vec::new();
         for (from, to) in pairs(count) {
-            carriers.push(Carrier {
+            carriers.push(Forwarder {
                 wire: wires[from * count + to].clone(),
                 entry: sockets[from * count + to].clone(),
                 exit: sockets[to * count + from].clone(),
@@ -107,17 +107,17 @@ impl Proxy {
         self.addresses[from * self.nodes + to]
     }
 
-    /// Gives some directions this weather.
-    pub(super) fn set(&self, pairs: &[(usize, usize)], weather: Weather) {
+    /// Gives some directions these conditions.
+    pub(super) fn set(&self, pairs: &[(usize, usize)], conditions: LinkConditions) {
         for &(from, to) in pairs {
             let wire = &self.wires[from * self.nodes + to];
-            *wire.weather.lock() = weather;
+            *wire.conditions.lock() = conditions;
         }
     }
 
-    /// Fair weather everywhere.
+    /// Ends all faults of the network.
     pub(super) fn clear(&self) {
-        self.set(&pairs(self.nodes).collect::<Vec<_>>(), Weather::default());
+        self.set(&pairs(self.nodes).collect::<Vec<_>>(), LinkConditions::default());
     }
 
     /// How many datagrams were lost or late so far.
@@ -132,7 +132,7 @@ fn pairs(count: usize) -> impl Iterator<Item = (usize, usize)> {
     all.filter(|(from, to)| from != to)
 }
 
-impl Carrier {
+impl Forwarder {
     async fn carry(mut self) {
         let mut buffer = vec![0; DATAGRAM];
         loop {
@@ -149,18 +149,18 @@ impl Carrier {
     }
 
     fn decide(&mut self, datagram: &[u8]) {
-        let weather = *self.wire.weather.lock();
-        let fate = weather.fate(&mut self.prng);
-        if fate != Fate::Passes {
+        let conditions = *self.wire.conditions.lock();
+        let delivery = conditions.delivery(&mut self.prng);
+        if delivery != Delivery::Passes {
             self.wire.struck.fetch_add(1, Ordering::Relaxed);
         }
-        match fate {
-            Fate::Passes => self.send(datagram),
-            Fate::Late(late) if self.late.len() < LATE_MAX => {
+        match delivery {
+            Delivery::Passes => self.send(datagram),
+            Delivery::Late(late) if self.late.len() < LATE_MAX => {
                 self.number += 1;
                 self.late.insert((Instant::now() + late, self.number), datagram.to_vec());
             }
-            Fate::Late(_) | Fate::Cut | Fate::Lost => {}
+            Delivery::Late(_) | Delivery::Cut | Delivery::Lost => {}
         }
     }
 
@@ -205,7 +205,7 @@ mod tests {
         (a, b, proxy)
     }
 
-    fn heard(socket: &Socket) -> Option<(Vec<u8>, SocketAddr)> {
+    fn reply_of(socket: &Socket) -> Option<(Vec<u8>, SocketAddr)> {
         let mut buffer = [0; 2048];
         let (size, from) = socket.recv_from(&mut buffer).ok()?;
         Some((buffer[..size].to_vec(), from))
@@ -215,38 +215,38 @@ mod tests {
     fn each_end_hears_the_other_from_where_it_reaches_it() {
         let (a, b, proxy) = two();
         a.send_to(b"to b", proxy.address(0, 1)).unwrap();
-        let (said, from) = heard(&b).unwrap();
+        let (said, from) = reply_of(&b).unwrap();
         assert_eq!((said.as_slice(), from), (&b"to b"[..], proxy.address(1, 0)));
         b.send_to(b"to a", from).unwrap();
-        assert_eq!(heard(&a).unwrap(), (b"to a".to_vec(), proxy.address(0, 1)));
+        assert_eq!(reply_of(&a).unwrap(), (b"to a".to_vec(), proxy.address(0, 1)));
         let stranger = Socket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         stranger.send_to(b"hello", proxy.address(0, 1)).unwrap();
-        assert_eq!(heard(&b), None);
+        assert_eq!(reply_of(&b), None);
     }
 
     #[test]
     fn a_cut_is_of_one_direction_and_ends() {
         let (a, b, proxy) = two();
-        proxy.set(&[(0, 1)], Weather { cut: true, ..Weather::default() });
+        proxy.set(&[(0, 1)], LinkConditions { cut: true, ..LinkConditions::default() });
         a.send_to(b"lost", proxy.address(0, 1)).unwrap();
         b.send_to(b"there", proxy.address(1, 0)).unwrap();
-        assert_eq!(heard(&a).unwrap().0, b"there");
-        assert_eq!((heard(&b), proxy.struck()), (None, 1));
+        assert_eq!(reply_of(&a).unwrap().0, b"there");
+        assert_eq!((reply_of(&b), proxy.struck()), (None, 1));
         proxy.clear();
         a.send_to(b"again", proxy.address(0, 1)).unwrap();
-        assert_eq!(heard(&b).unwrap().0, b"again");
+        assert_eq!(reply_of(&b).unwrap().0, b"again");
     }
 
     #[test]
     fn late_datagrams_come_late_and_all_of_them() {
         let (a, b, proxy) = two();
         let delay = Duration::from_millis(60);
-        proxy.set(&[(0, 1)], Weather { delay, jitter: delay, ..Weather::default() });
+        proxy.set(&[(0, 1)], LinkConditions { delay, jitter: delay, ..LinkConditions::default() });
         let begun = std::time::Instant::now();
         for number in 0..20u8 {
             a.send_to(&[number], proxy.address(0, 1)).unwrap();
         }
-        let mut numbers: Vec<u8> = (0..20).map(|_| heard(&b).unwrap().0[0]).collect();
+        let mut numbers: Vec<u8> = (0..20).map(|_| reply_of(&b).unwrap().0[0]).collect();
         assert!(begun.elapsed() >= delay);
         numbers.sort_unstable();
         assert_eq!(numbers, (0..20).collect::<Vec<u8>>());

@@ -1,4 +1,4 @@
-//! The history of a run in JSON lines, as `synod check` reads it: what clients asked and were told, in one order, and the faults.
+//! The history of a run in JSON lines, as `synod check` reads it: operations, replies and faults in one order.
 
 use std::fmt::Display;
 use std::fs::File;
@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 
-use super::question::{Question, Told};
+use super::operation::{KeyOperation, Reply};
 use crate::failure::Failure;
 
 /// The exit code for a history that cannot be written (`EX_IOERR`).
@@ -25,14 +25,14 @@ pub(super) struct Recorder {
 struct State {
     out: BufWriter<File>,
     fault: Option<String>,
-    tally: Tally,
-    marks: Vec<Mark>,
+    tally: OperationCounts,
+    marks: Vec<RecoveryTimer>,
     last_ok: Instant,
 }
 
 /// How operations ended, and the longest time in which none ended well.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Tally {
+pub(super) struct OperationCounts {
     /// Answered.
     pub(super) ok: u64,
     /// Known not to have happened.
@@ -44,21 +44,21 @@ pub(super) struct Tally {
 }
 
 /// A fault that waits for the first operation that is asked and answered after it.
-struct Mark {
+struct RecoveryTimer {
     at: Instant,
     recovered: Option<Duration>,
 }
 
 /// Names a fault's mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct MarkId(usize);
+pub(super) struct RecoveryTimerId(usize);
 
 /// An operation that was asked.
 #[derive(Clone, Debug)]
-pub(super) struct Asked {
+pub(super) struct Invocation {
     process: u64,
     key: String,
-    question: Question,
+    operation: KeyOperation,
     at: Instant,
 }
 
@@ -76,7 +76,7 @@ impl Recorder {
         let state = State {
             out: BufWriter::new(file),
             fault: None,
-            tally: Tally::default(),
+            tally: OperationCounts::default(),
             marks: Vec::new(),
             last_ok: begun,
         };
@@ -84,36 +84,36 @@ impl Recorder {
     }
 
     /// Notes that a process asks.
-    pub(super) fn ask(&self, process: u64, key: &str, question: Question) -> Asked {
+    pub(super) fn ask(&self, process: u64, key: &str, operation: KeyOperation) -> Invocation {
         let mut state = self.state.lock();
         let at = Instant::now();
         let line = json!({
-            "process": process, "type": "invoke", "f": question.name(), "key": key, "value": question.value(),
+            "process": process, "type": "invoke", "f": operation.name(), "key": key, "value": operation.value(),
             "time": self.nanos(at),
         });
         state.write(&line);
-        Asked { process, key: key.to_owned(), question, at }
+        Invocation { process, key: key.to_owned(), operation, at }
     }
 
     /// Notes how it ended, and the version of the register that the answer tells.
-    pub(super) fn end(&self, asked: Asked, told: &Told, version: Option<u64>) {
+    pub(super) fn end(&self, asked: Invocation, reply: &Reply, version: Option<u64>) {
         let mut state = self.state.lock();
         let at = Instant::now();
-        let Asked { process, key, question, at: since } = asked;
-        let (kind, value) = match told {
-            Told::Value(value) => ("ok", json!(value)),
-            Told::Done | Told::Swapped(_) => ("ok", question.value()),
-            Told::Nothing(_) => ("fail", question.value()),
-            Told::Unknown(_) => ("info", question.value()),
+        let Invocation { process, key, operation, at: since } = asked;
+        let (kind, value) = match reply {
+            Reply::Value(value) => ("ok", json!(value)),
+            Reply::Done | Reply::Swapped(_) => ("ok", operation.value()),
+            Reply::Nothing(_) => ("fail", operation.value()),
+            Reply::Unknown(_) => ("info", operation.value()),
         };
         let mut line = json!({
-            "process": process, "type": kind, "f": question.name(), "key": key, "value": value,
+            "process": process, "type": kind, "f": operation.name(), "key": key, "value": value,
             "time": self.nanos(at),
         });
-        match told {
-            Told::Swapped(swapped) => line["result"] = json!(swapped),
-            Told::Nothing(why) | Told::Unknown(why) => line["error"] = json!(why),
-            Told::Value(_) | Told::Done => {}
+        match reply {
+            Reply::Swapped(swapped) => line["result"] = json!(swapped),
+            Reply::Nothing(why) | Reply::Unknown(why) => line["error"] = json!(why),
+            Reply::Value(_) | Reply::Done => {}
         }
         if let Some(version) = version {
             line["version"] = json!(version);
@@ -127,28 +127,28 @@ impl Recorder {
     }
 
     /// Notes what was done to the cluster.
-    pub(super) fn note(&self, deed: &str, words: &str) {
+    pub(super) fn note(&self, action: &str, words: &str) {
         let mut state = self.state.lock();
         let line = json!({
-            "process": "nemesis", "type": "info", "f": deed, "value": words, "time": self.nanos(Instant::now()),
+            "process": "nemesis", "type": "info", "f": action, "value": words, "time": self.nanos(Instant::now()),
         });
         state.write(&line);
     }
 
     /// From here on, the first operation that is asked and answered tells how long recovery took.
-    pub(super) fn mark(&self) -> MarkId {
+    pub(super) fn mark(&self) -> RecoveryTimerId {
         let mut state = self.state.lock();
-        state.marks.push(Mark { at: Instant::now(), recovered: None });
-        MarkId(state.marks.len() - 1)
+        state.marks.push(RecoveryTimer { at: Instant::now(), recovered: None });
+        RecoveryTimerId(state.marks.len() - 1)
     }
 
     /// How long it took after a mark; `None` when nothing was answered.
-    pub(super) fn recovered(&self, mark: MarkId) -> Option<Duration> {
+    pub(super) fn recovered(&self, mark: RecoveryTimerId) -> Option<Duration> {
         self.state.lock().marks[mark.0].recovered
     }
 
     /// How operations ended so far.
-    pub(super) fn tally(&self) -> Tally {
+    pub(super) fn tally(&self) -> OperationCounts {
         self.state.lock().tally
     }
 
@@ -170,7 +170,7 @@ impl Recorder {
     /// # Errors
     /// When there are more or less.
     pub(super) fn vouch(&self, judged: usize) -> Result<(), Failure> {
-        let Tally { ok, fail, info, .. } = self.tally();
+        let OperationCounts { ok, fail, info, .. } = self.tally();
         let asked = ok + fail + info;
         if judged as u64 == asked {
             return Ok(());
@@ -207,18 +207,18 @@ fn unwritten(path: &Path, reason: impl Display) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::chaos::question::Seen;
+    use crate::chaos::operation::SeenValue;
     use crate::check::{Limits, judge};
     use synod::protocols::sim::check::Model;
 
-    fn record(operations: &[(u64, Question, Told)]) -> u8 {
+    fn record(operations: &[(u64, KeyOperation, Reply)]) -> u8 {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("history.jsonl");
         let recorder = Recorder::create(&path).unwrap();
-        for (process, question, told) in operations {
-            let asked = recorder.ask(*process, "x", *question);
+        for (process, operation, reply) in operations {
+            let asked = recorder.ask(*process, "x", *operation);
             recorder.note("kill", "node-1");
-            recorder.end(asked, told, None);
+            recorder.end(asked, reply, None);
         }
         recorder.finish().unwrap();
         judge(&path, Model::CasRegister, Limits::default()).unwrap().code()
@@ -226,20 +226,20 @@ mod tests {
 
     #[test]
     fn a_history_that_is_fine_is_judged_so() {
-        let unknown = || Told::Unknown("nobody answered".into());
-        let seen = Some(Seen { value: 1, version: None });
+        let unknown = || Reply::Unknown("nobody answered".into());
+        let seen = Some(SeenValue { value: 1, version: None });
         let code = record(&[
-            (0, Question::Read, Told::Value(None)),
-            (0, Question::Write(1), Told::Done),
-            (1, Question::CompareAndSet(seen, 2), Told::Swapped(true)),
-            (1, Question::CompareAndSet(seen, 3), Told::Swapped(false)),
-            (2, Question::Write(4), unknown()),
-            (0, Question::Read, Told::Value(Some(2))),
-            (0, Question::Write(9), Told::Nothing("refused".into())),
-            (0, Question::Read, Told::Value(Some(4))),
-            (0, Question::Delete, Told::Done),
-            (1, Question::Delete, Told::Value(None)),
-            (0, Question::CompareAndSet(None, 5), Told::Swapped(true)),
+            (0, KeyOperation::Read, Reply::Value(None)),
+            (0, KeyOperation::Write(1), Reply::Done),
+            (1, KeyOperation::CompareAndSet(seen, 2), Reply::Swapped(true)),
+            (1, KeyOperation::CompareAndSet(seen, 3), Reply::Swapped(false)),
+            (2, KeyOperation::Write(4), unknown()),
+            (0, KeyOperation::Read, Reply::Value(Some(2))),
+            (0, KeyOperation::Write(9), Reply::Nothing("refused".into())),
+            (0, KeyOperation::Read, Reply::Value(Some(4))),
+            (0, KeyOperation::Delete, Reply::Done),
+            (1, KeyOperation::Delete, Reply::Value(None)),
+            (0, KeyOperation::CompareAndSet(None, 5), Reply::Swapped(true)),
         ]);
         assert_eq!(code, 0);
     }
@@ -247,22 +247,24 @@ mod tests {
     #[test]
     fn a_stale_read_and_a_lost_write_are_found() {
         let stale = [
-            (0, Question::Write(1), Told::Done),
-            (0, Question::Write(2), Told::Done),
-            (1, Question::Read, Told::Value(Some(1))),
+            (0, KeyOperation::Write(1), Reply::Done),
+            (0, KeyOperation::Write(2), Reply::Done),
+            (1, KeyOperation::Read, Reply::Value(Some(1))),
         ];
         assert_eq!(record(&stale), 1);
-        let lost = [(0, Question::Write(1), Told::Done), (1, Question::Read, Told::Value(None))];
+        let lost = [(0, KeyOperation::Write(1), Reply::Done), (1, KeyOperation::Read, Reply::Value(None))];
         assert_eq!(record(&lost), 1);
         let twice = [
-            (0, Question::Write(1), Told::Done),
-            (1, Question::Write(2), Told::Done),
-            (1, Question::Read, Told::Value(Some(2))),
-            (1, Question::Read, Told::Value(Some(1))),
+            (0, KeyOperation::Write(1), Reply::Done),
+            (1, KeyOperation::Write(2), Reply::Done),
+            (1, KeyOperation::Read, Reply::Value(Some(2))),
+            (1, KeyOperation::Read, Reply::Value(Some(1))),
         ];
         assert_eq!(record(&twice), 1, "a retry that took effect again");
-        let refused =
-            [(0, Question::Write(1), Told::Nothing("no".into())), (1, Question::Read, Told::Value(Some(1)))];
+        let refused = [
+            (0, KeyOperation::Write(1), Reply::Nothing("no".into())),
+            (1, KeyOperation::Read, Reply::Value(Some(1))),
+        ];
         assert_eq!(record(&refused), 1, "what was said not to have happened");
     }
 
@@ -275,8 +277,8 @@ mod tests {
         );
         let directory = tempfile::tempdir().unwrap();
         let recorder = Recorder::create(&directory.path().join("h")).unwrap();
-        let asked = recorder.ask(0, "x", Question::Read);
-        recorder.end(asked, &Told::Value(None), None);
+        let asked = recorder.ask(0, "x", KeyOperation::Read);
+        recorder.end(asked, &Reply::Value(None), None);
         assert_eq!(recorder.vouch(1), Ok(()));
         assert!(
             recorder.vouch(0).unwrap_err().to_string().ends_with("operations written: 1, found again: 0")
@@ -287,12 +289,12 @@ mod tests {
     fn recovery_counts_operations_that_were_asked_after_the_fault() {
         let directory = tempfile::tempdir().unwrap();
         let recorder = Recorder::create(&directory.path().join("h")).unwrap();
-        let before = recorder.ask(0, "x", Question::Write(1));
+        let before = recorder.ask(0, "x", KeyOperation::Write(1));
         let mark = recorder.mark();
-        recorder.end(before, &Told::Done, None);
+        recorder.end(before, &Reply::Done, None);
         assert_eq!(recorder.recovered(mark), None);
-        let after = recorder.ask(0, "x", Question::Write(2));
-        recorder.end(after, &Told::Done, None);
+        let after = recorder.ask(0, "x", KeyOperation::Write(2));
+        recorder.end(after, &Reply::Done, None);
         assert!(recorder.recovered(mark).is_some());
         assert_eq!((recorder.tally().ok, recorder.tally().info), (2, 0));
     }

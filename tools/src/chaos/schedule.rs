@@ -1,20 +1,20 @@
-//! Which fault comes when: rounds of one or two acts, each kind as often as the others, drawn from the seed.
+//! The schedule of faults: rounds of one or two injections, each kind as often as the others, drawn from the seed.
 
 use std::time::Duration;
 
 use synod::protocols::prng::Prng;
 
-use super::act::Act;
 use super::fault::Fault;
+use super::injection::Injection;
 
-/// One act, perhaps with weather that begins while it lasts, and the quiet behind it.
+/// One injection, perhaps with network conditions that begin while it lasts, and the quiet behind it.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Round {
-    pub(super) first: Act,
+    pub(super) first: Injection,
     /// How long it lasts.
     pub(super) lasts: Duration,
     /// Begins halfway, and ends half as long again after the first.
-    pub(super) second: Option<Act>,
+    pub(super) second: Option<Injection>,
     /// The quiet behind.
     pub(super) quiet: Duration,
 }
@@ -40,11 +40,12 @@ impl Schedule {
             shuffle(&mut self.deck, &mut self.prng);
         }
         let fault = self.deck.pop()?;
-        let first = Act::draw(fault, self.nodes, &mut self.prng);
-        let weather: Vec<Fault> = self.faults.iter().copied().filter(|fault| fault.is_weather()).collect();
-        let joined = !fault.is_weather() && self.prng.chance(0.4);
-        let second = if joined { self.prng.pick(&weather).copied() } else { None };
-        let second = second.map(|fault| Act::draw(fault, self.nodes, &mut self.prng));
+        let first = Injection::draw(fault, self.nodes, &mut self.prng);
+        let conditions: Vec<Fault> =
+            self.faults.iter().copied().filter(|fault| fault.strikes_network()).collect();
+        let joined = !fault.strikes_network() && self.prng.chance(0.4);
+        let second = if joined { self.prng.pick(&conditions).copied() } else { None };
+        let second = second.map(|fault| Injection::draw(fault, self.nodes, &mut self.prng));
         let millis = |low, high| (Duration::from_millis(low), Duration::from_millis(high));
         let ((short, long), (least, most)) = (millis(800, 3_500), millis(500, 1_500));
         let lasts = self.prng.duration(short, long);
@@ -76,7 +77,12 @@ mod tests {
             let turns = rounds(7).iter().filter(|round| round.first.fault() == fault).count();
             assert_eq!(turns, 2, "{fault}");
         }
-        assert!(rounds(7).iter().filter_map(|round| round.second).all(|act| act.fault().is_weather()));
+        assert!(
+            rounds(7)
+                .iter()
+                .filter_map(|round| round.second)
+                .all(|injection| injection.fault().strikes_network())
+        );
     }
 
     #[test]

@@ -13,10 +13,10 @@ use std::process::{Command, Stdio};
 use crate::output::note;
 
 /// More than a run writes.
-const ROOMY: u64 = 1 << 30;
+const CAPACITY_BYTES: u64 = 1 << 30;
 
 /// The ways to a mount namespace: as root, and as anybody.
-const WAYS: [&[&str]; 2] = [&["--mount"], &["--user", "--map-root-user", "--mount"]];
+const UNSHARE_OPTIONS: [&[&str]; 2] = [&["--mount"], &["--user", "--map-root-user", "--mount"]];
 
 /// A mounted file system. Dropping it takes it away.
 pub(super) struct SmallDisk {
@@ -30,7 +30,7 @@ pub(super) fn enter_namespace(arguments: &[OsString]) -> String {
         Err(error) => return format!("cannot find the path of this program: {error}"),
     };
     let mut reason = String::new();
-    for way in WAYS {
+    for way in UNSHARE_OPTIONS {
         let mut probe = Command::new("unshare");
         probe.args(way).args(["--", "mount", "-t", "tmpfs", "-o", "size=1m", "synod-chaos", "/tmp"]);
         match said(probe) {
@@ -53,7 +53,9 @@ impl SmallDisk {
     pub(super) fn mount(directory: &Path) -> Result<Self, String> {
         fs::create_dir_all(directory).map_err(|error| error.to_string())?;
         let mut mount = Command::new("mount");
-        mount.args(["-t", "tmpfs", "-o", &format!("size={ROOMY},mode=700"), "synod-chaos"]).arg(directory);
+        mount
+            .args(["-t", "tmpfs", "-o", &format!("size={CAPACITY_BYTES},mode=700"), "synod-chaos"])
+            .arg(directory);
         said(mount)?;
         Ok(Self { directory: directory.to_owned() })
     }
@@ -79,7 +81,7 @@ impl SmallDisk {
     /// # Errors
     /// What the operating system said.
     pub(super) fn empty(&self) -> Result<(), String> {
-        self.resize(ROOMY)
+        self.resize(CAPACITY_BYTES)
     }
 
     fn resize(&self, bytes: u64) -> Result<(), String> {

@@ -8,24 +8,29 @@ use clap::{Arg, ArgMatches};
 use serde_json::{Map, Value};
 use synod_app::App;
 
-use super::question::{Question, Told};
+use super::operation::{KeyOperation, Reply};
 use crate::client::{Answer, Endpoint, Request};
 
 /// The result of an operation, and the version of the key if the answer has one.
-pub(crate) type Response = (Told, Option<u64>);
+pub(crate) type VersionedReply = (Reply, Option<u64>);
 
 /// The clients, further faults and further checks of one run. All threads share it.
 pub(crate) trait ChaosWorkload: Sync {
     /// The request for an operation. It goes to a second node after an unknown outcome only if it is repeatable.
-    fn request(&self, key: &str, question: Question, idempotency_key: &str) -> Request;
+    fn request(&self, key: &str, operation: KeyOperation, idempotency_key: &str) -> Request;
 
     /// The meaning of an answer. With `None`, its status and body are read as those of the map.
-    fn interpret(&self, _question: Question, _answer: &Answer) -> Option<Told> {
+    fn interpret(&self, _question: KeyOperation, _answer: &Answer) -> Option<Reply> {
         None
     }
 
     /// Calls `perform` once. A checker notes here what was known before the operation, and its response.
-    fn observe(&self, _key: &str, _question: Question, perform: &dyn Fn() -> Response) -> Response {
+    fn observe(
+        &self,
+        _key: &str,
+        _question: KeyOperation,
+        perform: &dyn Fn() -> VersionedReply,
+    ) -> VersionedReply {
         perform()
     }
 

@@ -1,4 +1,4 @@
-//! `synod check`
+//! The options of `synod check`, its output and its exit codes.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -8,8 +8,8 @@ use clap::{Args, ValueEnum};
 use synod::protocols::sim::check::{Model, Start};
 
 use super::findings::{Findings, Limits};
-use super::record::Record;
-use super::{report, shape};
+use super::history::HistoryFile;
+use super::{models, report};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 use crate::text;
@@ -88,13 +88,13 @@ impl CheckCommand {
     /// When the history is not linearizable, when that is unknown, and when there is no history; the codes differ.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
         let model = Model::from(self.model);
-        let start = shape::start(model, self.init.as_deref())
+        let start = models::start(model, self.init.as_deref())
             .map_err(|reason| Failure::new(reason).with_code(USAGE))?;
         if let Some(report) = self.report.as_ref().filter(|report| is_same(report, &self.file)) {
             let sentence = format!("--report {}: that is the history itself", report.display());
             return Err(Failure::new(sentence).with_code(USAGE));
         }
-        let record = Record::read(&self.file, model)?;
+        let record = HistoryFile::read(&self.file, model)?;
         let limits = Limits { seconds: self.timeout, mebibytes: self.memory };
         let findings = Findings::of(model, &start, record, limits)?;
         let reported = self.report.as_ref().map_or(Ok(()), |report| self.report(report, &findings));
@@ -124,7 +124,7 @@ impl CheckCommand {
 /// # Errors
 /// When it cannot be read, or is no history of the model.
 pub(crate) fn judge(file: &Path, model: Model, limits: Limits) -> Result<Findings, Failure> {
-    Findings::of(model, &Start::Usual, Record::read(file, model)?, limits)
+    Findings::of(model, &Start::Usual, HistoryFile::read(file, model)?, limits)
 }
 
 /// Whether two paths lead to one file, by whatever names and links.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod::protocols::sim::Operation;
 use synod::protocols::sim::check::{Call, Refutation, Returned};
 
-use super::record::process;
+use super::history::process;
 use crate::table::{printable, shortened};
 
 /// How many operations before the one that is stuck are drawn.

@@ -1,4 +1,4 @@
-//! What a check found, in words and in JSON. The search itself is the checker's.
+//! The results of a check, as text and as JSON. The search is in `synod_protocols`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,8 +10,8 @@ use serde_json::{Value as Json, json};
 use synod::protocols::sim::Ending;
 use synod::protocols::sim::check::{Effort, Model, Refutation, Start, Value, Verdict, check_keys};
 
-use super::record::{Record, process};
-use super::{drawing, stand_in};
+use super::history::{HistoryFile, process};
+use super::{drawing, placeholders};
 use crate::failure::Failure;
 use crate::table::{printable, shortened};
 
@@ -38,12 +38,12 @@ impl Default for Limits {
 
 /// Why a search was stopped.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Stop {
+enum SearchLimit {
     Time(f64),
     Memory(u64),
 }
 
-impl fmt::Display for Stop {
+impl fmt::Display for SearchLimit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Time(seconds) => write!(f, "time ran out after {seconds} s"),
@@ -55,9 +55,9 @@ impl fmt::Display for Stop {
 /// All that is known in the end.
 pub(crate) struct Findings {
     pub(super) model: Model,
-    pub(super) record: Record,
+    pub(super) record: HistoryFile,
     pub(super) verdicts: BTreeMap<Value, Verdict>,
-    stop: Option<Stop>,
+    stop: Option<SearchLimit>,
     took: Duration,
 }
 
@@ -69,29 +69,29 @@ impl Findings {
     pub(super) fn of(
         model: Model,
         start: &Start,
-        mut record: Record,
+        mut record: HistoryFile,
         limits: Limits,
     ) -> Result<Self, Failure> {
         let begun = Instant::now();
-        let truths = stand_in::put(model, start, &mut record.keys)
+        let truths = placeholders::put(model, start, &mut record.keys)
             .map_err(|(line, reason)| record.blame(line, &reason))?;
-        let (patience, memory) =
+        let (time_limit, memory) =
             (Duration::from_secs_f64(limits.seconds), limits.mebibytes.saturating_mul(1 << 20));
         let bar = bar(record.operations());
         let mut stop = None;
         let verdicts = check_keys(model, start, &record.keys, |key, effort| {
             tell(&bar, key, effort);
-            if begun.elapsed() >= patience {
-                stop = stop.or(Some(Stop::Time(limits.seconds)));
+            if begun.elapsed() >= time_limit {
+                stop = stop.or(Some(SearchLimit::Time(limits.seconds)));
             } else if effort.bytes > memory {
                 // The memory of one key is given back before the next: only time ends all.
-                stop = Some(Stop::Memory(limits.mebibytes));
+                stop = Some(SearchLimit::Memory(limits.mebibytes));
                 return false;
             }
-            begun.elapsed() < patience
+            begun.elapsed() < time_limit
         });
         bar.finish_and_clear();
-        stand_in::take_back(truths, &mut record.keys);
+        placeholders::take_back(truths, &mut record.keys);
         let verdicts =
             verdicts.map_err(|(key, misfit)| Failure::new(format!("key {key}: {misfit}")).with_code(DATA))?;
         Ok(Self { model, record, verdicts, stop, took: begun.elapsed() })

@@ -3,12 +3,12 @@
 mod command;
 mod drawing;
 mod findings;
-mod line;
-mod record;
 mod report;
-mod shape;
-mod stand_in;
 
+mod event;
+mod history;
+mod models;
+mod placeholders;
 #[cfg(test)]
 mod tests;
 

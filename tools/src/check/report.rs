@@ -6,7 +6,7 @@ use synod::protocols::sim::check::{Call, Model, Refutation, Returned, Value, Ver
 use synod::protocols::sim::{Ending, Operation};
 
 use super::drawing::shown;
-use super::record::process;
+use super::history::process;
 
 /// How many operations of a key that does not fail are drawn, and how many keys.
 const OPERATIONS: usize = 400;

@@ -4,11 +4,11 @@ use synod::protocols::sim::Ending;
 use synod::protocols::sim::check::{Call, Model, Returned, Start, Value, Verdict, check};
 use synod::protocols::types::Timestamp;
 
-use super::record::Record;
-use super::{drawing, report, shape};
+use super::history::HistoryFile;
+use super::{drawing, models, report};
 
-fn parse(model: Model, lines: &[&str]) -> Result<Record, (u64, String)> {
-    Record::parse(lines.join("\n").as_bytes(), model)
+fn parse(model: Model, lines: &[&str]) -> Result<HistoryFile, (u64, String)> {
+    HistoryFile::parse(lines.join("\n").as_bytes(), model)
 }
 
 fn refused(model: Model, lines: &[&str]) -> (u64, String) {
@@ -91,7 +91,7 @@ fn lines_that_are_no_events_are_refused_with_a_reason() {
     assert!(reason(r#"{"process":1,"type":"done","f":"read"}"#).1.starts_with("type \"done\" is none of"));
     assert!(reason(r#"{"process":0.5,"type":"ok","f":"read"}"#).1.starts_with("process 0.5 is neither"));
     assert!(reason(r#"{"process":"p","type":"ok","f":"read"}"#).1.starts_with("process \"p\" is neither"));
-    assert!(Record::parse(b"\xff\n", Model::Set).unwrap_err().1.contains("is not UTF-8"));
+    assert!(HistoryFile::parse(b"\xff\n", Model::Set).unwrap_err().1.contains("is not UTF-8"));
 }
 
 #[test]
@@ -126,7 +126,7 @@ fn numbers_that_cannot_be_told_from_their_neighbours_are_refused() {
     let reads = r#"{"process":2,"type":"invoke","f":"read"}"#;
     let read = r#"{"process":2,"type":"ok","f":"read","value":18446744073709551616}"#;
     assert_eq!(refused(Model::Register, &[reads, read]).0, 2);
-    assert!(shape::start(Model::Register, Some("18446744073709551616")).is_err());
+    assert!(models::start(Model::Register, Some("18446744073709551616")).is_err());
     for value in ["18446744073709551615", "-9223372036854775808", "1e-7", "0.5"] {
         parse(Model::Register, &[&asks(&format!(r#""value":{value}"#))]).expect(value);
     }
@@ -148,7 +148,7 @@ fn equal_numbers_are_equal_however_they_are_written() {
         let Call::Write(written) = &operations[0].action else { panic!("{operations:?}") };
         assert_eq!(operations[1].ending, Ending::Ok(Returned::Value(written.clone())));
     }
-    assert_eq!(shape::start(Model::Counter, Some("2.0")), Ok(Start::Value(Value::Integer(2))));
+    assert_eq!(models::start(Model::Counter, Some("2.0")), Ok(Start::Value(Value::Integer(2))));
     let adds = r#"{"process":1,"type":"invoke","f":"add","value":3e0}"#;
     assert_eq!(parse(Model::Counter, &[adds]).unwrap().keys[&Value::Nil][0].action, Call::Add(3));
 }
@@ -172,10 +172,10 @@ fn answers_that_a_model_cannot_give_are_refused() {
 
 #[test]
 fn a_start_is_read_as_the_model_needs_it() {
-    assert_eq!(shape::start(Model::Register, None), Ok(Start::Usual));
-    assert_eq!(shape::start(Model::Register, Some("nil")), Ok(Start::Usual));
-    assert_eq!(shape::start(Model::Register, Some("0")), Ok(Start::Value(Value::Integer(0))));
-    assert_eq!(shape::start(Model::Queue, Some("[1]")), Ok(Start::Items(vec![Value::Integer(1)])));
+    assert_eq!(models::start(Model::Register, None), Ok(Start::Usual));
+    assert_eq!(models::start(Model::Register, Some("nil")), Ok(Start::Usual));
+    assert_eq!(models::start(Model::Register, Some("0")), Ok(Start::Value(Value::Integer(0))));
+    assert_eq!(models::start(Model::Queue, Some("[1]")), Ok(Start::Items(vec![Value::Integer(1)])));
     for (model, init) in [
         (Model::Kv, "1"),
         (Model::Counter, "\"1\""),
@@ -184,7 +184,7 @@ fn a_start_is_read_as_the_model_needs_it() {
         (Model::Mutex, "true"),
         (Model::Register, "hello"),
     ] {
-        let reason = shape::start(model, Some(init)).expect_err("the model cannot begin so");
+        let reason = models::start(model, Some(init)).expect_err("the model cannot begin so");
         assert!(reason.starts_with(&format!("--init {init}: ")), "{reason}");
     }
 }

@@ -23,7 +23,7 @@ pub(super) enum Scale {
 
 /// How points are shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mark {
+pub(super) enum SeriesStyle {
     /// Joined.
     Line,
     /// Joined by dashes.
@@ -36,7 +36,7 @@ pub(super) enum Mark {
 pub(super) struct Series {
     /// Shown beside the drawing; empty for none.
     pub(super) name: String,
-    pub(super) mark: Mark,
+    pub(super) mark: SeriesStyle,
     /// Which of the colours.
     pub(super) colour: usize,
     pub(super) points: Vec<(f64, f64)>,
@@ -123,14 +123,14 @@ impl Chart {
     fn draw(&self, svg: &mut String, series: &Series) {
         let colour = COLOURS[series.colour % COLOURS.len()];
         let places = series.points.iter().map(|&(x, y)| (self.x(x), self.y(y)));
-        if series.mark == Mark::Dots {
+        if series.mark == SeriesStyle::Dots {
             for (x, y) in places {
                 svg.push_str(&format!("<circle cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"3\" fill=\"{colour}\"/>\n"));
             }
             return;
         }
         let points: Vec<String> = places.map(|(x, y)| format!("{x:.1},{y:.1}")).collect();
-        let dashes = if series.mark == Mark::Dashes { " stroke-dasharray=\"5 4\"" } else { "" };
+        let dashes = if series.mark == SeriesStyle::Dashes { " stroke-dasharray=\"5 4\"" } else { "" };
         svg.push_str(&format!(
             "<polyline points=\"{}\" fill=\"none\" stroke=\"{colour}\" stroke-width=\"1.5\"{dashes}/>\n",
             points.join(" ")
@@ -162,7 +162,7 @@ mod tests {
             up: ("y", Scale::Linear(0.0, 2.0), vec![0.0, 2.0]),
             series: vec![Series {
                 name: "s".into(),
-                mark: Mark::Line,
+                mark: SeriesStyle::Line,
                 colour: 0,
                 points: vec![(10.0, 1.0), (1e9, 2.0)],
             }],

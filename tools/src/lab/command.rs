@@ -1,4 +1,4 @@
-//! Which experiment, and what all of them are told.
+//! The table of experiments, and their common options.
 
 use std::path::PathBuf;
 
@@ -27,7 +27,7 @@ enum Experiment {
         #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(1..))]
         trials: u64,
         #[command(flatten)]
-        common: Common,
+        common: LabOptions,
     },
     /// Measures how long the replacement of a crashed leader takes (Raft, Figure 16).
     Election {
@@ -35,7 +35,7 @@ enum Experiment {
         #[arg(long, value_name = "N", default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..))]
         trials: u64,
         #[command(flatten)]
-        common: Common,
+        common: LabOptions,
     },
     /// Measures how long a group stops when some links fail, or its leader is isolated (Omni-Paxos, EuroSys 2023).
     Partition {
@@ -43,7 +43,7 @@ enum Experiment {
         #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u64).range(1..))]
         trials: u64,
         #[command(flatten)]
-        common: Common,
+        common: LabOptions,
     },
     /// Measures how long writers pause while a node is cut off, with a leader and with registers.
     Paxos {
@@ -51,7 +51,7 @@ enum Experiment {
         #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u64).range(1..))]
         trials: u64,
         #[command(flatten)]
-        common: Common,
+        common: LabOptions,
     },
     /// Counts false reports of failures by slow nodes (Lifeguard, DSN 2018).
     Detector {
@@ -59,12 +59,12 @@ enum Experiment {
         #[arg(long, value_name = "N", default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..))]
         trials: u64,
         #[command(flatten)]
-        common: Common,
+        common: LabOptions,
     },
 }
 
 #[derive(Args, Debug)]
-struct Common {
+struct LabOptions {
     /// Random seed.
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,

@@ -1,11 +1,11 @@
-//! `synod lab detector`
+//! `synod lab detector`: false suspicions of the failure detector while some members are slow.
 
 use std::time::Duration;
 
 use serde_json::json;
 use synod::protocols::detector::lab::{FalseAlarms, SlowCluster, play_slow_cluster};
 
-use super::chart::{Chart, Mark, Scale, Series};
+use super::chart::{Chart, Scale, Series, SeriesStyle};
 use super::finding::Finding;
 use super::trials::{bar, each_long, seed_of};
 use crate::table::{Align, Table};
@@ -27,15 +27,15 @@ const COUNTED: Duration = Duration::from_secs(10);
 const FLAT: f64 = 1.2;
 
 /// A line of the first table.
-struct Line {
+struct DetectorRow {
     slow: u64,
-    without: Sum,
-    with: Sum,
+    without: DetectorTotals,
+    with: DetectorTotals,
 }
 
 /// What all clusters of a line have seen.
 #[derive(Default)]
-struct Sum {
+struct DetectorTotals {
     reports: u64,
     removals: u64,
     slowest: Duration,
@@ -46,11 +46,11 @@ pub(super) fn run(trials: u64, seed: u64) -> Finding {
     let cluster = |slow, doubt| SlowCluster { nodes: NODES, slow, cost: COST, time: TIME, doubt };
     let play = |slow, doubt| {
         let play = |trial| play_slow_cluster(cluster(slow, doubt), seed_of(trial, seed));
-        Sum::of(&each_long(trials, &bar, play))
+        DetectorTotals::of(&each_long(trials, &bar, play))
     };
-    let lines: Vec<Line> = SLOW
+    let lines: Vec<DetectorRow> = SLOW
         .into_iter()
-        .map(|slow| Line { slow, without: play(slow, false), with: play(slow, true) })
+        .map(|slow| DetectorRow { slow, without: play(slow, false), with: play(slow, true) })
         .collect();
     let quiet = |nodes| SlowCluster { nodes, slow: 0, cost: Duration::ZERO, time: COUNTED, doubt: true };
     let rates = each_long(SIZES.len() as u64, &bar, |size| {
@@ -65,9 +65,8 @@ pub(super) fn run(trials: u64, seed: u64) -> Finding {
         table(&lines).render(),
         rate_table(&rates).render()
     );
-    let sum = |sum: &Sum| json!({ "reports": sum.reports, "removals": sum.removals, "detected_ms": sum.slowest.as_millis() });
-    let line =
-        |line: &Line| json!({ "slow": line.slow, "without": sum(&line.without), "with": sum(&line.with) });
+    let sum = |sum: &DetectorTotals| json!({ "reports": sum.reports, "removals": sum.removals, "detected_ms": sum.slowest.as_millis() });
+    let line = |line: &DetectorRow| json!({ "slow": line.slow, "without": sum(&line.without), "with": sum(&line.with) });
     let json = json!({
         "trials": trials, "seed": seed, "nodes": NODES, "published": PUBLISHED,
         "lines": lines.iter().map(line).collect::<Vec<_>>(),
@@ -76,7 +75,7 @@ pub(super) fn run(trials: u64, seed: u64) -> Finding {
     Finding { text, json, svg: chart(&lines).svg(), misses: misses(&lines, &rates) }
 }
 
-impl Sum {
+impl DetectorTotals {
     fn of(seen: &[FalseAlarms]) -> Self {
         Self {
             reports: seen.iter().map(|seen| seen.reports).sum(),
@@ -86,7 +85,7 @@ impl Sum {
     }
 }
 
-fn misses(lines: &[Line], rates: &[f64]) -> Vec<String> {
+fn misses(lines: &[DetectorRow], rates: &[f64]) -> Vec<String> {
     let removed = lines.iter().filter(|line| line.with.removals > 0);
     let mut misses: Vec<String> = removed
         .map(|line| format!("{} healthy nodes removed by {}", line.with.removals, line.slow))
@@ -99,7 +98,7 @@ fn misses(lines: &[Line], rates: &[f64]) -> Vec<String> {
     misses
 }
 
-fn table(lines: &[Line]) -> Table {
+fn table(lines: &[DetectorRow]) -> Table {
     let right = |name| (name, Align::Right);
     let mut table = Table::new(&[
         right("slow nodes"),
@@ -111,7 +110,7 @@ fn table(lines: &[Line]) -> Table {
         right("dead node removed after"),
         right("with Lifeguard"),
     ]);
-    for Line { slow, without, with } in lines {
+    for DetectorRow { slow, without, with } in lines {
         let fewer = match (without.reports, with.reports) {
             (0, 0) => "-".to_owned(),
             (_, 0) => "all".to_owned(),
@@ -139,10 +138,10 @@ fn rate_table(rates: &[f64]) -> Table {
     table
 }
 
-fn chart(lines: &[Line]) -> Chart {
-    let series = |name: &str, colour, sum: fn(&Line) -> &Sum| Series {
+fn chart(lines: &[DetectorRow]) -> Chart {
+    let series = |name: &str, colour, sum: fn(&DetectorRow) -> &DetectorTotals| Series {
         name: name.to_owned(),
-        mark: Mark::Line,
+        mark: SeriesStyle::Line,
         colour,
         points: lines.iter().map(|line| (line.slow as f64, sum(line).reports as f64)).collect(),
     };

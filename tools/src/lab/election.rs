@@ -1,11 +1,11 @@
-//! `synod lab election`
+//! `synod lab election`: the time without a leader, for several election timeouts.
 
 use std::time::Duration;
 
 use serde_json::json;
 use synod::protocols::raft::lab::{Latency, Replacement, Rules, replace_leader};
 
-use super::chart::{Chart, Mark, Scale, Series};
+use super::chart::{Chart, Scale, Series, SeriesStyle};
 use super::finding::Finding;
 use super::trials::{bar, each, seed_of};
 use crate::table::{Align, Table};
@@ -44,7 +44,7 @@ const LINES: [(u64, u64, Published); 10] = [
 /// The times of a line in milliseconds, ascending.
 struct Times(Vec<f64>);
 
-struct Line {
+struct ElectionRow {
     least: u64,
     spread: u64,
     published: Published,
@@ -72,7 +72,7 @@ impl Times {
     }
 }
 
-impl Line {
+impl ElectionRow {
     fn name(&self) -> String {
         format!("{}–{} ms", self.least, self.least + self.spread)
     }
@@ -108,9 +108,9 @@ pub(super) fn run(trials: u64, seed: u64) -> Finding {
             took.sort_by(f64::total_cmp);
             Times(took)
         };
-        Line { least, spread, published, plain: times(Rules::Plain), sticky: times(Rules::Sticky) }
+        ElectionRow { least, spread, published, plain: times(Rules::Plain), sticky: times(Rules::Sticky) }
     };
-    let lines: Vec<Line> = LINES.into_iter().map(line).collect();
+    let lines: Vec<ElectionRow> = LINES.into_iter().map(line).collect();
     bar.finish_and_clear();
     let text = format!(
         "Milliseconds until a crashed leader is replaced, median / mean / worst of {trials}: five nodes, two of the four left cannot win,\n\
@@ -120,11 +120,11 @@ pub(super) fn run(trials: u64, seed: u64) -> Finding {
     );
     let json =
         json!({ "trials": trials, "seed": seed, "lines": lines.iter().map(as_json).collect::<Vec<_>>() });
-    let misses = lines.iter().filter_map(Line::miss).collect();
+    let misses = lines.iter().filter_map(ElectionRow::miss).collect();
     Finding { text, json, svg: chart(&lines).svg(), misses }
 }
 
-fn table(lines: &[Line]) -> Table {
+fn table(lines: &[ElectionRow]) -> Table {
     let right = |name| (name, Align::Right);
     let mut table = Table::new(&[
         ("waits", Align::Left),
@@ -153,7 +153,7 @@ fn table(lines: &[Line]) -> Table {
     table
 }
 
-fn as_json(line: &Line) -> serde_json::Value {
+fn as_json(line: &ElectionRow) -> serde_json::Value {
     let times =
         |times: &Times| json!({ "median": times.median(), "mean": times.mean(), "worst": times.worst() });
     json!({
@@ -162,12 +162,13 @@ fn as_json(line: &Line) -> serde_json::Value {
     })
 }
 
-fn chart(lines: &[Line]) -> Chart {
+fn chart(lines: &[ElectionRow]) -> Chart {
     let mut series = Vec::new();
     for (colour, line) in lines.iter().enumerate() {
-        for (name, mark, times) in
-            [(line.name(), Mark::Line, &line.plain), (String::new(), Mark::Dashes, &line.sticky)]
-        {
+        for (name, mark, times) in [
+            (line.name(), SeriesStyle::Line, &line.plain),
+            (String::new(), SeriesStyle::Dashes, &line.sticky),
+        ] {
             let part = |number: usize| (number + 1) as f64 / times.0.len() as f64 * 100.0;
             let step = (times.0.len() / 100).max(1);
             let numbers = (0..times.0.len()).step_by(step).chain([times.0.len() - 1]);

@@ -1,4 +1,4 @@
-//! What an experiment found, in the forms in which it is told.
+//! The result of an experiment, in each form of output.
 
 use serde_json::Value as Json;
 

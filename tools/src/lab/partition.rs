@@ -1,11 +1,11 @@
-//! `synod lab partition`
+//! `synod lab partition`: Raft under partial partitions.
 
 use std::time::Duration;
 
 use serde_json::json;
 use synod::protocols::raft::lab::{Latency, Outcome, Partition, Rules, play_partition};
 
-use super::chart::{Chart, Mark, Scale, Series};
+use super::chart::{Chart, Scale, Series, SeriesStyle};
 use super::finding::Finding;
 use super::trials::{bar, each, seed_of};
 use crate::table::{Align, Table};
@@ -29,7 +29,7 @@ const PUBLISHED: [(Partition, [&str; 5]); 3] = [
 const ISOLATED: [(&str, f64); 4] =
     [("etcd", 1.0), ("Consul", 14.0), ("CockroachDB", 7.0), ("Gryadka (CASPaxos)", 0.0)];
 
-struct Line {
+struct PartitionRow {
     partition: Partition,
     rules: Rules,
     /// Of those that recovered, ascending.
@@ -40,7 +40,7 @@ struct Line {
     terms_most: u64,
 }
 
-impl Line {
+impl PartitionRow {
     fn of(partition: Partition, rules: Rules, outcomes: &[Outcome]) -> Self {
         let mut down: Vec<Duration> = outcomes.iter().filter_map(|outcome| outcome.down).collect();
         down.sort_unstable();
@@ -94,7 +94,7 @@ pub(super) fn run(trials: u64, seed: u64) -> Finding {
             let outcomes = each(trials, &bar, |trial| {
                 play_partition(partition, seed_of(trial, seed), TIMEOUT, rules, LATENCY, TIMEOUTS)
             });
-            lines.push(Line::of(partition, rules, &outcomes));
+            lines.push(PartitionRow::of(partition, rules, &outcomes));
         }
     }
     bar.finish_and_clear();
@@ -117,7 +117,7 @@ pub(super) fn run(trials: u64, seed: u64) -> Finding {
     Finding { text, json, svg: chart(&lines).svg(), misses }
 }
 
-fn table(lines: &[Line]) -> Table {
+fn table(lines: &[PartitionRow]) -> Table {
     let right = |name| (name, Align::Right);
     let mut table = Table::new(&[
         ("partition", Align::Left),
@@ -163,7 +163,7 @@ fn published_table() -> Table {
     table
 }
 
-fn isolated_table(lines: &[Line]) -> Table {
+fn isolated_table(lines: &[PartitionRow]) -> Table {
     let mut table = Table::new(&[("system", Align::Left), ("seconds", Align::Right)]);
     for line in lines.iter().filter(|line| line.partition == Partition::Isolated) {
         let seconds =
@@ -177,7 +177,7 @@ fn isolated_table(lines: &[Line]) -> Table {
     table
 }
 
-fn as_json(line: &Line) -> serde_json::Value {
+fn as_json(line: &PartitionRow) -> serde_json::Value {
     json!({
         "partition": line.partition.name(), "rules": line.name(), "recovers": line.word(),
         "published_of_raft": line.published(), "down_p50_s": line.median(), "down_max_s": line.worst(),
@@ -185,10 +185,11 @@ fn as_json(line: &Line) -> serde_json::Value {
     })
 }
 
-fn chart(lines: &[Line]) -> Chart {
+fn chart(lines: &[PartitionRow]) -> Chart {
     let mut series = Vec::new();
     // Catch-up differs in one partition only.
-    let shown = |line: &&Line| line.rules != Rules::CatchUp || line.partition == Partition::Constrained;
+    let shown =
+        |line: &&PartitionRow| line.rules != Rules::CatchUp || line.partition == Partition::Constrained;
     for line in lines.iter().filter(shown) {
         let colour = Partition::ALL.iter().position(|&it| it == line.partition).unwrap_or_default();
         let part = |number: usize| (number + 1) as f64 / line.trials as f64 * 100.0;
@@ -197,11 +198,11 @@ fn chart(lines: &[Line]) -> Chart {
             (0..line.down.len()).map(|number| (timeouts(&line.down[number]), part(number))).collect();
         let points = if points.is_empty() { vec![(0.0, 0.0), (f64::from(TIMEOUTS), 0.0)] } else { points };
         let mark = match line.rules {
-            Rules::Plain => Mark::Line,
-            Rules::Sticky => Mark::Dashes,
-            Rules::CatchUp => Mark::Dots,
+            Rules::Plain => SeriesStyle::Line,
+            Rules::Sticky => SeriesStyle::Dashes,
+            Rules::CatchUp => SeriesStyle::Dots,
         };
-        let name = if mark == Mark::Line { line.partition.name().to_owned() } else { String::new() };
+        let name = if mark == SeriesStyle::Line { line.partition.name().to_owned() } else { String::new() };
         series.push(Series { name, mark, colour, points });
     }
     Chart {

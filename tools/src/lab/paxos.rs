@@ -1,4 +1,4 @@
-//! `synod lab paxos`
+//! `synod lab paxos`: the pause of writes to the map and to registers when one node is isolated.
 
 use std::cell::Cell;
 use std::error::Error;
@@ -14,7 +14,7 @@ use synod::sim::{Simulation, simulate};
 use synod::storage::LogOptions;
 use tokio::time::{Instant, sleep};
 
-use super::chart::{Chart, Mark, Scale, Series};
+use super::chart::{Chart, Scale, Series, SeriesStyle};
 use super::finding::Finding;
 use super::trials::{bar, each_long, seed_of};
 use crate::table::{Align, Table};
@@ -29,7 +29,7 @@ const LIMIT: Duration = Duration::from_millis(500);
 
 /// Who writes where.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Line {
+enum WriteTarget {
     /// The map, while its leader is alone.
     MapLeader,
     /// The map, while another node is.
@@ -38,10 +38,10 @@ enum Line {
     Registers,
 }
 
-const LINES: [(Line, &str); 3] = [
-    (Line::MapLeader, "replicated map, its leader"),
-    (Line::MapOther, "replicated map, another node"),
-    (Line::Registers, "registers, any node"),
+const LINES: [(WriteTarget, &str); 3] = [
+    (WriteTarget::MapLeader, "replicated map, its leader"),
+    (WriteTarget::MapOther, "replicated map, another node"),
+    (WriteTarget::Registers, "registers, any node"),
 ];
 
 /// One node with both services.
@@ -94,7 +94,7 @@ pub(super) fn run(trials: u64, seed: u64) -> Finding {
 }
 
 /// Cuts each node off in turn, under writers of the map and then under writers of registers.
-async fn isolate_each(simulation: &Simulation) -> Result<Vec<(Line, Duration)>, Box<dyn Error>> {
+async fn isolate_each(simulation: &Simulation) -> Result<Vec<(WriteTarget, Duration)>, Box<dyn Error>> {
     let mut members = Vec::new();
     for name in simulation.names() {
         let bind = simulation.endpoint(name, PORT).parse()?;
@@ -113,9 +113,9 @@ async fn isolate_each(simulation: &Simulation) -> Result<Vec<(Line, Duration)>, 
         for (alone, name) in simulation.names().iter().enumerate() {
             let leader = members[alone].map.status().await?.leader;
             let line = match writes_registers {
-                true => Line::Registers,
-                false if leader == Some(members[alone].node.id()) => Line::MapLeader,
-                false => Line::MapOther,
+                true => WriteTarget::Registers,
+                false if leader == Some(members[alone].node.id()) => WriteTarget::MapLeader,
+                false => WriteTarget::MapOther,
             };
             simulation.partition(std::slice::from_ref(name));
             let others = members.iter().enumerate().filter(|(place, _)| *place != alone);
@@ -186,7 +186,7 @@ fn chart(lines: &[(&str, Vec<Duration>)]) -> Chart {
     let share = |place: usize, count: usize| (place + 1) as f64 * 100.0 / count as f64;
     let series = lines.iter().enumerate().map(|(colour, (name, pauses))| Series {
         name: (*name).to_owned(),
-        mark: Mark::Line,
+        mark: SeriesStyle::Line,
         colour,
         points: pauses
             .iter()

@@ -1,4 +1,4 @@
-//! `synod lab split-vote`
+//! `synod lab split-vote`: the share of elections without a winner.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use synod::protocols::raft::lab::{
     Latency, Rules, SplitVote, TIMEOUT, Vote, closed_form, mean_election_time, play_vote,
 };
 
-use super::chart::{Chart, Mark, Scale, Series};
+use super::chart::{Chart, Scale, Series, SeriesStyle};
 use super::finding::Finding;
 use super::trials::{bar, each, seed_of};
 use crate::table::{Align, Table};
@@ -221,12 +221,12 @@ fn chart(cells: &[Cell]) -> Chart {
         let points = curve.map(|latency| (latency, 100.0 * closed_form(nodes, alive, latency))).collect();
         series.push(Series {
             name: format!("{nodes} nodes, {alive} left"),
-            mark: Mark::Line,
+            mark: SeriesStyle::Line,
             colour,
             points,
         });
         let points = row.iter().map(|cell| (cell.latency, cell.plain)).collect();
-        series.push(Series { name: String::new(), mark: Mark::Dots, colour, points });
+        series.push(Series { name: String::new(), mark: SeriesStyle::Dots, colour, points });
     }
     Chart {
         title: "Split votes: the closed form (lines) and this machine (dots)".to_owned(),

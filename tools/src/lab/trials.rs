@@ -7,7 +7,7 @@ use std::thread;
 use indicatif::{ProgressBar, ProgressStyle};
 
 /// How many trials a thread takes at once.
-const PORTION: u64 = 64;
+const BATCH: u64 = 64;
 /// The same for trials that take long.
 const ONE: u64 = 1;
 
@@ -28,7 +28,7 @@ pub(super) fn seed_of(trial: u64, seed: u64) -> u64 {
 
 /// The results of trials 0 to `count`.
 pub(super) fn each<T: Send>(count: u64, bar: &ProgressBar, trial: impl Fn(u64) -> T + Sync) -> Vec<T> {
-    portions(PORTION, count, bar, trial)
+    portions(BATCH, count, bar, trial)
 }
 
 /// The same for a few trials that take long.

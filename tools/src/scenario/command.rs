@@ -1,4 +1,4 @@
-//! Files in, a verdict out; the language itself lives in the protocols.
+//! Runs scenario files and reports the differences. The language is in `synod_protocols`.
 
 use std::path::{Path, PathBuf};
 

@@ -3,7 +3,7 @@
 use clap::{Arg, value_parser};
 
 use super::workload::Workload;
-use crate::chaos::{ChaosEntry, ChaosWorkload, Question, decimal};
+use crate::chaos::{ChaosEntry, ChaosWorkload, KeyOperation, decimal};
 use crate::client::{Path, Request};
 
 pub(super) fn workload() -> Workload {
@@ -31,21 +31,21 @@ pub(crate) enum Reads {
 pub(crate) struct MapChaos(pub(crate) Reads);
 
 impl ChaosWorkload for MapChaos {
-    fn request(&self, key: &str, question: Question, idempotency_key: &str) -> Request {
-        let (path, mark) = (Path::of_key(key), idempotency_key.to_owned());
-        match question {
-            Question::Read => Request::read(match self.0 {
+    fn request(&self, key: &str, operation: KeyOperation, idempotency_key: &str) -> Request {
+        let (path, idempotency_key) = (Path::of_key(key), idempotency_key.to_owned());
+        match operation {
+            KeyOperation::Read => Request::read(match self.0 {
                 Reads::Linearizable => path,
                 Reads::Stale => path.with("consistency", "stale"),
             }),
-            Question::Write(value) => Request::put(path, mark, decimal(value)),
-            Question::CompareAndSet(Some(seen), new) => {
-                Request::put(path.with("expect", seen.value), mark, decimal(new))
+            KeyOperation::Write(value) => Request::put(path, idempotency_key, decimal(value)),
+            KeyOperation::CompareAndSet(Some(seen), new) => {
+                Request::put(path.with("expect", seen.value), idempotency_key, decimal(new))
             }
-            Question::CompareAndSet(None, new) => {
-                Request::put(path.with("expect_absent", true), mark, decimal(new))
+            KeyOperation::CompareAndSet(None, new) => {
+                Request::put(path.with("expect_absent", true), idempotency_key, decimal(new))
             }
-            Question::Delete => Request::delete(path, mark),
+            KeyOperation::Delete => Request::delete(path, idempotency_key),
         }
     }
 }

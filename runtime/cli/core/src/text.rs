@@ -15,14 +15,14 @@ const SHOWN: usize = 40;
 
 /// What is wrong with a text, and the line that has it, from 1.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Fault {
+pub struct TextError {
     /// The line, from 1.
     pub line: usize,
     /// The problem with it.
     pub reason: String,
 }
 
-impl Fault {
+impl TextError {
     /// The failure of a command that needs the file.
     pub fn in_file(&self, file: &Path) -> Failure {
         Failure::new(format!("{}:{}: {}", name(file), self.line, self.reason))
@@ -56,7 +56,7 @@ fn is_standard_input(file: &Path) -> bool {
 ///
 /// # Errors
 /// When it is neither UTF-8 nor UTF-16. A guess at its code page would change what it says.
-pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Fault> {
+pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, TextError> {
     let (encoding, mark) = Encoding::for_bom(bytes).unwrap_or((unmarked(bytes), 0));
     let text = encoding.decode_without_bom_handling_and_without_replacement(&bytes[mark..]);
     text.map(line_feeds).ok_or_else(|| undecoded(encoding, &bytes[mark..]))
@@ -72,14 +72,14 @@ fn unmarked(bytes: &[u8]) -> &'static Encoding {
 }
 
 /// The first line with what the encoding does not have.
-fn undecoded(encoding: &'static Encoding, bytes: &[u8]) -> Fault {
+fn undecoded(encoding: &'static Encoding, bytes: &[u8]) -> TextError {
     let text = line_feeds(encoding.decode_without_bom_handling(bytes).0);
     let mut lines = (1..).zip(text.lines());
     let (line, broken) =
         lines.find(|(_, line)| line.contains(char::REPLACEMENT_CHARACTER)).unwrap_or_default();
     let (shown, name) = (shortened(&printable(broken), SHOWN), encoding.name());
     let way = if encoding == UTF_8 { ", or convert it, as in `iconv -f WINDOWS-1252 -t UTF-8`" } else { "" };
-    Fault { line, reason: format!("{shown:?} is not {name}: save the file as UTF-8{way}") }
+    TextError { line, reason: format!("{shown:?} is not {name}: save the file as UTF-8{way}") }
 }
 
 /// The text with every line ended by a line feed, as those of Windows and of old Macs are not.

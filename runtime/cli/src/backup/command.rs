@@ -1,10 +1,10 @@
-//! The options of `synod backup`, and which of its deeds they ask for.
+//! The options of `synod backup`, and the action that they select.
 
 use clap::Args;
 use synod_app::cli::backup::{BackupOptions, Target};
 
 use super::online;
-use crate::client::{Connection, Whose};
+use crate::client::{Connection, GroupOption};
 use crate::failure::Failure;
 use crate::output::Form;
 
@@ -22,7 +22,7 @@ pub(crate) struct BackupCommand {
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
-    whose: Whose,
+    map: GroupOption,
 }
 
 impl BackupCommand {
@@ -31,7 +31,7 @@ impl BackupCommand {
     /// # Errors
     /// One sentence on what was refused, is damaged, or did not answer.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        let online = |target: &Target| online::take(&self.connection.of(&self.whose), target);
-        self.options.run(form, self.whose.group.as_deref(), online)
+        let online = |target: &Target| online::take(&self.connection.of(&self.map), target);
+        self.options.run(form, self.map.group.as_deref(), online)
     }
 }

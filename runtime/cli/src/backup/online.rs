@@ -16,7 +16,7 @@ use crate::failure::Failure;
 use crate::output::note;
 
 /// How long to go on asking without a node that gives anything, unless the options say otherwise.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(200);
 /// How long each node may take to write its snapshot before it answers, if there is so much time: who asks again has another one written.
 const NODE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -25,7 +25,7 @@ const NODE_TIMEOUT_LEAST: Duration = Duration::from_millis(100);
 const GRACE: Duration = Duration::from_millis(300);
 
 /// Why one node gave no backup.
-enum End {
+enum BackupFailure {
     /// Another one, or the same one later, may.
     Passing(String),
     /// Only another one may.
@@ -39,8 +39,8 @@ enum End {
 /// # Errors
 /// When none did in time, or one refused.
 pub(super) fn take(connection: &Connection, target: &Target) -> Result<(BackupHeader, u64), Failure> {
-    let patience = connection.timeout.unwrap_or(PATIENCE);
-    let mut deadline = Instant::now() + patience;
+    let time_limit = connection.timeout.unwrap_or(TIMEOUT);
+    let mut deadline = Instant::now() + time_limit;
     let (mut furthest, mut refusals) = (0, Refusals::default());
     for endpoint in connection.addr.0.iter().cycle() {
         let begun = target.begin()?;
@@ -50,9 +50,9 @@ pub(super) fn take(connection: &Connection, target: &Target) -> Result<(BackupHe
         let agent = connection.downloader(turn + GRACE)?;
         match take_from(&agent, endpoint, turn, begun, target.part()) {
             Ok(header) => return Ok((header, written(begun, target.part())?)),
-            Err(End::Final(failure)) => return Err(failure),
-            Err(End::Elsewhere(reason)) => refusals.add(endpoint, &connection.addr.0, &reason)?,
-            Err(End::Passing(reason)) => {
+            Err(BackupFailure::Final(failure)) => return Err(failure),
+            Err(BackupFailure::Elsewhere(reason)) => refusals.add(endpoint, &connection.addr.0, &reason)?,
+            Err(BackupFailure::Passing(reason)) => {
                 let came = written(begun, target.part())?;
                 if came > 0 {
                     note(format_args!("synod: {endpoint}: {reason}; asking the next node"));
@@ -60,11 +60,11 @@ pub(super) fn take(connection: &Connection, target: &Target) -> Result<(BackupHe
                 // A node that always breaks off at the same place is not asked for ever.
                 if came > furthest {
                     furthest = came;
-                    deadline = Instant::now() + patience;
+                    deadline = Instant::now() + time_limit;
                 }
                 if Instant::now() + PAUSE >= deadline {
                     return Err(Failure::new(format!(
-                        "no node gave a backup within {patience:?}, the last attempt at {endpoint} said: {reason}"
+                        "no node gave a backup within {time_limit:?}, the last attempt at {endpoint} said: {reason}"
                     )));
                 }
                 thread::sleep(PAUSE);
@@ -80,22 +80,24 @@ fn take_from(
     turn: Duration,
     file: &File,
     part: &FilePath,
-) -> Result<BackupHeader, End> {
+) -> Result<BackupHeader, BackupFailure> {
     let turn = turn.as_millis().to_string();
     let request = http::Request::get(endpoint.url("/backup")).header("Synod-Timeout-Ms", turn);
     let request = request
         .body(())
-        .map_err(|error| End::Final(Failure::new(format!("bad address {endpoint}: {error}"))))?;
-    let mut answer = agent.run(request).map_err(|error| End::Passing(error.to_string()))?;
+        .map_err(|error| BackupFailure::Final(Failure::new(format!("bad address {endpoint}: {error}"))))?;
+    let mut answer = agent.run(request).map_err(|error| BackupFailure::Passing(error.to_string()))?;
     let status = answer.status().as_u16();
     if status != 200 {
         let body = answer.body_mut().read_to_string().unwrap_or_default();
         let said = serde_json::from_str::<serde_json::Value>(&body).ok();
         let said = said.as_ref().and_then(|json| json["error"].as_str()).unwrap_or(body.trim());
         return Err(match status {
-            _ if is_for_another_node(body.as_bytes()) => End::Elsewhere(said.to_owned()),
-            429 | 503 | 504 => End::Passing(format!("{status} {said}")),
-            _ => End::Final(Failure::new(format!("{endpoint} refused with status {status}: {said}"))),
+            _ if is_for_another_node(body.as_bytes()) => BackupFailure::Elsewhere(said.to_owned()),
+            429 | 503 | 504 => BackupFailure::Passing(format!("{status} {said}")),
+            _ => {
+                BackupFailure::Final(Failure::new(format!("{endpoint} refused with status {status}: {said}")))
+            }
         });
     }
     let bar = bar(answer.body().content_length(), "taking the backup");
@@ -104,12 +106,14 @@ fn take_from(
     let taken = BackupReader::open(reading(copied, &bar), part).and_then(BackupReader::verify);
     bar.finish_and_clear();
     match (taken, unwritten) {
-        (_, Some(error)) => Err(End::Final(Failure::at(part, "write it", error))),
+        (_, Some(error)) => Err(BackupFailure::Final(Failure::at(part, "write it", error))),
         (Ok(header), None) => Ok(header),
         // Damaged on the way or at that node: another one may do better.
-        (Err(BackupFault::Read { source, .. }), None) => Err(End::Passing(source.to_string())),
-        (Err(fault @ BackupFault::Version { .. }), None) => Err(End::Final(Failure::new(fault.to_string()))),
-        (Err(fault), None) => Err(End::Passing(fault.to_string())),
+        (Err(BackupFault::Read { source, .. }), None) => Err(BackupFailure::Passing(source.to_string())),
+        (Err(fault @ BackupFault::Version { .. }), None) => {
+            Err(BackupFailure::Final(Failure::new(fault.to_string())))
+        }
+        (Err(fault), None) => Err(BackupFailure::Passing(fault.to_string())),
     }
 }
 

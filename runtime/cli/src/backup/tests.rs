@@ -9,8 +9,8 @@ use synod::protocols::{LogIndex, LogTime, Term};
 use synod::storage::{BackupHeader, Disk, SimDisk, write_backup};
 
 use super::BackupCommand;
+use crate::fake_node::{FakeNode, FakeReply};
 use crate::output::Form;
-use crate::scripted::{Deed, Scripted};
 
 #[derive(Parser)]
 struct Line {
@@ -71,9 +71,9 @@ impl Place {
 fn when_a_node_dies_in_the_middle_the_next_one_gives_a_backup_of_its_own() {
     let bytes = whole();
     let (cut, good) = (bytes.clone(), bytes.clone());
-    let dying = Scripted::start(move |_| Deed::Cut(cut.clone(), 2 << 20));
-    let silent = Scripted::start(|_| Deed::Hang);
-    let alive = Scripted::start(move |_| Deed::Answer(200, Vec::new(), good.clone()));
+    let dying = FakeNode::start(move |_| FakeReply::Cut(cut.clone(), 2 << 20));
+    let silent = FakeNode::start(|_| FakeReply::Hang);
+    let alive = FakeNode::start(move |_| FakeReply::Answer(200, Vec::new(), good.clone()));
     let place = Place::new();
     let file = place.file();
     let addresses = [&dying, &silent, &alive].map(|node| node.address.clone()).join(",");
@@ -90,7 +90,7 @@ fn when_a_node_dies_in_the_middle_the_next_one_gives_a_backup_of_its_own() {
 fn what_does_not_verify_is_no_backup_and_leaves_no_file() {
     let mut damaged = whole();
     damaged[2 << 20] ^= 1;
-    let node = Scripted::start(move |_| Deed::Answer(200, Vec::new(), damaged.clone()));
+    let node = FakeNode::start(move |_| FakeReply::Answer(200, Vec::new(), damaged.clone()));
     let place = Place::new();
     let refusal =
         run(&[place.file().to_str().unwrap(), "--addr", &node.address, "--timeout", "1"]).unwrap_err();
@@ -101,7 +101,7 @@ fn what_does_not_verify_is_no_backup_and_leaves_no_file() {
 #[test]
 fn a_node_that_gives_none_is_believed() {
     let body = br#"{"error":"this node gives no backups (http.backup)","outcome":"not_executed"}"#;
-    let node = Scripted::start(|_| Deed::Answer(403, Vec::new(), body.to_vec()));
+    let node = FakeNode::start(|_| FakeReply::Answer(403, Vec::new(), body.to_vec()));
     let place = Place::new();
     let refusal = run(&[place.file().to_str().unwrap(), "--addr", &node.address]).unwrap_err();
     let expected = "refused with status 403: this node gives no backups (http.backup)";
@@ -112,8 +112,9 @@ fn a_node_that_gives_none_is_believed() {
 #[test]
 fn a_node_is_told_to_take_no_longer_than_the_command_may() {
     let place = Place::new();
-    let node =
-        Scripted::start(|_| Deed::Answer(503, Vec::new(), br#"{"error":"no leader is known"}"#.to_vec()));
+    let node = FakeNode::start(|_| {
+        FakeReply::Answer(503, Vec::new(), br#"{"error":"no leader is known"}"#.to_vec())
+    });
     let file = place.file();
     let refusal = run(&[file.to_str().unwrap(), "--addr", &node.address, "--timeout", "0.5"]).unwrap_err();
     assert!(refusal.contains("no leader is known"), "{refusal}");

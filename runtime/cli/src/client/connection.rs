@@ -44,7 +44,7 @@ pub(crate) struct Connection {
 
 /// The option of commands that speak of one map, of which a cluster may have several.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct Whose {
+pub(crate) struct GroupOption {
     /// Use the map of this group (see `synod group`). Default: the cluster's first map.
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) group: Option<String>,
@@ -56,15 +56,15 @@ pub(crate) struct Endpoints(pub(crate) Vec<Endpoint>);
 
 impl Connection {
     /// The same nodes, asked of one map.
-    pub(crate) fn of(mut self, whose: &Whose) -> Self {
-        self.addr.0.iter_mut().for_each(|endpoint| endpoint.set_group(whose.group.as_deref()));
+    pub(crate) fn of(mut self, map: &GroupOption) -> Self {
+        self.addr.0.iter_mut().for_each(|endpoint| endpoint.set_group(map.group.as_deref()));
         self
     }
 
     /// The options with which a command reaches the same nodes and the same map, as a shell takes them.
-    pub(crate) fn options(&self, whose: &Whose) -> String {
+    pub(crate) fn options(&self, map: &GroupOption) -> String {
         let addresses: Vec<String> = self.addr.0.iter().map(Endpoint::base).collect();
-        let group = whose.group.as_ref().map(|group| format!(" --group {}", quoted(group)));
+        let group = map.group.as_ref().map(|group| format!(" --group {}", quoted(group)));
         let ca = self.ca.as_ref().map(|ca| format!(" --ca {}", quoted(&ca.to_string_lossy())));
         let token = self.token_file.as_ref();
         let token = token.map(|file| format!(" --token-file {}", quoted(&file.to_string_lossy())));
@@ -85,8 +85,8 @@ impl Connection {
     ///
     /// # Errors
     /// When the certificates cannot be read.
-    pub(crate) fn patient(&self, patience: Duration) -> Result<Agent, Failure> {
-        self.build(Config::builder().timeout_per_call(Some(patience)))
+    pub(crate) fn agent_with_timeout(&self, time_limit: Duration) -> Result<Agent, Failure> {
+        self.build(Config::builder().timeout_per_call(Some(time_limit)))
     }
 
     /// Connections for answers that begin at once and then go on.
@@ -98,13 +98,13 @@ impl Connection {
         self.build(config.timeout_recv_response(Some(ATTEMPT)))
     }
 
-    /// Connections for answers that begin within `patience` and may then go on.
+    /// Connections for answers that begin within `time_limit` and may then go on.
     ///
     /// # Errors
     /// When the certificates cannot be read.
-    pub(crate) fn downloader(&self, patience: Duration) -> Result<Agent, Failure> {
+    pub(crate) fn downloader(&self, time_limit: Duration) -> Result<Agent, Failure> {
         let config = Config::builder().timeout_per_read(Some(SILENCE));
-        self.build(config.timeout_recv_response(Some(patience)))
+        self.build(config.timeout_recv_response(Some(time_limit)))
     }
 
     fn build(&self, config: ConfigBuilder<AgentScope>) -> Result<Agent, Failure> {
@@ -187,9 +187,9 @@ mod tests {
             token_file: Some("token".into()),
             timeout: None,
         };
-        let whose = Whose { group: Some("orders".to_owned()) };
+        let map = GroupOption { group: Some("orders".to_owned()) };
         assert_eq!(
-            connection.options(&whose),
+            connection.options(&map),
             r" --addr 127.0.0.1:8080,https://node-2.example:443 --group orders --ca 'it'\''s here/ca.pem' --token-file token"
         );
     }

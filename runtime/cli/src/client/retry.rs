@@ -18,9 +18,9 @@ const PAUSE_LONGEST: Duration = Duration::from_millis(500);
 
 /// How long a call may take over all its attempts.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Patience(pub(crate) Duration);
+pub(crate) struct TimeLimit(pub(crate) Duration);
 
-impl Patience {
+impl TimeLimit {
     /// What the options say, or what suits a single request.
     pub(crate) fn of(connection: &Connection) -> Self {
         Self(connection.timeout.unwrap_or(Duration::from_secs(10)))
@@ -31,7 +31,7 @@ impl Patience {
 pub(crate) struct Client {
     agent: Agent,
     endpoints: Vec<Endpoint>,
-    favourite: AtomicUsize,
+    preferred: AtomicUsize,
     run: u128,
     written: AtomicU64,
 }
@@ -47,7 +47,7 @@ impl Client {
         Ok(Self {
             agent: connection.agent()?,
             endpoints: connection.addr.0.clone(),
-            favourite: AtomicUsize::new(0),
+            preferred: AtomicUsize::new(0),
             run: u128::from_le_bytes(run),
             written: AtomicU64::new(0),
         })
@@ -63,13 +63,13 @@ impl Client {
     ///
     /// # Errors
     /// [`CallError`] when there was none in time; it says whether the request may have taken effect.
-    pub(crate) fn call(&self, request: &Request, patience: Patience) -> Result<Answer, CallError> {
-        let deadline = Instant::now() + patience.0;
+    pub(crate) fn call(&self, request: &Request, time_limit: TimeLimit) -> Result<Answer, CallError> {
+        let deadline = Instant::now() + time_limit.0;
         let mut pause = PAUSE_FIRST;
         let (mut unknown, mut refusals) = (false, Refusals::default());
         loop {
-            let favourite = self.favourite.load(Ordering::Relaxed);
-            let endpoint = &self.endpoints[favourite % self.endpoints.len()];
+            let preferred = self.preferred.load(Ordering::Relaxed);
+            let endpoint = &self.endpoints[preferred % self.endpoints.len()];
             let reason = match attempt(&self.agent, endpoint, request, &self.headers(deadline)) {
                 Ok(answer) if !answer.is_passing() => return Ok(answer),
                 Ok(answer)
@@ -88,9 +88,9 @@ impl Client {
                     none.reason
                 }
             };
-            let next = favourite.wrapping_add(1);
+            let next = preferred.wrapping_add(1);
             // When another thread has moved on already, its choice is as good.
-            let _ = self.favourite.compare_exchange(favourite, next, Ordering::Relaxed, Ordering::Relaxed);
+            let _ = self.preferred.compare_exchange(preferred, next, Ordering::Relaxed, Ordering::Relaxed);
             let is_over = unknown && !request.is_repeatable;
             if is_over || Instant::now() + pause >= deadline {
                 let wrote = request.idempotency_key.is_some() || !request.is_repeatable;
@@ -98,7 +98,7 @@ impl Client {
                     endpoint: endpoint.clone(),
                     reason,
                     unknown: unknown && wrote,
-                    patience,
+                    time_limit,
                 });
             }
             thread::sleep(pause);
@@ -118,7 +118,7 @@ pub(crate) struct CallError {
     endpoint: Endpoint,
     reason: String,
     unknown: bool,
-    patience: Patience,
+    time_limit: TimeLimit,
 }
 
 impl CallError {
@@ -130,8 +130,8 @@ impl CallError {
 
 impl fmt::Display for CallError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { endpoint, reason, unknown, patience } = self;
-        write!(f, "no answer within {:?}, the last attempt at {endpoint} said: {reason}", patience.0)?;
+        let Self { endpoint, reason, unknown, time_limit } = self;
+        write!(f, "no answer within {:?}, the last attempt at {endpoint} said: {reason}", time_limit.0)?;
         let effect = if *unknown { "; whether the write took effect is unknown" } else { "" };
         f.write_str(effect)
     }

@@ -3,16 +3,16 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use super::{Client, Connection, Path, Patience, Request};
-use crate::scripted::{Asked, Deed, Scripted};
+use super::{Client, Connection, Path, Request, TimeLimit};
+use crate::fake_node::{FakeNode, FakeReply, FakeRequest};
 
 fn connection(addresses: &[&str]) -> Connection {
     Connection { addr: addresses.join(",").parse().unwrap(), ca: None, token_file: None, timeout: None }
 }
 
-fn unavailable(outcome: &str) -> Deed {
+fn unavailable(outcome: &str) -> FakeReply {
     let body = format!("{{\"error\":\"no leader is known\",\"outcome\":\"{outcome}\"}}");
-    Deed::Answer(503, Vec::new(), body.into_bytes())
+    FakeReply::Answer(503, Vec::new(), body.into_bytes())
 }
 
 /// An address at which nobody listens.
@@ -23,12 +23,12 @@ fn nobody() -> String {
 
 #[test]
 fn a_token_goes_with_every_request() {
-    let node = Scripted::start(|_: &Asked| Deed::Answer(200, Vec::new(), Vec::new()));
+    let node = FakeNode::start(|_: &FakeRequest| FakeReply::Answer(200, Vec::new(), Vec::new()));
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), "synod_secret\n").unwrap();
     let connection = Connection { token_file: Some(file.path().to_owned()), ..connection(&[&node.address]) };
     let client = Client::new(&connection).unwrap();
-    client.call(&Request::read(Path::of_key("a")), Patience(Duration::from_secs(30))).unwrap();
+    client.call(&Request::read(Path::of_key("a")), TimeLimit(Duration::from_secs(30))).unwrap();
     let asked = node.asked();
     assert_eq!(asked[0].header("Authorization"), Some("Bearer synod_secret"));
     assert!(!asked[0].line.contains("synod_"));
@@ -36,22 +36,23 @@ fn a_token_goes_with_every_request() {
 
 #[test]
 fn a_write_goes_on_to_the_next_node_with_the_same_key() {
-    let lost = Scripted::start(|_: &Asked| Deed::Hang);
-    let leaderless = Scripted::start(|_: &Asked| unavailable("not_executed"));
-    let good =
-        Scripted::start(|_: &Asked| Deed::Answer(201, vec![("Synod-Index", "7".to_owned())], Vec::new()));
+    let lost = FakeNode::start(|_: &FakeRequest| FakeReply::Hang);
+    let leaderless = FakeNode::start(|_: &FakeRequest| unavailable("not_executed"));
+    let good = FakeNode::start(|_: &FakeRequest| {
+        FakeReply::Answer(201, vec![("Synod-Index", "7".to_owned())], Vec::new())
+    });
     let nobody = nobody();
     let client =
         Client::new(&connection(&[&nobody, &lost.address, &leaderless.address, &good.address])).unwrap();
     let put = Request::put(Path::of_key("a"), client.idempotency_key(), b"value".to_vec());
-    let answer = client.call(&put, Patience(Duration::from_secs(30))).unwrap();
+    let answer = client.call(&put, TimeLimit(Duration::from_secs(30))).unwrap();
     assert_eq!((answer.status, answer.index), (201, Some(7)));
-    let asked: Vec<Asked> = [&lost, &leaderless, &good].iter().flat_map(|node| node.asked()).collect();
+    let asked: Vec<FakeRequest> = [&lost, &leaderless, &good].iter().flat_map(|node| node.asked()).collect();
     assert_eq!(asked.len(), 3);
     assert!(asked.iter().all(|asked| asked.header("Idempotency-Key") == put.idempotency_key.as_deref()));
     assert!(asked.iter().all(|asked| asked.body == b"value" && asked.line.starts_with("PUT /kv/a ")));
     // The node that answered is asked first from there on.
-    client.call(&Request::read(Path::of_key("a")), Patience(Duration::from_secs(30))).unwrap();
+    client.call(&Request::read(Path::of_key("a")), TimeLimit(Duration::from_secs(30))).unwrap();
     assert_eq!(good.asked().len(), 2);
 }
 
@@ -65,13 +66,13 @@ fn keys_of_different_writes_differ() {
 
 #[test]
 fn a_decision_of_the_cluster_is_not_repeated() {
-    let node = Scripted::start(|_: &Asked| {
+    let node = FakeNode::start(|_: &FakeRequest| {
         let present = ("Synod-Present", "true".to_owned());
-        Deed::Answer(409, vec![present, ("Synod-Index", "3".to_owned())], b"old".to_vec())
+        FakeReply::Answer(409, vec![present, ("Synod-Index", "3".to_owned())], b"old".to_vec())
     });
     let client = Client::new(&connection(&[&node.address])).unwrap();
     let put = Request::put(Path::of_key("a"), client.idempotency_key(), Vec::new());
-    let answer = client.call(&put, Patience(Duration::from_secs(30))).unwrap();
+    let answer = client.call(&put, TimeLimit(Duration::from_secs(30))).unwrap();
     assert_eq!(
         (answer.status, answer.present, answer.index, &answer.body[..]),
         (409, true, Some(3), &b"old"[..])
@@ -83,13 +84,13 @@ fn a_decision_of_the_cluster_is_not_repeated() {
 fn giving_up_says_whether_the_write_may_have_taken_effect() {
     let give_up = |first: &'static str, then: &'static str| {
         let count = AtomicUsize::new(0);
-        let node = Scripted::start(move |_: &Asked| match count.fetch_add(1, Ordering::Relaxed) {
+        let node = FakeNode::start(move |_: &FakeRequest| match count.fetch_add(1, Ordering::Relaxed) {
             0 => unavailable(first),
             _ => unavailable(then),
         });
         let client = Client::new(&connection(&[&node.address])).unwrap();
         let put = Request::put(Path::of_key("a"), client.idempotency_key(), Vec::new());
-        let error = client.call(&put, Patience(Duration::from_millis(200))).unwrap_err().to_string();
+        let error = client.call(&put, TimeLimit(Duration::from_millis(200))).unwrap_err().to_string();
         assert!(node.asked().len() > 1 && error.contains("no leader is known"), "{error}");
         error
     };

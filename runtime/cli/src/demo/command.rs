@@ -1,4 +1,4 @@
-//! The life of a demo: prepare, start, show until somebody says stop, end.
+//! The phases of a demo: prepare, start, show until it is stopped, end.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 
-use super::row::{Process, Row};
+use super::row::{NodeRow, Process};
 use super::sample::{History, Sampler};
 use super::screen::Screen;
 use crate::duration::readable;
@@ -68,7 +68,7 @@ impl DemoCommand {
             screen: Screen::new(form),
             sampler: Sampler::new(),
             histories: vec![History::default(); count],
-            seen: vec![Seen::Nothing; count],
+            seen: vec![ReportedState::Nothing; count],
             ready: false,
             begun: Instant::now(),
             places,
@@ -84,7 +84,7 @@ impl DemoCommand {
 
 /// The last that was told of a node's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Seen {
+enum ReportedState {
     Nothing,
     Alive,
     Dead,
@@ -98,7 +98,7 @@ struct Demo {
     screen: Screen,
     sampler: Sampler,
     histories: Vec<History>,
-    seen: Vec<Seen>,
+    seen: Vec<ReportedState>,
     ready: bool,
     begun: Instant,
 }
@@ -138,22 +138,24 @@ impl Demo {
             let ended = self.children.ended(index);
             let alive = self.histories[index].status().is_some();
             match (alive, ended, self.seen[index]) {
-                (true, _, Seen::Dead) => self.screen.say(&format!("{} is back", place.name))?,
+                (true, _, ReportedState::Dead) => self.screen.say(&format!("{} is back", place.name))?,
                 (false, Some(_), _) if !self.ready => {
                     let words = last_words(place);
                     return Err(Failure::new(format!("{} did not start: {words}", place.name)));
                 }
-                (false, Some(status), Seen::Nothing | Seen::Alive) => {
+                (false, Some(status), ReportedState::Nothing | ReportedState::Alive) => {
                     let (name, command) = (&place.name, place.command(&self.binary));
                     self.screen
                         .say(&format!("{name} is dead ({status}); bring it back with:\n  {command}"))?;
                 }
-                (true, _, Seen::Nothing | Seen::Alive) | (false, None, _) | (false, Some(_), Seen::Dead) => {}
+                (true, _, ReportedState::Nothing | ReportedState::Alive)
+                | (false, None, _)
+                | (false, Some(_), ReportedState::Dead) => {}
             }
             if alive {
-                self.seen[index] = Seen::Alive;
+                self.seen[index] = ReportedState::Alive;
             } else if ended.is_some() {
-                self.seen[index] = Seen::Dead;
+                self.seen[index] = ReportedState::Dead;
             }
         }
         let led = |history: &History| history.status().is_some_and(|status| status.leader.is_some());
@@ -165,15 +167,15 @@ impl Demo {
         Ok(())
     }
 
-    fn rows(&mut self) -> Vec<Row> {
+    fn rows(&mut self) -> Vec<NodeRow> {
         let mut rows = Vec::new();
         for (index, place) in self.places.iter().enumerate() {
             let process = match (self.children.ended(index), self.seen[index]) {
                 (Some(_), _) => Process::Dead,
-                (None, Seen::Nothing) => Process::Starting,
-                (None, Seen::Alive | Seen::Dead) => Process::Silent,
+                (None, ReportedState::Nothing) => Process::Starting,
+                (None, ReportedState::Alive | ReportedState::Dead) => Process::Silent,
             };
-            rows.push(Row::of(place, &self.histories[index], process, self.children.pid(index)));
+            rows.push(NodeRow::of(place, &self.histories[index], process, self.children.pid(index)));
         }
         rows
     }

@@ -10,7 +10,7 @@ use crate::table::{Align, Table};
 
 /// A node at one moment.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(super) struct Row {
+pub(super) struct NodeRow {
     pub(super) node: String,
     pub(super) http: String,
     pub(super) pid: u32,
@@ -36,7 +36,7 @@ pub(super) enum Process {
     Dead,
 }
 
-impl Row {
+impl NodeRow {
     /// The row of a node; `process` and `pid` are those of the demo's child.
     pub(super) fn of(place: &Place, history: &History, process: Process, pid: u32) -> Self {
         let status = history.status();
@@ -64,7 +64,7 @@ impl Row {
 }
 
 /// All rows as a table.
-pub(super) fn table(rows: &[Row]) -> String {
+pub(super) fn table(rows: &[NodeRow]) -> String {
     let mut table = Table::new(&[
         ("node", Align::Left),
         ("http", Align::Left),
@@ -102,8 +102,8 @@ mod tests {
     #[test]
     fn dead_nodes_keep_their_row() {
         let place = &Place::all("/d".as_ref(), &["127.0.0.1:8080".parse().unwrap()], &[7000])[0];
-        let row = Row::of(place, &History::default(), Process::Dead, 12);
-        let alive = Row {
+        let row = NodeRow::of(place, &History::default(), Process::Dead, 12);
+        let alive = NodeRow {
             role: "leader".into(),
             term: Some(3),
             commit_index: Some(10),

@@ -1,4 +1,4 @@
-//! What the demo knows of its nodes: it asks each for its status and metrics, and keeps the last few answers.
+//! Polls the status and metrics of each node, and keeps the last few answers.
 
 use std::collections::VecDeque;
 use std::thread;
@@ -12,7 +12,7 @@ use crate::client::{Endpoint, Path, Request, attempt, local_agent};
 use crate::processes::Place;
 
 /// How long an answer may take before a node counts as silent.
-const PATIENCE: Duration = Duration::from_millis(800);
+const TIMEOUT: Duration = Duration::from_millis(800);
 /// Over how many answers rates are taken.
 const WINDOW: usize = 4;
 
@@ -65,7 +65,7 @@ pub(super) struct Sampler {
 impl Sampler {
     /// A sampler.
     pub(super) fn new() -> Self {
-        Self { agent: local_agent(PATIENCE) }
+        Self { agent: local_agent(TIMEOUT) }
     }
 
     /// Asks every node at once; `None` for those that do not answer.

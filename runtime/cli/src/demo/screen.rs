@@ -1,11 +1,11 @@
-//! How a demo shows itself: a table redrawn in place on a terminal, periodic tables elsewhere, JSON lines for programs.
+//! The output of a demo: a table redrawn in place on a terminal, periodic tables elsewhere, JSON lines for programs.
 
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use serde_json::json;
 
-use super::row::{Row, table};
+use super::row::{NodeRow, table};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 
@@ -14,10 +14,10 @@ const PERIOD: Duration = Duration::from_secs(5);
 
 /// Where the demo shows itself.
 pub(super) struct Screen {
-    kind: Kind,
+    kind: ScreenKind,
 }
 
-enum Kind {
+enum ScreenKind {
     /// Redraws the last `lines` lines.
     Terminal { lines: usize },
     /// Prints a table now and then.
@@ -30,9 +30,9 @@ impl Screen {
     /// The screen that standard output is.
     pub(super) fn new(form: Form) -> Self {
         let kind = match form {
-            Form::Programs => Kind::Json,
-            Form::People if std::io::stdout().is_terminal() => Kind::Terminal { lines: 0 },
-            Form::People => Kind::Lines { next: Instant::now() },
+            Form::Programs => ScreenKind::Json,
+            Form::People if std::io::stdout().is_terminal() => ScreenKind::Terminal { lines: 0 },
+            Form::People => ScreenKind::Lines { next: Instant::now() },
         };
         Self { kind }
     }
@@ -43,15 +43,15 @@ impl Screen {
     /// When standard output is gone.
     pub(super) fn say(&mut self, event: &str) -> Result<(), Failure> {
         match &mut self.kind {
-            Kind::Terminal { lines } => {
+            ScreenKind::Terminal { lines } => {
                 let erase = erase(std::mem::take(lines));
                 print(format!("{erase}{event}\n"))
             }
-            Kind::Lines { next } => {
+            ScreenKind::Lines { next } => {
                 *next = Instant::now();
                 print(format!("{event}\n"))
             }
-            Kind::Json => print_json(&json!({ "event": event })),
+            ScreenKind::Json => print_json(&json!({ "event": event })),
         }
     }
 
@@ -59,21 +59,21 @@ impl Screen {
     ///
     /// # Errors
     /// When standard output is gone.
-    pub(super) fn show(&mut self, rows: &[Row], note: &str) -> Result<(), Failure> {
+    pub(super) fn show(&mut self, rows: &[NodeRow], note: &str) -> Result<(), Failure> {
         match &mut self.kind {
-            Kind::Terminal { lines } => {
+            ScreenKind::Terminal { lines } => {
                 let text = format!("{}{note}\n", table(rows));
                 let erase = erase(*lines);
                 *lines = text.lines().count();
                 // Without wrapping, so that a narrow terminal shows less instead of scrolling.
                 print(format!("\x1b[?7l{erase}{text}\x1b[?7h"))
             }
-            Kind::Lines { next } if Instant::now() < *next => Ok(()),
-            Kind::Lines { next } => {
+            ScreenKind::Lines { next } if Instant::now() < *next => Ok(()),
+            ScreenKind::Lines { next } => {
                 *next = Instant::now() + PERIOD;
                 print(table(rows))
             }
-            Kind::Json => print_json(&json!({ "nodes": rows })),
+            ScreenKind::Json => print_json(&json!({ "nodes": rows })),
         }
     }
 }

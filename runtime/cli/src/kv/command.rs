@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 
 use super::{delete, get, import, lease, put, range, txn, verify, watch};
-use crate::client::{Connection, Whose};
+use crate::client::{Connection, GroupOption};
 use crate::failure::Failure;
 use crate::output::Form;
 
@@ -16,15 +16,15 @@ use crate::output::Form;
   synod kv --group orders watch")]
 pub(crate) struct KvCommand {
     #[command(subcommand)]
-    deed: Deed,
+    action: KvAction,
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
-    whose: Whose,
+    map: GroupOption,
 }
 
 #[derive(Subcommand, Debug)]
-enum Deed {
+enum KvAction {
     Put(put::Put),
     Get(get::Get),
     Delete(delete::Delete),
@@ -42,17 +42,17 @@ impl KvCommand {
     /// # Errors
     /// The sentence says what was refused or failed.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        let connection = self.connection.of(&self.whose);
-        match self.deed {
-            Deed::Put(put) => put.run(&connection, form),
-            Deed::Get(get) => get.run(&connection, form),
-            Deed::Delete(delete) => delete.run(&connection, form),
-            Deed::Txn(txn) => txn.run(&connection, form),
-            Deed::Range(range) => range.run(&connection, form),
-            Deed::Watch(watch) => watch.run(&connection, form),
-            Deed::Lease(lease) => lease.run(&connection, form),
-            Deed::Import(import) => import.run(&connection, form),
-            Deed::Verify(verify) => verify.run(&connection, form),
+        let connection = self.connection.of(&self.map);
+        match self.action {
+            KvAction::Put(put) => put.run(&connection, form),
+            KvAction::Get(get) => get.run(&connection, form),
+            KvAction::Delete(delete) => delete.run(&connection, form),
+            KvAction::Txn(txn) => txn.run(&connection, form),
+            KvAction::Range(range) => range.run(&connection, form),
+            KvAction::Watch(watch) => watch.run(&connection, form),
+            KvAction::Lease(lease) => lease.run(&connection, form),
+            KvAction::Import(import) => import.run(&connection, form),
+            KvAction::Verify(verify) => verify.run(&connection, form),
         }
     }
 }

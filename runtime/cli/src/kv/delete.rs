@@ -2,8 +2,8 @@
 
 use clap::Args;
 
-use super::once::Once;
-use super::words::Expect;
+use super::idempotency::IdempotencyOption;
+use super::options::Expect;
 use crate::client::{Client, Connection, Path, Request};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
@@ -19,7 +19,7 @@ pub(crate) struct Delete {
     #[command(flatten)]
     expect: Expect,
     #[command(flatten)]
-    once: Once,
+    once: IdempotencyOption,
 }
 
 impl Delete {

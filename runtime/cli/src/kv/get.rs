@@ -4,8 +4,8 @@ use std::io::IsTerminal;
 
 use clap::Args;
 
-use super::words::{Consistency, encoded, refused};
-use crate::client::{Client, Connection, Path, Patience, Request};
+use super::options::{Consistency, encoded, refused};
+use crate::client::{Client, Connection, Path, Request, TimeLimit};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 
@@ -28,7 +28,7 @@ impl Get {
     pub(super) fn run(self, connection: &Connection, form: Form) -> Result<(), Failure> {
         let client = Client::new(connection)?;
         let path = self.consistency.on(Path::of_key(&self.key));
-        let mut answer = client.call(&Request::read(path), Patience::of(connection))?;
+        let mut answer = client.call(&Request::read(path), TimeLimit::of(connection))?;
         if answer.status != 200 {
             return Err(refused(&self.key, &answer));
         }

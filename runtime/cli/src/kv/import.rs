@@ -7,15 +7,15 @@ use clap::Args;
 use serde::Serialize;
 use synod_gateway::{Condition, Step, StepResult, Transacted, Transaction};
 
+use super::options::{encoded, refused};
 use super::pool;
 use super::rows::{Row, RowFile};
-use super::words::{encoded, refused};
-use crate::client::{Client, Connection, Path, Patience, Request};
+use crate::client::{Client, Connection, Path, Request, TimeLimit};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 
 /// How long a row is tried, unless the options say otherwise: long enough for a leader's death and another one's.
-const ROW_PATIENCE: Duration = Duration::from_secs(60);
+const ROW_TIMEOUT: Duration = Duration::from_secs(60);
 /// How many failed rows are named to people.
 const NAMED: usize = 20;
 /// Maximum number of rows in one step. The nodes remember the answer to so many, which a retry may need.
@@ -38,7 +38,7 @@ pub(crate) struct Import {
 
 /// What became of one row.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Fate {
+enum RowOutcome {
     /// Written, and acknowledged by the cluster.
     Acknowledged,
     /// The map had it already.
@@ -69,9 +69,9 @@ impl Import {
     pub(super) fn run(self, connection: &Connection, form: Form) -> Result<(), Failure> {
         let rows = self.rows.read()?;
         let client = Client::new(connection)?;
-        let patience = Patience(connection.timeout.unwrap_or(ROW_PATIENCE));
+        let time_limit = TimeLimit(connection.timeout.unwrap_or(ROW_TIMEOUT));
         let begun = Instant::now();
-        let importer = Importer { client, patience, gone: AtomicBool::new(false) };
+        let importer = Importer { client, time_limit, gone: AtomicBool::new(false) };
         let jobs = usize::from(self.jobs);
         let fates = pool::each(&blocks(&rows), jobs, "importing", |rows| importer.import(rows)).concat();
         let report = Report::of(fates, begun.elapsed());
@@ -107,17 +107,17 @@ fn blocks(rows: &[Row]) -> Vec<&[Row]> {
 /// Writes blocks of rows. Shared by threads.
 struct Importer {
     client: Client,
-    patience: Patience,
+    time_limit: TimeLimit,
     /// Whether nobody answered for as long as a row is tried: then the rest is not tried either.
     gone: AtomicBool,
 }
 
 impl Importer {
     /// What becomes of each of the rows.
-    fn import(&self, rows: &[Row]) -> Vec<Fate> {
-        let failed = |reason: &str| rows.iter().map(|row| Fate::failed(row, reason)).collect();
+    fn import(&self, rows: &[Row]) -> Vec<RowOutcome> {
+        let failed = |reason: &str| rows.iter().map(|row| RowOutcome::failed(row, reason)).collect();
         if self.gone.load(Ordering::Relaxed) {
-            return failed(&format!("not tried: nobody answered for {:?}", self.patience.0));
+            return failed(&format!("not tried: nobody answered for {:?}", self.time_limit.0));
         }
         let imported = match rows {
             [row] => self.import_one(row).map(|fate| Some(vec![fate])),
@@ -138,7 +138,7 @@ impl Importer {
     }
 
     /// Writes rows in one step, or, if some of their keys are there, reads them and writes those that differ; `None` when that was refused.
-    fn import_together(&self, rows: &[Row]) -> Result<Option<Vec<Fate>>, String> {
+    fn import_together(&self, rows: &[Row]) -> Result<Option<Vec<RowOutcome>>, String> {
         let absent =
             |row: &Row| Condition { key: row.key.clone(), absent: Some(true), ..Condition::default() };
         let begin = Transaction {
@@ -148,7 +148,7 @@ impl Importer {
         };
         let Some(begun) = self.transact(&begin)? else { return Ok(None) };
         if begun.succeeded {
-            return Ok(Some(vec![Fate::Acknowledged; rows.len()]));
+            return Ok(Some(vec![RowOutcome::Acknowledged; rows.len()]));
         }
         let is_there = |(row, result): (&Row, &StepResult)| matches!(result, StepResult::Get(Some(found)) if found.value == encoded(&row.value));
         let there: Vec<bool> = rows.iter().zip(&begun.results).map(is_there).collect();
@@ -157,7 +157,7 @@ impl Importer {
         if !then.is_empty() && self.transact(&Transaction { then, ..Transaction::default() })?.is_none() {
             return Ok(None);
         }
-        let fate = |there| if there { Fate::Unchanged } else { Fate::Acknowledged };
+        let fate = |there| if there { RowOutcome::Unchanged } else { RowOutcome::Acknowledged };
         Ok(Some(there.into_iter().map(fate).collect()))
     }
 
@@ -165,27 +165,27 @@ impl Importer {
     fn transact(&self, transaction: &Transaction) -> Result<Option<Transacted>, String> {
         let body = serde_json::to_vec(transaction).map_err(|error| error.to_string())?;
         let post = Request::post(Path::new("/txn"), self.client.idempotency_key());
-        let answer = self.client.call(&Request { body, ..post }, self.patience);
+        let answer = self.client.call(&Request { body, ..post }, self.time_limit);
         let answer = answer.map_err(|silence| silence.to_string())?;
         Ok(serde_json::from_slice(&answer.body).ok().filter(|_| answer.status == 200))
     }
 
     /// What becomes of a row that is written alone; an error when no node answered in time.
-    fn import_one(&self, row: &Row) -> Result<Fate, String> {
+    fn import_one(&self, row: &Row) -> Result<RowOutcome, String> {
         let path = Path::of_key(&row.key);
         let call = |request: Request| {
-            self.client.call(&request, self.patience).map_err(|silence| silence.to_string())
+            self.client.call(&request, self.time_limit).map_err(|silence| silence.to_string())
         };
         let present = call(Request::read(path.clone()))?;
         match present.status {
-            200 if present.body == row.value => return Ok(Fate::Unchanged),
+            200 if present.body == row.value => return Ok(RowOutcome::Unchanged),
             200 | 404 => {}
-            _ => return Ok(Fate::failed(row, &refused(&row.key, &present).to_string())),
+            _ => return Ok(RowOutcome::failed(row, &refused(&row.key, &present).to_string())),
         }
         let answer = call(Request::put(path, self.client.idempotency_key(), row.value.clone()))?;
         Ok(match answer.status {
-            200 | 201 => Fate::Acknowledged,
-            _ => Fate::failed(row, &refused(&row.key, &answer).to_string()),
+            200 | 201 => RowOutcome::Acknowledged,
+            _ => RowOutcome::failed(row, &refused(&row.key, &answer).to_string()),
         })
     }
 }
@@ -194,20 +194,20 @@ fn put(row: &Row) -> Step {
     Step::Put { key: row.key.clone(), value: encoded(&row.value), lease: None }
 }
 
-impl Fate {
+impl RowOutcome {
     fn failed(row: &Row, reason: &str) -> Self {
         Self::Failed(FailedRow { line: row.line, key: row.key.clone(), reason: reason.to_owned() })
     }
 }
 
 impl Report {
-    fn of(fates: Vec<Fate>, took: Duration) -> Self {
+    fn of(fates: Vec<RowOutcome>, took: Duration) -> Self {
         let mut report = Self { rows: fates.len(), seconds: took.as_secs_f64(), ..Self::default() };
         for fate in fates {
             match fate {
-                Fate::Acknowledged => report.acknowledged += 1,
-                Fate::Unchanged => report.unchanged += 1,
-                Fate::Failed(row) => report.failures.push(row),
+                RowOutcome::Acknowledged => report.acknowledged += 1,
+                RowOutcome::Unchanged => report.unchanged += 1,
+                RowOutcome::Failed(row) => report.failures.push(row),
             }
         }
         report.failures.sort_by_key(|row| row.line);
@@ -252,8 +252,15 @@ mod tests {
 
     #[test]
     fn a_report_counts_and_names_in_the_order_of_the_file() {
-        let failed = |line| Fate::Failed(FailedRow { line, key: format!("k{line}"), reason: "gone".into() });
-        let fates = vec![Fate::Acknowledged, failed(9), Fate::Unchanged, failed(3), Fate::Acknowledged];
+        let failed =
+            |line| RowOutcome::Failed(FailedRow { line, key: format!("k{line}"), reason: "gone".into() });
+        let fates = vec![
+            RowOutcome::Acknowledged,
+            failed(9),
+            RowOutcome::Unchanged,
+            failed(3),
+            RowOutcome::Acknowledged,
+        ];
         let report = Report::of(fates, Duration::from_secs(2));
         let text = report.text();
         assert_eq!(

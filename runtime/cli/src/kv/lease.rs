@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use synod_gateway::Granted;
 
-use crate::client::{Answer, Client, Connection, Path, Patience, Request};
+use crate::client::{Answer, Client, Connection, Path, Request, TimeLimit};
 use crate::duration::seconds;
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
@@ -16,11 +16,11 @@ use crate::output::{Form, print, print_json};
 #[derive(Args, Debug)]
 pub(crate) struct Lease {
     #[command(subcommand)]
-    deed: Deed,
+    action: LeaseAction,
 }
 
 #[derive(Subcommand, Debug)]
-enum Deed {
+enum LeaseAction {
     /// Grants a lease and prints its number.
     Grant {
         /// Time to live, in seconds. Renew the lease before it ends.
@@ -43,23 +43,25 @@ impl Lease {
     pub(super) fn run(self, connection: &Connection, form: Form) -> Result<(), Failure> {
         let client = Client::new(connection)?;
         let key = client.idempotency_key();
-        let (request, wanted) = match self.deed {
-            Deed::Grant { ttl } => {
+        let (request, wanted) = match self.action {
+            LeaseAction::Grant { ttl } => {
                 (Request::post(Path::new("/leases").with("ttl", ttl.as_secs_f64()), key), 201)
             }
-            Deed::KeepAlive { lease } => (Request::put(Path::of_lease(lease), key, Vec::new()), 204),
-            Deed::Revoke { lease } => (Request::delete(Path::of_lease(lease), key), 204),
+            LeaseAction::KeepAlive { lease } => (Request::put(Path::of_lease(lease), key, Vec::new()), 204),
+            LeaseAction::Revoke { lease } => (Request::delete(Path::of_lease(lease), key), 204),
         };
-        let answer = client.call(&request, Patience::of(connection))?;
+        let answer = client.call(&request, TimeLimit::of(connection))?;
         if answer.status != wanted {
             return Err(refused(&answer));
         }
-        match (self.deed, form) {
-            (Deed::Grant { .. }, Form::People) => print(format!("{}\n", granted(&answer)?.lease)),
-            (Deed::Grant { .. }, Form::Programs) => print_json(&serde_json::json!(granted(&answer)?)),
-            (Deed::KeepAlive { lease }, Form::People) => print(format!("lease {lease} is kept alive\n")),
-            (Deed::Revoke { lease }, Form::People) => print(format!("lease {lease} has ended\n")),
-            (Deed::KeepAlive { lease } | Deed::Revoke { lease }, Form::Programs) => {
+        match (self.action, form) {
+            (LeaseAction::Grant { .. }, Form::People) => print(format!("{}\n", granted(&answer)?.lease)),
+            (LeaseAction::Grant { .. }, Form::Programs) => print_json(&serde_json::json!(granted(&answer)?)),
+            (LeaseAction::KeepAlive { lease }, Form::People) => {
+                print(format!("lease {lease} is kept alive\n"))
+            }
+            (LeaseAction::Revoke { lease }, Form::People) => print(format!("lease {lease} has ended\n")),
+            (LeaseAction::KeepAlive { lease } | LeaseAction::Revoke { lease }, Form::Programs) => {
                 print_json(&serde_json::json!({ "lease": lease }))
             }
         }

@@ -5,7 +5,6 @@ mod delete;
 mod get;
 mod import;
 mod lease;
-mod once;
 mod pool;
 mod put;
 mod range;
@@ -13,10 +12,11 @@ mod rows;
 mod txn;
 mod verify;
 mod watch;
-mod words;
 
+mod idempotency;
+mod options;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use command::KvCommand;
-pub(crate) use words::encoded;
+pub(crate) use options::encoded;

@@ -9,23 +9,23 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::rows::Row;
 
-/// Does `deed` to all rows, with `jobs` of the blocks at a time, and gives the results in the order in which they came. The bar goes
+/// Does `action` to all rows, with `jobs` of the blocks at a time, and gives the results in the order in which they came. The bar goes
 /// to standard error, and only to a terminal.
 pub(super) fn each<T: Send>(
     blocks: &[&[Row]],
     jobs: usize,
     verb: &'static str,
-    deed: impl Fn(&[Row]) -> T + Sync,
+    action: impl Fn(&[Row]) -> T + Sync,
 ) -> Vec<T> {
     let bar = bar(blocks.iter().map(|block| block.len()).sum(), verb);
     let next = AtomicUsize::new(0);
     let (sender, results) = mpsc::channel();
     let collected = thread::scope(|scope| {
         for _ in 0..jobs.min(blocks.len()) {
-            let (sender, next, deed) = (sender.clone(), &next, &deed);
+            let (sender, next, action) = (sender.clone(), &next, &action);
             scope.spawn(move || {
                 while let Some(block) = blocks.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    if sender.send((block.len(), deed(block))).is_err() {
+                    if sender.send((block.len(), action(block))).is_err() {
                         return;
                     }
                 }

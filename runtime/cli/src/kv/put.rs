@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::once::Once;
-use super::words::Expect;
+use super::idempotency::IdempotencyOption;
+use super::options::Expect;
 use crate::client::{Client, Connection, Path, Request};
 use crate::duration::seconds;
 use crate::failure::Failure;
@@ -30,7 +30,7 @@ pub(crate) struct Put {
     #[command(flatten)]
     expect: Expect,
     #[command(flatten)]
-    once: Once,
+    once: IdempotencyOption,
 }
 
 impl Put {

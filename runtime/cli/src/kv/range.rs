@@ -3,8 +3,8 @@
 use clap::Args;
 use synod_gateway::Item;
 
-use super::words::{Consistency, refused, shown};
-use crate::client::{Client, Connection, Path, Patience, Request};
+use super::options::{Consistency, refused, shown};
+use crate::client::{Client, Connection, Path, Request, TimeLimit};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 use crate::table::{Align, Table};
@@ -34,7 +34,7 @@ pub(crate) struct Range {
 impl Range {
     pub(super) fn run(self, connection: &Connection, form: Form) -> Result<(), Failure> {
         let limit = self.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
-        let items = self.read(&Client::new(connection)?, Patience::of(connection), limit)?;
+        let items = self.read(&Client::new(connection)?, TimeLimit::of(connection), limit)?;
         match form {
             Form::People => {
                 let mut table =
@@ -50,7 +50,7 @@ impl Range {
         }
     }
 
-    fn read(self, client: &Client, patience: Patience, limit: usize) -> Result<Vec<Item>, Failure> {
+    fn read(self, client: &Client, time_limit: TimeLimit, limit: usize) -> Result<Vec<Item>, Failure> {
         let mut items: Vec<Item> = Vec::new();
         let mut after = self.after;
         while items.len() < limit {
@@ -60,7 +60,7 @@ impl Range {
                 Some(key) => path.with("after", key),
                 None => path,
             };
-            let answer = client.call(&Request::read(path), patience)?;
+            let answer = client.call(&Request::read(path), time_limit)?;
             if answer.status != 200 {
                 return Err(refused(&self.prefix, &answer));
             }

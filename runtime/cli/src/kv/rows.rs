@@ -7,7 +7,7 @@ use clap::Args;
 use crate::delimited::{Delimited, Record, parse_delimiter};
 use crate::failure::Failure;
 use crate::output::note;
-use crate::text::{self, Fault};
+use crate::text::{self, TextError};
 
 /// A file of rows.
 #[derive(Args, Clone, Debug)]
@@ -57,14 +57,14 @@ impl RowFile {
 }
 
 /// The rows, and the first one that has not as many fields as those before: it is as the file says, and may be a title or a line that broke.
-fn parse(bytes: &[u8], delimiter: Option<char>) -> Result<(Vec<Row>, Option<Fault>), Fault> {
+fn parse(bytes: &[u8], delimiter: Option<char>) -> Result<(Vec<Row>, Option<TextError>), TextError> {
     let text = text::decode(bytes)?;
     let Delimited { delimiter, records } = Delimited::read(&text, delimiter)?;
     let (mut rows, mut lines) = (Vec::new(), BTreeMap::new());
     let (mut columns, mut uneven) = (None, title(&records));
     for record in records {
         let line = record.line;
-        let fault = |reason| Fault { line, reason };
+        let fault = |reason| TextError { line, reason };
         let key = key(&record, delimiter).map_err(fault)?;
         if let Some(earlier) = lines.insert(key.clone(), line) {
             return Err(fault(format!("the key {key:?} stands in line {earlier} already")));
@@ -81,11 +81,11 @@ fn parse(bytes: &[u8], delimiter: Option<char>) -> Result<(Vec<Row>, Option<Faul
 }
 
 /// A first row with nothing but a key, above a row with more. Spreadsheets save a title so.
-fn title(records: &[Record]) -> Option<Fault> {
+fn title(records: &[Record]) -> Option<TextError> {
     let is_bare = |record: &Record| record.fields.iter().skip(1).all(|field| field.text.trim().is_empty());
     let [first, second, ..] = records else { return None };
     let reason = "this row has only a key, and is taken as it stands; if it is a title, remove it";
-    (is_bare(first) && !is_bare(second)).then(|| Fault { line: first.line, reason: reason.to_owned() })
+    (is_bare(first) && !is_bare(second)).then(|| TextError { line: first.line, reason: reason.to_owned() })
 }
 
 fn key(record: &Record, delimiter: char) -> Result<String, String> {

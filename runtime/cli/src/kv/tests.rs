@@ -14,8 +14,8 @@ use tempfile::NamedTempFile;
 
 use super::KvCommand;
 use crate::client::Path;
+use crate::fake_node::{FakeNode, FakeReply, FakeRequest};
 use crate::output::Form;
-use crate::scripted::{Asked, Deed, Scripted};
 
 #[derive(Parser)]
 struct Line {
@@ -30,23 +30,23 @@ fn run(arguments: &[&str]) -> Result<(), String> {
 
 /// A map over HTTP that does every write once, counts the rows written, and loses the first answer to each write. It refuses the row
 /// `refused`, alone and among others.
-fn forgetful(written: &Arc<AtomicUsize>) -> Scripted {
+fn forgetful(written: &Arc<AtomicUsize>) -> FakeNode {
     let rows: Mutex<BTreeMap<String, Vec<u8>>> = Mutex::default();
     let answers: Mutex<BTreeMap<String, (u16, Vec<u8>)>> = Mutex::default();
     let written = written.clone();
-    Scripted::start(move |asked: &Asked| {
+    FakeNode::start(move |asked: &FakeRequest| {
         let path = asked.line.split(' ').nth(1).unwrap().split('?').next().unwrap();
         let mut rows = rows.lock().unwrap();
         let Some(key) = asked.header("Idempotency-Key") else {
             let (status, value) = rows.get(path).map_or((404, Vec::new()), |value| (200, value.clone()));
-            return Deed::Answer(status, Vec::new(), value);
+            return FakeReply::Answer(status, Vec::new(), value);
         };
         let mut answers = answers.lock().unwrap();
         if let Some((status, body)) = answers.get(key) {
-            return Deed::Answer(*status, vec![("Synod-Index", "1".to_owned())], body.clone());
+            return FakeReply::Answer(*status, vec![("Synod-Index", "1".to_owned())], body.clone());
         }
         if String::from_utf8_lossy(&[path.as_bytes(), &asked.body].concat()).contains("refused") {
-            return Deed::Answer(413, Vec::new(), b"{\"error\":\"too long\"}".to_vec());
+            return FakeReply::Answer(413, Vec::new(), b"{\"error\":\"too long\"}".to_vec());
         }
         let answer = if path == "/txn" {
             let transaction = serde_json::from_slice(&asked.body).unwrap();
@@ -57,7 +57,7 @@ fn forgetful(written: &Arc<AtomicUsize>) -> Scripted {
             (201, Vec::new())
         };
         answers.insert(key.to_owned(), answer);
-        Deed::Hang
+        FakeReply::Hang
     })
 }
 
@@ -138,7 +138,7 @@ fn a_row_that_is_refused_keeps_no_other_one_out() {
 
 #[test]
 fn an_import_gives_up_when_no_node_serves_for_as_long_as_a_row_may_take() {
-    let node = Scripted::start(|_: &Asked| Deed::Answer(503, Vec::new(), b"{}".to_vec()));
+    let node = FakeNode::start(|_: &FakeRequest| FakeReply::Answer(503, Vec::new(), b"{}".to_vec()));
     let rows: String = (0..60).map(|row| format!("{row};x\n")).collect();
     let (_file, path) = file(rows.as_bytes());
     let path = path.to_str().unwrap();
@@ -151,13 +151,13 @@ fn an_import_gives_up_when_no_node_serves_for_as_long_as_a_row_may_take() {
 
 #[test]
 fn a_range_reads_page_after_page_until_one_is_empty() {
-    let node = Scripted::start(|asked: &Asked| {
+    let node = FakeNode::start(|asked: &FakeRequest| {
         let body = match asked.line.as_str() {
             line if line.contains("after=b") => "[]",
             line if line.contains("after=a") => "[{\"key\":\"b\",\"value\":\"\",\"index\":2}]",
             _ => "[{\"key\":\"a\",\"value\":\"\",\"index\":1}]",
         };
-        Deed::Answer(200, Vec::new(), body.as_bytes().to_vec())
+        FakeReply::Answer(200, Vec::new(), body.as_bytes().to_vec())
     });
     run(&["--addr", &node.address, "range", "x/", "--limit", "5", "--consistency", "stale"]).unwrap();
     let lines: Vec<String> = node.asked().into_iter().map(|asked| asked.line).collect();
@@ -172,13 +172,13 @@ fn a_range_without_a_limit_is_the_whole_one() {
         let row = |row| format!("{{\"key\":\"{row:04}\",\"value\":\"\",\"index\":1}}");
         format!("[{}]", range.map(row).collect::<Vec<_>>().join(","))
     };
-    let node = Scripted::start(move |asked: &Asked| {
+    let node = FakeNode::start(move |asked: &FakeRequest| {
         let body = match asked.line.as_str() {
             line if line.contains("after=1199") => rows(0..0),
             line if line.contains("after=0999") => rows(1000..1200),
             _ => rows(0..1000),
         };
-        Deed::Answer(200, Vec::new(), body.into_bytes())
+        FakeReply::Answer(200, Vec::new(), body.into_bytes())
     });
     run(&["--addr", &node.address, "range"]).unwrap();
     let asked = node.asked();
@@ -188,11 +188,11 @@ fn a_range_without_a_limit_is_the_whole_one() {
 
 #[test]
 fn a_watch_goes_on_from_where_it_began_when_nothing_had_happened() {
-    let node = Scripted::start(|asked: &Asked| match asked.header("Last-Event-ID") {
-        None => Deed::Answer(200, Vec::new(), b"id: 7\n\n: alive\n\n".to_vec()),
+    let node = FakeNode::start(|asked: &FakeRequest| match asked.header("Last-Event-ID") {
+        None => FakeReply::Answer(200, Vec::new(), b"id: 7\n\n: alive\n\n".to_vec()),
         Some(_) => {
             let event = "id: 8\ndata: {\"type\":\"put\",\"key\":\"a\",\"value\":\"\",\"index\":8}\n\n";
-            Deed::Answer(200, Vec::new(), event.into())
+            FakeReply::Answer(200, Vec::new(), event.into())
         }
     });
     run(&["--addr", &node.address, "watch", "a", "--count", "1"]).unwrap();
@@ -203,10 +203,10 @@ fn a_watch_goes_on_from_where_it_began_when_nothing_had_happened() {
 
 #[test]
 fn a_watch_comes_back_where_it_was() {
-    let node = Scripted::start(|asked: &Asked| {
+    let node = FakeNode::start(|asked: &FakeRequest| {
         let index = if asked.header("Last-Event-ID").is_some() { 2 } else { 1 };
         let data = format!("{{\"type\":\"put\",\"key\":\"a\",\"value\":\"\",\"index\":{index}}}");
-        Deed::Answer(200, Vec::new(), format!("id: {index}\ndata: {data}\n\n").into_bytes())
+        FakeReply::Answer(200, Vec::new(), format!("id: {index}\ndata: {data}\n\n").into_bytes())
     });
     run(&["--addr", &node.address, "watch", "a", "--from", "1", "--count", "2"]).unwrap();
     let asked = node.asked();
@@ -218,14 +218,14 @@ fn a_watch_comes_back_where_it_was() {
 
 #[test]
 fn a_watch_of_a_cluster_that_was_replaced_begins_anew() {
-    let node = Scripted::start(|asked: &Asked| {
+    let node = FakeNode::start(|asked: &FakeRequest| {
         if asked.header("Last-Event-ID").is_some() {
             let gone = r#"{"error":"another cluster","outcome":"not_executed","oldest":3,"last":5}"#;
-            return Deed::Answer(410, Vec::new(), gone.into());
+            return FakeReply::Answer(410, Vec::new(), gone.into());
         }
         let index = if asked.line.contains("from=3") { 3 } else { 40 };
         let data = format!("{{\"type\":\"put\",\"key\":\"a\",\"value\":\"\",\"index\":{index}}}");
-        Deed::Answer(200, Vec::new(), format!("id: {index}\ndata: {data}\n\n").into_bytes())
+        FakeReply::Answer(200, Vec::new(), format!("id: {index}\ndata: {data}\n\n").into_bytes())
     });
     run(&["--addr", &node.address, "watch", "a", "--count", "2"]).unwrap();
     let lines: Vec<String> = node.asked().iter().map(|asked| asked.line.trim_end().to_owned()).collect();
@@ -249,12 +249,13 @@ fn bad_arguments_are_refused_by_name() {
 
 #[test]
 fn a_lease_is_asked_for_by_its_name_and_one_that_is_gone_is_a_failure() {
-    let node = Scripted::start(|asked: &Asked| match asked.line.trim_end().trim_end_matches(" HTTP/1.1") {
-        "POST /leases?ttl=2.5" => Deed::Answer(201, Vec::new(), b"{\"lease\":17}".to_vec()),
-        "PUT /leases/17" => Deed::Answer(204, Vec::new(), Vec::new()),
-        "PUT /kv/a?lease=17" => Deed::Answer(201, Vec::new(), Vec::new()),
-        _ => Deed::Answer(404, Vec::new(), b"{\"error\":\"there is no such lease\"}".to_vec()),
-    });
+    let node =
+        FakeNode::start(|asked: &FakeRequest| match asked.line.trim_end().trim_end_matches(" HTTP/1.1") {
+            "POST /leases?ttl=2.5" => FakeReply::Answer(201, Vec::new(), b"{\"lease\":17}".to_vec()),
+            "PUT /leases/17" => FakeReply::Answer(204, Vec::new(), Vec::new()),
+            "PUT /kv/a?lease=17" => FakeReply::Answer(201, Vec::new(), Vec::new()),
+            _ => FakeReply::Answer(404, Vec::new(), b"{\"error\":\"there is no such lease\"}".to_vec()),
+        });
     let at = ["--addr", node.address.as_str()];
     let lease = |rest: &[&str]| run(&[&["lease"], rest, &at].concat());
     assert_eq!(lease(&["grant", "2.5"]), Ok(()));
@@ -262,17 +263,17 @@ fn a_lease_is_asked_for_by_its_name_and_one_that_is_gone_is_a_failure() {
     assert_eq!(run(&[&["put", "a", "1", "--lease", "17"], &at[..]].concat()), Ok(()));
     assert_eq!(lease(&["revoke", "18"]), Err("there is no such lease".to_owned()));
     // An empty body ends with a line of its own, which this server takes for a request.
-    let asked: Vec<Asked> = node.asked().into_iter().filter(|asked| asked.line.contains('/')).collect();
+    let asked: Vec<FakeRequest> = node.asked().into_iter().filter(|asked| asked.line.contains('/')).collect();
     assert_eq!(asked.len(), 4);
     assert!(asked.iter().all(|asked| asked.header("Idempotency-Key").is_some()));
 }
 
 #[test]
 fn a_transaction_fails_when_a_condition_does_not_hold_and_a_bad_one_is_asked_of_nobody() {
-    let node = Scripted::start(|asked: &Asked| {
+    let node = FakeNode::start(|asked: &FakeRequest| {
         let held = String::from_utf8_lossy(&asked.body).contains("\"compare\"");
         let body = format!(r#"{{"succeeded":{},"results":[{{"get":null}}],"index":4}}"#, !held);
-        Deed::Answer(200, Vec::new(), body.into_bytes())
+        FakeReply::Answer(200, Vec::new(), body.into_bytes())
     });
     let txn = |text: &str| {
         let (_file, path) = file(text.as_bytes());

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::Args;
 use synod_gateway::{Found, StepResult, Transacted, Transaction};
 
-use super::once::Once;
-use super::words::{refused, shown};
+use super::idempotency::IdempotencyOption;
+use super::options::{refused, shown};
 use crate::client::{Client, Connection, Path, Request};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
@@ -27,7 +27,7 @@ pub(crate) struct Txn {
     /// JSON file with the transaction; `-` reads it from standard input.
     file: PathBuf,
     #[command(flatten)]
-    once: Once,
+    once: IdempotencyOption,
 }
 
 impl Txn {

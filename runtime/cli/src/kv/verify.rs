@@ -7,9 +7,9 @@ use clap::Args;
 use serde::Serialize;
 use ureq::Agent;
 
+use super::options::{Consistency, shown};
 use super::pool;
 use super::rows::{Row, RowFile};
-use super::words::{Consistency, shown};
 use crate::client::{Connection, Endpoint, Path, Request, attempt};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};

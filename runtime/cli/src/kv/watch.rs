@@ -9,8 +9,10 @@ use synod_gateway::{WatchEnd, WatchEvent};
 use ureq::Agent;
 use ureq::http;
 
-use super::words::shown;
-use crate::client::{Connection, Endpoint, Parser, Path, Patience, Refusals, Sent, is_for_another_node};
+use super::options::shown;
+use crate::client::{
+    Connection, Endpoint, Parser, Path, Refusals, ServerEvent, TimeLimit, is_for_another_node,
+};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json, warn};
 
@@ -33,7 +35,7 @@ pub(crate) struct Watch {
 }
 
 /// How a connection to one node ended.
-enum End {
+enum Disconnect {
     /// As many changes as wished for were printed.
     Enough,
     /// The connection is gone or another node does better.
@@ -52,27 +54,27 @@ enum End {
 impl Watch {
     pub(super) fn run(self, connection: &Connection, form: Form) -> Result<(), Failure> {
         let agent = connection.watcher()?;
-        let Patience(patience) = Patience::of(connection);
+        let TimeLimit(time_limit) = TimeLimit::of(connection);
         let mut progress = Progress { printed: 0, from: self.from, last: None, search: Search::default() };
         for endpoint in connection.addr.0.iter().cycle() {
             match self.follow(&agent, endpoint, &mut progress, form)? {
-                End::Enough => break,
-                End::Replaced { error, oldest } => {
+                Disconnect::Enough => break,
+                Disconnect::Replaced { error, oldest } => {
                     warn(&format!("{error}; this watch begins anew there"));
                     (progress.from, progress.last) = (Some(oldest), None);
                     thread::sleep(PAUSE);
                 }
-                End::Elsewhere(reason) => {
+                Disconnect::Elsewhere(reason) => {
                     progress.search.refusals.add(endpoint, &connection.addr.0, &reason)?
                 }
-                End::Broken(reason)
-                    if progress.search.is_vain(Instant::now(), connection.addr.0.len(), patience) =>
+                Disconnect::Broken(reason)
+                    if progress.search.is_vain(Instant::now(), connection.addr.0.len(), time_limit) =>
                 {
                     return Err(Failure::new(format!(
-                        "no node to watch within {patience:?}; {endpoint}: {reason}"
+                        "no node to watch within {time_limit:?}; {endpoint}: {reason}"
                     )));
                 }
-                End::Broken(_) => thread::sleep(PAUSE),
+                Disconnect::Broken(_) => thread::sleep(PAUSE),
             }
         }
         Ok(())
@@ -84,7 +86,7 @@ impl Watch {
         endpoint: &Endpoint,
         progress: &mut Progress,
         form: Form,
-    ) -> Result<End, Failure> {
+    ) -> Result<Disconnect, Failure> {
         let path = Path::new("/kv").with("watch", &self.prefix);
         let path = match (progress.from, &progress.last) {
             (Some(from), None) => path.with("from", from),
@@ -98,7 +100,7 @@ impl Watch {
             request.body(()).map_err(|error| Failure::new(format!("bad address {endpoint}: {error}")))?;
         let mut answer = match agent.run(request) {
             Ok(answer) => answer,
-            Err(error) => return Ok(End::Broken(error.to_string())),
+            Err(error) => return Ok(Disconnect::Broken(error.to_string())),
         };
         match answer.status().as_u16() {
             200 => {}
@@ -111,7 +113,7 @@ impl Watch {
         for line in BufReader::new(answer.into_body().into_reader()).lines() {
             let line = match line {
                 Ok(line) => line,
-                Err(error) => return Ok(End::Broken(error.to_string())),
+                Err(error) => return Ok(Disconnect::Broken(error.to_string())),
             };
             // A node that only says that it cannot serve the watch is none that was found.
             if line.starts_with(':') || line.starts_with("id:") {
@@ -128,10 +130,10 @@ impl Watch {
             }
             progress.print(sent, form)?;
             if self.count.is_some_and(|count| progress.printed >= count) {
-                return Ok(End::Enough);
+                return Ok(Disconnect::Enough);
             }
         }
-        Ok(End::Broken("the node closed the connection".to_owned()))
+        Ok(Disconnect::Broken("the node closed the connection".to_owned()))
     }
 }
 
@@ -155,17 +157,17 @@ struct Search {
 }
 
 impl Search {
-    /// Counts one more failure: whether each of the `nodes` had its turn and `patience` is over. How long the first one was silent does not
+    /// Counts one more failure: whether each of the `nodes` had its turn and `time_limit` is over. How long the first one was silent does not
     /// count: the others have not been asked meanwhile.
-    fn is_vain(&mut self, now: Instant, nodes: usize, patience: Duration) -> bool {
+    fn is_vain(&mut self, now: Instant, nodes: usize, time_limit: Duration) -> bool {
         self.failed += 1;
         let since = *self.since.get_or_insert(now);
-        self.failed >= nodes && now.duration_since(since) > patience
+        self.failed >= nodes && now.duration_since(since) > time_limit
     }
 }
 
 impl Progress {
-    fn print(&mut self, sent: Sent, form: Form) -> Result<(), Failure> {
+    fn print(&mut self, sent: ServerEvent, form: Form) -> Result<(), Failure> {
         let strange = |error: String| Failure::new(format!("the node sent what is no event: {error}"));
         let event: WatchEvent =
             serde_json::from_str(&sent.data).map_err(|error| strange(error.to_string()))?;
@@ -180,14 +182,16 @@ impl Progress {
 }
 
 /// What a node says that begins no watch; another one may.
-fn refused(status: u16, body: &str) -> Result<End, Failure> {
+fn refused(status: u16, body: &str) -> Result<Disconnect, Failure> {
     let said = serde_json::from_str::<serde_json::Value>(body).unwrap_or_default();
     let error = said["error"].as_str().unwrap_or(body.trim());
     match (status, said["oldest"].as_u64()) {
-        (_, Some(oldest)) if said["last"].is_u64() => Ok(End::Replaced { error: error.to_owned(), oldest }),
+        (_, Some(oldest)) if said["last"].is_u64() => {
+            Ok(Disconnect::Replaced { error: error.to_owned(), oldest })
+        }
         (_, Some(oldest)) => Err(begin_later(error, oldest)),
-        (_, None) if is_for_another_node(body.as_bytes()) => Ok(End::Elsewhere(error.to_owned())),
-        (500.., None) => Ok(End::Broken(error.to_owned())),
+        (_, None) if is_for_another_node(body.as_bytes()) => Ok(Disconnect::Elsewhere(error.to_owned())),
+        (500.., None) => Ok(Disconnect::Broken(error.to_owned())),
         (_, None) => Err(Failure::new(format!("refused with status {status}: {error}"))),
     }
 }
@@ -196,13 +200,13 @@ fn begin_later(error: &str, oldest: u64) -> Failure {
     Failure::new(format!("{error}; begin with --from {oldest} or later"))
 }
 
-fn ended(sent: &Sent) -> Result<End, Failure> {
+fn ended(sent: &ServerEvent) -> Result<Disconnect, Failure> {
     let end: WatchEnd = serde_json::from_str(&sent.data)
         .map_err(|error| Failure::new(format!("the node sent what is no event: {error}")))?;
     match end.oldest {
-        Some(oldest) if end.reason == "replaced" => Ok(End::Replaced { error: end.error, oldest }),
+        Some(oldest) if end.reason == "replaced" => Ok(Disconnect::Replaced { error: end.error, oldest }),
         Some(oldest) => Err(begin_later(&end.error, oldest)),
-        None => Ok(End::Broken(end.error)),
+        None => Ok(Disconnect::Broken(end.error)),
     }
 }
 
@@ -227,32 +231,35 @@ mod tests {
 
     #[test]
     fn the_next_node_is_asked_however_long_the_last_one_was_silent() {
-        let (begin, patience) = (Instant::now(), Duration::from_secs(10));
+        let (begin, time_limit) = (Instant::now(), Duration::from_secs(10));
         let at = |seconds| begin + Duration::from_secs(seconds);
         let mut search = Search::default();
-        assert!(!search.is_vain(at(60), 3, patience), "it was silent for a minute, and two are left");
-        assert!(!search.is_vain(at(85), 3, patience), "the last one has not been asked");
-        assert!(search.is_vain(at(86), 3, patience));
+        assert!(!search.is_vain(at(60), 3, time_limit), "it was silent for a minute, and two are left");
+        assert!(!search.is_vain(at(85), 3, time_limit), "the last one has not been asked");
+        assert!(search.is_vain(at(86), 3, time_limit));
         let mut search = Search::default();
-        assert!(!search.is_vain(at(60), 1, patience));
-        assert!(!search.is_vain(at(70), 1, patience));
-        assert!(search.is_vain(at(71), 1, patience));
+        assert!(!search.is_vain(at(60), 1, time_limit));
+        assert!(!search.is_vain(at(70), 1, time_limit));
+        assert!(search.is_vain(at(71), 1, time_limit));
     }
 
     #[test]
     fn a_lost_history_names_where_to_begin() {
         let end = "{\"reason\":\"compacted\",\"error\":\"gone\",\"oldest\":40}".to_owned();
-        let failure = ended(&Sent { id: None, name: Some("end".into()), data: end }).err().unwrap();
+        let failure = ended(&ServerEvent { id: None, name: Some("end".into()), data: end }).err().unwrap();
         assert_eq!(failure.to_string(), "gone; begin with --from 40 or later");
         let body = r#"{"error":"gone","outcome":"not_executed","oldest":40}"#;
         assert_eq!(refused(410, body).err().unwrap(), failure);
-        let replaced = |end| matches!(end, Ok(End::Replaced { error, oldest: 1 }) if error == "another");
+        let replaced =
+            |end| matches!(end, Ok(Disconnect::Replaced { error, oldest: 1 }) if error == "another");
         assert!(replaced(refused(
             410,
             r#"{"error":"another","outcome":"not_executed","oldest":1,"last":5}"#
         )));
         let end = r#"{"reason":"replaced","error":"another","oldest":1}"#.to_owned();
-        assert!(replaced(ended(&Sent { id: None, name: Some("end".into()), data: end })));
-        assert!(matches!(refused(503, r#"{"error":"busy"}"#), Ok(End::Broken(reason)) if reason == "busy"));
+        assert!(replaced(ended(&ServerEvent { id: None, name: Some("end".into()), data: end })));
+        assert!(
+            matches!(refused(503, r#"{"error":"busy"}"#), Ok(Disconnect::Broken(reason)) if reason == "busy")
+        );
     }
 }

@@ -7,21 +7,22 @@ use clap::{Args, Subcommand};
 use synod_gateway::{Leads, Members, MembersChanged, Roster};
 use ureq::http::Method;
 
-use super::informed::{agreed, best_informed, linked};
-use super::wanted::{self, Part};
-use crate::client::{Connection, NoAnswer, Path, Refusals, Request, Whose, attempt};
+use super::ranking::{agreed, best_informed, linked};
+use super::target;
+use super::target::MemberRole;
+use crate::client::{Connection, GroupOption, NoAnswer, Path, Refusals, Request, attempt};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 use crate::status::{ask_uncounted, mends};
 use crate::table::{Align, Table};
 
 /// How long one node is asked before the next one is.
-const TURN: Duration = Duration::from_secs(10);
-const TURN_LEAST: Duration = Duration::from_millis(100);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
+const ATTEMPT_TIMEOUT_MIN: Duration = Duration::from_millis(100);
 /// How much later than it should a node's answer may come.
 const GRACE: Duration = Duration::from_millis(300);
 /// How long a change may take unless it is said.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Shows and changes which nodes hold a map and vote on it, and hands leadership over.
@@ -33,15 +34,15 @@ const PAUSE: Duration = Duration::from_millis(200);
   synod member --group orders replace node-3")]
 pub(crate) struct MemberCommand {
     #[command(subcommand)]
-    deed: Deed,
+    action: MemberAction,
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
-    whose: Whose,
+    map: GroupOption,
 }
 
 #[derive(Subcommand, Debug)]
-enum Deed {
+enum MemberAction {
     /// Lists the members, and the change in progress.
     List,
     #[command(flatten)]
@@ -98,22 +99,22 @@ impl MemberCommand {
     /// # Errors
     /// One sentence on what was refused, or how far it came in time.
     pub(crate) fn run(mut self, form: Form) -> Result<(), Failure> {
-        self.connection = self.connection.of(&self.whose);
-        let until = Instant::now() + self.connection.timeout.unwrap_or(PATIENCE);
-        match &self.deed {
-            Deed::List => {
+        self.connection = self.connection.of(&self.map);
+        let until = Instant::now() + self.connection.timeout.unwrap_or(TIMEOUT);
+        match &self.action {
+            MemberAction::List => {
                 let mut members = self.present(0, until)?;
                 // The node that answered may not know it of the others.
                 members.uncounted = ask_uncounted(&self.connection)?;
                 match form {
                     Form::People => print(
-                        table(&members) + &mends(&members.uncounted, &self.connection.options(&self.whose)),
+                        table(&members) + &mends(&members.uncounted, &self.connection.options(&self.map)),
                     ),
                     Form::Programs => print_json(&members),
                 }
             }
-            Deed::Transfer { node } => self.transfer(node.as_deref(), until, form),
-            Deed::Change(change) => {
+            MemberAction::Transfer { node } => self.transfer(node.as_deref(), until, form),
+            MemberAction::Change(change) => {
                 let changed = self.change(change, until)?;
                 match form {
                     Form::People => {
@@ -142,11 +143,11 @@ impl MemberCommand {
     /// Leads the group to other members. If somebody else was quicker, it is reckoned anew from what they asked for.
     fn change(&self, change: &Change, until: Instant) -> Result<MembersChanged, Failure> {
         if let Change::Set { voters, witnesses, learners } = change {
-            wanted::check_once(voters.iter().chain(witnesses).chain(learners))?;
+            target::check_once(voters.iter().chain(witnesses).chain(learners))?;
         }
         let (mut members, mut in_doubt) = (self.present(0, until)?, false);
         if let Change::Remove { node } | Change::Replace { node } = change {
-            wanted::check_member(&members, node)?;
+            target::check_member(&members, node)?;
         }
         // Only a replacement is refused when it is asked for again after it was done.
         let lost = match change {
@@ -233,8 +234,9 @@ fn ask<T: serde::de::DeserializeOwned>(
     let (mut last, mut in_doubt) = (String::from("nobody was asked"), false);
     let (first, mut refusals) = (best_informed(connection, seen, until)?, Refusals::default());
     for endpoint in connection.addr.0.iter().cycle().skip(first) {
-        let turn = until.saturating_duration_since(Instant::now()).clamp(TURN_LEAST, TURN);
-        let agent = connection.patient(turn + GRACE)?;
+        let turn =
+            until.saturating_duration_since(Instant::now()).clamp(ATTEMPT_TIMEOUT_MIN, ATTEMPT_TIMEOUT);
+        let agent = connection.agent_with_timeout(turn + GRACE)?;
         match attempt(&agent, endpoint, &request(turn), &[]) {
             Ok(answer) if answer.status == 200 => {
                 return serde_json::from_slice(&answer.body).map_err(|error| {
@@ -278,11 +280,11 @@ impl Change {
     /// Who the members shall be, given who they are.
     fn wanted(&self, members: Members) -> Roster {
         match self {
-            Self::Add { node, learner: true, .. } => wanted::with(members, node, Part::Learner),
-            Self::Add { node, witness: true, .. } => wanted::with(members, node, Part::Witness),
-            Self::Add { node, .. } => wanted::with(members, node, Part::Voter),
-            Self::Remove { node } => wanted::without(members, node),
-            Self::Replace { node } => wanted::replacing(members, node),
+            Self::Add { node, learner: true, .. } => target::with(members, node, MemberRole::Learner),
+            Self::Add { node, witness: true, .. } => target::with(members, node, MemberRole::Witness),
+            Self::Add { node, .. } => target::with(members, node, MemberRole::Voter),
+            Self::Remove { node } => target::without(members, node),
+            Self::Replace { node } => target::replacing(members, node),
             Self::Set { voters, witnesses, learners } => Roster {
                 voters: voters.clone(),
                 witnesses: witnesses.clone(),

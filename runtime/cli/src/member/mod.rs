@@ -1,9 +1,9 @@
 //! `synod member`: who the members of the map's group are, and leading it to others.
 
 mod command;
-mod informed;
+mod ranking;
+mod target;
 #[cfg(test)]
 mod tests;
-mod wanted;
 
 pub(crate) use command::MemberCommand;

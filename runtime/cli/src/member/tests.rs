@@ -6,8 +6,8 @@ use clap::Parser;
 use synod_gateway::Roster;
 
 use super::MemberCommand;
+use crate::fake_node::{FakeNode, FakeReply, FakeRequest};
 use crate::output::Form;
-use crate::scripted::{Asked, Deed, Scripted};
 
 #[derive(Parser)]
 struct Line {
@@ -20,16 +20,17 @@ fn run(arguments: &[&str]) -> Result<(), String> {
     line.command.run(Form::Programs).map_err(|failure| failure.to_string())
 }
 
-fn refusing(status: u16, error: &'static str, outcome: &'static str) -> Scripted {
-    Scripted::start(move |_: &Asked| {
+fn refusing(status: u16, error: &'static str, outcome: &'static str) -> FakeNode {
+    FakeNode::start(move |_: &FakeRequest| {
         let body = format!("{{\"error\":\"{error}\",\"outcome\":\"{outcome}\"}}");
-        Deed::Answer(status, Vec::new(), body.into_bytes())
+        FakeReply::Answer(status, Vec::new(), body.into_bytes())
     })
 }
 
 #[test]
 fn leadership_is_asked_for_by_name_or_for_anybody() {
-    let node = Scripted::start(|_: &Asked| Deed::Answer(200, Vec::new(), br#"{"leader":"b"}"#.to_vec()));
+    let node =
+        FakeNode::start(|_: &FakeRequest| FakeReply::Answer(200, Vec::new(), br#"{"leader":"b"}"#.to_vec()));
     run(&["--addr", &node.address, "transfer", "b"]).unwrap();
     run(&["--addr", &node.address, "transfer"]).unwrap();
     let lines: Vec<_> = node.asked().into_iter().map(|asked| asked.line).collect();
@@ -60,7 +61,7 @@ fn a_transfer_is_asked_for_again_only_if_it_surely_did_nothing() {
 #[test]
 fn a_change_that_was_overtaken_is_reckoned_anew() {
     let asked_for_c = AtomicBool::new(false);
-    let node = Scripted::start(move |asked: &Asked| {
+    let node = FakeNode::start(move |asked: &FakeRequest| {
         let body = String::from_utf8_lossy(&asked.body);
         let (status, answer) = if asked.line.starts_with("GET") && !asked_for_c.swap(true, Ordering::Relaxed)
         {
@@ -74,12 +75,12 @@ fn a_change_that_was_overtaken_is_reckoned_anew() {
         } else {
             (409, r#"{"error":"another change of members is under way","outcome":"not_executed"}"#)
         };
-        Deed::Answer(status, Vec::new(), answer.into())
+        FakeReply::Answer(status, Vec::new(), answer.into())
     });
     run(&["--addr", &node.address, "--timeout", "5", "add", "d"]).unwrap();
     let asked = node.asked();
     let changes: Vec<_> = asked.iter().filter(|asked| asked.line.starts_with("PUT")).collect();
-    let wanted = |asked: &Asked| serde_json::from_slice::<Roster>(&asked.body).unwrap().voters;
+    let wanted = |asked: &FakeRequest| serde_json::from_slice::<Roster>(&asked.body).unwrap().voters;
     assert_eq!(changes.len(), 2);
     assert_eq!((wanted(changes[0]), wanted(changes[1])), (names("abd"), names("abcd")));
 }
@@ -88,7 +89,7 @@ fn a_change_that_was_overtaken_is_reckoned_anew() {
 /// tells of the same members since 12, b with this disk, and knows what stands at `commit` to be committed.
 fn replace(answers: &'static [(u16, &'static str)], disk: u64, commit: u64) -> Result<(), String> {
     let changes = AtomicUsize::new(0);
-    let node = Scripted::start(move |asked: &Asked| {
+    let node = FakeNode::start(move |asked: &FakeRequest| {
         let is_asked = changes.load(Ordering::Relaxed) > 0;
         let (index, disk, commit) = if is_asked { (12, disk, commit) } else { (7, 2, 9) };
         let (code, answer) = match asked.line.split([' ', '?']).take(2).collect::<Vec<_>>()[..] {
@@ -104,7 +105,7 @@ fn replace(answers: &'static [(u16, &'static str)], disk: u64, commit: u64) -> R
                 (code, answer.to_owned())
             }
         };
-        Deed::Answer(code, vec![("Synod-Index", "9".to_owned())], answer.into())
+        FakeReply::Answer(code, vec![("Synod-Index", "9".to_owned())], answer.into())
     });
     run(&["--addr", &node.address, "--timeout", "2", "replace", "b"])
 }
@@ -144,15 +145,15 @@ fn status(role: &str, commit: u64) -> String {
 }
 
 /// A node that tells how it stands, and takes every change, which is done at 11 then, unless it is told to refuse them.
-fn standing(role: &'static str, commit: u64, members: &'static str, change: (u16, &'static str)) -> Scripted {
-    Scripted::start(move |asked: &Asked| {
+fn standing(role: &'static str, commit: u64, members: &'static str, change: (u16, &'static str)) -> FakeNode {
+    FakeNode::start(move |asked: &FakeRequest| {
         let status = status(role, commit);
         let (code, answer) = match asked.line.split([' ', '?']).take(2).collect::<Vec<_>>()[..] {
             ["GET", "/status"] => (200, status.as_str()),
             ["GET", _] => (200, members),
             _ => change,
         };
-        Deed::Answer(code, Vec::new(), answer.into())
+        FakeReply::Answer(code, Vec::new(), answer.into())
     })
 }
 
@@ -206,8 +207,8 @@ fn a_node_is_told_to_take_no_longer_than_the_command_may() {
     run(&["--addr", &node.address, "--timeout", "0.5", "transfer"]).unwrap_err();
     for asked in node.asked() {
         let (_, after) = asked.line.split_once("timeout_ms=").unwrap();
-        let patience: String = after.chars().take_while(char::is_ascii_digit).collect();
-        assert!(patience.parse::<u64>().unwrap() <= 500, "{}", asked.line);
+        let time_limit: String = after.chars().take_while(char::is_ascii_digit).collect();
+        assert!(time_limit.parse::<u64>().unwrap() <= 500, "{}", asked.line);
     }
 }
 

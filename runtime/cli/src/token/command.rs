@@ -17,11 +17,11 @@ use crate::output::{Form, print, print_json, warn};
 #[derive(Args, Debug)]
 pub(crate) struct TokenCommand {
     #[command(subcommand)]
-    deed: Deed,
+    action: TokenAction,
 }
 
 #[derive(Subcommand, Debug)]
-enum Deed {
+enum TokenAction {
     Create(Create),
     /// Gives a client a new token and prints it. The client keeps its rights and leases.
     ///
@@ -88,10 +88,10 @@ impl TokenCommand {
     /// # Errors
     /// The sentence says what was refused or failed.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        match self.deed {
-            Deed::Create(create) => create.run(form),
-            Deed::Rotate(client) => client.rotate(form),
-            Deed::Revoke(client) => client.revoke(form),
+        match self.action {
+            TokenAction::Create(create) => create.run(form),
+            TokenAction::Rotate(client) => client.rotate(form),
+            TokenAction::Revoke(client) => client.revoke(form),
         }
     }
 }

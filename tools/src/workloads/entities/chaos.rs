@@ -7,7 +7,7 @@ use ureq::http::Method;
 
 use super::cells::{CellAccess, host_cells};
 use super::drain::{NODES_MIN, drain_in_turn};
-use crate::chaos::{Assessment, ChaosEntry, ChaosWorkload, Question, Told};
+use crate::chaos::{Assessment, ChaosEntry, ChaosWorkload, KeyOperation, Reply};
 use crate::client::{Answer, Endpoint, Path, Request};
 
 pub(super) fn entry() -> ChaosEntry {
@@ -28,21 +28,21 @@ struct EntityChaos {
 }
 
 impl ChaosWorkload for EntityChaos {
-    fn request(&self, key: &str, question: Question, _: &str) -> Request {
-        let access = match question {
-            Question::Read => CellAccess::Read,
-            Question::Write(value) => CellAccess::Write(Some(value)),
-            Question::CompareAndSet(seen, new) => {
+    fn request(&self, key: &str, operation: KeyOperation, _: &str) -> Request {
+        let access = match operation {
+            KeyOperation::Read => CellAccess::Read,
+            KeyOperation::Write(value) => CellAccess::Write(Some(value)),
+            KeyOperation::CompareAndSet(seen, new) => {
                 CellAccess::CompareAndSet { expected: seen.map(|it| it.value), new }
             }
-            Question::Delete => CellAccess::Write(None),
+            KeyOperation::Delete => CellAccess::Write(None),
         };
         let body = serde_json::to_vec(&access).expect("numbers are JSON");
         Request { method: Method::POST, ..Request::write(Path::of_entity("cell", key, "chaos.Access"), body) }
     }
 
-    fn interpret(&self, question: Question, answer: &Answer) -> Option<Told> {
-        (answer.status == 200).then(|| found(question, answer))
+    fn interpret(&self, operation: KeyOperation, answer: &Answer) -> Option<Reply> {
+        (answer.status == 200).then(|| found(operation, answer))
     }
 
     fn disturb(&self, names: &[String], endpoints: &[Endpoint], stop: &AtomicBool) {
@@ -60,14 +60,14 @@ impl ChaosWorkload for EntityChaos {
     }
 }
 
-/// What the value means that an entity had before a question.
-fn found(question: Question, answer: &Answer) -> Told {
+/// What the value means that an entity had before an operation.
+fn found(operation: KeyOperation, answer: &Answer) -> Reply {
     // Nobody wrote what cannot be read: let the judge find it.
     let before = serde_json::from_slice(&answer.body).unwrap_or(Some(u64::MAX));
-    match question {
-        Question::Read => Told::Value(before),
-        Question::Write(_) | Question::Delete => Told::Done,
-        Question::CompareAndSet(seen, _) => Told::Swapped(seen.map(|it| it.value) == before),
+    match operation {
+        KeyOperation::Read => Reply::Value(before),
+        KeyOperation::Write(_) | KeyOperation::Delete => Reply::Done,
+        KeyOperation::CompareAndSet(seen, _) => Reply::Swapped(seen.map(|it| it.value) == before),
     }
 }
 

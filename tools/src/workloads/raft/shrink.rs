@@ -1,4 +1,4 @@
-//! Looks for the smallest run that breaks what a seed broke, for a bounded time, and tells it.
+//! Searches for a bounded time for the smallest run that fails as a seed does.
 //!
 //! How a run is made smaller stands in the simulation itself.
 
@@ -13,7 +13,7 @@ use synod::protocols::raft::simulation::{Options, Shrunk, shrink};
 use crate::sim::lines;
 
 /// The smallest run found.
-pub(super) struct Smaller {
+pub(super) struct SmallestRun {
     /// What it is.
     pub(super) run: Shrunk,
     /// How many faults the seed's own run has.
@@ -21,7 +21,7 @@ pub(super) struct Smaller {
 }
 
 /// Looks for at most so long; `None` when the seed breaks nothing.
-pub(super) fn find_smaller(seed: u64, options: &Options, longest: Duration) -> Option<Smaller> {
+pub(super) fn find_smaller(seed: u64, options: &Options, longest: Duration) -> Option<SmallestRun> {
     let bar = ProgressBar::new_spinner();
     let start = Instant::now();
     // The sweep has shown where a machine panics; hundreds of repetitions say nothing more.
@@ -34,10 +34,10 @@ pub(super) fn find_smaller(seed: u64, options: &Options, longest: Duration) -> O
     });
     panic::set_hook(loud);
     bar.finish_and_clear();
-    Some(Smaller { run: run?, faults_before: options.schedule(seed).faults.len() })
+    Some(SmallestRun { run: run?, faults_before: options.schedule(seed).faults.len() })
 }
 
-impl Smaller {
+impl SmallestRun {
     /// The run as JSON, with the command that repeats it.
     pub(super) fn json(&self, replay: &str) -> Value {
         let Self { run, faults_before } = self;
@@ -56,7 +56,7 @@ impl Smaller {
     }
 }
 
-impl fmt::Display for Smaller {
+impl fmt::Display for SmallestRun {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { run, faults_before } = self;
         let nodes = run.options.nodes_of(run.seed);

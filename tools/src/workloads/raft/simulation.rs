@@ -6,7 +6,7 @@ use clap::Args;
 use serde_json::Value;
 use synod::protocols::raft::simulation::{self, Options, RARE_PATHS, Reduction};
 
-use super::shrink::{Smaller, find_smaller};
+use super::shrink::{SmallestRun, find_smaller};
 use crate::failure::Failure;
 use crate::sim::{ProfileName, SeedFailure, SeedOutcome, SimWorkload, replay_command};
 
@@ -96,11 +96,11 @@ impl RaftSimulation {
         }
     }
 
-    fn find_smaller(&self, seed: u64) -> Option<Smaller> {
+    fn find_smaller(&self, seed: u64) -> Option<SmallestRun> {
         find_smaller(seed, &self.options(), Duration::from_secs(self.shrink_seconds))
     }
 
-    fn with_smaller(&self, mut failure: SeedFailure, smaller: &Smaller) -> SeedFailure {
+    fn with_smaller(&self, mut failure: SeedFailure, smaller: &SmallestRun) -> SeedFailure {
         let options = &smaller.run.options;
         let replay =
             replay_command(NAME, failure.seed, &self.arguments_with(options.nodes, &options.reduction));

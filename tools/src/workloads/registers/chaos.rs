@@ -4,7 +4,7 @@ use parking_lot::Mutex;
 use serde_json::{Map, json};
 
 use super::versions::Versions;
-use crate::chaos::{Assessment, ChaosEntry, ChaosWorkload, Question, Response, decimal};
+use crate::chaos::{Assessment, ChaosEntry, ChaosWorkload, KeyOperation, VersionedReply, decimal};
 use crate::client::{Path, Request};
 
 pub(super) fn entry() -> ChaosEntry {
@@ -18,29 +18,34 @@ pub(crate) struct RegisterChaos {
 }
 
 impl ChaosWorkload for RegisterChaos {
-    fn request(&self, key: &str, question: Question, _: &str) -> Request {
+    fn request(&self, key: &str, operation: KeyOperation, _: &str) -> Request {
         let path = Path::of_register("default", key);
-        match question {
-            Question::Read => Request::read(path),
-            Question::Write(value) => Request::write(path, decimal(value)),
-            Question::CompareAndSet(seen, new) => {
+        match operation {
+            KeyOperation::Read => Request::read(path),
+            KeyOperation::Write(value) => Request::write(path, decimal(value)),
+            KeyOperation::CompareAndSet(seen, new) => {
                 let condition = match seen.and_then(|seen| seen.version) {
                     Some(version) => ("If-Match", format!("\"{version}\"")),
                     None => ("If-None-Match", "*".to_owned()),
                 };
                 Request { condition: Some(condition), ..Request::write(path, decimal(new)) }
             }
-            Question::Delete => Request::erase(path),
+            KeyOperation::Delete => Request::erase(path),
         }
     }
 
-    fn observe(&self, key: &str, question: Question, perform: &dyn Fn() -> Response) -> Response {
+    fn observe(
+        &self,
+        key: &str,
+        operation: KeyOperation,
+        perform: &dyn Fn() -> VersionedReply,
+    ) -> VersionedReply {
         let before = self.versions.lock().greatest(key);
-        let (told, version) = perform();
+        let (reply, version) = perform();
         if let Some(version) = version {
-            self.versions.lock().note(key, before, question, &told, version);
+            self.versions.lock().note(key, before, operation, &reply, version);
         }
-        (told, version)
+        (reply, version)
     }
 
     fn assess(&self) -> Assessment {

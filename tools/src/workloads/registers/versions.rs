@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::chaos::{Question, Told};
+use crate::chaos::{KeyOperation, Reply};
 
 /// What was told so far.
 #[derive(Default)]
@@ -26,16 +26,23 @@ impl Versions {
         self.keys.get(key).map_or(0, |key| key.greatest)
     }
 
-    /// Notes the version in an answer to a question that was asked when `before` was the greatest one.
-    pub(super) fn note(&mut self, key: &str, before: u64, question: Question, told: &Told, version: u64) {
+    /// Notes the version in an answer to an operation that was asked when `before` was the greatest one.
+    pub(super) fn note(
+        &mut self,
+        key: &str,
+        before: u64,
+        operation: KeyOperation,
+        reply: &Reply,
+        version: u64,
+    ) {
         let state = self.keys.entry(key.to_owned()).or_default();
-        let changed = matches!(told, Told::Done | Told::Swapped(true));
+        let changed = matches!(reply, Reply::Done | Reply::Swapped(true));
         let fault = if changed && version <= before {
             Some(format!("a change gave {key} version {version} after version {before} had been told"))
         } else if version < before {
             Some(format!("{key} had version {version} after version {before} had been told"))
         } else {
-            question.holds(told).and_then(|value| {
+            operation.holds(reply).and_then(|value| {
                 let earlier = *state.values.entry(version).or_insert(value);
                 (earlier != value).then(|| format!("{key} had two values with version {version}"))
             })
@@ -56,21 +63,27 @@ mod tests {
 
     #[test]
     fn a_version_that_does_not_grow_or_has_two_values_is_a_fault() {
-        let (write, swap) = (Question::Write(1), Question::CompareAndSet(None, 2));
-        let cases: [(u64, Question, Told, u64, &str); 8] = [
-            (4, Question::Read, Told::Value(Some(9)), 4, ""),
-            (4, write, Told::Done, 5, ""),
-            (4, swap, Told::Swapped(false), 4, ""),
-            (4, Question::Read, Told::Value(Some(8)), 3, "x had version 3 after version 4 had been told"),
-            (4, write, Told::Done, 4, "a change gave x version 4 after version 4 had been told"),
-            (4, swap, Told::Swapped(true), 2, "a change gave x version 2 after version 4 had been told"),
-            (4, Question::Read, Told::Value(Some(8)), 7, "x had two values with version 7"),
-            (4, Question::Delete, Told::Done, 7, "x had two values with version 7"),
+        let (write, swap) = (KeyOperation::Write(1), KeyOperation::CompareAndSet(None, 2));
+        let cases: [(u64, KeyOperation, Reply, u64, &str); 8] = [
+            (4, KeyOperation::Read, Reply::Value(Some(9)), 4, ""),
+            (4, write, Reply::Done, 5, ""),
+            (4, swap, Reply::Swapped(false), 4, ""),
+            (
+                4,
+                KeyOperation::Read,
+                Reply::Value(Some(8)),
+                3,
+                "x had version 3 after version 4 had been told",
+            ),
+            (4, write, Reply::Done, 4, "a change gave x version 4 after version 4 had been told"),
+            (4, swap, Reply::Swapped(true), 2, "a change gave x version 2 after version 4 had been told"),
+            (4, KeyOperation::Read, Reply::Value(Some(8)), 7, "x had two values with version 7"),
+            (4, KeyOperation::Delete, Reply::Done, 7, "x had two values with version 7"),
         ];
-        for (before, question, told, version, fault) in cases {
+        for (before, operation, reply, version, fault) in cases {
             let mut versions = Versions::default();
-            versions.note("x", 0, Question::Read, &Told::Value(Some(9)), 7);
-            versions.note("x", before, question, &told, version);
+            versions.note("x", 0, KeyOperation::Read, &Reply::Value(Some(9)), 7);
+            versions.note("x", before, operation, &reply, version);
             assert_eq!(versions.faults().concat(), fault);
             assert_eq!(versions.greatest("x"), 7);
         }

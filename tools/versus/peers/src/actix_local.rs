@@ -7,7 +7,7 @@ use actix::prelude::*;
 use actix_rt::Arbiter;
 use bytes::Bytes;
 
-use crate::at_once;
+use crate::closed_loop;
 use crate::latency::Latencies;
 use crate::line::{Failure, say, say_asks};
 use crate::load::PAYLOAD;
@@ -109,7 +109,7 @@ async fn asks(
 ) -> Result<(Duration, Latencies), Failure> {
     let sink = sink.clone();
     let ask = move || sink.send(Ask(Bytes::from_static(&[7; PAYLOAD])));
-    Ok(at_once::asks(at_once, duration, ask).await?)
+    Ok(closed_loop::asks(at_once, duration, ask).await?)
 }
 
 /// Actors that are there and do nothing.

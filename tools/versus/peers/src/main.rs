@@ -3,9 +3,9 @@
 
 mod actix_local;
 // Files of `synod bench`: who is compared is measured alike.
-#[path = "../../../src/bench/at_once.rs"]
-mod at_once;
 mod child;
+#[path = "../../../src/bench/closed_loop.rs"]
+mod closed_loop;
 mod command;
 mod erlang;
 mod kameo_remote;

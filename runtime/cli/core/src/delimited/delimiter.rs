@@ -1,8 +1,8 @@
-//! Which character separates the fields of a file. Where two of them give different first fields, the file is refused.
+//! Finds the character that separates the fields of a file. Where two of them give different first fields, the file is refused.
 
 use super::fields::{Record, records};
 use crate::table::{printable, shortened};
-use crate::text::Fault;
+use crate::text::TextError;
 
 /// The delimiters that are recognised, the most usual one first.
 pub(super) const DELIMITERS: [char; 3] = [';', '\t', ','];
@@ -22,7 +22,7 @@ impl<'a> Delimited<'a> {
     ///
     /// # Errors
     /// A quote that does not end, or two delimiters that both fit.
-    pub fn read(text: &'a str, given: Option<char>) -> Result<Self, Fault> {
+    pub fn read(text: &'a str, given: Option<char>) -> Result<Self, TextError> {
         let (declared, text, first_line) = declaration(text);
         if let Some(delimiter) = given.or(declared) {
             return Self::split(text, delimiter, first_line);
@@ -45,7 +45,7 @@ impl<'a> Delimited<'a> {
         }
     }
 
-    fn split(text: &'a str, delimiter: char, first_line: usize) -> Result<Self, Fault> {
+    fn split(text: &'a str, delimiter: char, first_line: usize) -> Result<Self, TextError> {
         let mut records = records(text, delimiter, first_line)?;
         records.retain(|record| !record.is_blank());
         Ok(Self { delimiter, records })
@@ -111,13 +111,13 @@ pub(super) fn declaration(text: &str) -> (Option<char>, &str, usize) {
     declared.unwrap_or((None, text, 1))
 }
 
-fn ambiguous(record: &Record, one: char, other: char) -> Fault {
+fn ambiguous(record: &Record, one: char, other: char) -> TextError {
     let shown = shortened(&printable(record.text), SHOWN);
     let reason = format!(
         "{one:?} or {other:?} may separate the fields of `{shown}`: name the right one, as in --delimiter '{}'",
         other.escape_default()
     );
-    Fault { line: record.line, reason }
+    TextError { line: record.line, reason }
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 
 use crate::table::{printable, shortened};
-use crate::text::Fault;
+use crate::text::TextError;
 
 /// How much of a field is shown whose quotes are wrong.
 const SHOWN: usize = 40;
@@ -35,7 +35,7 @@ pub struct Field<'a> {
 ///
 /// # Errors
 /// The first quote that does not end where its field does.
-pub(super) fn records(text: &str, delimiter: char, first_line: usize) -> Result<Vec<Record<'_>>, Fault> {
+pub(super) fn records(text: &str, delimiter: char, first_line: usize) -> Result<Vec<Record<'_>>, TextError> {
     let (records, fault) = split(text, delimiter, first_line, true);
     let quotes = |record: &Record| {
         record.fields.first().is_some_and(|key| key.quoted)
@@ -43,7 +43,7 @@ pub(super) fn records(text: &str, delimiter: char, first_line: usize) -> Result<
     };
     // A file that quotes neither a key nor a field that needs it may have quotes that are text: few programs quote between tabs, and none
     // ends a quote before the field ends.
-    let is_text = |fault: &Fault| {
+    let is_text = |fault: &TextError| {
         let line = text.lines().nth(fault.line - first_line).unwrap_or_default();
         line.matches('"').count().is_multiple_of(2)
     };
@@ -53,14 +53,19 @@ pub(super) fn records(text: &str, delimiter: char, first_line: usize) -> Result<
     fault.map_or(Ok(records), Err)
 }
 
-fn split(text: &str, delimiter: char, first_line: usize, quotes: bool) -> (Vec<Record<'_>>, Option<Fault>) {
+fn split(
+    text: &str,
+    delimiter: char,
+    first_line: usize,
+    quotes: bool,
+) -> (Vec<Record<'_>>, Option<TextError>) {
     let (mut records, mut rest, mut line) = (Vec::new(), text, first_line);
     while !rest.is_empty() {
         let (text, fields) = match record(rest, delimiter, quotes) {
             Ok(record) => record,
             Err((at, reason)) => {
                 let line = line + rest[..at].matches('\n').count();
-                return (records, Some(Fault { line, reason }));
+                return (records, Some(TextError { line, reason }));
             }
         };
         records.push(Record { line, text, fields });

@@ -1,0 +1,303 @@
+//! `synod bench entities`: a million entities on three processes, messages spread over them, and events that they persist.
+
+use std::cell::Cell;
+use std::path::PathBuf;
+use std::process::Command;
+use std::rc::Rc;
+use std::time::Duration;
+
+use clap::Args;
+use futures_util::{StreamExt, TryStreamExt, stream};
+use synod::actor::{Ask, RemoteMessage};
+use synod::node::{NodeBuilder, NodeConfig};
+use synod::prelude::*;
+use synod::services::entities::EntityOptions;
+use synod::services::members::Cluster;
+use tokio::time::{Instant, sleep};
+
+use crate::bench::closed_loop;
+use crate::bench::entities::failover::FailoverLoad;
+use crate::bench::entities::host::{Fill, Raise, TALLY, TallyApi, Touch};
+use crate::bench::figure::{Figure, Figures};
+use crate::bench::latency::Latencies;
+use crate::bench::messaging::messages::Sink;
+use crate::bench::messaging::remote::{TellLoad, add_asks, tells};
+use crate::bench::runs::Runs;
+use crate::bench::usage::Usage;
+use crate::duration::seconds;
+use crate::failure::Failure;
+use crate::output::{Form, note};
+use crate::processes::{Children, Place, choose_http, choose_quic, prepare};
+
+/// Nodes that host entities; one more joins them later, and another one sends messages.
+const HOSTS: u16 = 3;
+/// How long the nodes may take to find each other, and a message while they do.
+const TIMEOUT: Duration = Duration::from_secs(60);
+const GRACE: Duration = Duration::from_secs(5);
+/// How many asks are under way.
+const CONCURRENCY: [usize; 3] = [1, 64, 1_024];
+/// How long nothing happens between two events of a host.
+const CALM: Duration = Duration::from_secs(5);
+/// How many messages are sent between two looks at the time.
+const ROUND: usize = 1_000;
+
+/// Measures entities on three processes, with messages of 64 bytes from a fourth one.
+///
+/// The output has the rate at which entities wake up and the memory of each, messages and persisted events a second, and plain messages to actors of the
+/// same processes for comparison. In the end a host is killed and started again, and a fourth one is added. No event may be missing or there twice.
+#[derive(Args, Debug)]
+pub(crate) struct EntitiesCommand {
+    /// Number of entities.
+    #[arg(long, value_name = "N", default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1..))]
+    entities: u32,
+    /// Bytes that each entity persists before a host is killed and another one added.
+    #[arg(long, value_name = "BYTES", default_value_t = 256)]
+    stored: u16,
+    /// Duration of each measurement, in seconds.
+    #[arg(long, value_name = "SECONDS", default_value = "5", value_parser = seconds)]
+    seconds: Duration,
+    /// Number of runs.
+    #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u32).range(1..))]
+    runs: u32,
+    /// Directory for the data of the nodes. Default: the one for temporary files.
+    #[arg(long, value_name = "DIR")]
+    dir: Option<PathBuf>,
+}
+
+/// The entities as the benchmark reaches them.
+struct EntityClient {
+    node: Node,
+    references: Vec<ActorRef<TallyApi>>,
+}
+
+impl EntitiesCommand {
+    /// Measures and prints.
+    ///
+    /// # Errors
+    /// When a process does not start, or a message fails.
+    pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
+        let mut builder = tempfile::Builder::new();
+        builder.prefix("synod-bench-");
+        let root = match &self.dir {
+            Some(directory) => builder.tempdir_in(directory),
+            None => builder.tempdir(),
+        };
+        let root =
+            root.map_err(|error| Failure::new(format!("cannot make a temporary directory: {error}")))?;
+        let places = Place::all(root.path(), &choose_http(HOSTS + 2)?, &choose_quic(HOSTS + 2)?);
+        prepare(root.path(), &places)?;
+        let [hosts @ .., newcomer, sender] = &places[..] else { unreachable!("there are five") };
+        let binary = std::env::current_exe()
+            .map_err(|error| Failure::new(format!("cannot find the path of this program: {error}")))?;
+        let names: Vec<&str> = hosts.iter().map(|host| &*host.name).collect();
+        let command = |place: &Place| {
+            let mut command = Command::new(&binary);
+            command.args(["bench", "entity-host", "--hosts", &names.join(","), "--config"]);
+            command.arg(place.config());
+            command
+        };
+        let mut children = Children::start(hosts, GRACE, command)?;
+        let config = NodeConfig::from_file(&sender.config(), &[]).map_err(Failure::of)?;
+        let mut figures = Figures::new(form);
+        actix_rt::System::new().block_on(async {
+            let node =
+                NodeBuilder::from_config(&config).map_err(Failure::of)?.start().await.map_err(Failure::of)?;
+            Cluster::join(&node).await.map_err(Failure::of)?;
+            let options = EntityOptions::default();
+            node.reach_entities(&names, &options).map_err(Failure::of)?;
+            note("waiting for the nodes that host entities");
+            let client = EntityClient::of(node, self.entities)?;
+            client.settle().await?;
+            self.measure(&client, &children, &names, &mut figures).await?;
+            note("killing a host, and starting it again");
+            let failover = FailoverLoad::begin(&client.node)?;
+            sleep(CALM).await;
+            children.kill(0);
+            sleep(CALM).await;
+            children.restart(0, &hosts[0], command(&hosts[0]))?;
+            sleep(CALM).await;
+            let longest = failover.lap().quantile_us(1.0) / 1_000.0;
+            figures.add(Figure::of("entity_longest_wait_after_kill", "ms", vec![longest]))?;
+            let start = || Children::start(std::slice::from_ref(newcomer), GRACE, command);
+            let _added = client.grow(&failover, start, &mut figures).await?;
+            failover.end(&client.node).await?;
+            client.node.shutdown(GRACE).await;
+            Ok::<(), Failure>(())
+        })?;
+        figures.finish()
+    }
+
+    async fn measure(
+        &self,
+        client: &EntityClient,
+        children: &Children,
+        names: &[&str],
+        figures: &mut Figures,
+    ) -> Result<(), Failure> {
+        let runs = Runs::within(self.seconds, self.runs);
+        let resident = || -> Result<f64, Failure> {
+            let usage = |host| Usage::of(&children.pid(host).to_string()).map(|usage| usage.resident_bytes);
+            (0..names.len()).map(usage).sum()
+        };
+        let (before, began) = (resident()?, Instant::now());
+        client.tell(client.references.len()).await?;
+        let rate = client.references.len() as f64 / began.elapsed().as_secs_f64();
+        figures.add(Figure::of("entities_woken", "entities/s", vec![rate]))?;
+        let bytes = (resident()? - before) / client.references.len() as f64;
+        figures.add(Figure::of("entity_memory", "bytes", vec![bytes]))?;
+
+        let mut sinks = Vec::new();
+        for name in names {
+            let sink = client.node.wait_for::<Sink>(&format!("sink/{name}"), TIMEOUT).await;
+            sinks.push(sink.map_err(Failure::of)?);
+        }
+        figures.add(Figure::of("actor_tell", "messages/s", tells(TellLoad::to(&sinks), runs).await?))?;
+        figures.add(Figure::of("entity_tell", "messages/s", client.tells(runs).await?))?;
+        for at_once in CONCURRENCY {
+            let ask = |reference: &ActorRef<TallyApi>| {
+                reference.ask(Touch { payload: Bytes::from_static(&[7; 64]) }).deadline(TIMEOUT)
+            };
+            let results = client.asks(at_once, runs, ask).await?;
+            add_asks(&format!("entity_ask_{at_once}"), &results, figures)?;
+            let results =
+                client.asks(at_once, runs, |reference| reference.ask(Raise).deadline(TIMEOUT)).await?;
+            add_asks(&format!("entity_event_{at_once}"), &results, figures)?;
+        }
+        note("letting every entity persist an event");
+        let fills = stream::iter(&client.references).map(|it| it.ask(Fill(self.stored)).deadline(TIMEOUT));
+        fills.buffer_unordered(4 * CONCURRENCY[2]).try_collect::<()>().await.map_err(Failure::of)?;
+        sleep(CALM).await;
+        let bytes = (resident()? - before) / client.references.len() as f64;
+        figures.add(Figure::of("entity_memory_with_events", "bytes", vec![bytes]))
+    }
+}
+
+impl EntityClient {
+    fn of(node: Node, entities: u32) -> Result<Self, Failure> {
+        let reference = |number: u32| node.entity(TALLY, &format!("tally-{number}")).map_err(Failure::of);
+        let references = (0..entities).map(reference).collect::<Result<_, _>>()?;
+        Ok(Self { node, references })
+    }
+
+    /// Waits until every shard has an owner.
+    async fn settle(&self) -> Result<(), Failure> {
+        let runs = Runs { times: 0, each: Duration::ZERO, before: Duration::from_secs(3) };
+        let ask =
+            |reference: &ActorRef<TallyApi>| reference.ask(Touch { payload: Bytes::new() }).deadline(TIMEOUT);
+        self.asks(CONCURRENCY[2], runs, ask).await?;
+        self.balance(HOSTS).await
+    }
+
+    /// Waits until the shards are spread over so many nodes, each led by the one that is to host it.
+    async fn balance(&self, hosts: u16) -> Result<(), Failure> {
+        let (entities, deadline) = (self.node.entities().map_err(Failure::of)?, Instant::now() + 5 * TIMEOUT);
+        while Instant::now() < deadline {
+            sleep(Duration::from_secs(1)).await;
+            let plan = entities.plan(&[], &[]).await;
+            if plan.is_ok_and(|plan| plan.nodes.len() == usize::from(hosts) && plan.moves.is_empty())
+                && entities.shards().await.iter().all(|shard| shard.host.as_ref() == shard.nodes.first())
+            {
+                return Ok(());
+            }
+        }
+        Err(Failure::new("the shards did not reach their nodes"))
+    }
+
+    /// Compares the events of a quiet cluster with those while a new host gets its shards.
+    async fn grow(
+        &self,
+        failover: &FailoverLoad,
+        start: impl FnOnce() -> Result<Children, Failure>,
+        figures: &mut Figures,
+    ) -> Result<Children, Failure> {
+        self.balance(HOSTS).await?;
+        failover.lap();
+        sleep(2 * CALM).await;
+        figures.add(Figure::of("entity_event_quiet_p99", "us", vec![failover.lap().quantile_us(0.99)]))?;
+        note("adding a host");
+        let (added, began) = (start()?, Instant::now());
+        self.balance(HOSTS + 1).await?;
+        let moving = failover.lap();
+        figures.add(Figure::of("entity_event_moving_p99", "us", vec![moving.quantile_us(0.99)]))?;
+        figures.add(Figure::of(
+            "entity_longest_wait_moving",
+            "ms",
+            vec![moving.quantile_us(1.0) / 1_000.0],
+        ))?;
+        figures.add(Figure::of("entity_host_added_in", "s", vec![began.elapsed().as_secs_f64()]))?;
+        Ok(added)
+    }
+
+    /// How many messages entities have handled.
+    async fn handled(&self) -> Result<u64, Failure> {
+        let shards = self.node.entities().map_err(Failure::of)?.shards().await;
+        Ok(shards.iter().map(|shard| shard.handled).sum())
+    }
+
+    /// Tells so many entities something, and waits until they have handled it.
+    async fn tell(&self, count: usize) -> Result<(), Failure> {
+        let before = self.handled().await?;
+        for reference in self.references.iter().cycle().take(count) {
+            reference.tell(Touch { payload: Bytes::from_static(&[7; 64]) }).await.map_err(Failure::of)?;
+        }
+        let deadline = Instant::now() + TIMEOUT;
+        while self.handled().await? < before + count as u64 {
+            if Instant::now() > deadline {
+                return Err(Failure::new("messages to entities are missing"));
+            }
+            sleep(Duration::from_millis(5)).await;
+        }
+        Ok(())
+    }
+
+    async fn tells(&self, runs: Runs) -> Result<Vec<f64>, Failure> {
+        let mut rates = Vec::new();
+        for run in 0..=runs.times {
+            let (began, mut told) = (Instant::now(), 0);
+            let duration = if run == 0 { runs.before } else { runs.each };
+            let before = self.handled().await?;
+            let mut references = self.references.iter().cycle();
+            while began.elapsed() < duration {
+                for reference in references.by_ref().take(ROUND) {
+                    reference
+                        .tell(Touch { payload: Bytes::from_static(&[7; 64]) })
+                        .await
+                        .map_err(Failure::of)?;
+                }
+                told += ROUND as u64;
+            }
+            while self.handled().await? < before + told {
+                sleep(Duration::from_millis(5)).await;
+            }
+            if run > 0 {
+                rates.push(told as f64 / began.elapsed().as_secs_f64());
+            }
+        }
+        Ok(rates)
+    }
+
+    async fn asks<M: RemoteMessage>(
+        &self,
+        at_once: usize,
+        runs: Runs,
+        ask: impl Fn(&ActorRef<TallyApi>) -> Ask<M> + Clone + 'static,
+    ) -> Result<Vec<(Duration, Latencies)>, Failure> {
+        let mut results = Vec::new();
+        let references = Rc::new((self.references.clone(), Cell::new(0_usize)));
+        for run in 0..=runs.times {
+            let (references, ask) = (references.clone(), ask.clone());
+            let next = move || {
+                let (references, place) = &*references;
+                // A prime step visits all of them in an order that no cache likes.
+                place.set((place.get() + 7_919) % references.len());
+                ask(&references[place.get()])
+            };
+            let duration = if run == 0 { runs.before } else { runs.each };
+            let result = closed_loop::asks(at_once, duration, next).await.map_err(Failure::of)?;
+            if run > 0 {
+                results.push(result);
+            }
+        }
+        Ok(results)
+    }
+}

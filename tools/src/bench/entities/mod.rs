@@ -1,0 +1,5 @@
+//! `synod bench entities`: messages and events of a million entities.
+
+pub(crate) mod command;
+pub(crate) mod failover;
+pub(crate) mod host;
