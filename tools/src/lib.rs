@@ -12,6 +12,6 @@ mod sim;
 mod workloads;
 
 pub use command::{add_commands, run};
-use synod_app::cli::{ends, failure, output, processes, table};
-use synod_cli_core::{client, delimited, duration, text};
+pub(crate) use synod_app::cli::{ends, failure, output, processes, table};
+pub(crate) use synod_cli_core::{client, delimited, duration, text};
 pub use workloads::{Workload, Workloads};

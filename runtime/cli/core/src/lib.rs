@@ -7,4 +7,4 @@ pub mod delimited;
 pub mod duration;
 pub mod text;
 
-use synod_app::cli::{failure, output, table};
+pub(crate) use synod_app::cli::{failure, output, table};

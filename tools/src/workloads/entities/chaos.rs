@@ -9,16 +9,17 @@ use super::cells::{CellAccess, host_cells};
 use super::drain::{NODES_MIN, drain_in_turn};
 use crate::chaos::{Assessment, ChaosEntry, ChaosWorkload, KeyOperation, Reply};
 use crate::client::{Answer, Endpoint, Path, Request};
+use crate::workloads::workload::Workload;
 
-pub(super) fn entry() -> ChaosEntry {
+pub(crate) fn workload() -> Workload {
     let about = "Entities, on four nodes or more. One node after the other is drained, so that shards move. \
                  Clients go on for up to 30 s more until a shard has moved. Without a move the verdict is unknown";
-    ChaosEntry {
+    Workload::new("entities").with_chaos(ChaosEntry {
         has_alias: true,
         nodes_min: Some((NODES_MIN, "with fewer, no shard can move")),
         host: host_cells,
         ..ChaosEntry::new(about, |_| Box::new(EntityChaos::default()))
-    }
+    })
 }
 
 #[derive(Default)]

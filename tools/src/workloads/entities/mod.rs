@@ -4,8 +4,4 @@ mod cells;
 mod chaos;
 mod drain;
 
-use super::workload::Workload;
-
-pub(super) fn workload() -> Workload {
-    Workload::new("entities").with_chaos(chaos::entry())
-}
+pub(super) use chaos::workload;

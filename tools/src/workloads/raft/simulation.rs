@@ -8,13 +8,18 @@ use synod::protocols::raft::simulation::{self, Options, RARE_PATHS, Reduction};
 
 use super::shrink::{SmallestRun, find_smaller};
 use crate::failure::Failure;
-use crate::sim::{ProfileName, SeedFailure, SeedOutcome, SimWorkload, replay_command};
+use crate::sim::{ProfileName, SeedFailure, SeedOutcome, SimEntry, SimWorkload, replay_command};
+use crate::workloads::workload::Workload;
 
-pub(super) const NAME: &str = "raft";
+const NAME: &str = "raft";
+
+pub(crate) fn workload() -> Workload {
+    Workload::new(NAME).with_sim(SimEntry::of::<RaftSimulation>("0..200"))
+}
 
 /// Simulates Raft groups, and checks every invariant after each step.
 #[derive(Args, Debug)]
-pub(super) struct RaftSimulation {
+struct RaftSimulation {
     /// Faults that may strike.
     #[arg(long, value_enum, default_value_t = ProfileName::Swarm)]
     profile: ProfileName,
