@@ -11,4 +11,5 @@ mod node;
 mod scenario;
 mod scripts;
 mod stored_cluster;
+mod visits;
 mod workloads;

@@ -8,6 +8,7 @@ use serde_json::json;
 use synod::error::{AskError, Cause, Outcome, outcome_text};
 use synod::services::ServiceError;
 use synod::services::kv::KvError;
+use synod::services::rows::RowsError;
 
 use crate::fault::Fault;
 
@@ -57,6 +58,17 @@ impl From<Fault> for HttpError {
 impl From<KvError> for HttpError {
     fn from(error: KvError) -> Self {
         Fault::Map(error).into()
+    }
+}
+
+/// The status of `/kv` if the map failed, 503 after conflicts, and 500 for a value that does not fit its type.
+impl From<RowsError> for HttpError {
+    fn from(error: RowsError) -> Self {
+        match error {
+            RowsError::Map(error) => error.into(),
+            RowsError::Contended { .. } => Self::new(StatusCode::SERVICE_UNAVAILABLE, error),
+            _ => Self::new(StatusCode::INTERNAL_SERVER_ERROR, error),
+        }
     }
 }
 
