@@ -1,4 +1,4 @@
-//! The one source of chance in this crate: a small seeded generator, the same on every machine.
+//! The only source of randomness in this crate: a small seeded generator, the same on every machine.
 //!
 //! Not for keys or secrets. The algorithm is SplitMix64 (Steele, Lea, Flood, OOPSLA 2014).
 

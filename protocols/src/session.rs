@@ -1,4 +1,4 @@
-//! Which requests have taken effect: the replicated table by which a retry takes effect once (dissertation §6.3).
+//! Client sessions: the replicated table by which a retry takes effect once (dissertation §6.3).
 //!
 //! Part of the application's replicated state: every replica asks and records in the order of the log, with the log's time,
 //! and the table travels in snapshots. Not a cache: what it forgets, and when, is the same everywhere.
@@ -11,12 +11,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::log::SessionTag;
-use crate::roll::Roll;
 use crate::types::{ClientId, LogTime};
+use crate::vec_map::VecMap;
 
-mod kept;
-
-use kept::Kept;
+use stored_reply::StoredReply;
 
 /// How much is remembered, and for how long. The same on every replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,7 +57,7 @@ pub enum Verdict {
 #[serde(from = "Saved")]
 pub struct Sessions {
     limits: SessionLimits,
-    clients: Clients,
+    clients: SessionChunks,
     /// Clients by their last use, which is the order in which they are forgotten, and when that was.
     by_use: BTreeMap<u64, (ClientId, LogTime)>,
     uses: u64,
@@ -68,26 +66,26 @@ pub struct Sessions {
 
 /// What is remembered of one client.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Client {
+struct ClientSession {
     used: u64,
     used_at: LogTime,
     /// The highest number forgotten.
     floor: u64,
     /// Numbers above the floor and their replies, ascending: they come at the one end and go at the other.
-    replies: VecDeque<(u64, Kept)>,
+    replies: VecDeque<(u64, StoredReply)>,
 }
 
 /// One client as the table remembers it.
 #[derive(Clone, Copy, Debug)]
 pub struct Remembered<'a> {
     id: ClientId,
-    client: &'a Client,
+    client: &'a ClientSession,
 }
 
 /// Clients in pieces that are shared with frozen tables until they change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Clients {
-    pieces: BTreeMap<u16, Arc<Roll<ClientId, Client>>>,
+struct SessionChunks {
+    pieces: BTreeMap<u16, Arc<VecMap<ClientId, ClientSession>>>,
     count: usize,
 }
 
@@ -95,7 +93,7 @@ struct Clients {
 #[derive(Clone, Debug)]
 pub struct FrozenSessions {
     limits: SessionLimits,
-    clients: Clients,
+    clients: SessionChunks,
 }
 
 /// The table as it stands in snapshots: clients in the order in which they are forgotten.
@@ -113,7 +111,7 @@ impl Sessions {
     /// An empty table.
     #[must_use]
     pub fn new(limits: SessionLimits) -> Self {
-        Self { limits, clients: Clients::default(), by_use: BTreeMap::new(), uses: 0, bytes: 0 }
+        Self { limits, clients: SessionChunks::default(), by_use: BTreeMap::new(), uses: 0, bytes: 0 }
     }
 
     /// Judges a request that stands in the log at time `now`, after forgetting whoever was silent for too long.
@@ -133,7 +131,7 @@ impl Sessions {
     pub fn record(&mut self, tag: SessionTag, now: LogTime, reply: &[u8]) {
         self.uses += 1;
         let uses = self.uses;
-        let client = self.clients.change(tag.client, || Client {
+        let client = self.clients.change(tag.client, || ClientSession {
             used: uses,
             used_at: now,
             floor: 0,
@@ -152,7 +150,7 @@ impl Sessions {
             } else {
                 place
             };
-            client.replies.insert(place, (tag.sequence, Kept::of(reply)));
+            client.replies.insert(place, (tag.sequence, StoredReply::of(reply)));
             while client.replies.len() > most {
                 self.bytes -= client.forget_lowest();
             }
@@ -185,8 +183,8 @@ impl Sessions {
         self.uses += 1;
         self.by_use.insert(self.uses, (id, used_at));
         let used = self.uses;
-        let replies = replies.iter().map(|(sequence, reply)| (*sequence, Kept::of(reply))).collect();
-        let client = self.clients.change(id, || Client { used, used_at, floor, replies });
+        let replies = replies.iter().map(|(sequence, reply)| (*sequence, StoredReply::of(reply))).collect();
+        let client = self.clients.change(id, || ClientSession { used, used_at, floor, replies });
         self.bytes += client.bytes();
     }
 
@@ -228,7 +226,7 @@ impl Sessions {
     }
 }
 
-impl Client {
+impl ClientSession {
     /// Where the reply to a number is, or would be. Mostly it comes last.
     fn place(&self, sequence: u64) -> Result<usize, usize> {
         match self.replies.back() {
@@ -276,15 +274,15 @@ impl<'a> Remembered<'a> {
     }
 }
 
-impl Clients {
+impl SessionChunks {
     /// Into so many pieces clients are divided: a hundred in each when the default limit is reached.
     const PIECES: u64 = 1 << 10;
 
-    fn find(&self, id: ClientId) -> Option<&Client> {
+    fn find(&self, id: ClientId) -> Option<&ClientSession> {
         self.pieces.get(&Self::piece(id))?.get(&id)
     }
 
-    fn change(&mut self, id: ClientId, absent: impl FnOnce() -> Client) -> &mut Client {
+    fn change(&mut self, id: ClientId, absent: impl FnOnce() -> ClientSession) -> &mut ClientSession {
         let count = &mut self.count;
         let piece = Arc::make_mut(self.pieces.entry(Self::piece(id)).or_default());
         piece.entry(id, || {
@@ -293,7 +291,7 @@ impl Clients {
         })
     }
 
-    fn remove(&mut self, id: ClientId) -> Option<Client> {
+    fn remove(&mut self, id: ClientId) -> Option<ClientSession> {
         let number = Self::piece(id);
         let piece = Arc::make_mut(self.pieces.get_mut(&number)?);
         let removed = piece.remove(&id)?;
@@ -315,7 +313,7 @@ impl From<&FrozenSessions> for Saved {
         let mut clients: Vec<_> = frozen.clients.pieces.values().flat_map(|piece| piece.iter()).collect();
         clients.sort_unstable_by_key(|(_, client)| client.used);
         let clients = clients.into_iter();
-        let replies = |client: &Client| {
+        let replies = |client: &ClientSession| {
             client.replies.iter().map(|(sequence, reply)| (*sequence, reply.to_bytes())).collect()
         };
         let saved = clients.map(|(&id, client)| (id, client.used_at, client.floor, replies(client)));
@@ -345,5 +343,6 @@ impl From<Saved> for Sessions {
     }
 }
 
+mod stored_reply;
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 //!
 //! Arms nothing in the world: a machine sets and clears names, and asks which have run out.
 
-use crate::lean::Lean;
+use crate::exact_growth::GrowExact;
 use crate::types::Timestamp;
 
 /// Deadlines by name; setting a name again replaces its deadline. A machine has a handful, so they stand in a row.

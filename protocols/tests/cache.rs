@@ -142,11 +142,9 @@ fn the_default_is_within_a_point_of_the_best_on_a_short_trace() {
 /// Phases that each suit another policy: what returns soon, a loop longer than the cache, steady popularity.
 #[test]
 fn the_default_follows_traffic_that_changes() {
-    let mut chance = Prng::new(1);
+    let mut rng = Prng::new(1);
     let mut recent = |from: u64| -> Vec<u64> {
-        (from..from + 100_000)
-            .map(|at| at / 4 + 1_000_000 - chance.below(1200).min(chance.below(1200)))
-            .collect()
+        (from..from + 100_000).map(|at| at / 4 + 1_000_000 - rng.below(1200).min(rng.below(1200))).collect()
     };
     let (first, last) = (recent(0), recent(4_000_000));
     let round: Vec<u64> = (0..100_000).map(|at| 9_000_000 + at % 1500).collect();
@@ -161,21 +159,21 @@ fn every_policy_keeps_its_books() {
     for (eviction, seed) in
         Eviction::ALL.into_iter().flat_map(|eviction| (0..40).map(move |seed| (eviction, seed)))
     {
-        let mut chance = Prng::new(seed);
-        let capacity = chance.between(1, 200);
+        let mut rng = Prng::new(seed);
+        let capacity = rng.between(1, 200);
         let mut policy = eviction.policy(capacity);
         let mut entries: BTreeMap<u64, (EntryId, u32)> = BTreeMap::new();
         let mut evicted = Vec::new();
         for step in 0..3000 {
-            let key = hash(chance.below(300));
+            let key = hash(rng.below(300));
             match entries.get(&key) {
-                Some(&(id, _)) if chance.chance(0.2) => {
+                Some(&(id, _)) if rng.chance(0.2) => {
                     policy.remove(id);
                     entries.remove(&key);
                 }
                 Some(&(id, _)) => policy.hit(id),
                 None => {
-                    let weight = chance.below(12).max(chance.below(12)) as u32;
+                    let weight = rng.below(12).max(rng.below(12)) as u32;
                     let id = policy.insert(key, weight, &mut evicted);
                     for victim in evicted.drain(..) {
                         let removed = entries.remove(&victim.hash).map(|(id, _)| id);

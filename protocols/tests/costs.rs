@@ -1,5 +1,5 @@
-//! What a committed entry costs a group of three: messages, writes that have to be synced, records, and how often an entry travels. Costs
-//! that no machine changes, so that one round, one sync or one copy too many fails here and not in a benchmark.
+//! Counts the cost of a committed entry in a group of three: messages, synced writes, records and copies sent. The counts are the same on
+//! every machine, so an extra round, sync or copy fails here and not in a benchmark.
 //!
 //! Three machines are pumped on one thread, and time stands still: what is said beside the work itself, such as heartbeats, is not counted
 //! because it must not be there.

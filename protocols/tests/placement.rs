@@ -91,13 +91,13 @@ fn no_voter_is_erased_and_all_ends_where_the_ring_says() {
     const SHARDS: u32 = 6;
     let mut erased = 0;
     for seed in 0..300 {
-        let mut chance = Prng::new(seed);
+        let mut rng = Prng::new(seed);
         let (mut placement, mut up) = founded(1 + seed % 4, SHARDS);
         let mut voters: Vec<Vec<NodeId>> = placement.shards.iter().map(|it| it.voters().collect()).collect();
         let (mut reports, mut disks) = (Vec::new(), BTreeMap::new());
         for _ in 0..400 {
-            let (node, shard) = (NodeId(chance.below(6)), chance.below(SHARDS.into()) as u32);
-            match chance.below(40) {
+            let (node, shard) = (NodeId(rng.below(6)), rng.below(SHARDS.into()) as u32);
+            match rng.below(40) {
                 0..3 => join(&mut placement, &mut up, node),
                 3 => drop(up.remove(&node)),
                 4 => placement.dismiss(placement.view + 1, node),
@@ -109,7 +109,7 @@ fn no_voter_is_erased_and_all_ends_where_the_ring_says() {
                     reports.push((shard, place.epoch));
                 }
                 24..32 => {
-                    let late = reports.iter().rev().skip(chance.below(4) as usize).take(3);
+                    let late = reports.iter().rev().skip(rng.below(4) as usize).take(3);
                     late.for_each(|(shard, epoch)| placement.settle(*shard, *epoch));
                 }
                 _ if placement.hosts.get(&node).is_some_and(|host| host.leftovers.contains(&shard)) => {

@@ -8,15 +8,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_protocols::prng::Prng;
 use synod_protocols::shard::{
-    Admission, Arrival, Counter, Ended, Fate, LetterId, Owner, Receipts, Round, Succession, TenureId,
-    Verdict, Want,
+    Admission, Arrival, CommitStatus, Ended, InFlightMessages, MessageId, Owner, OwnerEpoch,
+    OwnershipHistory, Receipts, Round, Verdict, Want,
 };
 use synod_protocols::{LogIndex, LogTime};
 
 const QUICK: std::ops::Range<u64> = 0..400;
 const NODES: usize = 3;
 const ENTITIES: u64 = 3;
-/// Each sends a letter to several nodes, one after another, until one answers.
+/// Each sends a message to several nodes, one after another, until one answers.
 const CLIENTS: u64 = 12;
 const STEPS: u32 = 3_000;
 
@@ -25,15 +25,15 @@ const STEPS: u32 = 3_000;
 struct Deposit {
     account: u64,
     amount: u64,
-    letter: LetterId,
+    message: MessageId,
     /// The total after it, which is the answer.
     total: u64,
 }
 
 /// What a client wants, and sends again and again until it is answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Letter {
-    id: LetterId,
+struct Message {
+    id: MessageId,
     account: u64,
     /// Zero for a look.
     amount: u64,
@@ -51,7 +51,7 @@ enum Entry {
 /// What a client is told once it is released.
 #[derive(Debug)]
 struct Answer {
-    letter: Letter,
+    message: Message,
     total: u64,
 }
 
@@ -59,7 +59,7 @@ struct Answer {
 #[derive(Clone, Default)]
 struct Replica {
     applied: usize,
-    succession: Succession,
+    succession: OwnershipHistory,
     totals: BTreeMap<u64, u64>,
     receipts: Receipts,
 }
@@ -69,12 +69,12 @@ struct Node {
     owner: Owner<Deposit, Answer>,
     /// The accounts in memory: total, and the round that changed it last.
     awake: BTreeMap<u64, (u64, u64)>,
-    counter: Counter<Letter>,
-    tenure: Option<TenureId>,
+    counter: InFlightMessages<Message>,
+    tenure: Option<OwnerEpoch>,
 }
 
 #[derive(Clone, Debug)]
-enum Errand {
+enum Task {
     Claim(u64),
     Write(Arc<Round<Deposit>>),
     /// The proof of this number, which needs the log up to here.
@@ -86,10 +86,10 @@ struct World {
     log: Vec<Entry>,
     nodes: Vec<Node>,
     /// What nodes wait for, and whether it is in the log by now.
-    errands: Vec<(usize, Errand, bool)>,
+    tasks: Vec<(usize, Task, bool)>,
     told: BTreeMap<u64, u64>,
-    /// Each client has one letter under way.
-    letters: Vec<Letter>,
+    /// Each client has one message under way.
+    letters: Vec<Message>,
     answered: u64,
     repeated: u64,
     amount: u64,
@@ -115,7 +115,7 @@ impl Replica {
                     let total = self.totals.entry(deposit.account).or_default();
                     *total += deposit.amount;
                     let answer = Bytes::copy_from_slice(&deposit.total.to_le_bytes());
-                    self.receipts.keep(LogTime::default(), deposit.letter, deposit.letter.number, answer);
+                    self.receipts.keep(LogTime::default(), deposit.message, deposit.message.number, answer);
                     (*deposit, *total)
                 };
                 round.changes.iter().map(deposit).collect()
@@ -130,14 +130,14 @@ impl World {
             replica: Replica::default(),
             owner: Owner::new(name),
             awake: BTreeMap::new(),
-            counter: Counter::default(),
+            counter: InFlightMessages::default(),
             tenure: None,
         };
         let mut world = Self {
             prng: Prng::new(seed),
             log: Vec::new(),
             nodes: (1..=NODES as u64).map(node).collect(),
-            errands: Vec::new(),
+            tasks: Vec::new(),
             told: BTreeMap::new(),
             letters: Vec::new(),
             answered: 0,
@@ -146,12 +146,12 @@ impl World {
             names: NODES as u64,
             slow: 0,
         };
-        world.letters = (0..CLIENTS).map(|sender| world.letter(LetterId { sender, number: 1 })).collect();
+        world.letters = (0..CLIENTS).map(|sender| world.message(MessageId { sender, number: 1 })).collect();
         world
     }
 
     /// What a client wants next.
-    fn letter(&mut self, id: LetterId) -> Letter {
+    fn message(&mut self, id: MessageId) -> Message {
         let account = self.prng.below(ENTITIES);
         let floor = self.told.get(&account).copied().unwrap_or_default();
         let amount = if self.prng.chance(0.6) {
@@ -160,7 +160,7 @@ impl World {
         } else {
             0
         };
-        Letter { id, account, amount, floor, is_again: false }
+        Message { id, account, amount, floor, is_again: false }
     }
 
     fn step(&mut self) {
@@ -177,7 +177,7 @@ impl World {
             }
             1..=6 => self.ask(at),
             7..=11 => self.apply(at),
-            12..=17 => self.run_errand(),
+            12..=17 => self.run_task(),
             18 => self.fall_asleep(at),
             _ => {
                 if self.prng.chance(0.1) {
@@ -197,24 +197,24 @@ impl World {
             return;
         }
         let client = self.prng.below(CLIENTS) as usize;
-        let letter = self.letters[client];
+        let message = self.letters[client];
         self.letters[client].is_again = true;
-        match node.counter.arrive(letter.id, letter.is_again, letter, &node.replica.receipts) {
-            Arrival::Handle(letter) => node.counter.hold(letter.id, letter),
+        match node.counter.arrive(message.id, message.is_again, message, &node.replica.receipts) {
+            Arrival::Handle(message) => node.counter.hold(message.id, message),
             Arrival::Waits => return,
-            Arrival::Late(_) => panic!("{letter:?} was not sent before"),
-            Arrival::Answered(letter, answer) => {
+            Arrival::Late(_) => panic!("{message:?} was not sent before"),
+            Arrival::Answered(message, answer) => {
                 self.repeated += 1;
                 let total = u64::from_le_bytes(answer[..].try_into().expect("a total"));
-                return self.release(&Answer { letter, total });
+                return self.release(&Answer { message, total });
             }
         }
-        let Letter { id, account, amount, .. } = letter;
+        let Message { id, account, amount, .. } = message;
         let stored = node.replica.totals.get(&account).copied().unwrap_or_default();
         let (total, last) = node.awake.entry(account).or_insert((stored, 0));
         *total += amount;
-        let change = (amount > 0).then_some(Deposit { account, amount, letter: id, total: *total });
-        *last = node.owner.handled(Answer { letter, total: *total }, change, *last);
+        let change = (amount > 0).then_some(Deposit { account, amount, message: id, total: *total });
+        *last = node.owner.handled(Answer { message, total: *total }, change, *last);
     }
 
     /// Whether a node is late with what it would do now.
@@ -239,34 +239,34 @@ impl World {
     }
 
     /// Something that a node waits for goes on: it is written, lost, or ends.
-    fn run_errand(&mut self) {
-        if self.errands.is_empty() {
+    fn run_task(&mut self) {
+        if self.tasks.is_empty() {
             return;
         }
-        let chosen = self.prng.below(self.errands.len() as u64) as usize;
-        let (at, errand, is_written) = self.errands[chosen].clone();
+        let chosen = self.prng.below(self.tasks.len() as u64) as usize;
+        let (at, task, is_written) = self.tasks[chosen].clone();
         if is_written && self.is_late(at) {
             return;
         }
         if !is_written && self.prng.chance(0.5) {
-            match &errand {
-                Errand::Claim(name) => self.log.push(Entry::Claim(*name)),
-                Errand::Write(round) => self.log.push(Entry::Round(Arc::clone(round))),
-                Errand::Prove(..) => {}
+            match &task {
+                Task::Claim(name) => self.log.push(Entry::Claim(*name)),
+                Task::Write(round) => self.log.push(Entry::Round(Arc::clone(round))),
+                Task::Prove(..) => {}
             }
-            self.errands[chosen].2 = true;
+            self.tasks[chosen].2 = true;
             return;
         }
         // A node may hear that it failed before it is written, which it is all the same.
-        let is_late = !is_written && !matches!(errand, Errand::Prove(..)) && self.prng.chance(0.3);
+        let is_late = !is_written && !matches!(task, Task::Prove(..)) && self.prng.chance(0.3);
         if !is_late {
-            self.errands.swap_remove(chosen);
+            self.tasks.swap_remove(chosen);
         }
         let node = &mut self.nodes[at];
-        let ended = match errand {
-            Errand::Claim(_) => Ended::Claim,
-            Errand::Write(_) => Ended::Write,
-            Errand::Prove(number, commit) => Ended::Prove(number, node.replica.applied >= commit),
+        let ended = match task {
+            Task::Claim(_) => Ended::Claim,
+            Task::Write(_) => Ended::Write,
+            Task::Prove(number, commit) => Ended::Prove(number, node.replica.applied >= commit),
         };
         let verdicts = node.owner.ended(ended, &node.replica.succession);
         self.judge(at, verdicts);
@@ -276,7 +276,9 @@ impl World {
     fn fall_asleep(&mut self, at: usize) {
         let Node { replica, awake, tenure, .. } = &mut self.nodes[at];
         let Some(tenure) = *tenure else { return };
-        awake.retain(|_, (_, last)| *last > 0 && replica.succession.fate(tenure, *last) != Fate::Accepted);
+        awake.retain(|_, (_, last)| {
+            *last > 0 && replica.succession.fate(tenure, *last) != CommitStatus::Accepted
+        });
     }
 
     /// Forgets what is in memory when the tenure is another one, and does what the owner wants.
@@ -284,16 +286,16 @@ impl World {
         let node = &mut self.nodes[at];
         if node.owner.id() != node.tenure {
             node.awake.clear();
-            node.counter = Counter::default();
+            node.counter = InFlightMessages::default();
             node.tenure = node.owner.id();
         }
         for want in node.owner.wants() {
-            let errand = match want {
-                Want::Claim(name) => Errand::Claim(name),
-                Want::Write(round) => Errand::Write(round),
-                Want::Prove(number) => Errand::Prove(number, self.log.len()),
+            let task = match want {
+                Want::Claim(name) => Task::Claim(name),
+                Want::Write(round) => Task::Write(round),
+                Want::Prove(number) => Task::Prove(number, self.log.len()),
             };
-            self.errands.push((at, errand, false));
+            self.tasks.push((at, task, false));
         }
     }
 
@@ -301,24 +303,24 @@ impl World {
         for verdict in verdicts {
             match verdict {
                 Verdict::Release(answer) => {
-                    self.nodes[at].counter.leave(answer.letter.id);
+                    self.nodes[at].counter.leave(answer.message.id);
                     self.release(&answer);
                 }
                 Verdict::Return(answer) => {
-                    self.nodes[at].counter.leave(answer.letter.id);
-                    let Letter { id, amount, .. } = answer.letter;
-                    // What is given back was not written, unless the same letter was handled elsewhere too.
-                    let deposits = self.history().into_iter().filter(|(deposit, _)| deposit.letter == id);
+                    self.nodes[at].counter.leave(answer.message.id);
+                    let Message { id, amount, .. } = answer.message;
+                    // What is given back was not written, unless the same message was handled elsewhere too.
+                    let deposits = self.history().into_iter().filter(|(deposit, _)| deposit.message == id);
                     assert!(deposits.count() <= usize::from(amount > 0));
                 }
-                Verdict::Doubt(answer) => drop(self.nodes[at].counter.leave(answer.letter.id)),
+                Verdict::Doubt(answer) => drop(self.nodes[at].counter.leave(answer.message.id)),
             }
         }
     }
 
-    /// A client is told something, which has to be true. It goes on with its next letter, unless it was told before.
+    /// A client is told something, which has to be true. It goes on with its next message, unless it was told before.
     fn release(&mut self, answer: &Answer) {
-        let Answer { letter: Letter { id, account, amount, floor, .. }, total } = *answer;
+        let Answer { message: Message { id, account, amount, floor, .. }, total } = *answer;
         let client = id.sender as usize;
         if self.letters[client].id != id {
             return;
@@ -327,7 +329,7 @@ impl World {
             self.history().into_iter().filter(|(deposit, _)| deposit.account == account).collect();
         assert!(total >= floor, "{answer:?} is older than what was told before it was asked for");
         if amount > 0 {
-            let stands = history.iter().any(|(deposit, then)| deposit.letter == id && *then == total);
+            let stands = history.iter().any(|(deposit, then)| deposit.message == id && *then == total);
             assert!(stands, "{answer:?} is not in the log");
         } else {
             let stood = total == 0 || history.iter().any(|(_, then)| *then == total);
@@ -336,7 +338,7 @@ impl World {
         let told = self.told.entry(account).or_default();
         *told = total.max(*told);
         self.answered += 1;
-        self.letters[client] = self.letter(LetterId { number: id.number + 1, ..id });
+        self.letters[client] = self.message(MessageId { number: id.number + 1, ..id });
     }
 
     /// All that took effect, in order.
@@ -345,11 +347,11 @@ impl World {
         self.log.iter().flat_map(|entry| replica.apply(entry)).collect()
     }
 
-    /// No letter took effect twice.
+    /// No message took effect twice.
     fn check(&self) {
         let mut seen = BTreeSet::new();
         for (deposit, _) in self.history() {
-            assert!(seen.insert(deposit.letter), "{deposit:?} took effect twice");
+            assert!(seen.insert(deposit.message), "{deposit:?} took effect twice");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What one may set on a transport: where it listens, how long it waits, how much memory a peer may take.
+//! Settings of a transport: its address, timeouts and memory limits.
 //!
 //! Both implementations read the same values; those about sockets and packets mean nothing in memory. Builds nothing.
 

@@ -1,4 +1,4 @@
-//! What users of a transport see: [`Transport`], [`Link`] and the [`Receiver`] that hears what arrives.
+//! The interface of a transport: [`Transport`], [`Link`], and the [`Receiver`] of everything that arrives.
 //!
 //! Both traits are object-safe and have two implementations, QUIC and in-memory. A link is a session between two living incarnations,
 //! carried by one connection after the other: what a connection did not bring before it broke is written again to the next one, so
@@ -12,14 +12,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use crate::frame::Frames;
-pub use crate::hand::Hand;
+pub use crate::flush_thread::FlushThread;
+use crate::framing::decoder::Frames;
+use crate::framing::writer::FrameWriter;
 use crate::identity::Identity;
 use crate::lane::Lane;
 use crate::metrics::Metrics;
 use crate::peer::{Address, Peer, PeerName};
 pub use crate::refusal::{Refusal, RenewError, TransportError};
-use crate::writer::FrameWriter;
+
+// The name of earlier releases.
+#[doc(hidden)]
+pub use crate::flush_thread::FlushThread as Hand;
 
 /// A node's or client's end of all its links.
 pub trait Transport: Send + Sync + 'static {
@@ -97,7 +101,7 @@ pub trait Link: Send + Sync + 'static {
     }
 
     /// Sends what stays in a lane.
-    fn flush(&self, _lane: Lane, _hand: Hand) {}
+    fn flush(&self, _lane: Lane, _hand: FlushThread) {}
 
     /// Completes when the lane has room for a frame, or the link is gone.
     fn ready(&self, lane: Lane) -> BoxFuture<'static, Result<(), LinkError>>;

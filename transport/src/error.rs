@@ -1,4 +1,4 @@
-//! Why a transport did not start. Errors of links stand in the contract.
+//! The error of a transport that did not start. Errors of links are in the contract.
 
 use std::io;
 use std::net::SocketAddr;

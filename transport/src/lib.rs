@@ -4,38 +4,34 @@
 //! `quic` and `memory` are its two implementations, held to one conformance suite; `simulated` is QUIC on a network in memory.
 
 mod backoff;
-mod batch;
 mod config;
 pub mod contract;
-pub mod entrances;
+mod duplicate_links;
 mod error;
-mod frame;
-mod hand;
-mod held;
+mod flush_thread;
+mod framing;
 mod host_port;
 mod identity;
 mod lane;
-mod length;
 pub mod memory;
 mod metrics;
+pub mod parsers;
 mod peer;
-mod pool;
 pub mod quic;
 mod refusal;
-mod replay;
 mod resolver;
+mod send;
 mod session;
 pub mod simulated;
-mod unsent;
-mod writer;
 
 pub use config::{Config, ConfigError};
 pub use contract::{
-    BulkReceiver, BulkSender, CloseReason, Hand, Link, LinkError, Receiver, Refusal, RenewError, Transport,
-    TransportError, Undelivered,
+    BulkReceiver, BulkSender, CloseReason, FlushThread, Link, LinkError, Receiver, Refusal, RenewError,
+    Transport, TransportError, Undelivered,
 };
 pub use error::StartError;
-pub use frame::Frames;
+pub use framing::decoder::Frames;
+pub use framing::writer::FrameWriter;
 pub use host_port::{EndpointError, check_endpoint};
 pub use identity::{
     AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, Certificate, Credential, Identity, IdentityError, Revoked,
@@ -45,4 +41,9 @@ pub use lane::{Lane, ORDERED_LANES};
 pub use metrics::Metrics;
 pub use peer::{Address, Peer, PeerName, Role};
 pub use resolver::{Lookup, Resolver};
-pub use writer::FrameWriter;
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use flush_thread::FlushThread as Hand;
+#[doc(hidden)]
+pub use parsers as entrances;

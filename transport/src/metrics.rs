@@ -1,4 +1,4 @@
-//! What a transport counts. Not a registry: the runtime reads a snapshot and publishes it.
+//! The counters of a transport. Not a registry: the runtime reads a snapshot and publishes it.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

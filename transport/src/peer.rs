@@ -1,4 +1,4 @@
-//! Who is at the other end of a link: a name, a role, an incarnation, all of them proved or stated in the handshake.
+//! The other end of a link: its name, role and incarnation, as proved or stated in the handshake.
 //!
 //! Not an address: a peer keeps its name when it moves.
 

@@ -1,4 +1,4 @@
-//! Why a connection did not come about, or an identity was not renewed.
+//! The errors of a connection that was not established, and of an identity that was not renewed.
 
 use std::net::SocketAddr;
 

@@ -1,20 +1,20 @@
 //! One suite for both implementations of the transport, and for QUIC on a network in memory: what users may rely on, whatever
 //! carries the bytes.
 
-mod grounds;
+mod backends;
 mod proxy;
 mod sessions;
 mod suite;
 
 /// Every rule of the suite as a test of one implementation.
 macro_rules! held_to {
-    ($module:ident, $ground:expr, $($room:ident::$rule:ident),* $(,)?) => {
+    ($module:ident, $backend:expr, $($room:ident::$rule:ident),* $(,)?) => {
         mod $module {
-            use super::{grounds, sessions, suite};
+            use super::{backends, sessions, suite};
             $(
                 #[test]
                 fn $rule() {
-                    grounds::run($ground, |ground| async move { $room::$rule(&ground).await });
+                    backends::run($backend, |backend| async move { $room::$rule(&backend).await });
                 }
             )*
         }
@@ -23,10 +23,10 @@ macro_rules! held_to {
 
 macro_rules! suite {
     ($($room:ident::$rule:ident),* $(,)?) => {
-        held_to!(memory, grounds::memory(), $($room::$rule),*);
-        held_to!(quic, grounds::quic(), $($room::$rule),*);
-        held_to!(quic_on_a_shared_thread, grounds::quic_on_a_shared_thread(), $($room::$rule),*);
-        held_to!(simulated, grounds::simulated(), $($room::$rule),*);
+        held_to!(memory, backends::memory(), $($room::$rule),*);
+        held_to!(quic, backends::quic(), $($room::$rule),*);
+        held_to!(quic_on_a_shared_thread, backends::quic_on_a_shared_thread(), $($room::$rule),*);
+        held_to!(simulated, backends::simulated(), $($room::$rule),*);
     };
 }
 

@@ -17,7 +17,7 @@ const IDLE: Duration = Duration::from_secs(3);
 
 /// Conditions that a test changes as it goes.
 #[derive(Clone)]
-struct Weather(Arc<Mutex<State>>);
+struct FaultyNetwork(Arc<Mutex<State>>);
 
 struct State {
     /// Directed pairs between which nothing passes.
@@ -28,7 +28,7 @@ struct State {
     jitter: u64,
 }
 
-impl Conditions for Weather {
+impl Conditions for FaultyNetwork {
     fn route(&mut self, from: &PeerName, to: &PeerName, _bytes: usize) -> Verdict {
         let mut state = self.0.lock().expect("no test panics here");
         if state.cut.iter().any(|(a, b)| a == from && b == to) {
@@ -46,7 +46,7 @@ impl Conditions for Weather {
     }
 }
 
-impl Weather {
+impl FaultyNetwork {
     fn new(jitter: u64) -> Self {
         Self(Arc::new(Mutex::new(State { cut: Vec::new(), broken: false, delay: 5 * MS, jitter })))
     }
@@ -92,8 +92,8 @@ fn address(node: &str) -> Address {
     Address { endpoint: format!("{node}:7400"), name: Some(name(node)) }
 }
 
-async fn pair(weather: &Weather) -> (Network, Node, Node, Arc<dyn Link>, Arc<dyn Link>) {
-    let network = Network::new(weather.clone());
+async fn pair(faulty: &FaultyNetwork) -> (Network, Node, Node, Arc<dyn Link>, Arc<dyn Link>) {
+    let network = Network::new(faulty.clone());
     let (a, b) = (start(&network, "a", 1), start(&network, "b", 1));
     a.transport.connect(address("b"));
     let (at_a, at_b) = (a.recorder.link(0).await, b.recorder.link(0).await);
@@ -107,12 +107,12 @@ fn send(link: &dyn Link, number: u32) -> Result<(), LinkError> {
 #[test]
 fn a_cut_both_ways_is_noticed_by_both_within_the_idle_timeout_and_heals() {
     run(async {
-        let weather = Weather::new(0);
-        let (_network, a, b, at_a, _) = pair(&weather).await;
+        let faulty = FaultyNetwork::new(0);
+        let (_network, a, b, at_a, _) = pair(&faulty).await;
         sleep(10 * IDLE).await;
         assert_eq!(Recorder::living(&a.recorder.heard()).len(), 1, "a healthy silent link stays");
         let begun = Instant::now();
-        weather.cut(&[("a", "b"), ("b", "a")]);
+        faulty.cut(&[("a", "b"), ("b", "a")]);
         let before = at_a.connection();
         assert_eq!(a.recorder.interrupted(1).await, CloseReason::Idle);
         assert_eq!(b.recorder.interrupted(1).await, CloseReason::Idle);
@@ -120,7 +120,7 @@ fn a_cut_both_ways_is_noticed_by_both_within_the_idle_timeout_and_heals() {
         // The last sign of life may be one keep-alive old when the cut begins.
         assert!(took <= IDLE && took >= IDLE - Duration::from_secs(1) - 10 * MS, "{took:?}");
         a.recorder.refused("a failed dial", |error| matches!(error, TransportError::Unreachable(_))).await;
-        weather.cut(&[]);
+        faulty.cut(&[]);
         a.recorder.resumed(1).await;
         b.recorder.resumed(1).await;
         assert_ne!(at_a.connection(), before);
@@ -131,10 +131,10 @@ fn a_cut_both_ways_is_noticed_by_both_within_the_idle_timeout_and_heals() {
 #[test]
 fn a_cut_one_way_is_noticed_by_both_in_turn_and_what_passes_is_heard_until_then() {
     run(async {
-        let weather = Weather::new(0);
-        let (_network, a, b, at_a, at_b) = pair(&weather).await;
+        let faulty = FaultyNetwork::new(0);
+        let (_network, a, b, at_a, at_b) = pair(&faulty).await;
         let begun = Instant::now();
-        weather.cut(&[("a", "b")]);
+        faulty.cut(&[("a", "b")]);
         send(&*at_b, 1).expect("taken");
         send(&*at_a, 2).expect("taken");
         a.recorder.frames(Lane::Ordered(0), 1).await;
@@ -149,12 +149,12 @@ fn a_cut_one_way_is_noticed_by_both_in_turn_and_what_passes_is_heard_until_then(
 #[test]
 fn a_short_cut_loses_and_reorders_nothing() {
     run(async {
-        let weather = Weather::new(0);
-        let (_network, a, b, at_a, _) = pair(&weather).await;
+        let faulty = FaultyNetwork::new(0);
+        let (_network, a, b, at_a, _) = pair(&faulty).await;
         for number in 0..300 {
             match number % 100 {
-                30 => weather.cut(&[("a", "b"), ("b", "a")]),
-                60 => weather.cut(&[]),
+                30 => faulty.cut(&[("a", "b"), ("b", "a")]),
+                60 => faulty.cut(&[]),
                 _ => {}
             }
             send(&*at_a, number).expect("taken");
@@ -171,7 +171,7 @@ fn a_short_cut_loses_and_reorders_nothing() {
 #[test]
 fn delays_that_shrink_do_not_reorder_a_lane() {
     run(async {
-        let (_network, _a, b, at_a, _) = pair(&Weather::new(99)).await;
+        let (_network, _a, b, at_a, _) = pair(&FaultyNetwork::new(99)).await;
         for number in 0..500 {
             send(&*at_a, number).expect("taken");
             sleep(MS).await;
@@ -187,15 +187,15 @@ fn delays_that_shrink_do_not_reorder_a_lane() {
 #[test]
 fn a_broken_connection_ends_at_once_at_both_ends_and_another_goes_on() {
     run(async {
-        let weather = Weather::new(0);
-        let (_network, a, b, at_a, _) = pair(&weather).await;
+        let faulty = FaultyNetwork::new(0);
+        let (_network, a, b, at_a, _) = pair(&faulty).await;
         let begun = Instant::now();
-        weather.set(|state| state.broken = true);
+        faulty.set(|state| state.broken = true);
         send(&*at_a, 1).expect("taken");
         assert!(matches!(a.recorder.interrupted(1).await, CloseReason::Lost(_)));
         assert!(matches!(b.recorder.interrupted(1).await, CloseReason::Lost(_)));
         assert!(begun.elapsed() < 10 * MS);
-        weather.set(|state| state.broken = false);
+        faulty.set(|state| state.broken = false);
         a.recorder.resumed(1).await;
         send(&*at_a, 2).expect("taken");
         let bodies = b.recorder.frames(Lane::Ordered(0), 2).await;
@@ -207,20 +207,20 @@ fn a_broken_connection_ends_at_once_at_both_ends_and_another_goes_on() {
 #[test]
 fn what_was_told_before_the_peer_knew_of_the_link_reaches_it_over_the_next_connection() {
     run(async {
-        let weather = Weather::new(0);
-        let network = Network::new(weather.clone());
+        let faulty = FaultyNetwork::new(0);
+        let network = Network::new(faulty.clone());
         let (a, b) = (start(&network, "a", 1), start(&network, "b", 1));
         a.transport.connect(address("b"));
         // The dial is on its way, and what follows it is held up.
         sleep(MS).await;
-        weather.cut(&[("a", "b")]);
+        faulty.cut(&[("a", "b")]);
         let link = a.recorder.link(0).await;
         for number in 0..3 {
             send(&*link, number).expect("taken");
         }
         a.recorder.interrupted(1).await;
         assert_eq!(*b.recorder.heard(), [], "it has heard of no link");
-        weather.cut(&[]);
+        faulty.cut(&[]);
         let bodies = b.recorder.frames(Lane::Ordered(0), 3).await;
         assert_eq!(bodies, [0u32, 1, 2].map(|number| number.to_le_bytes().to_vec()));
         assert_eq!(((a.metrics)().links_opened, (b.metrics)().links_opened), (1, 1));
@@ -230,9 +230,9 @@ fn what_was_told_before_the_peer_knew_of_the_link_reaches_it_over_the_next_conne
 #[test]
 fn what_is_on_its_way_counts_against_the_lane() {
     run(async {
-        let weather = Weather::new(0);
-        weather.set(|state| state.delay = 400 * MS);
-        let (_network, _a, b, at_a, _) = pair(&weather).await;
+        let faulty = FaultyNetwork::new(0);
+        faulty.set(|state| state.delay = 400 * MS);
+        let (_network, _a, b, at_a, _) = pair(&faulty).await;
         let body = vec![7; 256 << 10];
         let mut sent = 0;
         let begun = Instant::now();
@@ -253,8 +253,8 @@ fn what_is_on_its_way_counts_against_the_lane() {
 #[test]
 fn dropping_the_task_is_the_death_of_the_process() {
     run(async {
-        let weather = Weather::new(0);
-        let network = Network::new(weather);
+        let faulty = FaultyNetwork::new(0);
+        let network = Network::new(faulty);
         let a = start(&network, "a", 1);
         let local = tokio::task::LocalSet::new();
         let recorder = Arc::new(Recorder::default());
@@ -288,8 +288,8 @@ fn dropping_the_task_is_the_death_of_the_process() {
 /// A minute of three nodes that send, lose one another and find one another; everything heard, with its virtual time.
 fn minute(seed: u64) -> Vec<String> {
     run(async {
-        let weather = Weather::new(seed);
-        let network = Network::new(weather.clone());
+        let faulty = FaultyNetwork::new(seed);
+        let network = Network::new(faulty.clone());
         let begun = Instant::now();
         let mut nodes: Vec<Node> = ["a", "b", "c"].map(|node| start(&network, node, 1)).into();
         for node in &nodes {
@@ -300,9 +300,9 @@ fn minute(seed: u64) -> Vec<String> {
         let mut trace = Vec::new();
         for round in 0..600u32 {
             match round {
-                100 => weather.cut(&[("a", "b")]),
-                200 => weather.cut(&[("b", "c"), ("c", "b")]),
-                300 => weather.cut(&[]),
+                100 => faulty.cut(&[("a", "b")]),
+                200 => faulty.cut(&[("b", "c"), ("c", "b")]),
+                300 => faulty.cut(&[]),
                 400 => assert!(network.kill(&name("c"))),
                 450 => nodes[2] = start(&network, "c", 2),
                 _ => {}

@@ -1,4 +1,4 @@
-//! What only QUIC can be asked: who is let in, and what hostile peers achieve.
+//! Tests that apply only to QUIC: admission of peers, and hostile peers.
 
 #[path = "conformance/recorder/breaks.rs"]
 mod breaks;

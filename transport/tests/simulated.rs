@@ -21,11 +21,11 @@ const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
 /// Conditions that a test changes as it goes, and what they have done.
 #[derive(Clone)]
-struct Weather(Arc<Mutex<State>>);
+struct FaultyNetwork(Arc<Mutex<State>>);
 
 #[derive(Default)]
 struct State {
-    chance: u64,
+    rng: u64,
     /// In a hundred: lost, doubled, late by up to 20 ms, changed.
     lost: u64,
     doubled: u64,
@@ -46,13 +46,12 @@ struct State {
 
 impl State {
     fn below(&mut self, bound: u64) -> u64 {
-        self.chance =
-            self.chance.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (self.chance >> 33) % bound
+        self.rng = self.rng.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (self.rng >> 33) % bound
     }
 }
 
-impl Conditions for Weather {
+impl Conditions for FaultyNetwork {
     fn carry(
         &mut self,
         from: &PeerName,
@@ -89,9 +88,9 @@ impl Conditions for Weather {
     }
 }
 
-impl Weather {
+impl FaultyNetwork {
     fn new(seed: u64) -> Self {
-        Self(Arc::new(Mutex::new(State { chance: seed, largest: 9_000, ..State::default() })))
+        Self(Arc::new(Mutex::new(State { rng: seed, largest: 9_000, ..State::default() })))
     }
 
     fn set<T>(&self, change: impl FnOnce(&mut State) -> T) -> T {
@@ -139,8 +138,8 @@ fn address(node: &Node, of: &str) -> Address {
     Address { endpoint: node.transport.local_address().to_string(), name: Some(name(of)) }
 }
 
-async fn pair(weather: &Weather, seed: u64) -> (Node, Node, Arc<dyn Link>) {
-    let network = Network::new(seed, weather.clone());
+async fn pair(faulty: &FaultyNetwork, seed: u64) -> (Node, Node, Arc<dyn Link>) {
+    let network = Network::new(seed, faulty.clone());
     let (a, b) = (start(&network, "a", seed, 0), start(&network, "b", seed + 1, 0));
     a.transport.connect(address(&b, "b"));
     let link = a.recorder.link(0).await;
@@ -184,12 +183,12 @@ async fn heard_all(node: &Node, count: u32) {
 #[test]
 fn changed_lost_doubled_and_late_datagrams_change_nothing_that_is_heard() {
     run(async {
-        let weather = Weather::new(11);
-        let (a, b, link) = pair(&weather, 1).await;
-        weather.set(|state| (state.lost, state.doubled, state.late, state.changed) = (5, 10, 30, 10));
+        let faulty = FaultyNetwork::new(11);
+        let (a, b, link) = pair(&faulty, 1).await;
+        faulty.set(|state| (state.lost, state.doubled, state.late, state.changed) = (5, 10, 30, 10));
         send(&*link, 3_000).await;
         heard_all(&b, 3_000).await;
-        let spoilt = weather.set(|state| state.spoilt);
+        let spoilt = faulty.set(|state| state.spoilt);
         assert!(spoilt > 50, "{spoilt}");
         for node in [&a, &b] {
             assert_eq!(((node.metrics)().violations, (node.metrics)().links_opened), (0, 1));
@@ -200,31 +199,31 @@ fn changed_lost_doubled_and_late_datagrams_change_nothing_that_is_heard() {
 #[test]
 fn what_is_sent_gets_through_a_path_that_becomes_narrow() {
     run(async {
-        let weather = Weather::new(12);
-        let (_a, b, link) = pair(&weather, 1).await;
+        let faulty = FaultyNetwork::new(12);
+        let (_a, b, link) = pair(&faulty, 1).await;
         // Long enough to find out that the path is wide.
         send(&*link, 500).await;
         heard_all(&b, 500).await;
-        weather.set(|state| state.largest = 1_200);
+        faulty.set(|state| state.largest = 1_200);
         let lane = Lane::Ordered(1);
         link.send(lane, &mut |out| out.extend_from_slice(&[7; 200_000])).expect("room");
         let heard = b.recorder.frames(lane, 1).await;
         assert_eq!(heard[0].len(), 200_000);
-        let swallowed = weather.set(|state| state.swallowed);
+        let swallowed = faulty.set(|state| state.swallowed);
         assert!(swallowed > 0, "nothing larger than the narrow path carries was sent");
     });
 }
 
 #[test]
 fn a_seed_is_one_run_to_the_last_byte_and_another_seed_is_another() {
-    let hash = |seed: u64, chance: u64| {
+    let hash = |seed: u64, rng: u64| {
         run(async {
-            let weather = Weather::new(chance);
-            weather.set(|state| (state.lost, state.late, state.changed) = (3, 20, 3));
-            let (_a, b, link) = pair(&weather, seed).await;
+            let faulty = FaultyNetwork::new(rng);
+            faulty.set(|state| (state.lost, state.late, state.changed) = (3, 20, 3));
+            let (_a, b, link) = pair(&faulty, seed).await;
             send(&*link, 300).await;
             heard_all(&b, 300).await;
-            weather.set(|state| (state.hash, state.sent))
+            faulty.set(|state| (state.hash, state.sent))
         })
     };
     let first = hash(1, 5);
@@ -236,7 +235,7 @@ fn a_seed_is_one_run_to_the_last_byte_and_another_seed_is_another() {
 #[test]
 fn a_certificate_expires_by_the_wall_clock_of_the_simulation() {
     run(async {
-        let network = Network::new(1, Weather::new(1));
+        let network = Network::new(1, FaultyNetwork::new(1));
         let (a, b) = (start(&network, "a", 1, 0), start(&network, "b", 2, 11));
         b.transport.connect(address(&a, "a"));
         b.recorder.refused("an expired certificate", |error| *error == TransportError::Expired).await;
@@ -251,7 +250,7 @@ fn a_certificate_that_ends_while_its_connection_is_made_gets_no_link() {
         let mut distrusted = 0;
         for millis in 0..30 {
             let (network, is_later) =
-                (Network::new(millis, Weather::new(millis)), Arc::new(AtomicBool::new(false)));
+                (Network::new(millis, FaultyNetwork::new(millis)), Arc::new(AtomicBool::new(false)));
             let clock = is_later.clone();
             let wall = Arc::new(move || NOW + YEAR * 20 * u32::from(clock.load(Ordering::Relaxed)));
             let (a, b) =
@@ -277,13 +276,13 @@ fn a_dial_that_the_peers_own_has_overtaken_is_no_refusal() {
     // Both ways round: the smaller name decides which connection is the link.
     for [early, late] in [["a", "b"], ["b", "a"]] {
         run(async {
-            let weather = Weather::new(1);
-            let network = Network::new(1, weather.clone());
+            let faulty = FaultyNetwork::new(1);
+            let network = Network::new(1, faulty.clone());
             let (first, second) = (start(&network, early, 1, 0), start(&network, late, 2, 0));
-            weather.set(|state| state.lost = 100);
+            faulty.set(|state| state.lost = 100);
             first.transport.connect(address(&second, late));
             tokio::time::sleep(Duration::from_millis(5)).await;
-            weather.set(|state| state.lost = 0);
+            faulty.set(|state| state.lost = 0);
             second.transport.connect(address(&first, early));
             first.recorder.link(0).await;
             // In simulated time: the lost datagram is sent again after a second.
@@ -302,8 +301,8 @@ fn who_gives_up_in_the_middle_of_a_slow_reconnect_has_not_shut_down() {
     // Both ways round: the smaller name decides which connection is the link.
     for [dialler, other] in [["a", "b"], ["b", "a"]] {
         run(async {
-            let weather = Weather::new(1);
-            let network = Network::new(1, weather.clone());
+            let faulty = FaultyNetwork::new(1);
+            let network = Network::new(1, faulty.clone());
             let (mut hasty, mut slow) = (process(other, 1), process(dialler, 2));
             hasty.config.connect_timeout = Duration::from_millis(500);
             slow.config.connect_timeout = Duration::from_secs(2);
@@ -311,16 +310,16 @@ fn who_gives_up_in_the_middle_of_a_slow_reconnect_has_not_shut_down() {
             patient.transport.connect(address(&impatient, other));
             let link = patient.recorder.link(0).await;
             impatient.recorder.link(0).await;
-            weather.set(|state| state.lost = 100);
+            faulty.set(|state| state.lost = 100);
             for node in [&patient, &impatient] {
                 node.recorder.interrupted(1).await;
             }
             link.send(Lane::Control, &mut |out| out.extend_from_slice(b"kept")).expect("taken");
             // The dialler has all it waits for after 608 ms, and the other one hears of that 152 ms later: too late for its patience.
-            weather.set(|state| (state.lost, state.slow) = (0, Duration::from_millis(150)));
+            faulty.set(|state| (state.lost, state.slow) = (0, Duration::from_millis(150)));
             let silent = |error: &TransportError| matches!(error, TransportError::Handshake(_));
             impatient.recorder.refused("a slow handshake", silent).await;
-            weather.set(|state| state.slow = Duration::ZERO);
+            faulty.set(|state| state.slow = Duration::ZERO);
             assert_eq!(impatient.recorder.frames(Lane::Control, 1).await, ["kept"], "{dialler} dialled");
             for node in [&patient, &impatient] {
                 node.recorder.resumed(1).await;
@@ -334,18 +333,18 @@ fn who_gives_up_in_the_middle_of_a_slow_reconnect_has_not_shut_down() {
 #[test]
 fn a_process_that_was_overtaken_during_its_handshake_does_not_displace_the_later_one() {
     run(async {
-        let weather = Weather::new(1);
-        let network = Network::new(1, weather.clone());
+        let faulty = FaultyNetwork::new(1);
+        let network = Network::new(1, faulty.clone());
         // The one whose name comes later has no say in which connection is the link.
         let (b, early) = (start(&network, "b", 1, 0), start(&network, "a", 2, 0));
         let mut later = Process { incarnation: 2, ..process("a", 3) };
         later.config.bind.set_port(7401);
         let late = start_as(&network, later);
-        weather.set(|state| state.slow = Duration::from_millis(100));
+        faulty.set(|state| state.slow = Duration::from_millis(100));
         early.transport.connect(address(&b, "b"));
         // It has said its hello, and will say its number for the link when it has heard the answer.
         tokio::time::sleep(Duration::from_millis(330)).await;
-        weather.set(|state| state.slow = Duration::ZERO);
+        faulty.set(|state| state.slow = Duration::ZERO);
         late.transport.connect(address(&b, "b"));
         late.recorder.link(0).await;
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -361,14 +360,14 @@ fn what_was_told_before_the_peer_knew_of_the_link_reaches_it_over_the_next_conne
     // Both ways round: the smaller name decides which connection is the link.
     for [early, late] in [["a", "b"], ["b", "a"]] {
         run(async {
-            let weather = Weather::new(1);
-            let network = Network::new(1, weather.clone());
+            let faulty = FaultyNetwork::new(1);
+            let network = Network::new(1, faulty.clone());
             let (first, second) = (start(&network, early, 1, 0), start(&network, late, 2, 0));
-            weather.set(|state| state.slow = Duration::from_millis(100));
+            faulty.set(|state| state.slow = Duration::from_millis(100));
             second.transport.connect(address(&first, early));
             // The last word of the handshake is on its way to the first, whose word about the link will be lost.
             tokio::time::sleep(Duration::from_millis(460)).await;
-            weather.set(|state| state.mute = early);
+            faulty.set(|state| state.mute = early);
             let link = first.recorder.link(0).await;
             for number in 0..100 {
                 let text = format!("{number}");
@@ -376,7 +375,7 @@ fn what_was_told_before_the_peer_knew_of_the_link_reaches_it_over_the_next_conne
             }
             first.recorder.interrupted(1).await;
             assert!(second.recorder.is_untouched(), "{late} has heard of no link");
-            weather.set(|state| (state.mute, state.slow) = ("", Duration::ZERO));
+            faulty.set(|state| (state.mute, state.slow) = ("", Duration::ZERO));
             let heard = second.recorder.frames(Lane::Ordered(0), 100).await;
             assert_eq!(heard, (0..100).map(|number| format!("{number}")).collect::<Vec<_>>());
             let back = second.recorder.link(0).await;

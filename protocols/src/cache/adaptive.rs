@@ -1,9 +1,9 @@
 //! W-TinyLFU whose window adapts to the traffic, as in Einziger, Eytan, Friedman and Manes, *Adaptive software cache management*
 //! (Middleware 2018). It does not climb hills, which takes many samples and stops at a local best: small simulations compare settings.
 
+use super::mini_simulations::MiniSimulations;
 use super::policy::NoneDeferred;
-use super::rehearsal::Rehearsal;
-use super::tiny_lfu::{Arrival, TinyLfu};
+use super::tiny_lfu::{InsertCause, TinyLfu};
 use super::{DeferredHits, EntryId, Evicted, Policy, Reporting, Setting};
 
 /// The default policy.
@@ -12,13 +12,13 @@ pub(super) struct Adaptive {
     capacity: u64,
     policy: TinyLfu,
     /// From the moment the weight of an entry can be estimated.
-    rehearsal: Option<Box<Rehearsal>>,
+    simulations: Option<Box<MiniSimulations>>,
     /// The number of entries that the rehearsal was made for.
     expected: u64,
     /// The latest setting, until the cache takes it.
     changed: Option<Setting>,
     /// How the last entry arrived. A trial that lacks an entry which the cache has takes it in the same way.
-    arrival: Arrival,
+    arrival: InsertCause,
 }
 
 /// From so many entries on their mean weight tells how many there will be.
@@ -31,10 +31,10 @@ impl Adaptive {
         Self {
             capacity,
             policy: TinyLfu::new(capacity, Setting::FIRST),
-            rehearsal: None,
+            simulations: None,
             expected: 0,
             changed: None,
-            arrival: Arrival::Loaded,
+            arrival: InsertCause::Loaded,
         }
     }
 
@@ -42,12 +42,12 @@ impl Adaptive {
         &mut self,
         hash: u64,
         weight: u32,
-        arrival: Arrival,
+        arrival: InsertCause,
         evicted: &mut Vec<Evicted>,
     ) -> Option<EntryId> {
         self.arrival = arrival;
         self.prepare();
-        self.rehearse(hash, weight);
+        self.simulate(hash, weight);
         self.policy.add(hash, weight, arrival, evicted)
     }
 
@@ -61,15 +61,15 @@ impl Adaptive {
         let expected = (self.capacity / mean).max(1);
         let is_near =
             expected / ERROR_MAX <= self.expected && self.expected <= expected.saturating_mul(ERROR_MAX);
-        if self.rehearsal.is_none() || !is_near {
+        if self.simulations.is_none() || !is_near {
             self.expected = expected;
-            self.rehearsal = Some(Box::new(Rehearsal::new(self.capacity, expected)));
+            self.simulations = Some(Box::new(MiniSimulations::new(self.capacity, expected)));
         }
     }
 
-    fn rehearse(&mut self, hash: u64, weight: u32) {
+    fn simulate(&mut self, hash: u64, weight: u32) {
         let setting =
-            self.rehearsal.as_mut().and_then(|rehearsal| rehearsal.access(hash, weight, self.arrival));
+            self.simulations.as_mut().and_then(|simulations| simulations.access(hash, weight, self.arrival));
         if let Some(setting) = setting {
             self.policy.set(setting);
             self.changed = Some(setting);
@@ -84,10 +84,10 @@ impl Policy for Adaptive {
 
     fn hit_or_defer(&mut self, id: EntryId, deferred: &dyn DeferredHits) -> Reporting {
         let hash = self.policy.hash(id);
-        self.rehearse(hash, self.policy.weight_of(id));
+        self.simulate(hash, self.policy.weight_of(id));
         let reporting = self.policy.hit_or_defer(id, deferred);
         // The rehearsal needs every read of its sample.
-        let is_sampled = self.rehearsal.as_ref().is_none_or(|rehearsal| rehearsal.samples(hash));
+        let is_sampled = self.simulations.as_ref().is_none_or(|simulations| simulations.samples(hash));
         if is_sampled { Reporting::Immediate } else { reporting }
     }
 
@@ -96,11 +96,11 @@ impl Policy for Adaptive {
     }
 
     fn insert(&mut self, hash: u64, weight: u32, evicted: &mut Vec<Evicted>) -> Option<EntryId> {
-        self.add(hash, weight, Arrival::Loaded, evicted)
+        self.add(hash, weight, InsertCause::Loaded, evicted)
     }
 
     fn insert_written(&mut self, hash: u64, weight: u32, evicted: &mut Vec<Evicted>) -> Option<EntryId> {
-        self.add(hash, weight, Arrival::Written, evicted)
+        self.add(hash, weight, InsertCause::Written, evicted)
     }
 
     fn remove(&mut self, id: EntryId) {

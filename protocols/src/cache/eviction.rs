@@ -1,4 +1,4 @@
-//! The policies by name. How each decides stands in its own file.
+//! The eviction policies by name. Each has a file of its own.
 
 use std::fmt;
 use std::str::FromStr;

@@ -1,5 +1,5 @@
-//! The keys that were evicted last, as fingerprints in a table of fixed size: 8 bytes each (Yang et al., *FIFO queues are all you
-//! need for cache eviction*, SOSP 2023, §4.2). An old fingerprint is not removed; its time says that it no longer counts.
+//! The ghost queue: fingerprints of the keys evicted last, 8 bytes each, in a table of fixed size (Yang et al., *FIFO queues are all you
+//! need for cache eviction*, SOSP 2023, §4.2). An old fingerprint expires by its time and is not removed.
 
 /// Fingerprints that share a bucket.
 const WAYS: usize = 8;

@@ -18,7 +18,7 @@ const NONE: u32 = u32::MAX;
 
 /// What a policy keeps of an entry: 24 bytes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Node {
+pub(super) struct ListNode {
     pub(super) hash: u64,
     pub(super) weight: u32,
     older: u32,
@@ -32,7 +32,7 @@ pub(super) struct Node {
 /// The entries of all queues of a policy.
 #[derive(Clone, Debug)]
 pub(super) struct Nodes {
-    nodes: Vec<Node>,
+    nodes: Vec<ListNode>,
     /// The last number that was given back; the others follow through `older`.
     free: u32,
 }
@@ -61,19 +61,19 @@ impl Default for Chain {
 
 impl Nodes {
     #[inline]
-    pub(super) fn get(&self, id: EntryId) -> &Node {
+    pub(super) fn get(&self, id: EntryId) -> &ListNode {
         &self.nodes[id.0 as usize]
     }
 
     #[inline]
-    pub(super) fn get_mut(&mut self, id: EntryId) -> &mut Node {
+    pub(super) fn get_mut(&mut self, id: EntryId) -> &mut ListNode {
         &mut self.nodes[id.0 as usize]
     }
 
     /// Appends a new entry to a queue, as its newest.
     #[inline]
     pub(super) fn add(&mut self, chain: &mut Chain, hash: u64, weight: u32, place: u8) -> EntryId {
-        let node = Node { hash, weight, older: NONE, newer: NONE, place, uses: 0 };
+        let node = ListNode { hash, weight, older: NONE, newer: NONE, place, uses: 0 };
         let id = if self.free == NONE {
             let id = u32::try_from(self.nodes.len()).ok().filter(|id| *id != NONE);
             self.nodes.push(node);
@@ -117,7 +117,7 @@ impl Nodes {
     /// Takes an entry out of its queue.
     #[inline]
     pub(super) fn unlink(&mut self, chain: &mut Chain, id: EntryId) {
-        let Node { older, newer, weight, .. } = *self.get(id);
+        let ListNode { older, newer, weight, .. } = *self.get(id);
         match older {
             NONE => chain.oldest = newer,
             older => self.get_mut(EntryId(older)).newer = newer,

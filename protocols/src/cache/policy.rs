@@ -1,4 +1,4 @@
-//! What a cache asks of an eviction policy. A policy decides by hashes and weights. Keys and values belong to the cache.
+//! The interface of an eviction policy. A policy decides by hashes and weights. Keys and values belong to the cache.
 
 use super::{EntryId, Evicted};
 

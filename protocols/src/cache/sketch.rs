@@ -1,5 +1,5 @@
-//! How often a key was seen lately, as an estimate: a count-min sketch of four-bit counters that are halved from time to time
-//! (Einziger, Friedman and Manes, *TinyLFU: a highly efficient cache admission policy*, ACM ToS 2017, §3).
+//! Estimates how often a key was seen lately: a count-min sketch of four-bit counters that are halved from time to time (Einziger, Friedman
+//! and Manes, *TinyLFU: a highly efficient cache admission policy*, ACM ToS 2017, §3).
 
 /// The highest count.
 const COUNT_MAX: u64 = 15;
@@ -13,7 +13,7 @@ const BLOCK: usize = 8;
 /// Estimates frequencies of up to 15. Takes 8 to 16 bytes for each entry of the cache.
 #[derive(Clone, Debug)]
 pub(super) struct Sketch {
-    blocks: Vec<Block>,
+    blocks: Vec<CounterBlock>,
     /// Counts since the counters were halved last.
     counted: u64,
 }
@@ -21,11 +21,11 @@ pub(super) struct Sketch {
 /// Sixteen counters in each word; two words for each of the four rows.
 #[derive(Clone, Copy, Debug, Default)]
 #[repr(align(64))]
-struct Block([u64; BLOCK]);
+struct CounterBlock([u64; BLOCK]);
 
 impl Sketch {
     pub(super) fn new() -> Self {
-        Self { blocks: vec![Block::default()], counted: 0 }
+        Self { blocks: vec![CounterBlock::default()], counted: 0 }
     }
 
     /// Makes room for a cache of so many entries. Both halves of a table that grows start with the counts of the whole.

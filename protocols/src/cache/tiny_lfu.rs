@@ -24,7 +24,7 @@ const ADMITTED: u8 = 1;
 
 /// Why an entry enters the cache.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Arrival {
+pub(super) enum InsertCause {
     /// A read has missed it.
     Loaded,
     /// A client wrote it.
@@ -83,14 +83,14 @@ impl TinyLfu {
         &mut self,
         hash: u64,
         weight: u32,
-        arrival: Arrival,
+        arrival: InsertCause,
         evicted: &mut Vec<Evicted>,
     ) -> Option<EntryId> {
         if u64::from(weight) > self.capacity {
             return None;
         }
         self.sketch.grow(self.len() + 1);
-        let is_new = arrival == Arrival::Written && self.sketch.frequency(hash) < COUNT_OF_RETURNING;
+        let is_new = arrival == InsertCause::Written && self.sketch.frequency(hash) < COUNT_OF_RETURNING;
         self.sketch.count(hash, 1);
         let id = self.nodes.add(&mut self.chains[usize::from(WINDOW)], hash, weight, WINDOW);
         if is_new {
@@ -203,11 +203,11 @@ impl Policy for TinyLfu {
     }
 
     fn insert(&mut self, hash: u64, weight: u32, evicted: &mut Vec<Evicted>) -> Option<EntryId> {
-        self.add(hash, weight, Arrival::Loaded, evicted)
+        self.add(hash, weight, InsertCause::Loaded, evicted)
     }
 
     fn insert_written(&mut self, hash: u64, weight: u32, evicted: &mut Vec<Evicted>) -> Option<EntryId> {
-        self.add(hash, weight, Arrival::Written, evicted)
+        self.add(hash, weight, InsertCause::Written, evicted)
     }
 
     fn remove(&mut self, id: EntryId) {

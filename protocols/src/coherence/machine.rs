@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::calls::{CallFailure, OpenCall, OpenCalls, Route, Transmission};
-use super::home::Home;
-use super::mandate::{Mandate, OwnerOfKey};
 use super::message::{KEY_BYTES_MAX, Message, Request, Response, Stamp, VALUE_BYTES_MAX};
 use super::near::Near;
+use super::owned_entries::OwnedEntries;
+use super::ownership_lease::{OwnerOfKey, OwnershipLease};
 use super::roster::{Roster, RosterEpoch};
 use super::store::{Item, ItemStore};
 use crate::prng::Prng;
@@ -56,8 +56,8 @@ pub enum Lookup<'a> {
 /// One node's part of a cache.
 pub struct Coherence<S> {
     config: Config,
-    mandate: Mandate,
-    home: Home<S>,
+    ownership: OwnershipLease,
+    owned: OwnedEntries<S>,
     near: Near<S>,
     calls: OpenCalls,
     /// The last request of each node.
@@ -76,8 +76,8 @@ impl<S: ItemStore> Coherence<S> {
     pub fn new(config: Config, seed: u64, owned: S, copies: S) -> Self {
         Self {
             config,
-            mandate: Mandate::new(config.id),
-            home: Home::new(owned, Stamp(Prng::new(seed).next_u64() >> 1)),
+            ownership: OwnershipLease::new(config.id),
+            owned: OwnedEntries::new(owned, Stamp(Prng::new(seed).next_u64() >> 1)),
             near: Near::new(copies, config.staleness),
             calls: OpenCalls::default(),
             seen: BTreeMap::new(),
@@ -98,21 +98,21 @@ impl<S: ItemStore> Coherence<S> {
         roster: &Roster,
         place: impl FnOnce(&Roster) -> OwnerOfKey,
     ) {
-        if self.is_stopped || roster.epoch < self.mandate.roster.epoch {
+        if self.is_stopped || roster.epoch < self.ownership.roster.epoch {
             return;
         }
-        self.mandate.incarnation = incarnation;
-        if roster.epoch > self.mandate.roster.epoch {
-            let (own, before) = (self.config.id, self.mandate.roster.epoch);
-            let is_unbroken = self.mandate.adopt(now, roster.clone(), place);
-            self.home.adopt(own, roster, |key| is_unbroken && self.mandate.owner(key) == Some(own));
+        self.ownership.incarnation = incarnation;
+        if roster.epoch > self.ownership.roster.epoch {
+            let (own, before) = (self.config.id, self.ownership.roster.epoch);
+            let is_unbroken = self.ownership.adopt(now, roster.clone(), place);
+            self.owned.adopt(own, roster, |key| is_unbroken && self.ownership.owner(key) == Some(own));
             self.near.reset();
             self.seen.retain(|node, (epoch, _)| *epoch > roster.epoch || roster.hosts.contains_key(node));
             self.silent.retain(|node| roster.has_since(*node, before) && is_unbroken);
             self.next_ping = now;
         }
-        self.mandate.roster.has_expelled &= roster.has_expelled;
-        self.mandate.renew(asked);
+        self.ownership.roster.has_expelled &= roster.has_expelled;
+        self.ownership.renew(asked);
     }
 
     /// What this node writes in place of a roster that it has read, given a view of the cluster's members.
@@ -128,17 +128,17 @@ impl<S: ItemStore> Coherence<S> {
         if self.is_stopped {
             return roster.without(own);
         }
-        let is_settled = roster.epoch == self.mandate.roster.epoch && self.mandate.is_settled(now);
+        let is_settled = roster.epoch == self.ownership.roster.epoch && self.ownership.is_settled(now);
         Roster { has_expelled: roster.has_expelled && !is_settled, ..roster.clone() }
             .revised(view, members, own)
     }
 
     /// Reads a key if that needs no other node.
     pub fn lookup(&mut self, now: Timestamp, key: &[u8]) -> Lookup<'_> {
-        if self.mandate.serves(now, key) {
-            return Lookup::Owned(self.home.find(now, key).map(|item| &*item));
+        if self.ownership.serves(now, key) {
+            return Lookup::Owned(self.owned.find(now, key).map(|item| &*item));
         }
-        let copy = self.mandate.owner(key).and_then(|owner| self.near.find(now, owner, key));
+        let copy = self.ownership.owner(key).and_then(|owner| self.near.find(now, owner, key));
         copy.map_or(Lookup::Elsewhere, Lookup::Copied)
     }
 
@@ -146,10 +146,10 @@ impl<S: ItemStore> Coherence<S> {
     pub fn try_set(&mut self, now: Timestamp, key: &[u8], value: &[u8], life: Option<Duration>) -> bool {
         let is_possible = key.len() <= KEY_BYTES_MAX
             && value.len() <= VALUE_BYTES_MAX
-            && self.mandate.serves(now, key)
-            && !self.home.is_reserved(now, self.config.id, key);
+            && self.ownership.serves(now, key)
+            && !self.owned.is_reserved(now, self.config.id, key);
         if is_possible {
-            self.home.set(now, key, Some(value), life.into());
+            self.owned.set(now, key, Some(value), life.into());
         }
         is_possible
     }
@@ -170,26 +170,26 @@ impl<S: ItemStore> Coherence<S> {
 
     /// Takes a message of another node.
     pub fn receive(&mut self, now: Timestamp, from: NodeId, message: Message) {
-        let present = self.mandate.roster.epoch;
+        let present = self.ownership.roster.epoch;
         match message {
             Message::Ask { epoch, id, to, request } => {
                 if epoch > present {
                     self.outputs.push(Output::ReadRoster);
                 }
                 // Even a refusal could make the sender repeat a write that took effect.
-                if to != self.mandate.incarnation || !self.admit(from, epoch, id) {
+                if to != self.ownership.incarnation || !self.admit(from, epoch, id) {
                     return;
                 }
                 let is_valid = epoch == present && !request.is_too_large();
                 let response = if is_valid { self.serve(now, from, &request) } else { None };
-                let sequence = self.home.readers.sequence(from);
+                let sequence = self.owned.readers.sequence(from);
                 self.outputs.push(Output::Send(from, Message::Answer { epoch, id, sequence, response }));
             }
             Message::Answer { epoch, id, sequence, response } => {
                 let Some((call, sent)) = self.calls.answered(from, epoch, id) else { return };
                 let Some(response) = response else { return self.postpone(now, call) };
                 if epoch == present {
-                    self.mandate.acknowledge(from);
+                    self.ownership.acknowledge(from);
                     let copy = match (&call.request, &response) {
                         (Request::Get(key) | Request::Acquire(key, _), Response::Found(hit)) => {
                             Some((&key[..], hit))
@@ -203,7 +203,7 @@ impl<S: ItemStore> Coherence<S> {
                 self.finish(&call, Ok(response));
             }
             Message::Invalidate { epoch, sequence, key } => {
-                if epoch == present && self.mandate.roster.hosts.contains_key(&from) {
+                if epoch == present && self.ownership.roster.hosts.contains_key(&from) {
                     self.near.invalidate(from, sequence, key.as_deref());
                 }
             }
@@ -225,10 +225,10 @@ impl<S: ItemStore> Coherence<S> {
         let Config { staleness, timeout, .. } = self.config;
         let interval = if staleness.is_zero() { PING_MAX } else { (staleness / 4).clamp(PING_MIN, PING_MAX) };
         self.next_ping = now.after(interval);
-        self.home.expire(now);
+        self.owned.expire(now);
         self.near.store.expire(now, |_, _| {});
-        for host in self.mandate.roster.hosts.keys().copied().collect::<Vec<_>>() {
-            if self.mandate.is_host() && self.pinged.insert(host) {
+        for host in self.ownership.roster.hosts.keys().copied().collect::<Vec<_>>() {
+            if self.ownership.is_host() && self.pinged.insert(host) {
                 self.attempt(now, OpenCall::new(None, Route::Host(host), Request::Ping, now.after(timeout)));
             }
         }
@@ -237,8 +237,8 @@ impl<S: ItemStore> Coherence<S> {
     /// Stops serving for good, drops all entries and fails open calls. From now on it proposes to leave the roster.
     pub fn stop(&mut self) {
         self.is_stopped = true;
-        self.mandate.resign();
-        self.home.store.retain(|_| false);
+        self.ownership.resign();
+        self.owned.store.retain(|_| false);
         self.near.reset();
         while let Some(call) = self.calls.take_due(Timestamp::NEVER) {
             self.finish(&call, Err(call.failure()));
@@ -252,23 +252,23 @@ impl<S: ItemStore> Coherence<S> {
 
     /// Returns the pending effects. Call it after each input, so that messages leave in the order of their numbers.
     pub fn outputs(&mut self) -> impl Iterator<Item = Output> {
-        let invalidations = self.home.readers.unsent.drain(..);
+        let invalidations = self.owned.readers.unsent.drain(..);
         invalidations.map(|(to, message)| Output::Send(to, message)).chain(self.outputs.drain(..))
     }
 
     /// The last roster that this node has read.
     pub const fn roster(&self) -> &Roster {
-        &self.mandate.roster
+        &self.ownership.roster
     }
 
     /// Whether this node serves all keys that the roster gives it.
     pub fn is_ready(&self, now: Timestamp) -> bool {
-        self.mandate.has_lease(now) && self.mandate.is_settled(now)
+        self.ownership.has_lease(now) && self.ownership.is_settled(now)
     }
 
     /// The stores of owned entries and of copies.
     pub const fn stores(&self) -> (&S, &S) {
-        (&self.home.store, &self.near.store)
+        (&self.owned.store, &self.near.store)
     }
 
     /// How often this node has dropped an owner's copies because it missed an invalidation.
@@ -277,7 +277,7 @@ impl<S: ItemStore> Coherence<S> {
     }
 
     fn attempt(&mut self, now: Timestamp, mut call: OpenCall) {
-        if !self.mandate.is_host() {
+        if !self.ownership.is_host() {
             return self.postpone(now, call);
         }
         let (host, to) = match self.destination(&call) {
@@ -294,7 +294,7 @@ impl<S: ItemStore> Coherence<S> {
         if is_own {
             return self.postpone(now, call);
         }
-        let (epoch, request) = (self.mandate.roster.epoch, call.request.clone());
+        let (epoch, request) = (self.ownership.roster.epoch, call.request.clone());
         let again = now.after((self.config.timeout / 2).max(PAUSE_MIN));
         let due = if request.is_repeatable() { again } else { call.ends };
         call.sent = Some(Transmission { to: host, epoch, at: now });
@@ -303,7 +303,7 @@ impl<S: ItemStore> Coherence<S> {
     }
 
     fn destination(&self, call: &OpenCall) -> Result<(NodeId, Incarnation), CallFailure> {
-        let mut owners = call.request.keys().filter_map(|key| self.mandate.owner(key));
+        let mut owners = call.request.keys().filter_map(|key| self.ownership.owner(key));
         let node = match call.route {
             Route::Owner => owners.next().unwrap_or(self.config.id),
             Route::Host(host) => host,
@@ -311,13 +311,13 @@ impl<S: ItemStore> Coherence<S> {
         if owners.any(|other| other != node) {
             return Err(CallFailure::SeveralOwners);
         }
-        let host = self.mandate.roster.hosts.get(&node).ok_or(CallFailure::Unavailable)?;
+        let host = self.ownership.roster.hosts.get(&node).ok_or(CallFailure::Unavailable)?;
         Ok((node, host.incarnation))
     }
 
     /// Notes a request, unless it is repeated, overtaken, or from a host that has left.
     fn admit(&mut self, from: NodeId, epoch: RosterEpoch, id: RequestId) -> bool {
-        let roster = &self.mandate.roster;
+        let roster = &self.ownership.roster;
         let has_left = epoch <= roster.epoch && !roster.has_since(from, epoch);
         if has_left || self.seen.get(&from).is_some_and(|last| (epoch, id) <= *last) {
             return false;
@@ -327,10 +327,10 @@ impl<S: ItemStore> Coherence<S> {
     }
 
     fn serve(&mut self, now: Timestamp, from: NodeId, request: &Request) -> Option<Response> {
-        let may = self.mandate.has_lease(now)
-            && request.keys().all(|key| self.mandate.serves(now, key))
-            && (*request != Request::Clear || self.mandate.is_settled(now));
-        if may { self.home.execute(now, from, request) } else { None }
+        let may = self.ownership.has_lease(now)
+            && request.keys().all(|key| self.ownership.serves(now, key))
+            && (*request != Request::Clear || self.ownership.is_settled(now));
+        if may { self.owned.execute(now, from, request) } else { None }
     }
 
     fn postpone(&mut self, now: Timestamp, call: OpenCall) {

@@ -1,4 +1,4 @@
-//! What the hosts of a cache send each other. Messages may be lost, repeated and reordered.
+//! Messages between the hosts of a cache. They may be lost, repeated and reordered.
 
 use std::time::Duration;
 

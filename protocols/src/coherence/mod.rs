@@ -6,21 +6,21 @@
 //! [`Coherence`] is no [`Protocol`](crate::Protocol), because hits run on the caller's thread and borrow the value.
 
 mod calls;
-mod home;
 mod machine;
-mod mandate;
 mod message;
 mod near;
+mod owned_entries;
+mod ownership_lease;
 mod removals;
 mod roster;
 mod store;
 
 pub use calls::{CallFailure, Route};
 pub use machine::{Coherence, Config, Lookup, Output};
-pub use mandate::{OWNER_LEASE, OwnerOfKey};
 pub use message::{
     Hit, KEY_BYTES_MAX, Life, Message, Mutation, Precondition, Request, Response, Stamp, VALUE_BYTES_MAX,
 };
+pub use ownership_lease::{OWNER_LEASE, OwnerOfKey};
 pub use removals::removal_prefix;
 pub use roster::{CacheHost, HOSTS_MAX, Roster, RosterEpoch};
 pub use store::{Item, ItemStore};

@@ -1,4 +1,4 @@
-//! Where a host keeps entries. The runtime has a hash table with an eviction policy, and the simulation evicts at random.
+//! The interface of a host's entry store. The runtime has a hash table with an eviction policy, and the simulation evicts at random.
 
 use bytes::Bytes;
 

@@ -1,13 +1,13 @@
-//! What a producer accepted and is not confirmed: its numbers, its size, and how it stands on the disk.
+//! A producer's accepted and unconfirmed messages: their numbers, their size, and their state on disk.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 
 use crate::delivery::config::ProducerOptions;
-use crate::delivery::kept::Kept;
 use crate::delivery::numbers::{Sequence, StreamId};
 use crate::delivery::record::Record;
+use crate::delivery::recovered_stream::RecoveredStream;
 use crate::types::StoreId;
 
 /// How many messages may lie between the first unconfirmed one and the last one accepted, as a multiple of how many may be unconfirmed:
@@ -32,8 +32,8 @@ pub(super) struct Backlog {
 
 impl Backlog {
     /// What was found on the disk, which may be nothing.
-    pub(super) fn new(kept: Kept) -> Self {
-        let Kept { before, upto, sizes, unconfirmed, .. } = kept;
+    pub(super) fn new(kept: RecoveredStream) -> Self {
+        let RecoveredStream { before, upto, sizes, unconfirmed, .. } = kept;
         let mut backlog = Self {
             before,
             next: Sequence(upto.0 + sizes.len() as u64 + 1),

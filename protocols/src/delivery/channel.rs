@@ -1,4 +1,4 @@
-//! A channel at its producer: what was sent over it and is not confirmed, and how far it may run.
+//! The producer's end of a channel: the unconfirmed messages sent over it, and its window.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -19,7 +19,7 @@ pub(super) struct Ready {
 
 /// What a consumer says of its channel.
 #[derive(Clone, Debug)]
-pub(super) struct Report {
+pub(super) struct ConsumerReport {
     pub(super) received: Position,
     pub(super) confirmed: Position,
     pub(super) beyond: Vec<(u64, u64)>,
@@ -32,16 +32,16 @@ pub(super) struct Report {
 
 /// What a report has told for the first time.
 #[derive(Debug, Default)]
-pub(super) struct Heard {
+pub(super) struct ReportDelta {
     /// What is confirmed.
-    pub(super) done: Vec<Sent>,
+    pub(super) done: Vec<SentMessage>,
     /// What is given back, and how often handlers have had it in vain.
-    pub(super) back: Vec<(Sent, u32)>,
+    pub(super) back: Vec<(SentMessage, u32)>,
 }
 
 /// A message that was sent.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Sent {
+pub(super) struct SentMessage {
     pub(super) position: Position,
     pub(super) sequence: Sequence,
     pub(super) bytes: usize,
@@ -63,7 +63,7 @@ pub(super) struct Channel {
     /// How many of them were asked for, until it says more.
     pub(super) called: u32,
     next: Position,
-    sent: VecDeque<Sent>,
+    sent: VecDeque<SentMessage>,
     bytes: usize,
     received: Position,
     /// Up to where the consumer has let go of what came.
@@ -127,7 +127,7 @@ impl Channel {
         sequence: Sequence,
         bytes: usize,
         retry: Duration,
-    ) -> Sent {
+    ) -> SentMessage {
         let position = self.next;
         self.next = position.next();
         if self.sent.is_empty() {
@@ -135,7 +135,7 @@ impl Channel {
             self.heard = now;
             (self.probe_at, self.pause) = (Some(now.after(retry)), retry);
         }
-        let sent = Sent { position, sequence, bytes };
+        let sent = SentMessage { position, sequence, bytes };
         self.sent.push_back(sent);
         self.bytes += bytes;
         self.free = self.free.saturating_sub(1);
@@ -143,8 +143,13 @@ impl Channel {
     }
 
     /// Takes a consumer's word into account. `None` when it speaks of what was never sent.
-    pub(super) fn hear(&mut self, now: Timestamp, report: &Report, retry: Duration) -> Option<Heard> {
-        let Report { received, confirmed, beyond, upto, back, .. } = report;
+    pub(super) fn hear(
+        &mut self,
+        now: Timestamp,
+        report: &ConsumerReport,
+        retry: Duration,
+    ) -> Option<ReportDelta> {
+        let ConsumerReport { received, confirmed, beyond, upto, back, .. } = report;
         let last = self.next.previous();
         let ascending = beyond.windows(2).all(|two| two[0].1 < two[1].0);
         let inside =
@@ -161,7 +166,7 @@ impl Channel {
             let run = beyond.partition_point(|&(_, end)| end < position.0);
             position <= *confirmed || beyond.get(run).is_some_and(|&(first, _)| first <= position.0)
         };
-        let mut heard = Heard::default();
+        let mut heard = ReportDelta::default();
         for sent in std::mem::take(&mut self.sent) {
             if is_confirmed(sent.position) {
                 heard.done.push(sent);
@@ -214,7 +219,7 @@ impl Channel {
     }
 
     /// What was sent and had not come when the consumer spoke last.
-    pub(super) fn missing(&self) -> impl Iterator<Item = Sent> {
+    pub(super) fn missing(&self) -> impl Iterator<Item = SentMessage> {
         let first = self.sent.partition_point(|sent| sent.position <= self.received);
         self.sent.range(first..).copied()
     }

@@ -1,4 +1,4 @@
-//! What a machine of reliable delivery is told: who it is and how patient, and what each of its roles is to be like.
+//! Settings of reliable delivery, and of its producers and consumers.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ impl Config {
     }
 
     /// When a consumer forgets what waits there of a producer that was heard last at this time.
-    pub(super) fn forsaken_at(&self, heard: Timestamp) -> Timestamp {
+    pub(super) fn expires_at(&self, heard: Timestamp) -> Timestamp {
         heard.after(self.patience * 2)
     }
 }

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use crate::delivery::acts::Acts;
 use crate::delivery::config::{Config, ConsumerOptions};
-use crate::delivery::inlet::{Inlet, Slot, Stage};
+use crate::delivery::inbound_channel::{HandlingState, InboundChannel, ReceivedMessage};
 use crate::delivery::message::{Event, Message, Ticket};
 use crate::delivery::numbers::{ChannelId, ConsumerId, Position, Sequence, StreamId};
+use crate::delivery::role_effects::RoleEffects;
 use crate::delivery::stream::Stream;
 use crate::types::{NodeId, Timestamp};
 
@@ -47,64 +47,70 @@ impl Consumer {
     }
 
     /// Says to a producer, or who may be one, that it takes messages.
-    pub(super) fn volunteer(&self, to: NodeId, acts: &mut Acts) {
+    pub(super) fn announce_ready(&self, to: NodeId, effects: &mut RoleEffects) {
         let ConsumerOptions { ahead: messages, bytes, .. } = self.options;
-        acts.send(to, Message::Ready { consumer: self.id, messages, bytes, free: self.free() });
+        effects.send(to, Message::Ready { consumer: self.id, messages, bytes, free: self.free() });
     }
 
     /// Says that it takes nothing any more.
-    pub(super) fn leave(&self, reachable: &BTreeSet<NodeId>, acts: &mut Acts) {
+    pub(super) fn leave(&self, reachable: &BTreeSet<NodeId>, effects: &mut RoleEffects) {
         for &peer in reachable {
-            acts.send(peer, Message::Leave { consumer: self.id });
+            effects.send(peer, Message::Leave { consumer: self.id });
         }
     }
 
     /// Takes a message.
-    pub(super) fn take(&mut self, now: Timestamp, from: NodeId, delivered: Delivered, acts: &mut Acts) {
+    pub(super) fn take(
+        &mut self,
+        now: Timestamp,
+        from: NodeId,
+        delivered: Delivered,
+        effects: &mut RoleEffects,
+    ) {
         let Delivered { stream: id, channel, position, sequence, payload, attempts, stays, settled } =
             delivered;
         let stream = self.streams.entry(from).or_default();
         if stream.has_retired(channel) {
-            acts.reached("a message over a channel that was given up");
-            return acts.send(from, Message::Gone { channel });
+            effects.reached("a message over a channel that was given up");
+            return effects.send(from, Message::Gone { channel });
         }
-        let inlet = stream.enter(id, channel, self.options.ahead);
-        inlet.hear(now, settled);
-        if position < inlet.next() {
-            acts.reached("a message that had come before");
-            acts.emit(Event::Repeated);
-            return self.report(now, from, false, acts);
+        let inbound = stream.enter(id, channel, self.options.ahead);
+        inbound.hear(now, settled);
+        if position < inbound.next() {
+            effects.reached("a message that had come before");
+            effects.emit(Event::Repeated);
+            return self.report(now, from, false, effects);
         }
-        if position > inlet.next() {
-            if !std::mem::replace(&mut inlet.complained, true) {
-                acts.reached("a message after a gap");
-                self.report(now, from, true, acts);
+        if position > inbound.next() {
+            if !std::mem::replace(&mut inbound.complained, true) {
+                effects.reached("a message after a gap");
+                self.report(now, from, true, effects);
             }
             return;
         }
-        if !inlet.allows(payload.len(), self.options.bytes) {
-            return acts.reached("a producer sends more than it may");
+        if !inbound.allows(payload.len(), self.options.bytes) {
+            return effects.reached("a producer sends more than it may");
         }
         let ticket = Ticket { consumer: self.id, producer: from, stream: id, sequence };
         let is_done = stream.done.contains(sequence.0);
         let stage = if is_done {
-            acts.reached("a message that was confirmed before");
-            acts.emit(Event::Repeated);
-            Stage::Done
+            effects.reached("a message that was confirmed before");
+            effects.emit(Event::Repeated);
+            HandlingState::Done
         } else if self.in_hand.contains(&ticket) {
-            acts.reached("a message that the handler has");
-            acts.emit(Event::Repeated);
-            Stage::InHand
+            effects.reached("a message that the handler has");
+            effects.emit(Event::Repeated);
+            HandlingState::InHand
         } else {
-            Stage::Waiting(now)
+            HandlingState::Waiting(now)
         };
-        let Some(inlet) = &mut stream.inlet else { unreachable!("it was entered above") };
-        inlet.push(Slot { sequence, payload, attempts, stays, stage });
-        self.hand_out(now, acts);
+        let Some(inbound) = &mut stream.inbound else { unreachable!("it was entered above") };
+        inbound.push(ReceivedMessage { sequence, payload, attempts, stays, stage });
+        self.hand_out(now, effects);
         // Of a job that has to wait the producer hears too: it may know somebody who has nothing to do.
-        let waits = |inlet: &Inlet| inlet.spare_jobs(now) > 0;
-        if stage == Stage::Done || self.inlet(from).is_some_and(waits) {
-            self.owe(now, from, acts);
+        let waits = |inbound: &InboundChannel| inbound.spare_jobs(now) > 0;
+        if stage == HandlingState::Done || self.inbound(from).is_some_and(waits) {
+            self.owe(now, from, effects);
         }
     }
 
@@ -115,111 +121,112 @@ impl Consumer {
         from: NodeId,
         (id, channel): (StreamId, ChannelId),
         (free, settled): (u32, Option<Position>),
-        acts: &mut Acts,
+        effects: &mut RoleEffects,
     ) {
         let stream = self.streams.entry(from).or_default();
         if stream.has_retired(channel) {
-            return acts.send(from, Message::Gone { channel });
+            return effects.send(from, Message::Gone { channel });
         }
-        let inlet = stream.enter(id, channel, self.options.ahead);
-        inlet.hear(now, settled);
-        inlet.spare(now, free);
-        self.report(now, from, true, acts);
+        let inbound = stream.enter(id, channel, self.options.ahead);
+        inbound.hear(now, settled);
+        inbound.spare(now, free);
+        self.report(now, from, true, effects);
     }
 
     /// A producer has given a channel up.
-    pub(super) fn closed(&mut self, from: NodeId, channel: ChannelId, acts: &mut Acts) {
+    pub(super) fn closed(&mut self, from: NodeId, channel: ChannelId, effects: &mut RoleEffects) {
         let Some(stream) = self.streams.get_mut(&from) else { return };
-        if stream.inlet.as_ref().is_some_and(|inlet| inlet.id == channel) {
-            acts.reached("a channel that the producer has given up");
+        if stream.inbound.as_ref().is_some_and(|inbound| inbound.id == channel) {
+            effects.reached("a channel that the producer has given up");
             stream.retire();
-            self.volunteer(from, acts);
+            self.announce_ready(from, effects);
         }
     }
 
     /// What was handed out is done.
-    pub(super) fn confirm(&mut self, now: Timestamp, ticket: Ticket, acts: &mut Acts) {
+    pub(super) fn confirm(&mut self, now: Timestamp, ticket: Ticket, effects: &mut RoleEffects) {
         if !self.in_hand.remove(&ticket) {
-            return acts.reached("confirmed what is not in hand");
+            return effects.reached("confirmed what is not in hand");
         }
         let Ticket { producer, stream: id, sequence, .. } = ticket;
         let mut is_news = false;
         if let Some(stream) = self.streams.get_mut(&producer).filter(|stream| stream.id == id) {
             stream.done.insert(sequence.0);
-            if let Some(inlet) = &mut stream.inlet
-                && let Some(slot) = inlet.in_hand(sequence)
+            if let Some(inbound) = &mut stream.inbound
+                && let Some(slot) = inbound.in_hand(sequence)
             {
                 slot.finish();
-                inlet.advance();
+                inbound.advance();
                 is_news = true;
             }
         }
-        self.hand_out(now, acts);
+        self.hand_out(now, effects);
         if is_news {
-            self.owe(now, producer, acts);
+            self.owe(now, producer, effects);
         }
     }
 
     /// What was handed out is not done. A job goes back to its producer, which may know somebody else; what has an order is handed out again.
-    pub(super) fn take_back(&mut self, now: Timestamp, ticket: Ticket, acts: &mut Acts) {
+    pub(super) fn take_back(&mut self, now: Timestamp, ticket: Ticket, effects: &mut RoleEffects) {
         if !self.in_hand.remove(&ticket) {
-            return acts.reached("given back what is not in hand");
+            return effects.reached("given back what is not in hand");
         }
-        acts.emit(Event::Returned);
+        effects.emit(Event::Returned);
         let Ticket { producer, stream: id, sequence, .. } = ticket;
         let stream = self.streams.get_mut(&producer).filter(|stream| stream.id == id);
         let mut goes_back = false;
-        if let Some(inlet) = stream.and_then(|stream| stream.inlet.as_mut()) {
-            goes_back = inlet.is_jobs;
-            if let Some(slot) = inlet.in_hand(sequence) {
+        if let Some(inbound) = stream.and_then(|stream| stream.inbound.as_mut()) {
+            goes_back = inbound.is_jobs;
+            if let Some(slot) = inbound.in_hand(sequence) {
                 slot.attempts = slot.attempts.saturating_add(1);
-                slot.stage = Stage::Waiting(now.after(self.config.rest(slot.attempts)));
+                slot.stage = HandlingState::Waiting(now.after(self.config.rest(slot.attempts)));
                 if goes_back {
                     slot.give_back();
                 }
             }
         }
-        self.hand_out(now, acts);
+        self.hand_out(now, effects);
         if goes_back {
-            self.report(now, producer, false, acts);
+            self.report(now, producer, false, effects);
         }
     }
 
     /// Does what is due.
-    pub(super) fn tick(&mut self, now: Timestamp, acts: &mut Acts) {
-        let long_ago = |inlet: &Inlet| inlet.waiting() > 0 && self.config.forsaken_at(inlet.heard) <= now;
+    pub(super) fn tick(&mut self, now: Timestamp, effects: &mut RoleEffects) {
+        let long_ago =
+            |inbound: &InboundChannel| inbound.waiting() > 0 && self.config.expires_at(inbound.heard) <= now;
         for stream in self.streams.values_mut() {
-            if stream.inlet.as_ref().is_some_and(long_ago) {
-                acts.reached("a producer was silent for too long");
+            if stream.inbound.as_ref().is_some_and(long_ago) {
+                effects.reached("a producer was silent for too long");
                 stream.retire();
             }
         }
-        self.hand_out(now, acts);
+        self.hand_out(now, effects);
         if self.tell_at.take_if(|at| *at <= now).is_some() {
-            let owed = |stream: &Stream| stream.inlet.as_ref().is_some_and(|inlet| inlet.owed);
+            let owed = |stream: &Stream| stream.inbound.as_ref().is_some_and(|inbound| inbound.owed);
             let owed = self.streams.iter().filter(|(_, stream)| owed(stream)).map(|(&producer, _)| producer);
             for producer in owed.collect::<Vec<_>>() {
-                self.report(now, producer, false, acts);
+                self.report(now, producer, false, effects);
             }
         }
     }
 
     /// When something is due: it may have been, where an input came before the timer.
     pub(super) fn deadline(&self, now: Timestamp) -> Option<Timestamp> {
-        let inlets = self.streams.values().filter_map(|stream| stream.inlet.as_ref());
-        let due = |inlet: &Inlet| {
-            let next = inlet.deadline(self.is_in_order(inlet))?;
-            if self.config.is_silent(now, inlet.heard) {
-                return Some(self.config.forsaken_at(inlet.heard));
+        let inbound_channels = self.streams.values().filter_map(|stream| stream.inbound.as_ref());
+        let due = |inbound: &InboundChannel| {
+            let next = inbound.deadline(self.is_in_order(inbound))?;
+            if self.config.is_silent(now, inbound.heard) {
+                return Some(self.config.expires_at(inbound.heard));
             }
             (self.free() > 0).then_some(next)
         };
-        inlets.filter_map(due).chain(self.tell_at).min()
+        inbound_channels.filter_map(due).chain(self.tell_at).min()
     }
 
     /// Whether messages are handed out one after the other. Jobs have no order.
-    fn is_in_order(&self, inlet: &Inlet) -> bool {
-        self.options.in_hand == 1 && !inlet.is_jobs
+    fn is_in_order(&self, inbound: &InboundChannel) -> bool {
+        self.options.in_hand == 1 && !inbound.is_jobs
     }
 
     /// How many more messages the handler may have.
@@ -227,23 +234,24 @@ impl Consumer {
         self.options.in_hand.saturating_sub(u32::try_from(self.in_hand.len()).unwrap_or(u32::MAX))
     }
 
-    fn inlet(&self, producer: NodeId) -> Option<&Inlet> {
-        self.streams.get(&producer)?.inlet.as_ref()
+    fn inbound(&self, producer: NodeId) -> Option<&InboundChannel> {
+        self.streams.get(&producer)?.inbound.as_ref()
     }
 
     /// Hands out what may be handed out, of each producer in turn. What a producer has that is out of reach waits: somebody else may have done
     /// it meanwhile.
-    fn hand_out(&mut self, now: Timestamp, acts: &mut Acts) {
+    fn hand_out(&mut self, now: Timestamp, effects: &mut RoleEffects) {
         while self.free() > 0 {
             let after = self.streams.range(self.served.next()..).map(|(&producer, _)| producer);
             let before = self.streams.range(..=self.served).map(|(&producer, _)| producer);
             let turns: Vec<NodeId> = after.chain(before).collect();
             let handed = turns.into_iter().find_map(|producer| {
-                let in_order = self.inlet(producer).is_some_and(|inlet| self.is_in_order(inlet));
+                let in_order = self.inbound(producer).is_some_and(|inbound| self.is_in_order(inbound));
                 let stream = self.streams.get_mut(&producer)?;
-                let inlet = stream.inlet.as_mut().filter(|inlet| !self.config.is_silent(now, inlet.heard))?;
-                let slot = inlet.due(now, in_order)?;
-                slot.stage = Stage::InHand;
+                let inbound =
+                    stream.inbound.as_mut().filter(|inbound| !self.config.is_silent(now, inbound.heard))?;
+                let slot = inbound.due(now, in_order)?;
+                slot.stage = HandlingState::InHand;
                 let (sequence, stream) = (slot.sequence, stream.id);
                 let ticket = Ticket { consumer: self.id, producer, stream, sequence };
                 Some((ticket, slot.attempts, slot.payload.clone()))
@@ -251,35 +259,35 @@ impl Consumer {
             let Some((ticket, attempt, payload)) = handed else { return self.tell_free(now) };
             self.served = ticket.producer;
             self.in_hand.insert(ticket);
-            acts.emit(Event::Hand { ticket, attempt, payload });
+            effects.emit(Event::Hand { ticket, attempt, payload });
         }
     }
 
     /// Lets producers of jobs hear that the handler has nothing to do, if they do not know.
     fn tell_free(&mut self, now: Timestamp) {
-        let inlets = self.streams.values_mut().filter_map(|stream| stream.inlet.as_mut());
-        for inlet in inlets.filter(|inlet| inlet.is_jobs && inlet.told_free == 0) {
-            inlet.owed = true;
+        let inbound_channels = self.streams.values_mut().filter_map(|stream| stream.inbound.as_mut());
+        for inbound in inbound_channels.filter(|inbound| inbound.is_jobs && inbound.told_free == 0) {
+            inbound.owed = true;
             self.tell_at.get_or_insert(now.after(self.config.gather));
         }
     }
 
     /// Lets a producer hear of confirmations, soon.
-    fn owe(&mut self, now: Timestamp, producer: NodeId, acts: &mut Acts) {
+    fn owe(&mut self, now: Timestamp, producer: NodeId, effects: &mut RoleEffects) {
         let stream = self.streams.get_mut(&producer);
-        let Some(inlet) = stream.and_then(|stream| stream.inlet.as_mut()) else { return };
-        inlet.owed = true;
-        if inlet.is_pressing(self.options.ahead) {
-            self.report(now, producer, false, acts);
+        let Some(inbound) = stream.and_then(|stream| stream.inbound.as_mut()) else { return };
+        inbound.owed = true;
+        if inbound.is_pressing(self.options.ahead) {
+            self.report(now, producer, false, effects);
         } else {
             self.tell_at.get_or_insert(now.after(self.config.gather));
         }
     }
 
-    fn report(&mut self, now: Timestamp, producer: NodeId, missing: bool, acts: &mut Acts) {
+    fn report(&mut self, now: Timestamp, producer: NodeId, missing: bool, effects: &mut RoleEffects) {
         let free = self.free();
         let stream = self.streams.get_mut(&producer);
-        let Some(inlet) = stream.and_then(|stream| stream.inlet.as_mut()) else { return };
-        acts.send(producer, inlet.report(now, self.options.ahead, free, missing));
+        let Some(inbound) = stream.and_then(|stream| stream.inbound.as_mut()) else { return };
+        effects.send(producer, inbound.report(now, self.options.ahead, free, missing));
     }
 }

@@ -1,32 +1,32 @@
-//! How a producer's messages come to consumers: who gets a channel, and what goes over which.
+//! Opens channels to consumers and assigns a producer's messages to them.
 
-use crate::delivery::acts::Acts;
-use crate::delivery::channel::{Channel, Ready, Sent};
+use crate::delivery::channel::{Channel, Ready, SentMessage};
 use crate::delivery::config::Order;
 use crate::delivery::message::{Event, Message};
 use crate::delivery::numbers::{ChannelId, Sequence};
 use crate::delivery::producer::Producer;
+use crate::delivery::role_effects::RoleEffects;
 use crate::types::{NodeId, Timestamp};
 
 impl Producer {
     /// Opens channels and sends what may be sent.
-    pub(super) fn go_on(&mut self, now: Timestamp, acts: &mut Acts) {
+    pub(super) fn go_on(&mut self, now: Timestamp, effects: &mut RoleEffects) {
         while let Some((node, ready)) = self.next_consumer() {
-            let id = ChannelId(self.chance.next_u64());
+            let id = ChannelId(self.rng.next_u64());
             self.channels.insert(node, Channel::new(now, id, ready, self.config.retry));
         }
         self.waiting.wake(now);
         let mut after = Sequence::ZERO;
         while let Some(sequence) = self.waiting.after(after).filter(|&next| self.is_written(next)) {
             match self.choose(sequence) {
-                Some(node) => self.assign(now, node, sequence, acts),
+                Some(node) => self.assign(now, node, sequence, effects),
                 // It waits for somebody who has not had it. Those behind it need not.
                 None if self.waiting.avoided(sequence).is_some() => {}
                 None => break,
             }
             after = sequence;
         }
-        self.even_out(acts);
+        self.even_out(effects);
         let lacks_consumers = match self.options.order {
             Order::Sequential => self.channels.is_empty(),
             Order::Jobs => true,
@@ -38,7 +38,7 @@ impl Producer {
         } else {
             self.offer_at.get_or_insert(now.after(self.offer_pause));
         }
-        self.tell_room(acts);
+        self.tell_room(effects);
     }
 
     /// The consumer that is to have a message: one that would begin it at once, if there is any, and not who has given it back.
@@ -53,7 +53,7 @@ impl Producer {
         able.min_by_key(|(_, channel)| rested(channel)).map(|(&node, _)| node)
     }
 
-    fn assign(&mut self, now: Timestamp, node: NodeId, sequence: Sequence, acts: &mut Acts) {
+    fn assign(&mut self, now: Timestamp, node: NodeId, sequence: Sequence, effects: &mut RoleEffects) {
         let Some(channel) = self.channels.get_mut(&node) else { return };
         self.waiting.remove(sequence);
         self.turns += 1;
@@ -61,12 +61,12 @@ impl Producer {
         let bytes = self.backlog.payload(sequence).len();
         let sent = channel.assign(now, sequence, bytes, self.config.retry);
         if let Some(message) = self.deliver(node, sent) {
-            acts.send(node, message);
+            effects.send(node, message);
         }
     }
 
     /// Asks for jobs that wait for a busy handler, as many as others would begin at once.
-    fn even_out(&mut self, acts: &mut Acts) {
+    fn even_out(&mut self, effects: &mut RoleEffects) {
         if self.options.order == Order::Sequential {
             return;
         }
@@ -82,15 +82,15 @@ impl Producer {
                 // Its answer says how many wait still.
                 (channel.waiting, channel.called) = (0, wanted);
                 free -= wanted;
-                acts.send(node, channel.probe(self.stream, self.options.order, wanted));
+                effects.send(node, channel.probe(self.stream, self.options.order, wanted));
             }
         }
     }
 
     /// A message in its place of a channel.
-    fn deliver(&self, node: NodeId, sent: Sent) -> Option<Message> {
+    fn deliver(&self, node: NodeId, sent: SentMessage) -> Option<Message> {
         let channel = self.channels.get(&node)?;
-        let Sent { position, sequence, .. } = sent;
+        let SentMessage { position, sequence, .. } = sent;
         Some(Message::Deliver {
             stream: self.stream,
             consumer: channel.consumer,
@@ -114,24 +114,24 @@ impl Producer {
     }
 
     /// Gives a channel up: what is unconfirmed on it waits again.
-    pub(super) fn abandon(&mut self, node: NodeId, acts: &mut Acts) {
+    pub(super) fn abandon(&mut self, node: NodeId, effects: &mut RoleEffects) {
         let Some(channel) = self.channels.remove(&node) else { return };
         let load = channel.load() as u64;
         channel.into_unconfirmed().for_each(|sequence| self.waiting.add(sequence));
         if load > 0 {
-            acts.emit(Event::Reassigned(load));
+            effects.emit(Event::Reassigned(load));
         }
     }
 
     /// Sends what a consumer misses.
-    pub(super) fn send_again(&self, node: NodeId, acts: &mut Acts) {
+    pub(super) fn send_again(&self, node: NodeId, effects: &mut RoleEffects) {
         let missing = self.channels.get(&node).into_iter().flat_map(Channel::missing);
         let again: Vec<_> = missing.filter_map(|sent| self.deliver(node, sent)).collect();
         if !again.is_empty() {
-            acts.emit(Event::Resent(again.len() as u64));
+            effects.emit(Event::Resent(again.len() as u64));
         }
         for message in again {
-            acts.send(node, message);
+            effects.send(node, message);
         }
     }
 }

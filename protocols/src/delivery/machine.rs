@@ -1,13 +1,13 @@
-//! The one `match` over what a machine of reliable delivery hears.
+//! Dispatches the inputs of reliable delivery.
 
-use crate::delivery::acts::Acts;
-use crate::delivery::channel::{Ready, Report};
+use crate::delivery::channel::{ConsumerReport, Ready};
 use crate::delivery::config::{Config, ProducerOptions};
 use crate::delivery::consumer::{Consumer, Delivered};
 use crate::delivery::message::{Command, Event, Message, Refusal, Reply};
 use crate::delivery::numbers::{ChannelId, ConsumerId};
 use crate::delivery::producer::Producer;
 use crate::delivery::record::Record;
+use crate::delivery::role_effects::RoleEffects;
 use crate::delivery::state::Delivery;
 use crate::protocol::{Input, Outbox, Protocol, Recovered};
 use crate::types::{NodeId, Timestamp, Token};
@@ -33,44 +33,44 @@ impl Protocol for Delivery {
 
     fn handle(&mut self, now: Timestamp, input: Input<Self>, out: &mut Outbox<Self>) {
         self.now = now;
-        let mut acts = Acts::default();
+        let mut effects = RoleEffects::default();
         match input {
-            Input::Message { from, message, .. } => self.hear(from, message, &mut acts),
-            Input::Command { token, command } => self.obey(token, command, &mut acts),
-            Input::Timeout => self.tick(&mut acts),
+            Input::Message { from, message, .. } => self.hear(from, message, &mut effects),
+            Input::Command { token, command } => self.on_command(token, command, &mut effects),
+            Input::Timeout => self.tick(&mut effects),
             Input::Persisted(id) => {
                 if let (Some(upto), Some(producer)) = (self.note_durable(id), &mut self.producer) {
-                    producer.note_written(now, upto, &mut acts);
+                    producer.note_written(now, upto, &mut effects);
                 }
             }
             Input::WriteFailed => {
                 self.has_failed = true;
                 // What it is handed would never be told: others are to have it.
                 if let Some(consumer) = self.consumer.take() {
-                    consumer.leave(&self.reachable, &mut acts);
+                    consumer.leave(&self.reachable, &mut effects);
                 }
             }
             Input::Space { available } => self.has_space = available,
             Input::Reachable { peer, .. } => {
                 self.reachable.insert(peer);
                 if let Some(producer) = &self.producer {
-                    producer.offer(peer, &mut acts);
+                    producer.offer(peer, &mut effects);
                 }
             }
             Input::Unreachable { peer } => {
                 self.reachable.remove(&peer);
                 if let Some(producer) = &mut self.producer {
-                    producer.lose(now, peer, &mut acts);
+                    producer.lose(now, peer, &mut effects);
                 }
             }
             // It applies nothing and watches by itself.
             _ => {}
         }
-        self.carry_out(acts, out);
+        self.carry_out(effects, out);
         while let Some(message) = self.local.pop_front() {
-            let mut acts = Acts::default();
-            self.hear(self.config.id, message, &mut acts);
-            self.carry_out(acts, out);
+            let mut effects = RoleEffects::default();
+            self.hear(self.config.id, message, &mut effects);
+            self.carry_out(effects, out);
         }
     }
 
@@ -86,12 +86,12 @@ impl Protocol for Delivery {
 }
 
 impl Delivery {
-    fn hear(&mut self, from: NodeId, message: Message, acts: &mut Acts) {
+    fn hear(&mut self, from: NodeId, message: Message, effects: &mut RoleEffects) {
         let now = self.now;
         match message {
             Message::Offer => {
                 if let Some(consumer) = &self.consumer {
-                    consumer.volunteer(from, acts);
+                    consumer.announce_ready(from, effects);
                 }
             }
             Message::Deliver {
@@ -107,23 +107,23 @@ impl Delivery {
             } => {
                 let delivered =
                     Delivered { stream, channel, position, sequence, payload, attempts, stays, settled };
-                if let Some(consumer) = self.consumer_of(from, consumer, channel, acts) {
-                    consumer.take(now, from, delivered, acts);
+                if let Some(consumer) = self.consumer_of(from, consumer, channel, effects) {
+                    consumer.take(now, from, delivered, effects);
                 }
             }
             Message::Probe { stream, consumer, channel, free, settled } => {
-                if let Some(consumer) = self.consumer_of(from, consumer, channel, acts) {
-                    consumer.answer(now, from, (stream, channel), (free, settled), acts);
+                if let Some(consumer) = self.consumer_of(from, consumer, channel, effects) {
+                    consumer.answer(now, from, (stream, channel), (free, settled), effects);
                 }
             }
             Message::Closed { channel } => {
                 if let Some(consumer) = &mut self.consumer {
-                    consumer.closed(from, channel, acts);
+                    consumer.closed(from, channel, effects);
                 }
             }
             Message::Ready { .. } | Message::State { .. } | Message::Gone { .. } | Message::Leave { .. } => {
                 if let Some(producer) = &mut self.producer {
-                    listen(now, producer, from, message, acts);
+                    listen(now, producer, from, message, effects);
                 }
             }
         }
@@ -135,21 +135,21 @@ impl Delivery {
         from: NodeId,
         wanted: ConsumerId,
         channel: ChannelId,
-        acts: &mut Acts,
+        effects: &mut RoleEffects,
     ) -> Option<&mut Consumer> {
         let present = self.consumer.as_mut();
         if present.as_ref().is_none_or(|consumer| consumer.id != wanted) {
-            acts.reached("a message for a consumer that has gone");
-            acts.send(from, Message::Gone { channel });
+            effects.reached("a message for a consumer that has gone");
+            effects.send(from, Message::Gone { channel });
             if let Some(consumer) = present {
-                consumer.volunteer(from, acts);
+                consumer.announce_ready(from, effects);
             }
             return None;
         }
         present
     }
 
-    fn obey(&mut self, token: Token, command: Command, acts: &mut Acts) {
+    fn on_command(&mut self, token: Token, command: Command, effects: &mut RoleEffects) {
         let now = self.now;
         let reply = match command {
             Command::Produce(_) | Command::Resume(_) | Command::Send(_) | Command::Consume(_)
@@ -157,66 +157,68 @@ impl Delivery {
             {
                 Reply::Refused(Refusal::Failed)
             }
-            Command::Produce(options) => self.produce(options, acts),
-            Command::Resume(options) => self.resume(options, acts),
+            Command::Produce(options) => self.produce(options, effects),
+            Command::Resume(options) => self.resume(options, effects),
             Command::Send(payload) => match &mut self.producer {
-                Some(producer) => return producer.accept(now, token, payload, self.has_space, acts),
+                Some(producer) => return producer.accept(now, token, payload, self.has_space, effects),
                 None => Reply::Refused(Refusal::Idle),
             },
             Command::Await { sequence, asker } => match &mut self.producer {
-                Some(producer) => return producer.await_confirmation(token, sequence, asker, acts),
+                Some(producer) => return producer.await_confirmation(token, sequence, asker, effects),
                 None => Reply::Refused(Refusal::Idle),
             },
             Command::Forgo { sequence, asker } => {
                 if let Some(producer) = &mut self.producer {
-                    producer.forgo(sequence, asker, acts);
+                    producer.forgo(sequence, asker, effects);
                 }
                 Reply::Done
             }
             Command::Consume(_) if self.consumer.is_some() => Reply::Refused(Refusal::Taken),
             Command::Consume(options) => {
-                let id = ConsumerId(self.chance.next_u64());
+                let id = ConsumerId(self.rng.next_u64());
                 let consumer = self.consumer.insert(Consumer::new(self.config, options, id));
                 for &peer in &self.reachable {
-                    consumer.volunteer(peer, acts);
+                    consumer.announce_ready(peer, effects);
                 }
                 Reply::Consuming(id)
             }
             Command::Retire => {
                 if let Some(consumer) = self.consumer.take() {
-                    consumer.leave(&self.reachable, acts);
+                    consumer.leave(&self.reachable, effects);
                 }
                 Reply::Done
             }
-            Command::Confirm(ticket) => self.with_consumer(|consumer| consumer.confirm(now, ticket, acts)),
-            Command::Return(ticket) => self.with_consumer(|consumer| consumer.take_back(now, ticket, acts)),
+            Command::Confirm(ticket) => self.with_consumer(|consumer| consumer.confirm(now, ticket, effects)),
+            Command::Return(ticket) => {
+                self.with_consumer(|consumer| consumer.take_back(now, ticket, effects))
+            }
         };
-        acts.reply(token, reply);
+        effects.reply(token, reply);
     }
 
-    fn produce(&mut self, options: ProducerOptions, acts: &mut Acts) -> Reply {
+    fn produce(&mut self, options: ProducerOptions, effects: &mut RoleEffects) -> Reply {
         if let Some(producer) = &mut self.producer {
-            return producer.adopt(self.now, options, acts);
+            return producer.adopt(self.now, options, effects);
         }
         if self.kept.is_some() && !options.durable {
             return Reply::Refused(Refusal::Durable);
         }
-        let seed = self.chance.next_u64();
-        let mut producer = Producer::new(self.config, options, seed, self.kept.take(), acts);
+        let seed = self.rng.next_u64();
+        let mut producer = Producer::new(self.config, options, seed, self.kept.take(), effects);
         for &peer in &self.reachable {
-            producer.offer(peer, acts);
+            producer.offer(peer, effects);
         }
         // Offers can be lost: what was on the disk has them repeated.
-        producer.go_on(self.now, acts);
+        producer.go_on(self.now, effects);
         self.producer.insert(producer).welcome()
     }
 
     /// Delivers what the disk holds, if it holds anything of this queue and nobody sends to it.
-    fn resume(&mut self, options: ProducerOptions, acts: &mut Acts) -> Reply {
+    fn resume(&mut self, options: ProducerOptions, effects: &mut RoleEffects) -> Reply {
         if self.kept.is_none() {
             return Reply::Refused(Refusal::Idle);
         }
-        self.produce(options, acts);
+        self.produce(options, effects);
         match &mut self.producer {
             Some(producer) => producer.stand_alone(),
             None => Reply::Refused(Refusal::Durable),
@@ -233,28 +235,34 @@ impl Delivery {
         }
     }
 
-    fn tick(&mut self, acts: &mut Acts) {
+    fn tick(&mut self, effects: &mut RoleEffects) {
         if let Some(producer) = &mut self.producer {
-            producer.tick(self.now, &self.reachable, acts);
+            producer.tick(self.now, &self.reachable, effects);
         }
         if let Some(consumer) = &mut self.consumer {
-            consumer.tick(self.now, acts);
+            consumer.tick(self.now, effects);
         }
     }
 }
 
 /// Lets a producer hear what a consumer says.
-fn listen(now: Timestamp, producer: &mut Producer, from: NodeId, message: Message, acts: &mut Acts) {
+fn listen(
+    now: Timestamp,
+    producer: &mut Producer,
+    from: NodeId,
+    message: Message,
+    effects: &mut RoleEffects,
+) {
     match message {
         Message::Ready { consumer, messages, bytes, free } => {
-            producer.welcome_consumer(now, from, Ready { consumer, messages, bytes, free }, acts);
+            producer.welcome_consumer(now, from, Ready { consumer, messages, bytes, free }, effects);
         }
         Message::State { channel, received, confirmed, beyond, upto, missing, back, waiting, free } => {
-            let report = Report { received, confirmed, beyond, upto, missing, back, waiting, free };
-            producer.hear(now, from, channel, &report, acts);
+            let report = ConsumerReport { received, confirmed, beyond, upto, missing, back, waiting, free };
+            producer.hear(now, from, channel, &report, effects);
         }
-        Message::Gone { channel } => producer.part(now, from, channel, acts),
-        Message::Leave { consumer } => producer.dismiss(now, from, consumer, acts),
+        Message::Gone { channel } => producer.part(now, from, channel, effects),
+        Message::Leave { consumer } => producer.dismiss(now, from, consumer, effects),
         // What producers say is not for them.
         Message::Offer | Message::Deliver { .. } | Message::Probe { .. } | Message::Closed { .. } => {}
     }

@@ -1,4 +1,4 @@
-//! What the ends of a queue say to each other, are asked, and tell.
+//! Messages, commands, replies and events of a queue.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

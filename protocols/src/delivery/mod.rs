@@ -7,30 +7,30 @@
 //! *in order* one consumer at a time gets everything; in a queue of *jobs* every consumer gets what it has room for. A durable producer keeps
 //! what it accepted, and how far it was confirmed, on its disk.
 //!
-//! Not exactly once by itself: a handler that dies between its deed and its confirmation is handed the message again. A consumer that keeps
-//! the stream and the sequence of its last deed with the deed's result can tell. After Akka's Reliable Delivery (producer and consumer
+//! Not exactly once by itself: a handler that dies between its action and its confirmation is handed the message again. A consumer that keeps
+//! the stream and the sequence of its last action with the action's result can tell. After Akka's Reliable Delivery (producer and consumer
 //! controllers) and the end-to-end argument (Saltzer, Reed and Clark, TOCS 1984).
 
-mod acts;
-mod awaited;
 mod backlog;
 mod channel;
 mod config;
+mod confirmation_waiters;
 mod consumer;
 mod dispatch;
-mod inlet;
-mod kept;
+mod inbound_channel;
 mod machine;
 mod message;
 mod numbers;
 mod producer;
 mod ranges;
 mod record;
+mod recovered_stream;
+mod role_effects;
 mod state;
 mod stream;
 #[cfg(test)]
 mod tests;
-mod waiting;
+mod unassigned;
 
 pub use config::{Config, ConsumerOptions, Order, ProducerOptions};
 pub use message::{Command, Event, Message, Refusal, Reply, Ticket};

@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::delivery::acts::{Act, Acts};
-use crate::delivery::awaited::Awaited;
 use crate::delivery::backlog::Backlog;
-use crate::delivery::channel::{Channel, Heard, Ready, Report, Silence};
+use crate::delivery::channel::{Channel, ConsumerReport, Ready, ReportDelta, Silence};
 use crate::delivery::config::{Config, ProducerOptions};
-use crate::delivery::kept::Kept;
+use crate::delivery::confirmation_waiters::ConfirmationWaiters;
 use crate::delivery::message::{Event, Message, Refusal, Reply};
 use crate::delivery::numbers::{ChannelId, ConsumerId, Sequence, StreamId};
-use crate::delivery::waiting::Waiting;
+use crate::delivery::recovered_stream::RecoveredStream;
+use crate::delivery::role_effects::{RoleEffect, RoleEffects};
+use crate::delivery::unassigned::Unassigned;
 use crate::prng::Prng;
 use crate::types::{NodeId, Timestamp, Token};
 
@@ -23,14 +23,14 @@ pub(super) struct Producer {
     pub(super) config: Config,
     pub(super) options: ProducerOptions,
     pub(super) stream: StreamId,
-    pub(super) chance: Prng,
+    pub(super) rng: Prng,
     /// What was accepted and is not confirmed.
     pub(super) backlog: Backlog,
     /// The last message that is on the disk, with all before it. Those behind it are not delivered yet, and take no place on a channel: who
     /// is on the disk must not wait for them. There is no last one if none is to be there.
     on_disk: Sequence,
     /// What of it is on no channel.
-    pub(super) waiting: Waiting,
+    pub(super) waiting: Unassigned,
     /// Who would take messages and has no channel, whoever has waited longest first.
     pub(super) ready: Vec<(NodeId, Ready)>,
     pub(super) channels: BTreeMap<NodeId, Channel>,
@@ -42,7 +42,7 @@ pub(super) struct Producer {
     pub(super) is_alone: bool,
     /// For how much its user believes that there is room.
     pub(super) room: (usize, usize),
-    pub(super) awaited: Awaited,
+    pub(super) awaited: ConfirmationWaiters,
     /// Up to where the log was forgotten, and when what is confirmed beyond is to be written down.
     pub(super) forgotten: Sequence,
     pub(super) settle_at: Option<Timestamp>,
@@ -54,11 +54,11 @@ impl Producer {
         config: Config,
         options: ProducerOptions,
         seed: u64,
-        kept: Option<Kept>,
-        acts: &mut Acts,
+        kept: Option<RecoveredStream>,
+        effects: &mut RoleEffects,
     ) -> Self {
-        let mut chance = Prng::new(seed);
-        let fresh = StreamId(chance.next_u64());
+        let mut rng = Prng::new(seed);
+        let fresh = StreamId(rng.next_u64());
         let kept = kept.unwrap_or_default();
         let (known, forgotten) = (kept.stream, kept.upto);
         let backlog = Backlog::new(kept);
@@ -72,7 +72,7 @@ impl Producer {
             config,
             options,
             stream: known.unwrap_or(fresh),
-            chance,
+            rng,
             on_disk,
             waiting: backlog.sequences().collect(),
             forgotten,
@@ -84,21 +84,21 @@ impl Producer {
             offer_pause: config.retry,
             is_alone: false,
             room: (0, 0),
-            awaited: Awaited::default(),
+            awaited: ConfirmationWaiters::default(),
             settle_at: None,
         };
         if options.durable && known.is_none() {
             let name = producer.backlog.settled(producer.stream, config.store);
-            acts.0.push(Act::Keep(name, Some(producer.backlog.last())));
+            effects.0.push(RoleEffect::Keep(name, Some(producer.backlog.last())));
         }
         producer.room = producer.backlog.room(&options);
         producer
     }
 
     /// Messages up to this one are on the disk.
-    pub(super) fn note_written(&mut self, now: Timestamp, upto: Sequence, acts: &mut Acts) {
+    pub(super) fn note_written(&mut self, now: Timestamp, upto: Sequence, effects: &mut RoleEffects) {
         self.on_disk = self.on_disk.max(upto);
-        self.go_on(now, acts);
+        self.go_on(now, effects);
     }
 
     /// Whether a message may be delivered.
@@ -125,7 +125,12 @@ impl Producer {
     }
 
     /// Somebody sends to a queue that stood alone, perhaps with other options than before.
-    pub(super) fn adopt(&mut self, now: Timestamp, options: ProducerOptions, acts: &mut Acts) -> Reply {
+    pub(super) fn adopt(
+        &mut self,
+        now: Timestamp,
+        options: ProducerOptions,
+        effects: &mut RoleEffects,
+    ) -> Reply {
         if !self.is_alone {
             return Reply::Refused(Refusal::Taken);
         }
@@ -134,13 +139,13 @@ impl Producer {
         }
         if options.order != self.options.order {
             let channels: Vec<_> = self.channels.iter().map(|(&node, channel)| (node, channel.id)).collect();
-            channels.into_iter().for_each(|(node, channel)| self.close(node, channel, acts));
+            channels.into_iter().for_each(|(node, channel)| self.close(node, channel, effects));
             // In order nothing rests while others go.
             self.waiting = self.backlog.sequences().collect();
         }
         (self.is_alone, self.options) = (false, options);
         self.room = self.backlog.room(&options);
-        self.go_on(now, acts);
+        self.go_on(now, effects);
         // Of what is unconfirmed was told when it began.
         let ((messages, bytes), unconfirmed) = (self.room, 0);
         Reply::Producing { stream: self.stream, unconfirmed, messages, bytes }
@@ -153,7 +158,7 @@ impl Producer {
         token: Token,
         payload: Bytes,
         has_space: bool,
-        acts: &mut Acts,
+        effects: &mut RoleEffects,
     ) {
         let bytes = payload.len();
         let refusal = if bytes > self.options.bytes_max {
@@ -165,20 +170,20 @@ impl Producer {
         };
         if refusal == Some(Refusal::NoSpace) {
             // Its user took room for it, and may have gone: nobody else would give it back.
-            acts.emit(Event::Room { messages: 1, bytes });
+            effects.emit(Event::Room { messages: 1, bytes });
         }
         if let Some(refusal) = refusal {
-            return acts.reply(token, Reply::Refused(refusal));
+            return effects.reply(token, Reply::Refused(refusal));
         }
         let sequence = self.backlog.push(payload);
         self.room = (self.room.0 - 1, self.room.1 - bytes);
         if self.options.durable {
-            acts.0.push(Act::Keep(self.backlog.accepted(sequence), Some(sequence)));
+            effects.0.push(RoleEffect::Keep(self.backlog.accepted(sequence), Some(sequence)));
         }
         self.waiting.add(sequence);
-        acts.reply(token, Reply::Accepted(sequence));
-        acts.emit(Event::Accepted);
-        self.go_on(now, acts);
+        effects.reply(token, Reply::Accepted(sequence));
+        effects.emit(Event::Accepted);
+        self.go_on(now, effects);
     }
 
     /// Answers once a message is confirmed.
@@ -187,59 +192,65 @@ impl Producer {
         token: Token,
         sequence: Sequence,
         asker: u64,
-        acts: &mut Acts,
+        effects: &mut RoleEffects,
     ) {
         if !self.backlog.has_given(sequence) {
-            acts.reply(token, Reply::Refused(Refusal::Unknown));
+            effects.reply(token, Reply::Refused(Refusal::Unknown));
         } else if !self.backlog.contains(sequence) {
-            acts.reply(token, Reply::Done);
+            effects.reply(token, Reply::Done);
         } else if self.awaited.is_full() {
-            acts.reply(token, Reply::Refused(Refusal::Crowded));
+            effects.reply(token, Reply::Refused(Refusal::Crowded));
         } else if let Some(earlier) = self.awaited.insert(sequence, asker, token) {
-            acts.reply(earlier, Reply::Refused(Refusal::Unknown));
+            effects.reply(earlier, Reply::Refused(Refusal::Unknown));
         }
     }
 
     /// Who waited for a confirmation does so no more.
-    pub(super) fn forgo(&mut self, sequence: Sequence, asker: u64, acts: &mut Acts) {
+    pub(super) fn forgo(&mut self, sequence: Sequence, asker: u64, effects: &mut RoleEffects) {
         if let Some(token) = self.awaited.remove(sequence, asker) {
-            acts.reply(token, Reply::Refused(Refusal::Unknown));
+            effects.reply(token, Reply::Refused(Refusal::Unknown));
         }
     }
 
     /// A node can be reached: whoever consumes there may say so.
-    pub(super) fn offer(&self, peer: NodeId, acts: &mut Acts) {
-        acts.send(peer, Message::Offer);
+    pub(super) fn offer(&self, peer: NodeId, effects: &mut RoleEffects) {
+        effects.send(peer, Message::Offer);
     }
 
     /// A node cannot be reached. What it has is waited for.
-    pub(super) fn lose(&mut self, now: Timestamp, peer: NodeId, acts: &mut Acts) {
+    pub(super) fn lose(&mut self, now: Timestamp, peer: NodeId, effects: &mut RoleEffects) {
         self.ready.retain(|(node, _)| *node != peer);
         if let Some(channel) = self.channels.get_mut(&peer) {
             channel.linked = false;
             if channel.load() == 0 {
-                self.abandon(peer, acts);
+                self.abandon(peer, effects);
             }
         }
-        self.go_on(now, acts);
+        self.go_on(now, effects);
     }
 
     /// A consumer takes messages.
-    pub(super) fn welcome_consumer(&mut self, now: Timestamp, from: NodeId, ready: Ready, acts: &mut Acts) {
+    pub(super) fn welcome_consumer(
+        &mut self,
+        now: Timestamp,
+        from: NodeId,
+        ready: Ready,
+        effects: &mut RoleEffects,
+    ) {
         if let Some(channel) = self.channels.get_mut(&from) {
             if channel.consumer == ready.consumer {
                 channel.linked = true;
-                acts.send(from, channel.probe(self.stream, self.options.order, 0));
-                return self.go_on(now, acts);
+                effects.send(from, channel.probe(self.stream, self.options.order, 0));
+                return self.go_on(now, effects);
             }
-            acts.reached("another consumer on the same node");
-            self.abandon(from, acts);
+            effects.reached("another consumer on the same node");
+            self.abandon(from, effects);
         }
         match self.ready.iter_mut().find(|(node, _)| *node == from) {
             Some((_, known)) => *known = ready,
             None => self.ready.push((from, ready)),
         }
-        self.go_on(now, acts);
+        self.go_on(now, effects);
     }
 
     /// A consumer says where its channel stands.
@@ -248,88 +259,94 @@ impl Producer {
         now: Timestamp,
         from: NodeId,
         id: ChannelId,
-        report: &Report,
-        acts: &mut Acts,
+        report: &ConsumerReport,
+        effects: &mut RoleEffects,
     ) {
         let Some(channel) = self.channels.get_mut(&from).filter(|channel| channel.id == id) else {
-            return acts.send(from, Message::Closed { channel: id });
+            return effects.send(from, Message::Closed { channel: id });
         };
-        let Some(Heard { done, back }) = channel.hear(now, report, self.config.retry) else {
-            return acts.reached("a consumer speaks of what was never sent");
+        let Some(ReportDelta { done, back }) = channel.hear(now, report, self.config.retry) else {
+            return effects.reached("a consumer speaks of what was never sent");
         };
         channel.linked = true;
         if !back.is_empty() && channel.is_held_up() {
-            acts.reached("a consumer is told that its jobs have come back");
-            acts.send(from, channel.probe(self.stream, self.options.order, 0));
+            effects.reached("a consumer is told that its jobs have come back");
+            effects.send(from, channel.probe(self.stream, self.options.order, 0));
         }
         let count = done.len() as u64;
         for sent in done {
-            self.settle(sent.sequence, acts);
+            self.settle(sent.sequence, effects);
         }
         if !back.is_empty() {
-            acts.reached("a consumer gives jobs back");
-            acts.emit(Event::Reassigned(back.len() as u64));
+            effects.reached("a consumer gives jobs back");
+            effects.emit(Event::Reassigned(back.len() as u64));
         }
         for (sent, attempts) in back {
             self.waiting.give_back(now, from, sent.sequence, attempts, &self.config);
         }
         if count > 0 {
-            acts.emit(Event::Confirmed(count));
+            effects.emit(Event::Confirmed(count));
             if self.options.durable {
                 self.settle_at.get_or_insert(now.after(self.config.gather));
             }
         }
         if report.missing {
-            self.send_again(from, acts);
+            self.send_again(from, effects);
         }
-        self.go_on(now, acts);
+        self.go_on(now, effects);
     }
 
     /// A consumer does not serve a channel.
-    pub(super) fn part(&mut self, now: Timestamp, from: NodeId, id: ChannelId, acts: &mut Acts) {
+    pub(super) fn part(&mut self, now: Timestamp, from: NodeId, id: ChannelId, effects: &mut RoleEffects) {
         if self.channels.get(&from).is_some_and(|channel| channel.id == id) {
-            acts.reached("a consumer does not know its channel");
-            self.abandon(from, acts);
-            self.go_on(now, acts);
+            effects.reached("a consumer does not know its channel");
+            self.abandon(from, effects);
+            self.go_on(now, effects);
         }
     }
 
     /// A consumer has gone.
-    pub(super) fn dismiss(&mut self, now: Timestamp, from: NodeId, consumer: ConsumerId, acts: &mut Acts) {
+    pub(super) fn dismiss(
+        &mut self,
+        now: Timestamp,
+        from: NodeId,
+        consumer: ConsumerId,
+        effects: &mut RoleEffects,
+    ) {
         self.ready.retain(|(node, ready)| *node != from || ready.consumer != consumer);
         if self.channels.get(&from).is_some_and(|channel| channel.consumer == consumer) {
-            self.abandon(from, acts);
+            self.abandon(from, effects);
         }
-        self.go_on(now, acts);
+        self.go_on(now, effects);
     }
 
     /// Does what is due.
-    pub(super) fn tick(&mut self, now: Timestamp, reachable: &BTreeSet<NodeId>, acts: &mut Acts) {
+    pub(super) fn tick(&mut self, now: Timestamp, reachable: &BTreeSet<NodeId>, effects: &mut RoleEffects) {
         if self.settle_at.take_if(|at| *at <= now).is_some() {
-            self.write_settled(acts);
+            self.write_settled(effects);
         }
         let patience = self.config.patience;
         let mut silent = Vec::new();
         for (&node, channel) in &mut self.channels {
             match channel.silence(now, patience) {
                 Silence::Short => {}
-                Silence::Long => acts.send(node, channel.probe(self.stream, self.options.order, 0)),
+                Silence::Long => effects.send(node, channel.probe(self.stream, self.options.order, 0)),
                 Silence::TooLong => silent.push((node, channel.id)),
             }
         }
         for (node, channel) in silent {
-            acts.reached("a consumer was silent for too long");
+            effects.reached("a consumer was silent for too long");
             // It may hear, and only not be heard: what waits there is for others.
-            self.close(node, channel, acts);
+            self.close(node, channel, effects);
         }
         if self.offer_at.take_if(|at| *at <= now).is_some() {
             // Whoever begins to receive says so: this is for what was lost.
             self.offer_pause = (2 * self.offer_pause).min(patience);
             for &peer in reachable.iter().filter(|peer| !self.channels.contains_key(peer)) {
-                self.offer(peer, acts);
+                self.offer(peer, effects);
             }
         }
-        self.go_on(now, acts);
+        self.go_on(now, effects);
     }
 
     /// When something is due.
@@ -339,30 +356,30 @@ impl Producer {
     }
 
     /// Gives a channel up and says so.
-    fn close(&mut self, node: NodeId, channel: ChannelId, acts: &mut Acts) {
-        acts.send(node, Message::Closed { channel });
-        self.abandon(node, acts);
+    fn close(&mut self, node: NodeId, channel: ChannelId, effects: &mut RoleEffects) {
+        effects.send(node, Message::Closed { channel });
+        self.abandon(node, effects);
     }
 
-    fn settle(&mut self, sequence: Sequence, acts: &mut Acts) {
+    fn settle(&mut self, sequence: Sequence, effects: &mut RoleEffects) {
         self.backlog.settle(sequence);
         self.waiting.forget(sequence);
         for token in self.awaited.take(sequence) {
-            acts.reply(token, Reply::Done);
+            effects.reply(token, Reply::Done);
         }
     }
 
-    fn write_settled(&mut self, acts: &mut Acts) {
-        acts.0.push(Act::Keep(self.backlog.settled(self.stream, self.config.store), None));
+    fn write_settled(&mut self, effects: &mut RoleEffects) {
+        effects.0.push(RoleEffect::Keep(self.backlog.settled(self.stream, self.config.store), None));
         let upto = self.backlog.upto();
         if upto > self.forgotten {
             self.forgotten = upto;
-            acts.0.push(Act::Forget(self.backlog.place(upto)));
+            effects.0.push(RoleEffect::Forget(self.backlog.place(upto)));
         }
     }
 
     /// Tells its user of room that there is more of.
-    pub(super) fn tell_room(&mut self, acts: &mut Acts) {
+    pub(super) fn tell_room(&mut self, effects: &mut RoleEffects) {
         if self.is_alone {
             return;
         }
@@ -370,7 +387,7 @@ impl Producer {
         let more = (real.0.saturating_sub(self.room.0), real.1.saturating_sub(self.room.1));
         if more != (0, 0) {
             self.room = (self.room.0 + more.0, self.room.1 + more.1);
-            acts.emit(Event::Room { messages: more.0, bytes: more.1 });
+            effects.emit(Event::Room { messages: more.0, bytes: more.1 });
         }
     }
 }

@@ -63,11 +63,11 @@ mod tests {
 
     #[test]
     fn it_holds_what_was_put_in_and_runs_do_not_touch() {
-        let mut chance = Prng::new(7);
+        let mut rng = Prng::new(7);
         for _ in 0..50 {
             let (mut ranges, mut model) = (Ranges::default(), [false; 64]);
-            for _ in 0..chance.below(64) {
-                let number = chance.below(64);
+            for _ in 0..rng.below(64) {
+                let number = rng.below(64);
                 ranges.insert(number);
                 model[number as usize] = true;
             }

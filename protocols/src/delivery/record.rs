@@ -1,4 +1,4 @@
-//! What a durable producer writes to its disk: its messages, and how far they were confirmed.
+//! The records of a durable producer: its messages, and how far they were confirmed.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};

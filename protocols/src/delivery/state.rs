@@ -1,15 +1,15 @@
-//! What a machine of reliable delivery holds: its roles, what it found on its disk, and what its two roles say to each other.
+//! The state of one node's end of a queue: its roles, its recovered stream, and the messages between its two roles.
 
 use std::collections::{BTreeSet, VecDeque};
 
-use crate::delivery::acts::{Act, Acts};
 use crate::delivery::config::Config;
 use crate::delivery::consumer::Consumer;
-use crate::delivery::kept::Kept;
 use crate::delivery::message::{Message, Reply};
 use crate::delivery::numbers::Sequence;
 use crate::delivery::producer::Producer;
 use crate::delivery::record::Record;
+use crate::delivery::recovered_stream::RecoveredStream;
+use crate::delivery::role_effects::{RoleEffect, RoleEffects};
 use crate::prng::Prng;
 use crate::protocol::{Outbox, Recovered};
 use crate::types::{LogIndex, NodeId, Timestamp, WriteId};
@@ -18,13 +18,13 @@ use crate::types::{LogIndex, NodeId, Timestamp, WriteId};
 #[derive(Clone, Debug)]
 pub struct Delivery {
     pub(super) config: Config,
-    pub(super) chance: Prng,
+    pub(super) rng: Prng,
     /// This node, and those to which there is a link.
     pub(super) reachable: BTreeSet<NodeId>,
     pub(super) producer: Option<Producer>,
     pub(super) consumer: Option<Consumer>,
     /// What the disk holds of a queue to which nobody has sent since the start.
-    pub(super) kept: Option<Kept>,
+    pub(super) kept: Option<RecoveredStream>,
     /// What one role says to the other on the same node.
     pub(super) local: VecDeque<Message>,
     /// Writes that are not known to be durable, and up to which message everything is on the disk with each.
@@ -45,11 +45,11 @@ impl Delivery {
     pub(super) fn recover(config: Config, seed: u64, recovered: Recovered<Record>) -> Self {
         Self {
             config,
-            chance: Prng::new(seed),
+            rng: Prng::new(seed),
             reachable: BTreeSet::from([config.id]),
             producer: None,
             consumer: None,
-            kept: Kept::of(recovered, config.store),
+            kept: RecoveredStream::of(recovered, config.store),
             local: VecDeque::new(),
             unwritten: VecDeque::new(),
             has_failed: false,
@@ -59,28 +59,28 @@ impl Delivery {
     }
 
     /// Does what a role wants done.
-    pub(super) fn carry_out(&mut self, acts: Acts, out: &mut Outbox<Self>) {
+    pub(super) fn carry_out(&mut self, effects: RoleEffects, out: &mut Outbox<Self>) {
         let me = self.config.id;
-        for act in acts.0 {
-            match act {
-                Act::Send(to, message) if to == me => self.local.push_back(message),
+        for effect in effects.0 {
+            match effect {
+                RoleEffect::Send(to, message) if to == me => self.local.push_back(message),
                 // Early: what is delivered is on the disk if it is to be there, and nothing else promises anything about it.
-                Act::Send(to, message) => out.send_early(to, message),
-                Act::Reply(token, reply @ (Reply::Accepted(_) | Reply::Producing { .. })) => {
+                RoleEffect::Send(to, message) => out.send_early(to, message),
+                RoleEffect::Reply(token, reply @ (Reply::Accepted(_) | Reply::Producing { .. })) => {
                     out.reply(token, reply);
                 }
                 // Early: it promises nothing about the disk, and is to be heard also after a write that failed.
-                Act::Reply(token, reply) => out.reply_early(token, reply),
+                RoleEffect::Reply(token, reply) => out.reply_early(token, reply),
                 // Early: what is handed out was on its producer's disk before it came, and must not wait for this one.
-                Act::Emit(event) => out.emit_early(event),
-                Act::Keep(record, upto) => {
+                RoleEffect::Emit(event) => out.emit_early(event),
+                RoleEffect::Keep(record, upto) => {
                     let id = out.persist(vec![record]);
                     self.unwritten.extend(upto.map(|upto| (id, upto)));
                 }
-                Act::Forget(Sequence(upto)) => {
+                RoleEffect::Forget(Sequence(upto)) => {
                     out.compact(LogIndex(upto));
                 }
-                Act::Reached(path) => out.reached(path),
+                RoleEffect::Reached(path) => out.reached(path),
             }
         }
     }

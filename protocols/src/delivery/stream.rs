@@ -1,8 +1,8 @@
-//! What a consumer remembers of one producer: what is done of its stream, and the channel over which it comes.
+//! A consumer's state for one producer: the handled part of its stream, and its channel.
 
 use std::collections::VecDeque;
 
-use crate::delivery::inlet::Inlet;
+use crate::delivery::inbound_channel::InboundChannel;
 use crate::delivery::numbers::{ChannelId, StreamId};
 use crate::delivery::ranges::Ranges;
 
@@ -15,7 +15,7 @@ pub(super) struct Stream {
     pub(super) id: StreamId,
     /// What of the stream is confirmed.
     pub(super) done: Ranges,
-    pub(super) inlet: Option<Inlet>,
+    pub(super) inbound: Option<InboundChannel>,
     /// Channels that were given up: what still comes over them is late.
     retired: VecDeque<ChannelId>,
 }
@@ -26,21 +26,21 @@ impl Stream {
         self.retired.contains(&channel)
     }
 
-    /// The inlet of a channel that was not given up: another one's takes the place of the one before, another stream's begins anew.
-    pub(super) fn enter(&mut self, id: StreamId, channel: ChannelId, ahead: u32) -> &mut Inlet {
-        if self.inlet.as_ref().is_some_and(|inlet| inlet.id != channel) {
+    /// The inbound channel of a channel that was not given up: another one's takes the place of the one before, another stream's begins anew.
+    pub(super) fn enter(&mut self, id: StreamId, channel: ChannelId, ahead: u32) -> &mut InboundChannel {
+        if self.inbound.as_ref().is_some_and(|inbound| inbound.id != channel) {
             self.retire();
         }
         if self.id != id {
             (self.id, self.done) = (id, Ranges::default());
         }
-        self.inlet.get_or_insert_with(|| Inlet::new(channel, ahead))
+        self.inbound.get_or_insert_with(|| InboundChannel::new(channel, ahead))
     }
 
     /// Gives the channel up.
     pub(super) fn retire(&mut self) {
-        let Some(inlet) = self.inlet.take() else { return };
-        self.retired.push_back(inlet.id);
+        let Some(inbound) = self.inbound.take() else { return };
+        self.retired.push_back(inbound.id);
         if self.retired.len() > RETIRED_MAX {
             self.retired.pop_front();
         }

@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use self::study::{Plan, Studied, Study};
-use crate::delivery::channel::{Channel, Ready, Report, Silence};
-use crate::delivery::inlet::{Inlet, Slot, Stage};
+use crate::delivery::channel::{Channel, ConsumerReport, Ready, Silence};
+use crate::delivery::inbound_channel::{HandlingState, InboundChannel, ReceivedMessage};
 use crate::delivery::{
     ChannelId, Command, Config, ConsumerId, ConsumerOptions, Delivery, Event, Message, Order, Position,
     ProducerOptions, Record, Refusal, Reply, Sequence, StreamId, Ticket,
@@ -745,7 +745,8 @@ fn a_producer_speaks_from_time_to_time_however_often_it_hears_of_confirmations()
         }
         let (received, confirmed, upto) = (Position(40), Position(number), Position(64));
         let (beyond, back) = (Vec::new(), Vec::new());
-        let report = Report { received, confirmed, beyond, upto, missing: false, back, waiting: 0, free: 0 };
+        let report =
+            ConsumerReport { received, confirmed, beyond, upto, missing: false, back, waiting: 0, free: 0 };
         assert!(channel.hear(now, &report, retry).is_some());
     }
     assert!(spoke.windows(2).all(|two| two[1].since(two[0]) <= patience / 4), "{spoke:?}");
@@ -754,21 +755,21 @@ fn a_producer_speaks_from_time_to_time_however_often_it_hears_of_confirmations()
 
 #[test]
 fn a_job_that_was_given_back_before_stays_where_it_waits_for_a_while() {
-    let mut inlet = Inlet::new(ChannelId(1), 64);
+    let mut inbound = InboundChannel::new(ChannelId(1), 64);
     let now = Timestamp::ZERO;
-    inlet.hear(now, Some(Position(0)));
+    inbound.hear(now, Some(Position(0)));
     for (number, attempts, stays) in [(1, 0, false), (2, 1, true), (3, 0, true), (4, 1, false)] {
-        let (sequence, payload, stage) = (Sequence(number), Bytes::new(), Stage::Waiting(now));
-        inlet.push(Slot { sequence, payload, attempts, stays, stage });
+        let (sequence, payload, stage) = (Sequence(number), Bytes::new(), HandlingState::Waiting(now));
+        inbound.push(ReceivedMessage { sequence, payload, attempts, stays, stage });
     }
-    assert_eq!((inlet.waiting(), inlet.spare_jobs(now)), (4, 1));
-    inlet.spare(now, 4);
-    assert_eq!((inlet.waiting(), inlet.spare_jobs(now)), (3, 0));
+    assert_eq!((inbound.waiting(), inbound.spare_jobs(now)), (4, 1));
+    inbound.spare(now, 4);
+    assert_eq!((inbound.waiting(), inbound.spare_jobs(now)), (3, 0));
     // The handler is busy with something long.
     let later = now.after(Duration::from_secs(2));
-    assert_eq!(inlet.spare_jobs(later), 3);
-    inlet.spare(later, 2);
-    assert_eq!((inlet.waiting(), inlet.spare_jobs(later)), (1, 1));
+    assert_eq!(inbound.spare_jobs(later), 3);
+    inbound.spare(later, 2);
+    assert_eq!((inbound.waiting(), inbound.spare_jobs(later)), (1, 1));
 }
 
 /// Lets one node produce jobs and another work on several at once; gives how many were confirmed in the end.

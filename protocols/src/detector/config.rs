@@ -1,4 +1,4 @@
-//! How often a detector probes, and how patient it is.
+//! Settings of the failure detector: probe intervals and timeouts.
 
 use std::time::Duration;
 

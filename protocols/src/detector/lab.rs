@@ -44,9 +44,9 @@ pub struct FalseAlarms {
 }
 
 /// Timers ring before messages of the same instant, and those arrive in their order.
-type Moment = (Timestamp, bool, u64);
+type QueueKey = (Timestamp, bool, u64);
 
-enum Arrival {
+enum LabInput {
     Timer,
     Message(NodeId, Message),
 }
@@ -57,12 +57,12 @@ struct Watcher {
     busy_until: Timestamp,
 }
 
-struct Stage {
+struct Experiment {
     cluster: SlowCluster,
     watchers: Vec<Watcher>,
-    queue: BTreeMap<Moment, (NodeId, Arrival)>,
+    queue: BTreeMap<QueueKey, (NodeId, LabInput)>,
     last: u64,
-    chance: Prng,
+    rng: Prng,
     observers: BTreeMap<NodeId, usize>,
     reported_by: BTreeMap<NodeId, BTreeSet<NodeId>>,
     dead: Option<(NodeId, Timestamp)>,
@@ -72,7 +72,7 @@ struct Stage {
 /// Watches a cluster.
 #[must_use]
 pub fn play_slow_cluster(cluster: SlowCluster, seed: u64) -> FalseAlarms {
-    let mut stage = Stage::new(cluster, seed);
+    let mut stage = Experiment::new(cluster, seed);
     let members: BTreeSet<NodeId> = (1..=cluster.nodes).map(NodeId).collect();
     for &node in &members {
         for subject in subjects(node, &members) {
@@ -95,8 +95,8 @@ pub fn play_slow_cluster(cluster: SlowCluster, seed: u64) -> FalseAlarms {
             continue;
         }
         match arrival {
-            Arrival::Timer => stage.ring(at, node),
-            Arrival::Message(from, message) => {
+            LabInput::Timer => stage.ring(at, node),
+            LabInput::Message(from, message) => {
                 stage.input(at, node, Input::Message { from, session: SessionId(1), message });
             }
         }
@@ -104,7 +104,7 @@ pub fn play_slow_cluster(cluster: SlowCluster, seed: u64) -> FalseAlarms {
     stage.seen
 }
 
-impl Stage {
+impl Experiment {
     fn new(cluster: SlowCluster, seed: u64) -> Self {
         let watcher = |id| {
             let mut config = Config { doubts_itself: cluster.doubt, ..Config::lan(NodeId(id)) };
@@ -119,7 +119,7 @@ impl Stage {
             watchers: (1..=cluster.nodes).map(watcher).collect(),
             queue: BTreeMap::new(),
             last: 0,
-            chance: Prng::fork(seed, 0),
+            rng: Prng::fork(seed, 0),
             observers: BTreeMap::new(),
             reported_by: BTreeMap::new(),
             dead: None,
@@ -156,8 +156,7 @@ impl Stage {
 
     fn send(&mut self, at: Timestamp, from: NodeId, to: NodeId, message: Message) {
         self.seen.messages += u64::from(at > Timestamp::ZERO.after(WARM_UP));
-        let mut arrives =
-            at.after(self.chance.duration(Duration::from_micros(200), Duration::from_millis(2)));
+        let mut arrives = at.after(self.rng.duration(Duration::from_micros(200), Duration::from_millis(2)));
         if to.0 <= self.cluster.slow {
             let cost = self.cluster.cost;
             let watcher = self.watcher(to);
@@ -168,7 +167,7 @@ impl Stage {
             arrives = begins.after(cost);
             watcher.busy_until = arrives;
         }
-        self.plan(arrives, true, to, Arrival::Message(from, message));
+        self.plan(arrives, true, to, LabInput::Message(from, message));
     }
 
     fn arm(&mut self, at: Timestamp, node: NodeId) {
@@ -176,11 +175,11 @@ impl Stage {
         let Some(due) = watcher.machine.next_deadline().map(|due| due.max(at)) else { return };
         if watcher.armed.is_none_or(|armed| due < armed) {
             watcher.armed = Some(due);
-            self.plan(due, false, node, Arrival::Timer);
+            self.plan(due, false, node, LabInput::Timer);
         }
     }
 
-    fn plan(&mut self, at: Timestamp, is_message: bool, node: NodeId, arrival: Arrival) {
+    fn plan(&mut self, at: Timestamp, is_message: bool, node: NodeId, arrival: LabInput) {
         self.last += 1;
         self.queue.insert((at, is_message, self.last), (node, arrival));
     }

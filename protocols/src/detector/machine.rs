@@ -1,4 +1,4 @@
-//! The one `match` over what a detector hears.
+//! Dispatches the inputs of the failure detector.
 
 use crate::detector::config::Config;
 use crate::detector::message::{Command, Event, Message, Reply};

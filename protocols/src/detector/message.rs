@@ -1,4 +1,4 @@
-//! What detectors say to each other, are asked, and tell.
+//! Messages, commands, replies and events of the failure detector.
 
 use std::collections::BTreeSet;
 

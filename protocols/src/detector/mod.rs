@@ -1,4 +1,4 @@
-//! Which nodes of a cluster can be reached: SWIM's probes with Lifeguard's doubt in oneself.
+//! A failure detector: SWIM's probes with Lifeguard's local health.
 //!
 //! Each node probes a few others by datagram. When one does not answer, others are asked to probe it. When they get no answer either, the
 //! node is suspected, and reported as unreachable once the suspicion has lasted. Any answer ends it. A node that finds itself slow waits

@@ -1,4 +1,4 @@
-//! Who probes whom: everybody in a small cluster, the successors on a few rings in a large one.
+//! Chooses the nodes that a node probes: all in a small cluster, its successors on a few rings in a large one.
 //!
 //! Each ring is a pseudo-random order of all nodes, the same on every node (Rapid §4.1). So each node is probed by a fixed number of
 //! others, and the traffic of a node does not grow with the cluster.

@@ -1,4 +1,4 @@
-//! How long a node takes to answer, and from when on an answer is unlikely to come.
+//! Round-trip statistics of one node, and the timeout after which an answer is unlikely.
 //!
 //! After Hayashibara and others: The φ accrual failure detector (SRDS 2004), with Akka's approximation of the normal distribution.
 
@@ -24,7 +24,7 @@ impl RoundTrips {
     }
 
     /// How long to wait for the next answer: `most` until enough is known, and at least a quarter of it.
-    pub(super) fn patience(&self, most: Duration) -> Duration {
+    pub(super) fn wait_time(&self, most: Duration) -> Duration {
         let count = self.0.len() as u128;
         if self.0.len() < WINDOW / 4 {
             return most;
@@ -72,13 +72,13 @@ mod tests {
     #[test]
     fn a_node_that_answers_evenly_is_given_less_time() {
         let (mut even, mut uneven) = (RoundTrips::default(), RoundTrips::default());
-        assert_eq!(even.patience(SECOND), SECOND, "nothing is known");
+        assert_eq!(even.wait_time(SECOND), SECOND, "nothing is known");
         for at in 0..200 {
             even.add(Duration::from_millis(300 + at % 2));
             uneven.add(Duration::from_millis(200 + 200 * (at % 2)));
         }
-        assert_eq!(even.patience(SECOND).as_millis(), 303);
-        assert_eq!(uneven.patience(SECOND).as_millis(), 822);
-        assert_eq!(even.patience(SECOND * 2), SECOND / 2, "not less than a quarter");
+        assert_eq!(even.wait_time(SECOND).as_millis(), 303);
+        assert_eq!(uneven.wait_time(SECOND).as_millis(), 822);
+        assert_eq!(even.wait_time(SECOND * 2), SECOND / 2, "not less than a quarter");
     }
 }

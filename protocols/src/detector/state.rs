@@ -1,4 +1,4 @@
-//! What a detector knows of its subjects, and what it does about them. The choice of the input stands in `machine.rs`.
+//! The detector's state for each probed node, and its transitions. `machine.rs` dispatches the inputs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,24 +14,24 @@ use crate::protocol::Outbox;
 use crate::types::{NodeId, Timestamp};
 
 /// Requests of others that are under way at a time; further ones are not answered.
-const FAVOURS_MAX: usize = 64;
+const INDIRECT_PROBES_MAX: usize = 64;
 
 /// The detector of one node.
 #[derive(Clone, Debug)]
 pub struct Detector {
     config: Config,
-    chance: Prng,
+    rng: Prng,
     health: Health,
     members: BTreeSet<NodeId>,
-    subjects: BTreeMap<NodeId, Subject>,
+    subjects: BTreeMap<NodeId, ProbeTarget>,
     /// Probes for others, by number.
-    favours: BTreeMap<u64, Favour>,
+    indirect_probes: BTreeMap<u64, IndirectProbe>,
     last_number: u64,
 }
 
 /// A node that this one probes.
 #[derive(Clone, Debug)]
-struct Subject {
+struct ProbeTarget {
     probe: Option<Probe>,
     next_at: Timestamp,
     round_trips: RoundTrips,
@@ -54,7 +54,7 @@ struct Probe {
 
 /// A probe that another node asked for.
 #[derive(Clone, Copy, Debug)]
-struct Favour {
+struct IndirectProbe {
     asker: NodeId,
     number: u64,
     subject: NodeId,
@@ -65,11 +65,11 @@ impl Detector {
     pub(super) fn new(config: Config, seed: u64) -> Self {
         Self {
             config,
-            chance: Prng::new(seed),
+            rng: Prng::new(seed),
             health: Health::new(config.doubts_itself),
             members: BTreeSet::new(),
             subjects: BTreeMap::new(),
-            favours: BTreeMap::new(),
+            indirect_probes: BTreeMap::new(),
             last_number: 0,
         }
     }
@@ -93,8 +93,8 @@ impl Detector {
         self.subjects.retain(|peer, _| wanted.contains(peer));
         for peer in wanted {
             // Not all at once.
-            let next_at = now.after(self.chance.duration(Duration::ZERO, self.config.interval));
-            self.subjects.entry(peer).or_insert_with(|| Subject {
+            let next_at = now.after(self.rng.duration(Duration::ZERO, self.config.interval));
+            self.subjects.entry(peer).or_insert_with(|| ProbeTarget {
                 probe: None,
                 next_at,
                 round_trips: RoundTrips::default(),
@@ -111,7 +111,7 @@ impl Detector {
             let end = subject.suspicion.as_ref().map(|suspicion| self.end_of(suspicion));
             [help_at, end].into_iter().flatten().fold(subject.next_at, Timestamp::min)
         });
-        subjects.chain(self.favours.values().map(|favour| favour.until)).min()
+        subjects.chain(self.indirect_probes.values().map(|indirect| indirect.until)).min()
     }
 
     /// Does what is due.
@@ -122,8 +122,9 @@ impl Detector {
             self.begin_round(now, peer, out);
             self.end_suspicion(now, peer, out);
         }
-        let ended: Vec<_> = self.favours.extract_if(.., |_, favour| favour.until <= now).collect();
-        for (_, Favour { asker, number, .. }) in ended {
+        let ended: Vec<_> =
+            self.indirect_probes.extract_if(.., |_, indirect| indirect.until <= now).collect();
+        for (_, IndirectProbe { asker, number, .. }) in ended {
             out.send_datagram(asker, Message::Report { number, answered: false });
         }
     }
@@ -147,21 +148,23 @@ impl Detector {
         out: &mut Outbox<Self>,
     ) {
         let is_ours = self.members.contains(&asker) && self.members.contains(&subject);
-        if !is_ours || subject == self.config.id || self.favours.len() >= FAVOURS_MAX {
+        if !is_ours || subject == self.config.id || self.indirect_probes.len() >= INDIRECT_PROBES_MAX {
             return;
         }
         self.last_number += 1;
         // The report has to arrive before the asker's round ends.
         let until = now.after(self.config.timeout * 4 / 5);
-        self.favours.insert(self.last_number, Favour { asker, number, subject, until });
+        self.indirect_probes.insert(self.last_number, IndirectProbe { asker, number, subject, until });
         out.send_datagram(subject, Message::Probe { number: self.last_number, suspected: false });
     }
 
     /// A probe was answered.
     pub(super) fn hear_answer(&mut self, now: Timestamp, from: NodeId, number: u64, out: &mut Outbox<Self>) {
-        if let Some(favour) = self.favours.get(&number).copied().filter(|favour| favour.subject == from) {
-            self.favours.remove(&number);
-            out.send_datagram(favour.asker, Message::Report { number: favour.number, answered: true });
+        if let Some(indirect) =
+            self.indirect_probes.get(&number).copied().filter(|indirect| indirect.subject == from)
+        {
+            self.indirect_probes.remove(&number);
+            out.send_datagram(indirect.asker, Message::Report { number: indirect.number, answered: true });
         }
         let Some(subject) = self.subjects.get_mut(&from) else { return };
         if let Some(probe) = subject.probe.take_if(|probe| probe.number == number) {
@@ -175,7 +178,8 @@ impl Detector {
 
     /// A helper says whether it reached a subject.
     pub(super) fn hear_report(&mut self, from: NodeId, number: u64, answered: bool, out: &mut Outbox<Self>) {
-        let is_meant = |subject: &Subject| subject.probe.as_ref().is_some_and(|probe| probe.number == number);
+        let is_meant =
+            |subject: &ProbeTarget| subject.probe.as_ref().is_some_and(|probe| probe.number == number);
         let Some((&peer, subject)) = self.subjects.iter_mut().find(|(_, subject)| is_meant(subject)) else {
             return;
         };
@@ -242,7 +246,7 @@ impl Detector {
         let mut candidates: Vec<_> = others.filter(is_well).collect();
         let mut asked = BTreeSet::new();
         while asked.len() < self.config.helpers && !candidates.is_empty() {
-            let place = self.chance.below(candidates.len() as u64) as usize;
+            let place = self.rng.below(candidates.len() as u64) as usize;
             asked.insert(candidates.swap_remove(place));
         }
         for &helper in &asked {
@@ -271,12 +275,12 @@ impl Detector {
         out.reached("a round began");
         self.last_number += 1;
         let number = self.last_number;
-        let patience = self.health.stretch(subject.round_trips.patience(self.config.timeout));
+        let wait_time = self.health.stretch(subject.round_trips.wait_time(self.config.timeout));
         subject.next_at = now.after(self.health.stretch(self.config.interval));
         subject.probe = Some(Probe {
             number,
             sent: now,
-            help_at: Some(now.after(patience)),
+            help_at: Some(now.after(wait_time)),
             asked: BTreeSet::new(),
             in_vain: Vec::new(),
         });

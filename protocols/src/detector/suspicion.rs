@@ -1,4 +1,4 @@
-//! How long a suspicion lasts: the shorter, the more nodes share it (Lifeguard §IV-B).
+//! The suspicion timeout, which shrinks as more nodes confirm the suspicion (Lifeguard §IV-B).
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,7 +24,7 @@ impl Suspicion {
 
     /// When the node is to be reported.
     pub(super) fn end(&self, helpers: usize, min: Duration, max: Duration) -> Timestamp {
-        self.since.after(patience(self.confirmed_by.len(), helpers, min, max))
+        self.since.after(wait_time(self.confirmed_by.len(), helpers, min, max))
     }
 
     /// This node was held up for some time, in which it could not have heard an answer.
@@ -34,7 +34,7 @@ impl Suspicion {
 }
 
 /// max − (max − min) · log(confirmations + 1) / log(helpers + 1), at least `min`.
-fn patience(confirmations: usize, helpers: usize, min: Duration, max: Duration) -> Duration {
+fn wait_time(confirmations: usize, helpers: usize, min: Duration, max: Duration) -> Duration {
     let range = max.saturating_sub(min).as_nanos();
     let (part, whole) = (log2(confirmations.min(helpers) + 1), log2(helpers + 1));
     let off = if whole == 0 { range } else { range * u128::from(part) / u128::from(whole) };
@@ -65,14 +65,14 @@ mod tests {
     /// The values of memberlist's `suspicion_test.go`: three helpers, 2 to 30 seconds.
     #[test]
     fn confirmations_shorten_it_as_published() {
-        let patience = |confirmations| {
-            patience(confirmations, 3, Duration::from_secs(2), Duration::from_secs(30)).as_millis()
+        let wait_time = |confirmations| {
+            wait_time(confirmations, 3, Duration::from_secs(2), Duration::from_secs(30)).as_millis()
         };
-        assert_eq!([0, 1, 2, 3, 4, 5].map(patience), [30_000, 16_000, 7_810, 2_000, 2_000, 2_000]);
+        assert_eq!([0, 1, 2, 3, 4, 5].map(wait_time), [30_000, 16_000, 7_810, 2_000, 2_000, 2_000]);
     }
 
     #[test]
     fn alone_a_node_waits_for_the_least_time() {
-        assert_eq!(patience(0, 0, Duration::from_secs(2), Duration::from_secs(30)), Duration::from_secs(2));
+        assert_eq!(wait_time(0, 0, Duration::from_secs(2), Duration::from_secs(30)), Duration::from_secs(2));
     }
 }

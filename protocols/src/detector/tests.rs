@@ -170,17 +170,17 @@ fn the_traffic_of_a_node_does_not_grow_with_the_cluster() {
 #[test]
 fn nothing_that_a_peer_says_does_harm() {
     let mut detector = Detector::restore(Config::sim(NodeId(1)), 1, Recovered::default());
-    let (mut out, mut chance) = (Outbox::default(), Prng::new(5));
+    let (mut out, mut rng) = (Outbox::default(), Prng::new(5));
     detector.set_members(Timestamp(1), (1..=5).map(NodeId).collect());
     for step in 0..20_000 {
-        let number = chance.below(50);
-        let message = match chance.below(4) {
+        let number = rng.below(50);
+        let message = match rng.below(4) {
             0 => Message::Probe { number, suspected: true },
             1 => Message::Answer { number },
-            2 => Message::Request { number, subject: NodeId(chance.below(8)) },
+            2 => Message::Request { number, subject: NodeId(rng.below(8)) },
             _ => Message::Report { number, answered: number % 2 == 0 },
         };
-        let from = NodeId(chance.below(8));
+        let from = NodeId(rng.below(8));
         let now = Timestamp(1 + step * 100_000);
         detector.handle(now, Input::Message { from, session: SessionId(1), message }, &mut out);
         if detector.next_deadline().is_some_and(|at| at <= now) {

@@ -10,10 +10,10 @@ use crate::types::{NodeId, WriteId};
 
 /// The installation under way, and what waits behind it.
 #[derive(Clone, Debug)]
-pub(super) struct Installation<P: Protocol>(Option<Box<Queue<P>>>);
+pub(super) struct Installation<P: Protocol>(Option<Box<InstallQueue<P>>>);
 
 #[derive(Clone, Debug)]
-struct Queue<P: Protocol> {
+struct InstallQueue<P: Protocol> {
     /// The write and the sender of the snapshot that is being installed.
     under_way: Option<(WriteId, NodeId)>,
     held: VecDeque<Effect<P>>,
@@ -29,7 +29,8 @@ impl<P: Protocol> Installation<P> {
         if self.0.is_none() && !matches!(effect, Effect::Log(LogWork::InstallSnapshot { .. })) {
             return Some(effect);
         }
-        let queue = self.0.get_or_insert_with(|| Box::new(Queue { under_way: None, held: VecDeque::new() }));
+        let queue =
+            self.0.get_or_insert_with(|| Box::new(InstallQueue { under_way: None, held: VecDeque::new() }));
         queue.held.push_back(effect);
         self.release(durable)
     }

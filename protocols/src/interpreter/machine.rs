@@ -1,8 +1,8 @@
 //! A machine and what it has under way.
 
-use crate::interpreter::gate::Gate;
 use crate::interpreter::installation::Installation;
 use crate::interpreter::questions::Questions;
+use crate::interpreter::write_barrier::WriteBarrier;
 use crate::protocol::{Effect, Input, LogWork, Outbox, Protocol};
 use crate::types::{NodeId, Timestamp, WriteId};
 
@@ -14,7 +14,7 @@ pub struct Interpreter<P: Protocol, A = ()> {
     /// The questions that it has not answered.
     pub questions: Questions<A>,
     last_write: WriteId,
-    gate: Gate<P>,
+    barrier: WriteBarrier<P>,
     installation: Installation<P>,
     has_failed: bool,
 }
@@ -27,7 +27,7 @@ impl<P: Protocol, A> Interpreter<P, A> {
             machine,
             questions: Questions::default(),
             last_write: WriteId::ZERO,
-            gate: Gate::new(),
+            barrier: WriteBarrier::new(),
             installation: Installation::none(),
             has_failed: false,
         }
@@ -42,20 +42,20 @@ impl<P: Protocol, A> Interpreter<P, A> {
 
     /// Gives back an effect that is to be carried out now, and keeps one that has to wait.
     pub fn admit(&mut self, effect: Effect<P>) -> Option<Effect<P>> {
-        if self.has_failed && (effect.write().is_some() || effect.after() > self.gate.durable()) {
+        if self.has_failed && (effect.write().is_some() || effect.after() > self.barrier.durable()) {
             return None;
         }
         match effect {
             Effect::Send { .. }
             | Effect::SendDatagram { .. }
             | Effect::Reply { .. }
-            | Effect::Emit { .. } => self.gate.pass(effect),
+            | Effect::Emit { .. } => self.barrier.pass(effect),
             Effect::Persist { .. }
             | Effect::Truncate { .. }
             | Effect::Compact { .. }
             | Effect::Log(
                 LogWork::InstallSnapshot { .. } | LogWork::Apply { .. } | LogWork::TakeSnapshot { .. },
-            ) => self.installation.pass(effect, self.gate.durable()),
+            ) => self.installation.pass(effect, self.barrier.durable()),
             Effect::Log(
                 LogWork::Load { .. } | LogWork::SendSnapshot { .. } | LogWork::DropSnapshot { .. },
             )
@@ -66,17 +66,17 @@ impl<P: Protocol, A> Interpreter<P, A> {
 
     /// Takes the next effect that no longer has to wait.
     pub fn release(&mut self) -> Option<Effect<P>> {
-        self.gate.release().or_else(|| self.installation.release(self.gate.durable()))
+        self.barrier.release().or_else(|| self.installation.release(self.barrier.durable()))
     }
 
     /// What waits for a write before it is said, in order.
     pub fn waiting(&self) -> impl Iterator<Item = &Effect<P>> {
-        self.gate.waiting()
+        self.barrier.waiting()
     }
 
     /// Every write up to `id` is durable.
     pub fn persisted(&mut self, id: WriteId) {
-        self.gate.open(id);
+        self.barrier.open(id);
     }
 
     /// The write of the snapshot that is being installed, if one is.
@@ -99,7 +99,7 @@ impl<P: Protocol, A> Interpreter<P, A> {
     /// A write has failed. That is final: nothing is written any more, and what waits for a write is never carried out. False if it had
     /// failed before.
     pub fn fail(&mut self) -> bool {
-        self.gate.clear();
+        self.barrier.clear();
         self.installation = Installation::none();
         !std::mem::replace(&mut self.has_failed, true)
     }
@@ -119,11 +119,11 @@ impl<P: Protocol, A> Interpreter<P, A> {
     /// The last write known to be durable.
     #[must_use]
     pub fn durable(&self) -> WriteId {
-        self.gate.durable()
+        self.barrier.durable()
     }
 
     /// Gives back memory that is not used, for a machine that will be idle for long.
     pub fn shrink(&mut self) {
-        self.gate.shrink();
+        self.barrier.shrink();
     }
 }

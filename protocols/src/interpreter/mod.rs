@@ -7,12 +7,12 @@
 //! 2. An effect that `admit` or [`Interpreter::release`] gives back is carried out at once, whatever write it names.
 //! 3. After [`Interpreter::persisted`] and [`Interpreter::installed`], `release` is called until it gives nothing.
 
-mod gate;
 mod installation;
 mod machine;
 mod questions;
 #[cfg(test)]
 mod tests;
+mod write_barrier;
 
 pub use machine::Interpreter;
 pub use questions::Questions;

@@ -1,4 +1,4 @@
-//! What waits for a write, for a snapshot, and for ever.
+//! Tests of effects that wait for a write, for a snapshot, and for ever.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! What a liveness machine has to be told: who it is, how often it beats and how patient it is.
+//! Settings of a liveness machine: its node, heartbeat interval and timeout.
 //!
 //! Not whom to watch; that is asked for while it runs.
 

@@ -1,4 +1,4 @@
-//! The one `match` over what a liveness machine hears.
+//! Dispatches the inputs of a liveness machine.
 
 use crate::liveness::config::Config;
 use crate::liveness::message::{Command, Event, Message, Reply};

@@ -1,4 +1,4 @@
-//! What liveness machines say to each other, are asked, and tell.
+//! Messages, commands, replies and events of a liveness machine.
 
 use serde::{Deserialize, Serialize};
 

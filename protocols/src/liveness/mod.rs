@@ -1,4 +1,4 @@
-//! Whether the nodes of peers are alive: one heartbeat for each pair of nodes, shared by all that want to know.
+//! Heartbeats between nodes: one for each pair, shared by all machines that watch the peer.
 //!
 //! A node that wants to hear of a peer's silence says so with every beat of its own, and the peer beats as long as it is wanted: a
 //! pair of nodes of whom nobody on either wants anything exchanges nothing. Who is not heard for a timeout is suspected, and no

@@ -1,4 +1,4 @@
-//! What a liveness machine holds, and its deeds: to beat, to listen, to suspect.
+//! The state of a liveness machine, which sends heartbeats and suspects silent peers.
 //!
 //! No choice of input stands here; the machine's one `match` does.
 
@@ -13,14 +13,14 @@ use crate::types::{NodeId, Timestamp};
 #[derive(Clone, Debug)]
 pub struct Liveness {
     config: Config,
-    pairs: BTreeMap<NodeId, Pair>,
+    pairs: BTreeMap<NodeId, PeerState>,
     /// When to beat next; `None` while nobody wants to hear anybody.
     pub(super) beat_at: Option<Timestamp>,
 }
 
 /// This node's end of one pair.
 #[derive(Clone, Copy, Debug)]
-struct Pair {
+struct PeerState {
     /// How many on this node want to hear of the peer's silence.
     watchers: usize,
     /// When the peer was heard last, or the watch began.
@@ -122,20 +122,20 @@ impl Liveness {
         self.beat_at = (!self.pairs.is_empty()).then(|| now.after(interval));
     }
 
-    fn pair(&mut self, now: Timestamp, peer: NodeId) -> &mut Pair {
+    fn pair(&mut self, now: Timestamp, peer: NodeId) -> &mut PeerState {
         self.beat_at.get_or_insert(now.after(self.config.interval));
-        let unknown = Pair { watchers: 0, heard: now, suspected: false, wanted_until: None };
+        let unknown = PeerState { watchers: 0, heard: now, suspected: false, wanted_until: None };
         self.pairs.entry(peer).or_insert(unknown)
     }
 }
 
-fn suspect(peer: NodeId, pair: &mut Pair, out: &mut Outbox<Liveness>) {
+fn suspect(peer: NodeId, pair: &mut PeerState, out: &mut Outbox<Liveness>) {
     if pair.watchers > 0 && !std::mem::replace(&mut pair.suspected, true) {
         out.emit(Event::Suspected { peer });
     }
 }
 
-fn beat(peer: NodeId, pair: &Pair, out: &mut Outbox<Liveness>) {
+fn beat(peer: NodeId, pair: &PeerState, out: &mut Outbox<Liveness>) {
     // Early: there is no disk that a beat could speak of.
     out.send_early(peer, Message::Beat { wanted: pair.watchers > 0 });
 }

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use crate::lean::Lean;
+use crate::exact_growth::GrowExact;
 use crate::log::entries::Entries;
 use crate::log::entry::Entry;
 use crate::log::position::Position;

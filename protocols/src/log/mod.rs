@@ -1,4 +1,4 @@
-//! Words that every replicated log shares: the entry, and what a snapshot says of itself.
+//! Types that all replicated logs share: entries, positions and snapshot metadata.
 //!
 //! No protocol rule stands here; how entries are chosen is the business of the columns.
 

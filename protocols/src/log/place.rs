@@ -1,4 +1,4 @@
-//! Where a record of a machine lives in the shared log.
+//! The place of a machine's record in the shared log.
 //!
 //! Not an address on the disk: the log decides where bytes go.
 

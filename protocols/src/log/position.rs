@@ -1,4 +1,4 @@
-//! Where a log ends or is compared: an index with the term of the entry there.
+//! A position in a log: an index with the term of the entry there.
 //!
 //! Not the entry itself; two logs that agree on a position agree on everything before it (Raft §5.3, Log Matching).
 

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use crate::lean::Lean;
+use crate::exact_growth::GrowExact;
 use crate::log::position::Position;
 use crate::types::{LogIndex, Term};
 
@@ -13,12 +13,12 @@ use crate::types::{LogIndex, Term};
 pub struct Terms {
     base: Position,
     last: LogIndex,
-    runs: VecDeque<Run>,
+    runs: VecDeque<TermRun>,
 }
 
 /// Consecutive entries of one term, from `first` to the next run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Run {
+struct TermRun {
     first: LogIndex,
     term: Term,
 }
@@ -47,7 +47,7 @@ impl Terms {
         assert_eq!(position.index, self.last.next(), "entries are appended one by one");
         if self.last_term() != position.term || self.runs.is_empty() {
             self.runs.make_room();
-            self.runs.push_back(Run { first: position.index, term: position.term });
+            self.runs.push_back(TermRun { first: position.index, term: position.term });
         }
         self.last = position.index;
     }

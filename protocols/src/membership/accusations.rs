@@ -1,4 +1,4 @@
-//! Who cannot reach whom, and since when.
+//! Reports that one node cannot reach another, with the time of each.
 
 use std::collections::BTreeMap;
 

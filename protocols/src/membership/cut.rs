@@ -19,22 +19,22 @@ pub enum Cut {
 
 /// The members of a view as far as the decision needs them.
 #[derive(Clone, Debug)]
-pub struct Cutter {
+pub struct CutDetector {
     /// For each member, the nodes that probe it.
     observers: BTreeMap<NodeId, BTreeSet<NodeId>>,
     /// The voters of the map that holds the views.
     core: BTreeSet<NodeId>,
     /// How long nodes that are accused by some of their observers delay the others.
-    patience: Duration,
+    timeout: Duration,
 }
 
-impl Cutter {
+impl CutDetector {
     /// A view in which `subjects` says whom each member probes.
     #[must_use]
     pub fn new(
         subjects: &BTreeMap<NodeId, BTreeSet<NodeId>>,
         core: BTreeSet<NodeId>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Self {
         let mut observers: BTreeMap<NodeId, BTreeSet<NodeId>> =
             subjects.keys().map(|&member| (member, BTreeSet::new())).collect();
@@ -43,7 +43,7 @@ impl Cutter {
                 observers.entry(*subject).or_default().insert(observer);
             }
         }
-        Self { observers, core, patience }
+        Self { observers, core, timeout }
     }
 
     /// Decides who leaves: nodes that none of their observers reaches, but for observers that most others cannot reach either. Of two
@@ -64,8 +64,7 @@ impl Cutter {
         if leaving.is_empty() {
             return Cut::Nobody;
         }
-        match self.last_in_doubt(accusations, &leaving).map(|first_report| first_report.after(self.patience))
-        {
+        match self.last_in_doubt(accusations, &leaving).map(|first_report| first_report.after(self.timeout)) {
             Some(until) if until > now => Cut::Wait(until),
             Some(_) | None => Cut::Leave(leaving),
         }
@@ -101,10 +100,10 @@ mod tests {
     }
 
     /// A cluster in which everybody probes everybody, with a core of up to three.
-    fn cluster(size: u64) -> Cutter {
+    fn cluster(size: u64) -> CutDetector {
         let others = |id| nodes((1..=size).filter(|&other| other != id));
         let subjects = (1..=size).map(|id| (NodeId(id), others(id))).collect();
-        Cutter::new(&subjects, nodes(1..=size.min(3)), PATIENCE)
+        CutDetector::new(&subjects, nodes(1..=size.min(3)), PATIENCE)
     }
 
     /// Everybody in `by` accuses everybody in `of`.
@@ -138,8 +137,8 @@ mod tests {
     fn up_to_a_third_of_slow_nodes_remove_no_healthy_one() {
         for size in 3..=10 {
             for seed in 0..200 {
-                let mut chance = Prng::fork(seed, size);
-                let slow: BTreeSet<_> = (0..size / 3).map(|_| NodeId(chance.between(1, size))).collect();
+                let mut rng = Prng::fork(seed, size);
+                let slow: BTreeSet<_> = (0..size / 3).map(|_| NodeId(rng.between(1, size))).collect();
                 // In a core of three, two slow voters are most of it.
                 if slow.iter().filter(|node| node.0 <= 3).count() > 1 {
                     continue;
@@ -147,7 +146,7 @@ mod tests {
                 let mut accusations = accused(&slow, &nodes(1..=size));
                 // Of the slow, some others may think so too.
                 for &node in &slow {
-                    let observer = NodeId(chance.between(1, size));
+                    let observer = NodeId(rng.between(1, size));
                     accusations.accuse(Timestamp(1), observer, node);
                 }
                 match cluster(size).decide(LATER, &accusations) {

@@ -1,4 +1,4 @@
-//! Which nodes leave the cluster because others cannot reach them.
+//! Decides which unreachable nodes leave the cluster.
 //!
 //! A pure decision over what observers report: the same reports give the same answer on every node. It changes nothing itself. After Suresh
 //! and others: Stable and Consistent Membership at Scale with Rapid (ATC 2018), §4.2.
@@ -7,4 +7,8 @@ mod accusations;
 mod cut;
 
 pub use accusations::Accusations;
-pub use cut::{Cut, Cutter};
+pub use cut::{Cut, CutDetector};
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use cut::CutDetector as Cutter;

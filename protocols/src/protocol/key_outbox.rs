@@ -1,4 +1,4 @@
-//! How a protocol that keeps its records by key asks for what [`KeyWork`] names.
+//! The methods of the outbox that request [`KeyWork`].
 
 use bytes::Bytes;
 

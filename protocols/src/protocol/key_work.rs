@@ -1,4 +1,4 @@
-//! What a protocol asks of the store of records by key, which stands beside the log.
+//! Requests to the store of records by key, which exists beside the log.
 //!
 //! For machines with very many small records, of which few are in use at a time. A machine keeps its records either in the log or by key.
 

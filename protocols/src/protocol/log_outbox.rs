@@ -1,4 +1,4 @@
-//! How a protocol with a replicated log asks for what [`LogWork`] names.
+//! The methods of the outbox that request [`LogWork`].
 
 use crate::log::{Entries, SnapshotMeta};
 use crate::protocol::contract::{Effect, Outbox, Protocol};

@@ -1,4 +1,4 @@
-//! What a replicated log asks of its world besides writes and messages: reading entries back, letting them take effect, and snapshots.
+//! Requests of a replicated log besides writes and messages: reading entries back, applying them, and snapshots.
 //!
 //! Protocols without such a log need not know it. The answers are inputs of the contract, from [`crate::Input::Loaded`] on.
 

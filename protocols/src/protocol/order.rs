@@ -1,4 +1,4 @@
-//! Which write an effect is, and for which one it waits.
+//! Tells which write an effect is, and for which write it waits.
 
 use crate::protocol::contract::{Effect, Protocol};
 use crate::protocol::key_work::KeyWork;

@@ -1,5 +1,4 @@
-//! What one write appends to a machine's log on its disk: records of the machine's own making, or entries that it shares with its peers
-//! and its application.
+//! The records of one write: a machine's own, or entries that it shares with its peers and its application.
 //!
 //! Not their encoding, nor where they go. What is shared is not copied before somebody takes it apart.
 

@@ -1,4 +1,4 @@
-//! What a machine finds when it starts: the state of its disk after its last durable write.
+//! The state that a machine recovers at its start: its disk after the last durable write.
 //!
 //! Damage is not told here: a log that is damaged does not start its machines.
 

@@ -1,4 +1,4 @@
-//! What a node's own users ask of its Raft machine, and the one answer to each question.
+//! Commands to a Raft machine, and the one reply to each.
 //!
 //! Not between nodes: a request for the leader is forwarded by whoever drives the machine.
 
@@ -8,9 +8,9 @@ use bytes::Bytes;
 use thiserror::Error;
 
 use crate::log::SessionTag;
-use crate::raft::membership::{Duty, MembersError};
+use crate::raft::election::successor_error::SuccessorError;
+use crate::raft::membership::configuration::{Duty, MembersError};
 use crate::raft::status::Status;
-use crate::raft::successor::SuccessorError;
 use crate::types::{LogIndex, LogTime, NodeId, Outcome};
 
 /// A request; its token gets exactly one [`Reply`].

@@ -1,4 +1,4 @@
-//! What of a machine is state, and what is only time, chance and naming: for whoever explores its states one by one.
+//! Hashes a machine's state without time, randomness and names, for a model checker.
 //!
 //! Not an identity of machines at work: two with one fingerprint do the same on the same inputs, as long as whoever drives them
 //! decides itself when a timer runs out and whether a moment is early or late. Nothing in the machine depends on this file.
@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 
 use crate::log::{Body, Entry, MemoryLog};
-use crate::raft::ambition::Ambition;
-use crate::raft::leadership::{Leadership, Reads};
-use crate::raft::membership::Membership;
+use crate::raft::election::pre_vote_rounds::PreVoteRounds;
+use crate::raft::election::takeover::Takeover;
+use crate::raft::election::votes::Votes;
+use crate::raft::leader_state::{Leadership, Reads};
+use crate::raft::membership::configuration::Membership;
 use crate::raft::message::Epoch;
-use crate::raft::rounds::Rounds;
-use crate::raft::state::{Applying, Load, Loan, Raft, Snapshots, Standing, Timer};
-use crate::raft::votes::Votes;
+use crate::raft::state::{Applying, Load, Loan, Raft, RoleState, SnapshotState, Timer};
 use crate::types::{NodeId, Timestamp, WriteId};
 
 /// A timer that is set, whatever its deadline.
@@ -53,7 +53,7 @@ impl Raft {
         for timer in set {
             self.timers.set(timer, Timestamp::NEVER);
         }
-        let Standing::Leader(lead) = &mut self.standing else { return };
+        let RoleState::Leader(lead) = &mut self.standing else { return };
         lead.lease.forget_time();
         lead.growth.forget_time();
         lead.lull.forget_time();
@@ -99,7 +99,7 @@ impl Raft {
             leader_contact,
             pledged,
             rounds,
-            reserve,
+            backoff,
             announced: _,
             log,
             unwritten,
@@ -113,7 +113,7 @@ impl Raft {
             waiting,
             waiting_bytes,
             handover,
-            ambition,
+            takeover,
             wake,
             loads,
             last_request: _,
@@ -124,11 +124,11 @@ impl Raft {
             index.hash(into);
             hash_membership(membership, naming, into);
         }
-        (founding, repair, started, dead, space, reverted, reserve).hash(into);
+        (founding, repair, started, dead, space, reverted, backoff).hash(into);
         (term, vote.map(name), since(*ballot_write)).hash(into);
         (leader.map(name), leader_contact.is_some(), pledged.is_some(), clock, commit, wake).hash(into);
         timers.names().for_each(|timer| (timer as u8).hash(into));
-        hash_rounds(rounds.as_deref().unwrap_or(&Rounds::default()), &name, into);
+        hash_rounds(rounds.as_deref().unwrap_or(&PreVoteRounds::default()), &name, into);
         hash_log(log, into);
         (unwritten, durable, waiting_bytes, writes.len(), waiting.iter().len()).hash(into);
         writes.iter().for_each(|(write, last)| (since(*write), last).hash(into));
@@ -136,7 +136,7 @@ impl Raft {
         hash_snapshots(snapshots, naming, into);
         waiting.iter().for_each(|(index, it)| (index, it.token, it.time, it.bytes).hash(into));
         handover.as_ref().map(|it| (it.token, name(it.to))).hash(into);
-        hash_ambition(ambition.as_deref(), &self.voters(), &name, into);
+        hash_takeover(takeover.as_deref(), &self.voters(), &name, into);
         let whose = |load: &Load| match load {
             Load::Peer(peer, from) => (name(*peer), *from),
             Load::Puller(peer, from) => (u64::MAX - name(*peer), *from),
@@ -148,13 +148,13 @@ impl Raft {
     }
 }
 
-fn hash_ambition(
-    ambition: Option<&Ambition>,
+fn hash_takeover(
+    takeover: Option<&Takeover>,
     voters: &BTreeSet<NodeId>,
     name: &impl Fn(NodeId) -> u64,
     into: &mut impl Hasher,
 ) {
-    let Some(Ambition { about: (term, leader), heard, outranks, claims }) = ambition else { return };
+    let Some(Takeover { about: (term, leader), heard, outranks, claims }) = takeover else { return };
     (term, leader.map(name), outranks, claims).hash(into);
     heard.is_some().hash(into);
     let said = |voter: &NodeId| heard.as_ref().is_some_and(|votes| votes.of(*voter).is_some());
@@ -191,8 +191,8 @@ fn hash_entry(entry: &Entry, into: &mut impl Hasher) {
     }
 }
 
-fn hash_rounds(rounds: &Rounds, name: &impl Fn(NodeId) -> u64, into: &mut impl Hasher) {
-    let Rounds { count, proposed, free, ahead, entered, asked } = rounds;
+fn hash_rounds(rounds: &PreVoteRounds, name: &impl Fn(NodeId) -> u64, into: &mut impl Hasher) {
+    let PreVoteRounds { count, proposed, free, ahead, entered, asked } = rounds;
     (count, proposed, entered, asked).hash(into);
     sorted(free.iter().map(|&id| name(id)), into);
     sorted(ahead.iter().map(|(&id, last)| (name(id), *last)), into);
@@ -203,8 +203,8 @@ fn hash_applying(applying: &Applying, into: &mut impl Hasher) {
     (applied, issued, issued_time, bytes, tail).hash(into);
 }
 
-fn hash_snapshots(snapshots: &Snapshots, naming: Naming<'_>, into: &mut impl Hasher) {
-    let Snapshots {
+fn hash_snapshots(snapshots: &SnapshotState, naming: Naming<'_>, into: &mut impl Hasher) {
+    let SnapshotState {
         index,
         bytes,
         counted_from,
@@ -230,7 +230,7 @@ fn hash_loans(loans: &BTreeMap<NodeId, Loan>, naming: Naming<'_>, into: &mut imp
 }
 
 fn hash_standing(
-    standing: &Standing,
+    standing: &RoleState,
     voters: &std::collections::BTreeSet<NodeId>,
     naming: Naming<'_>,
     into: &mut impl Hasher,
@@ -241,10 +241,10 @@ fn hash_standing(
         sorted(voters.iter().filter_map(said), into);
     };
     match standing {
-        Standing::Follower => 0u8.hash(into),
-        Standing::PreCandidate(votes) => hash_votes(1, votes),
-        Standing::Candidate(votes) => hash_votes(2, votes),
-        Standing::Leader(lead) => hash_leadership(lead, naming, into),
+        RoleState::Follower => 0u8.hash(into),
+        RoleState::PreCandidate(votes) => hash_votes(1, votes),
+        RoleState::Candidate(votes) => hash_votes(2, votes),
+        RoleState::Leader(lead) => hash_leadership(lead, naming, into),
     }
 }
 

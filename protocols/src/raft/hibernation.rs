@@ -19,23 +19,23 @@ use std::time::Duration;
 use crate::log::Position;
 use crate::protocol::{Input, Outbox};
 use crate::raft::command::Command;
-use crate::raft::follower::Heading;
+use crate::raft::hibernation_state::SleepState;
 use crate::raft::message::Message;
-use crate::raft::progress::{Pace, Progress};
-use crate::raft::replication::Answer;
-use crate::raft::rest::Rest;
-use crate::raft::state::{Raft, Standing, Timer};
+use crate::raft::replication::follower::LeaderHeader;
+use crate::raft::replication::leader::ReplyHeader;
+use crate::raft::replication::progress::{Progress, ReplicationMode};
+use crate::raft::state::{Raft, RoleState, Timer};
 use crate::types::{NodeId, Timestamp};
 
 impl Raft {
     /// Whether the machine sleeps.
     #[must_use]
     pub fn is_asleep(&self) -> bool {
-        matches!(self.rest, Rest::Asleep { .. })
+        matches!(self.rest, SleepState::Asleep { .. })
     }
 
     /// Wakes the machine if what it is about to hear is a reason to.
-    pub(super) fn rouse(&mut self, now: Timestamp, input: &Input<Self>, out: &mut Outbox<Self>) {
+    pub(crate) fn wake_on_input(&mut self, now: Timestamp, input: &Input<Self>, out: &mut Outbox<Self>) {
         if self.config.hibernate_after.is_none() || !self.disturbs(now, input) {
             return;
         }
@@ -43,19 +43,19 @@ impl Raft {
             self.wake(now, out);
         }
         match (input, &mut self.standing) {
-            (Input::Command { .. }, Standing::Leader(lead)) => lead.lull.ask(now),
-            (Input::Message { .. }, Standing::Leader(lead)) => lead.lull.end(now),
+            (Input::Command { .. }, RoleState::Leader(lead)) => lead.lull.ask(now),
+            (Input::Message { .. }, RoleState::Leader(lead)) => lead.lull.end(now),
             _ => {}
         }
     }
 
     /// A follower that was roused has been reassured, or does not follow any more.
-    pub(super) fn settle_rest(&mut self, out: &mut Outbox<Self>) {
+    pub(crate) fn settle_sleep(&mut self, out: &mut Outbox<Self>) {
         let over = match self.rest {
-            Rest::Awake => false,
-            Rest::Asleep { .. } => self.dead,
-            Rest::Roused { reassured, .. } => {
-                let follows = matches!(self.standing, Standing::Follower) && self.leader.is_some();
+            SleepState::Awake => false,
+            SleepState::Asleep { .. } => self.dead,
+            SleepState::Roused { reassured, .. } => {
+                let follows = matches!(self.standing, RoleState::Follower) && self.leader.is_some();
                 self.dead || !follows || reassured
             }
         };
@@ -65,10 +65,10 @@ impl Raft {
     }
 
     /// In place of heartbeats, asks the peers of a group without anything to do to sleep. Says whether it did.
-    pub(super) fn lull(&mut self, now: Timestamp, out: &mut Outbox<Self>) -> bool {
+    pub(crate) fn lull(&mut self, now: Timestamp, out: &mut Outbox<Self>) -> bool {
         let Some(after) = self.config.hibernate_after else { return false };
         let last = self.log.last();
-        let Standing::Leader(lead) = &mut self.standing else { return false };
+        let RoleState::Leader(lead) = &mut self.standing else { return false };
         if lead.lull.seen != last.index {
             lead.lull.seen = last.index;
             lead.lull.end(now);
@@ -77,7 +77,7 @@ impl Raft {
             return false;
         }
         let term = self.term;
-        let Standing::Leader(lead) = &mut self.standing else { return false };
+        let RoleState::Leader(lead) = &mut self.standing else { return false };
         for (&peer, progress) in &mut lead.progress {
             progress.spoken = Some(now);
             // Early: it promises nothing about this node's disk.
@@ -89,16 +89,16 @@ impl Raft {
     }
 
     /// The leader has nothing to do: sleeps too, if this node has everything the leader has and is done with it.
-    pub(super) fn on_sleep(
+    pub(crate) fn on_sleep(
         &mut self,
         now: Timestamp,
-        heading: Heading,
+        header: LeaderHeader,
         lull: u64,
         last: Position,
         out: &mut Outbox<Self>,
     ) {
         let before = (self.is_asleep(), self.leader);
-        if !self.heed(now, heading, out) {
+        if !self.accept_leader(now, header, out) {
             return;
         }
         if self.log.last() == last {
@@ -108,7 +108,7 @@ impl Raft {
         let asleep = self.log.last() == last && self.is_quiet();
         let reply = Message::SleepReply {
             term: self.term,
-            epoch: heading.epoch,
+            epoch: header.epoch,
             lull,
             asleep,
             voice: self.voice(),
@@ -116,9 +116,9 @@ impl Raft {
         };
         if self.durable_write >= self.ballot_write {
             // Early, as the answer to a heartbeat: this node knows no higher term.
-            out.send_early(heading.from, reply);
+            out.send_early(header.from, reply);
         } else {
-            out.send(heading.from, reply);
+            out.send(header.from, reply);
         }
         if !asleep {
             if before.0 {
@@ -127,29 +127,29 @@ impl Raft {
             return;
         }
         self.timers.clear(Timer::Election);
-        if before == (true, Some(heading.from)) {
-            self.rest = Rest::Asleep { heard: Some(now) };
+        if before == (true, Some(header.from)) {
+            self.rest = SleepState::Asleep { heard: Some(now) };
         } else {
-            self.fall_asleep([heading.from].into(), out);
+            self.fall_asleep([header.from].into(), out);
         }
     }
 
     /// Takes a peer's word on whether it sleeps.
-    pub(super) fn on_sleep_reply(
+    pub(crate) fn on_sleep_reply(
         &mut self,
         now: Timestamp,
         from: NodeId,
-        Answer { epoch, voice, rejoin }: Answer,
-        nap: Nap,
+        ReplyHeader { epoch, voice, rejoin }: ReplyHeader,
+        ack: SleepAck,
         out: &mut Outbox<Self>,
     ) {
-        let Standing::Leader(lead) = &mut self.standing else { return };
+        let RoleState::Leader(lead) = &mut self.standing else { return };
         let Some(progress) = lead.progress.get_mut(&from).filter(|peer| peer.epoch == epoch) else { return };
         if !progress.accepts(voice) {
             return self.note_stranger(now, from, voice, rejoin, out);
         }
         progress.contact = now;
-        if nap.asleep && nap.lull == lead.lull.number && !matches!(self.rest, Rest::Asleep { .. }) {
+        if ack.asleep && ack.lull == lead.lull.number && !matches!(self.rest, SleepState::Asleep { .. }) {
             lead.lull.sleepers.insert(from);
             if self.config.hibernate_after.is_some_and(|after| self.may_sleep(now, after)) {
                 self.sleep_if_all_do(out);
@@ -158,14 +158,14 @@ impl Raft {
     }
 
     /// The node of a peer has fallen silent on which this machine relies.
-    pub(super) fn on_suspected(&mut self, now: Timestamp, peer: NodeId, out: &mut Outbox<Self>) {
+    pub(crate) fn on_suspected(&mut self, now: Timestamp, peer: NodeId, out: &mut Outbox<Self>) {
         let heard = match self.rest {
-            Rest::Awake => return,
-            Rest::Asleep { .. } if self.is_leader() => {
+            SleepState::Awake => return,
+            SleepState::Asleep { .. } if self.is_leader() => {
                 out.reached("sleeping leader woken by the silence of a peer");
                 return self.wake(now, out);
             }
-            Rest::Asleep { heard } | Rest::Roused { heard, .. } => heard,
+            SleepState::Asleep { heard } | SleepState::Roused { heard, .. } => heard,
         };
         if self.leader != Some(peer) {
             return;
@@ -174,17 +174,17 @@ impl Raft {
         self.rise(out);
         // What it said to others about the leader is true again: it was last heard before it slept.
         self.leader_contact = heard;
-        let patience = self.config.election_timeout;
+        let timeout = self.config.election_timeout;
         // The group had a leader while it slept, until about a timeout ago. That time counts if this node leads next.
-        let led_until = self.clock.1.after(now.since(self.clock.1).saturating_sub(patience));
+        let led_until = self.clock.1.after(now.since(self.clock.1).saturating_sub(timeout));
         self.clock = (self.log_time(led_until), led_until);
-        let from = heard.map_or(now, |heard| heard.after(patience)).max(now);
-        let wait = self.prng.duration(Duration::ZERO, patience);
+        let from = heard.map_or(now, |heard| heard.after(timeout)).max(now);
+        let wait = self.prng.duration(Duration::ZERO, timeout);
         self.timers.set(Timer::Election, from.after(wait));
     }
 
     fn sleep_if_all_do(&mut self, out: &mut Outbox<Self>) {
-        let Standing::Leader(lead) = &mut self.standing else { return };
+        let RoleState::Leader(lead) = &mut self.standing else { return };
         if lead.progress.keys().all(|peer| lead.lull.sleepers.contains(peer)) {
             let peers = lead.progress.keys().copied().collect();
             lead.lease.rest();
@@ -196,7 +196,7 @@ impl Raft {
     }
 
     fn fall_asleep(&mut self, relied_on: BTreeSet<NodeId>, out: &mut Outbox<Self>) {
-        self.rest = Rest::Asleep { heard: self.leader_contact };
+        self.rest = SleepState::Asleep { heard: self.leader_contact };
         self.give_back_room();
         out.watch(relied_on);
     }
@@ -209,34 +209,34 @@ impl Raft {
         self.timers.shrink();
         self.writes.shrink_to_fit();
         self.waiting.shrink();
-        if let Standing::Leader(lead) = &mut self.standing {
+        if let RoleState::Leader(lead) = &mut self.standing {
             lead.progress.iter_mut().for_each(|(_, peer)| peer.shrink());
         }
     }
 
     /// A leader speaks again at once, so that its peers wake; a follower waits for that.
     fn wake(&mut self, now: Timestamp, out: &mut Outbox<Self>) {
-        let Rest::Asleep { heard } = self.rest else { return };
+        let SleepState::Asleep { heard } = self.rest else { return };
         out.reached("woken");
         if !self.is_leader() {
-            self.rest = Rest::Roused { heard, reassured: false };
+            self.rest = SleepState::Roused { heard, reassured: false };
             self.leader_contact = Some(now);
             return self.arm_election(now);
         }
         self.rise(out);
         self.timers.set(Timer::Heartbeat, now.after(self.config.heartbeat_interval));
-        let Some((lead, feeder)) = self.feeder(now) else { return };
+        let Some((lead, sender)) = self.sender(now) else { return };
         lead.lull.woken = now;
         lead.lull.end(now);
         for (&peer, progress) in &mut lead.progress {
             // Nobody has said since when there is room again.
             progress.full = false;
-            feeder.heartbeat(peer, progress, lead.reads.last_round, out);
+            sender.heartbeat(peer, progress, lead.reads.last_round, out);
         }
     }
 
     fn rise(&mut self, out: &mut Outbox<Self>) {
-        self.rest = Rest::Awake;
+        self.rest = SleepState::Awake;
         out.watch(BTreeSet::new());
     }
 
@@ -279,8 +279,8 @@ impl Raft {
             },
             Input::Timeout => self.timers.next_deadline().is_some_and(|deadline| deadline <= now),
             Input::Reachable { peer, .. } => match &self.standing {
-                Standing::Leader(lead) => lead.progress.contains_key(peer),
-                Standing::Follower | Standing::PreCandidate(_) | Standing::Candidate(_) => false,
+                RoleState::Leader(lead) => lead.progress.contains_key(peer),
+                RoleState::Follower | RoleState::PreCandidate(_) | RoleState::Candidate(_) => false,
             },
             Input::SnapshotReceived { .. } => true,
             // Whoever has room is to lead where something waits for its time; else that can wait until somebody asks.
@@ -302,10 +302,10 @@ impl Raft {
 
     /// Whether a leader's group has had nothing to do for a while, everybody has everything, and everybody is there.
     fn may_sleep(&self, now: Timestamp, after: Duration) -> bool {
-        let Standing::Leader(lead) = &self.standing else { return false };
+        let RoleState::Leader(lead) = &self.standing else { return false };
         let last = self.log.last().index;
         let is_level = |peer: &Progress| {
-            let has_all = peer.matched == last && peer.pace == Pace::Replicate && !peer.loading;
+            let has_all = peer.matched == last && peer.pace == ReplicationMode::Replicate && !peer.loading;
             has_all && now.since(peer.contact) < self.config.election_timeout
         };
         (lead.lull.busy_at == Timestamp::NEVER || now.since(lead.lull.busy_at) >= after)
@@ -339,9 +339,9 @@ impl Raft {
 
 /// A peer's word on whether it sleeps.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Nap {
-    /// In which lull it was asked.
-    pub(super) lull: u64,
+pub(crate) struct SleepAck {
+    /// In which idle period it was asked.
+    pub(crate) lull: u64,
     /// Whether it does.
-    pub(super) asleep: bool,
+    pub(crate) asleep: bool,
 }

@@ -1,23 +1,23 @@
-//! The one `match` over what a Raft machine hears.
+//! Dispatches the inputs of a Raft machine.
 //!
 //! No rule stands here: each input goes to the file of its role.
 
 use std::sync::Arc;
 
 use crate::protocol::{Input, Outbox, Protocol, Recovered};
-use crate::raft::catch_up::Piece;
 use crate::raft::command::{Command, Refusal, Reply};
 use crate::raft::config::Config;
-use crate::raft::election::{Campaign, Candidate};
-use crate::raft::follower::Heading;
-use crate::raft::hibernation::Nap;
-use crate::raft::lending::Plea;
+use crate::raft::election::campaign::{Campaign, Candidate};
+use crate::raft::election::catch_up::LogSlice;
+use crate::raft::hibernation::SleepAck;
 use crate::raft::message::Message;
-use crate::raft::promises::Beat;
-use crate::raft::read::Proof;
+use crate::raft::read::lease_promises::HeartbeatAck;
+use crate::raft::read::read_index::Proof;
 use crate::raft::record::Record;
-use crate::raft::replication::Answer;
-use crate::raft::state::{Raft, Standing, Timer};
+use crate::raft::replication::follower::LeaderHeader;
+use crate::raft::replication::leader::ReplyHeader;
+use crate::raft::snapshot::lending::LendRequest;
+use crate::raft::state::{Raft, RoleState, Timer};
 use crate::raft::status::{Event, Rejection};
 use crate::types::{LogIndex, NodeId, Timestamp, Token, WriteId};
 
@@ -62,10 +62,10 @@ impl Protocol for Raft {
         if !self.started {
             self.start(now, out);
         }
-        self.rouse(now, &input, out);
+        self.wake_on_input(now, &input, out);
         self.dispatch(now, input, out);
-        self.settle_rest(out);
-        self.aspire(now);
+        self.settle_sleep(out);
+        self.arm_takeover(now);
         self.announce(out);
     }
 
@@ -136,23 +136,24 @@ impl Raft {
                 self.on_vote(now, from, term, Candidate { last, voice }, campaign, out);
             }
             Message::Append { term, epoch, previous, commit, entries } => {
-                let heading = Heading { from, term, epoch };
-                self.on_append(now, heading, previous, commit, entries, out);
+                let header = LeaderHeader { from, term, epoch };
+                self.on_append(now, header, previous, commit, entries, out);
             }
             Message::Heartbeat { term, epoch, round, commit, probe } => {
-                let heading = Heading { from, term, epoch };
-                self.on_heartbeat(now, heading, round, commit, probe, out);
+                let header = LeaderHeader { from, term, epoch };
+                self.on_heartbeat(now, header, round, commit, probe, out);
             }
             Message::Sleep { term, epoch, lull, last } => {
-                self.on_sleep(now, Heading { from, term, epoch }, lull, last, out);
+                self.on_sleep(now, LeaderHeader { from, term, epoch }, lull, last, out);
             }
             Message::TimeoutNow { term, last } => self.on_timeout_now(now, from, term, last, out),
             Message::Anchor { term, epoch, meta } => {
-                self.on_anchor(now, Heading { from, term, epoch }, meta, out);
+                self.on_anchor(now, LeaderHeader { from, term, epoch }, meta, out);
             }
             Message::Snapshot { .. } => self.reject(from, Rejection::BadSnapshot, out),
             Message::Lend { term, epoch, to, attempt, least } => {
-                self.on_lend(now, Heading { from, term, epoch }, Plea { to, attempt }, least, out);
+                let request = LendRequest { to, attempt };
+                self.on_lend(now, LeaderHeader { from, term, epoch }, request, least, out);
             }
             Message::Pull { term: _, after } => self.on_pull(now, from, after, out),
             Message::Dismissed { index } => self.on_dismissed(from, index, out),
@@ -196,23 +197,24 @@ impl Raft {
                 self.on_ahead(now, from, proposed, gives.then_some(last), out);
             }
             Message::PullReply { previous, last, entries, .. } => {
-                self.on_pull_reply(now, from, Piece { previous, last, entries }, out);
+                self.on_pull_reply(now, from, LogSlice { previous, last, entries }, out);
             }
             Message::VoteReply { granted, .. } => self.on_vote_reply(now, from, term, granted, out),
             Message::AppendReply { epoch, result, voice, .. } if term == self.term => {
-                self.on_append_reply(now, from, Answer { epoch, voice, rejoin: false }, result, out);
+                self.on_append_reply(now, from, ReplyHeader { epoch, voice, rejoin: false }, result, out);
             }
             Message::HeartbeatReply { epoch, round, voice, rejoin, promise, full, .. }
                 if term == self.term =>
             {
-                let beat = Beat { round, promise, full };
-                self.on_heartbeat_reply(now, from, Answer { epoch, voice, rejoin }, beat, out);
+                let beat = HeartbeatAck { round, promise, full };
+                self.on_heartbeat_reply(now, from, ReplyHeader { epoch, voice, rejoin }, beat, out);
             }
             Message::SleepReply { epoch, lull, asleep, voice, rejoin, .. } if term == self.term => {
-                self.on_sleep_reply(now, from, Answer { epoch, voice, rejoin }, Nap { lull, asleep }, out);
+                let ack = SleepAck { lull, asleep };
+                self.on_sleep_reply(now, from, ReplyHeader { epoch, voice, rejoin }, ack, out);
             }
             Message::Lent { epoch, to, attempt, delivered, .. } if term == self.term => {
-                self.on_lent(now, from, epoch, Plea { to, attempt }, delivered);
+                self.on_lent(now, from, epoch, LendRequest { to, attempt }, delivered);
             }
             Message::CanvassReply { priority, .. } if term == self.term => {
                 self.on_canvass_reply(from, priority, out);
@@ -286,8 +288,8 @@ impl Raft {
     fn on_write_failed(&mut self, out: &mut Outbox<Self>) {
         self.orphan_waiting(LogIndex::ZERO, Refusal::StorageFailed, out);
         let reads = match &mut self.standing {
-            Standing::Leader(lead) => lead.drain(),
-            Standing::Follower | Standing::PreCandidate(_) | Standing::Candidate(_) => Vec::new(),
+            RoleState::Leader(lead) => lead.drain(),
+            RoleState::Follower | RoleState::PreCandidate(_) | RoleState::Candidate(_) => Vec::new(),
         };
         let askers = std::mem::take(&mut self.snapshots.askers);
         for token in
@@ -295,7 +297,7 @@ impl Raft {
         {
             Self::refuse(token, Refusal::StorageFailed, out);
         }
-        self.standing = Standing::Follower;
+        self.standing = RoleState::Follower;
         self.leader = None;
         self.loads.clear();
         self.timers.clear_all();

@@ -1,4 +1,4 @@
-//! What Raft machines say to each other: one enumeration, every variant with who sends it, when, and what is owed.
+//! Messages between Raft machines. Each variant documents its sender and the answer that it requires.
 //!
 //! Not trusted by its receiver: a message that contradicts the rules becomes an event.
 
@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::log::{Entries, Position, SnapshotMeta};
-use crate::raft::membership::Voice;
+use crate::raft::membership::configuration::Voice;
 use crate::types::{LogIndex, NodeId, Term};
 
 /// Names one replication of one leader to one peer, so that an answer to an earlier one moves nothing. Unique within a term.
@@ -39,7 +39,7 @@ pub enum Message {
         /// The sender's disk.
         voice: Voice,
     },
-    /// A member that knows a committed configuration without whoever asks for a pre-vote, and none with it, says so (`dismissal.rs`).
+    /// A member that knows a committed configuration without whoever asks for a pre-vote, and none with it, says so (`membership/removal_notice.rs`).
     /// Owed: nothing.
     Dismissed {
         /// Where that configuration stands in the log.
@@ -225,7 +225,7 @@ pub enum Message {
         /// Consecutive entries after `previous`.
         entries: Entries,
     },
-    /// A follower that is preferred to its leader asks every other voter whether it follows the same one (`priority.rs`). Promises
+    /// A follower that is preferred to its leader asks every other voter whether it follows the same one (`election/priority.rs`). Promises
     /// nothing. Owed: [`Message::CanvassReply`], by whoever does.
     Canvass {
         /// The sender's term.
@@ -290,7 +290,7 @@ impl AppendResult {
 
 impl Message {
     /// Whether a peer that hears this need not hear the other: acknowledgements are cumulative, and any message may be lost or come twice.
-    pub(super) fn covers(&self, other: &Self) -> bool {
+    pub(crate) fn covers(&self, other: &Self) -> bool {
         let mut like = other.clone();
         match (self, &mut like) {
             (Self::AppendReply { result: mine, .. }, Self::AppendReply { result, .. })

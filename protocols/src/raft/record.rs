@@ -1,4 +1,4 @@
-//! What a Raft machine writes to its disk: entries of the log, and three cells.
+//! The records of a Raft machine: log entries, and three cells.
 //!
 //! Term and vote are one record, so that no crash separates them (Raft §5.2; RT-02).
 

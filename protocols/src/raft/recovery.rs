@@ -11,21 +11,21 @@ use crate::log::{MemoryLog, Outline, Position, SnapshotMeta};
 use crate::prng::Prng;
 use crate::protocol::{Outbox, Recovered};
 use crate::raft::config::Config;
-use crate::raft::configurations::Configurations;
-use crate::raft::members::configurations_of;
-use crate::raft::membership::Membership;
+use crate::raft::hibernation_state::SleepState;
+use crate::raft::membership::changes::configurations_of;
+use crate::raft::membership::configuration::Membership;
+use crate::raft::membership::history::Configurations;
+use crate::raft::membership::removal_backoff::RemovalBackoff;
 use crate::raft::record::Record;
-use crate::raft::reserve::Reserve;
-use crate::raft::rest::Rest;
-use crate::raft::state::{Applying, Raft, Snapshots, Standing};
+use crate::raft::replication::pending_proposals::PendingProposals;
+use crate::raft::state::{Applying, Raft, RoleState, SnapshotState};
 use crate::raft::status::Role;
-use crate::raft::waiting::Waiters;
 use crate::timer::Timers;
 use crate::types::{LogIndex, LogTime, NodeId, RequestId, Term, Timestamp, WriteId};
 
 impl Raft {
     /// The machine that wrote `recovered`, before its first input.
-    pub(super) fn recover(config: Arc<Config>, seed: u64, recovered: Recovered<Record>) -> Self {
+    pub(crate) fn recover(config: Arc<Config>, seed: u64, recovered: Recovered<Record>) -> Self {
         let Cells { ballot: (term, vote), founders, anchor } = Cells::of(recovered.cells);
         let snapshot = anchor.or(recovered.snapshot);
         let founding = founders.is_none();
@@ -58,12 +58,12 @@ impl Raft {
             term,
             vote,
             ballot_write: WriteId::ZERO,
-            standing: Standing::Follower,
+            standing: RoleState::Follower,
             leader: None,
             leader_contact: None,
             pledged: None,
             rounds: None,
-            reserve: Reserve::default(),
+            backoff: RemovalBackoff::default(),
             announced: (Role::Follower, term, None),
             unwritten: log.last().index.next(),
             writes: VecDeque::new(),
@@ -72,22 +72,22 @@ impl Raft {
             clock: (log.last_time(), Timestamp::ZERO),
             commit: base.index,
             applying: Applying::after(base.index, time),
-            snapshots: Snapshots::after(base.index, time),
-            waiting: Waiters::default(),
+            snapshots: SnapshotState::after(base.index, time),
+            waiting: PendingProposals::default(),
             waiting_bytes: 0,
             handover: None,
-            ambition: (config.priority > 0).then(Box::default),
+            takeover: (config.priority > 0).then(Box::default),
             wake: None,
             loads: BTreeMap::new(),
             last_request: RequestId::ZERO,
-            rest: Rest::default(),
+            rest: SleepState::default(),
             log,
             config,
         }
     }
 
     /// What the first input finds undone: clocks to set, and a disk to put right.
-    pub(super) fn start(&mut self, now: Timestamp, out: &mut Outbox<Self>) {
+    pub(crate) fn start(&mut self, now: Timestamp, out: &mut Outbox<Self>) {
         self.started = true;
         self.clock.1 = now;
         self.pledged = Some(now);
@@ -97,7 +97,7 @@ impl Raft {
             out.compact(upto);
         }
         self.arm_election(now);
-        if self.voters().len() == 1 && self.may_lead() && !self.is_pledged(now) {
+        if self.voters().len() == 1 && self.may_lead() && !self.is_bound_by_lease(now) {
             // Nobody else could be leading.
             self.on_election_timeout(now, out);
         }

@@ -1,5 +1,4 @@
-//! What the members of a new group find on their disks so that the group begins with a state from elsewhere: from a backup, or from the only
-//! survivor of a group that lost its majority.
+//! The initial disk contents of a group that starts from a backup, or from the only survivor of a lost majority.
 //!
 //! Not how that state came there: to a machine it is a snapshot like any other, of an index and a term that no log leads up to. Log time
 //! goes on where it was, because leases end by it. The index goes on far beyond: the old group may have given out indexes after the state
@@ -8,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use crate::log::{Position, SnapshotMeta};
-use crate::raft::membership::{Duty, Member, Membership};
-use crate::raft::reach::out_of_reach;
+use crate::raft::election::term_limit::out_of_reach;
+use crate::raft::membership::configuration::{Duty, Member, Membership};
 use crate::raft::record::Record;
 use crate::types::{LogIndex, LogTime, NodeId, StoreId, Term};
 

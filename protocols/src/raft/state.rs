@@ -1,91 +1,91 @@
-//! What a Raft machine holds, and the few deeds every role needs: writing, keeping time, changing role.
+//! The state of a Raft machine, and the operations that all roles need: writing, timers and changes of role.
 //!
 //! No rule of election or replication stands here; each role's file adds its own to this type.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use crate::lean::Lean;
+use crate::exact_growth::GrowExact;
 use crate::log::{Entry, MemoryLog};
 use crate::prng::Prng;
 use crate::protocol::{Outbox, Records};
-use crate::raft::ambition::Ambition;
 use crate::raft::command::{Refusal, Reply};
 use crate::raft::config::Config;
-use crate::raft::configurations::Configurations;
-use crate::raft::leadership::Leadership;
-use crate::raft::membership::Membership;
+use crate::raft::election::pre_vote_rounds::PreVoteRounds;
+use crate::raft::election::takeover::Takeover;
+use crate::raft::election::votes::Votes;
+use crate::raft::hibernation_state::SleepState;
+use crate::raft::leader_state::Leadership;
+use crate::raft::membership::configuration::Membership;
+use crate::raft::membership::history::Configurations;
+use crate::raft::membership::removal_backoff::RemovalBackoff;
 use crate::raft::message::Epoch;
 use crate::raft::record::Record;
-use crate::raft::reserve::Reserve;
-use crate::raft::rest::Rest;
-use crate::raft::rounds::Rounds;
+use crate::raft::replication::pending_proposals::PendingProposals;
+use crate::raft::snapshot::retained_tail::Tail;
 use crate::raft::status::{Event, Rejection, Role, Status};
-use crate::raft::tail::Tail;
-use crate::raft::votes::Votes;
-use crate::raft::waiting::Waiters;
 use crate::timer::Timers;
 use crate::types::{LogIndex, LogTime, NodeId, RequestId, Term, Timestamp, Token, WriteId};
 
 /// One member of a Raft group.
 #[derive(Clone, Debug)]
 pub struct Raft {
-    pub(super) config: Arc<Config>,
-    pub(super) configurations: Configurations,
+    pub(crate) config: Arc<Config>,
+    pub(crate) configurations: Configurations,
     /// Whether the founding configuration still has to be written.
-    pub(super) founding: bool,
-    pub(super) prng: Prng,
-    pub(super) timers: Timers<Timer>,
+    pub(crate) founding: bool,
+    pub(crate) prng: Prng,
+    pub(crate) timers: Timers<Timer>,
     /// Where the disk has to be told to forget, because the snapshot found there is ahead of the log or contradicts it.
-    pub(super) repair: Option<LogIndex>,
-    pub(super) started: bool,
-    pub(super) dead: bool,
-    pub(super) space: bool,
+    pub(crate) repair: Option<LogIndex>,
+    pub(crate) started: bool,
+    pub(crate) dead: bool,
+    pub(crate) space: bool,
     /// Once this disk is known to have lost what it had acknowledged: whether the configuration named it.
-    pub(super) reverted: Option<bool>,
+    pub(crate) reverted: Option<bool>,
 
-    pub(super) term: Term,
-    pub(super) vote: Option<NodeId>,
-    pub(super) ballot_write: WriteId,
-    pub(super) standing: Standing,
-    pub(super) leader: Option<NodeId>,
-    pub(super) leader_contact: Option<Timestamp>,
+    pub(crate) term: Term,
+    pub(crate) vote: Option<NodeId>,
+    pub(crate) ballot_write: WriteId,
+    pub(crate) standing: RoleState,
+    pub(crate) leader: Option<NodeId>,
+    pub(crate) leader_contact: Option<Timestamp>,
     /// When this node last promised a leader to help nobody else, or may have done so before it started.
-    pub(super) pledged: Option<Timestamp>,
+    pub(crate) pledged: Option<Timestamp>,
     /// While no leader is heard.
-    pub(super) rounds: Option<Box<Rounds>>,
-    pub(super) reserve: Reserve,
-    pub(super) announced: (Role, Term, Option<NodeId>),
+    pub(crate) rounds: Option<Box<PreVoteRounds>>,
+    pub(crate) backoff: RemovalBackoff,
+    pub(crate) announced: (Role, Term, Option<NodeId>),
 
-    pub(super) log: MemoryLog,
+    pub(crate) log: MemoryLog,
     /// The first index that was not handed to the disk.
-    pub(super) unwritten: LogIndex,
+    pub(crate) unwritten: LogIndex,
     /// The last index each write not known to be durable leaves on the disk.
-    pub(super) writes: VecDeque<(WriteId, LogIndex)>,
-    pub(super) durable_write: WriteId,
-    pub(super) durable: LogIndex,
+    pub(crate) writes: VecDeque<(WriteId, LogIndex)>,
+    pub(crate) durable_write: WriteId,
+    pub(crate) durable: LogIndex,
     /// The last log time known, and when it was learned.
-    pub(super) clock: (LogTime, Timestamp),
+    pub(crate) clock: (LogTime, Timestamp),
 
-    pub(super) commit: LogIndex,
-    pub(super) applying: Applying,
-    pub(super) snapshots: Snapshots,
+    pub(crate) commit: LogIndex,
+    pub(crate) applying: Applying,
+    pub(crate) snapshots: SnapshotState,
     /// Proposals by index, each for the entry that stands there in this log.
-    pub(super) waiting: Waiters,
-    pub(super) waiting_bytes: usize,
-    pub(super) handover: Option<Box<Handover>>,
+    pub(crate) waiting: PendingProposals,
+    pub(crate) waiting_bytes: usize,
+    pub(crate) handover: Option<Box<Handover>>,
     /// Of a node with a priority.
-    pub(super) ambition: Option<Box<Ambition>>,
+    pub(crate) takeover: Option<Box<Takeover>>,
     /// The log time at which the application wants to be called again.
-    pub(super) wake: Option<LogTime>,
-    pub(super) loads: BTreeMap<RequestId, Load>,
-    pub(super) last_request: RequestId,
-    pub(super) rest: Rest,
+    pub(crate) wake: Option<LogTime>,
+    pub(crate) loads: BTreeMap<RequestId, Load>,
+    pub(crate) last_request: RequestId,
+    pub(crate) rest: SleepState,
 }
 
 /// The machine's named timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Timer {
+pub(crate) enum Timer {
     /// No leader was heard: campaign.
     Election,
     /// Time to speak, and to see whether a quorum is still there.
@@ -106,7 +106,7 @@ pub(super) enum Timer {
 
 /// The part played, with what only that part needs.
 #[derive(Clone, Debug)]
-pub(super) enum Standing {
+pub(crate) enum RoleState {
     Follower,
     PreCandidate(Votes),
     Candidate(Votes),
@@ -115,66 +115,66 @@ pub(super) enum Standing {
 
 /// How far the application is.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Applying {
+pub(crate) struct Applying {
     /// The last index whose effect was reported.
-    pub(super) applied: LogIndex,
+    pub(crate) applied: LogIndex,
     /// The last index given to the application, and its time.
-    pub(super) issued: LogIndex,
-    pub(super) issued_time: LogTime,
+    pub(crate) issued: LogIndex,
+    pub(crate) issued_time: LogTime,
     /// Bytes of entries given to the application since the last snapshot.
-    pub(super) bytes: u64,
+    pub(crate) bytes: u64,
     /// Which of them are worth keeping for peers.
-    pub(super) tail: Tail,
+    pub(crate) tail: Tail,
 }
 
 /// What is known of snapshots.
 #[derive(Clone, Debug)]
-pub(super) struct Snapshots {
+pub(crate) struct SnapshotState {
     /// The last index of the newest snapshot.
-    pub(super) index: LogIndex,
+    pub(crate) index: LogIndex,
     /// How many bytes the last one had that was taken here; 0 before the first.
-    pub(super) bytes: u64,
+    pub(crate) bytes: u64,
     /// From where the policy counts entries.
-    pub(super) counted_from: LogIndex,
+    pub(crate) counted_from: LogIndex,
     /// From which log time on it counts.
-    pub(super) counted_since: LogTime,
+    pub(crate) counted_since: LogTime,
     /// Whether more of the log was kept than the policy says, for peers that take one.
-    pub(super) spares: bool,
+    pub(crate) spares: bool,
     /// Whether one is being written.
-    pub(super) taking: bool,
+    pub(crate) taking: bool,
     /// Whether one was asked for, and by whom.
-    pub(super) wanted: bool,
-    pub(super) askers: Vec<Token>,
+    pub(crate) wanted: bool,
+    pub(crate) askers: Vec<Token>,
     /// The last index of the one being installed.
-    pub(super) installing: Option<LogIndex>,
+    pub(crate) installing: Option<LogIndex>,
     /// Those that this node sends in its leader's stead, by whom they are for.
-    pub(super) loans: BTreeMap<NodeId, Loan>,
+    pub(crate) loans: BTreeMap<NodeId, Loan>,
 }
 
 /// A snapshot that this node sends in its leader's stead; of the term in which it was asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Loan {
+pub(crate) struct Loan {
     /// Who asked.
-    pub(super) leader: NodeId,
+    pub(crate) leader: NodeId,
     /// The borrower's replication.
-    pub(super) epoch: Epoch,
+    pub(crate) epoch: Epoch,
     /// The leader's attempt.
-    pub(super) attempt: u64,
+    pub(crate) attempt: u64,
     /// How it ended; `None` while it is under way.
-    pub(super) ended: Option<Option<LogIndex>>,
+    pub(crate) ended: Option<Option<LogIndex>>,
 }
 
 /// A transfer of leadership that was not answered.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Handover {
+pub(crate) struct Handover {
     /// Who waits for it; nobody when a node with a higher priority asked.
-    pub(super) token: Option<Token>,
-    pub(super) to: NodeId,
+    pub(crate) token: Option<Token>,
+    pub(crate) to: NodeId,
 }
 
 /// For whom entries are read back.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Load {
+pub(crate) enum Load {
     Peer(NodeId, LogIndex),
     Apply(LogIndex),
     Puller(NodeId, LogIndex),
@@ -201,8 +201,8 @@ impl Raft {
             membership_index: self.configurations.index(),
             voters: self.voters(),
             match_index: match &self.standing {
-                Standing::Leader(lead) => lead.matched(),
-                Standing::Follower | Standing::PreCandidate(_) | Standing::Candidate(_) => BTreeMap::new(),
+                RoleState::Leader(lead) => lead.matched(),
+                RoleState::Follower | RoleState::PreCandidate(_) | RoleState::Candidate(_) => BTreeMap::new(),
             },
             flaws: self.flaws(),
         }
@@ -212,10 +212,10 @@ impl Raft {
     #[must_use]
     pub fn role(&self) -> Role {
         match self.standing {
-            Standing::Follower => Role::Follower,
-            Standing::PreCandidate(_) => Role::PreCandidate,
-            Standing::Candidate(_) => Role::Candidate,
-            Standing::Leader(_) => Role::Leader,
+            RoleState::Follower => Role::Follower,
+            RoleState::PreCandidate(_) => Role::PreCandidate,
+            RoleState::Candidate(_) => Role::Candidate,
+            RoleState::Leader(_) => Role::Leader,
         }
     }
 
@@ -255,24 +255,24 @@ impl Raft {
         self.dead
     }
 
-    pub(super) fn is_leader(&self) -> bool {
-        matches!(self.standing, Standing::Leader(_))
+    pub(crate) fn is_leader(&self) -> bool {
+        matches!(self.standing, RoleState::Leader(_))
     }
 
     /// The other voters.
-    pub(super) fn peers(&self) -> impl Iterator<Item = NodeId> {
+    pub(crate) fn peers(&self) -> impl Iterator<Item = NodeId> {
         let own = self.config.id;
         self.voters().into_iter().filter(move |&peer| peer != own)
     }
 
     /// Makes the machine write and send what has gathered once its driver has nothing more for it.
-    pub(super) fn flush_soon(&mut self, now: Timestamp) {
+    pub(crate) fn flush_soon(&mut self, now: Timestamp) {
         self.timers.set(Timer::Flush, now);
     }
 
     /// Starts to wait for a leader anew, for a time drawn from `[t, 2t)`, or as the spread says. Who has never promised anything to anybody
     /// takes the group for new and waits for less than `t`: if somebody leads after all, the question before the vote unseats nobody.
-    pub(super) fn arm_election(&mut self, now: Timestamp) {
+    pub(crate) fn arm_election(&mut self, now: Timestamp) {
         let timeout = self.config.election_timeout;
         let (least, most) = if self.founding && self.config.pre_vote {
             (timeout / 16, timeout)
@@ -285,7 +285,7 @@ impl Raft {
 
     /// Writes term and vote as one record, which is durable before anything sent after it (RT-02). Before the first one stands what the
     /// group was founded as: whoever has promised anything knows that after a restart too, also when the write tore (RT-46).
-    pub(super) fn persist_ballot(&mut self, out: &mut Outbox<Self>) {
+    pub(crate) fn persist_ballot(&mut self, out: &mut Outbox<Self>) {
         let mut records = Vec::with_capacity(2);
         if std::mem::take(&mut self.founding) {
             let founding = Membership::founding(&self.config.voters, &self.config.witnesses);
@@ -296,7 +296,7 @@ impl Raft {
     }
 
     /// Hands every entry that the disk has not seen to it, in one write.
-    pub(super) fn persist_entries(&mut self, out: &mut Outbox<Self>) {
+    pub(crate) fn persist_entries(&mut self, out: &mut Outbox<Self>) {
         let last = self.log.last().index;
         if self.unwritten > last {
             return;
@@ -312,7 +312,7 @@ impl Raft {
 
     /// Notes that the log up to `before` is all that writes under way leave of what they wrote (RT-06): whatever they
     /// report later, nothing at or above was theirs to confirm.
-    pub(super) fn clamp_writes(&mut self, before: LogIndex) {
+    pub(crate) fn clamp_writes(&mut self, before: LogIndex) {
         self.durable = self.durable.min(before);
         for (_, last) in &mut self.writes {
             *last = (*last).min(before);
@@ -320,7 +320,7 @@ impl Raft {
     }
 
     /// Notes that writes up to `id` are durable; reports that come late or twice change nothing (RT-07).
-    pub(super) fn note_durable(&mut self, id: WriteId) {
+    pub(crate) fn note_durable(&mut self, id: WriteId) {
         self.durable_write = self.durable_write.max(id);
         while let Some(&(write, last)) = self.writes.front().filter(|(write, _)| *write <= id) {
             debug_assert!(write <= self.durable_write);
@@ -331,24 +331,24 @@ impl Raft {
     }
 
     /// Drops entries from memory that can be read back, while too many bytes are held.
-    pub(super) fn trim_cache(&mut self) {
+    pub(crate) fn trim_cache(&mut self) {
         self.log.evict(self.durable, self.config.cache_bytes);
     }
 
     /// The log time at this moment: that of the last entry, plus the local time since it was learned.
-    pub(super) fn log_time(&self, now: Timestamp) -> LogTime {
+    pub(crate) fn log_time(&self, now: Timestamp) -> LogTime {
         let (time, learned) = self.clock;
         time.after(now.since(learned)).max(self.log.last_time())
     }
 
     /// A request id that was never used.
-    pub(super) fn new_request(&mut self) -> RequestId {
+    pub(crate) fn new_request(&mut self) -> RequestId {
         self.last_request = self.last_request.next();
         self.last_request
     }
 
     /// Answers proposals at and above `from`, whose entries are gone or whose result will not be known.
-    pub(super) fn orphan_waiting(&mut self, from: LogIndex, refusal: Refusal, out: &mut Outbox<Self>) {
+    pub(crate) fn orphan_waiting(&mut self, from: LogIndex, refusal: Refusal, out: &mut Outbox<Self>) {
         for waiting in self.waiting.split_off(from) {
             self.waiting_bytes -= waiting.bytes;
             Self::refuse(waiting.token, refusal, out);
@@ -359,17 +359,17 @@ impl Raft {
     }
 
     /// Refuses at once: a refusal promises nothing about this node's disk.
-    pub(super) fn refuse(token: Token, refusal: Refusal, out: &mut Outbox<Self>) {
+    pub(crate) fn refuse(token: Token, refusal: Refusal, out: &mut Outbox<Self>) {
         out.reply_early(token, Reply::Refused(refusal));
     }
 
     /// Reports a peer that broke the rules.
-    pub(super) fn reject(&self, from: NodeId, reason: Rejection, out: &mut Outbox<Self>) {
+    pub(crate) fn reject(&self, from: NodeId, reason: Rejection, out: &mut Outbox<Self>) {
         out.emit(Event::Rejected { from, reason });
     }
 
     /// Tells observers when role, term or leader differ from what they were told last.
-    pub(super) fn announce(&mut self, out: &mut Outbox<Self>) {
+    pub(crate) fn announce(&mut self, out: &mut Outbox<Self>) {
         let current = (self.role(), self.term, self.leader);
         if current != self.announced {
             self.announced = current;

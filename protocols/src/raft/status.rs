@@ -1,4 +1,4 @@
-//! How a Raft machine stands, as told to observers: role, status, events.
+//! The role, status and events that a Raft machine reports.
 //!
 //! Not the state itself: everything here is a copy.
 
@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use thiserror::Error;
 
-use crate::raft::membership::Membership;
+use crate::raft::membership::configuration::Membership;
 use crate::types::{LogIndex, NodeId, StoreId, Term};
 
 /// What part a machine plays.

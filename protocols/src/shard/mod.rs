@@ -1,17 +1,23 @@
-//! Which nodes of a cluster own what, so that few things move when nodes come and go; and what an owner may say.
+//! Placement and ownership of shards. Few shards move when nodes come and go.
 
-mod letters;
+mod deduplication;
+mod key_hash;
 mod owner;
+mod ownership_history;
 mod placement;
 mod rebalancing;
 mod ring;
-mod spread;
-mod succession;
 
-pub use letters::{Arrival, Counter, LetterId, RECEIPTS_KEPT, Receipts};
+pub use deduplication::{Arrival, InFlightMessages, MessageId, RECEIPTS_KEPT, Receipts};
+pub use key_hash::shard_of;
 pub use owner::{Ended, Owner, Round, Verdict, Want};
+pub use ownership_history::{Admission, CommitStatus, OwnerEpoch, OwnershipHistory};
 pub use placement::{MoveReason, Placement, REPLICAS, ShardHost, ShardPlace, ShardReplica};
 pub use rebalancing::Move;
 pub use ring::{Ring, RingError, RingNode};
-pub use spread::shard_of;
-pub use succession::{Admission, Fate, Succession, TenureId};
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use deduplication::{InFlightMessages as Counter, MessageId as LetterId};
+#[doc(hidden)]
+pub use ownership_history::{CommitStatus as Fate, OwnerEpoch as TenureId, OwnershipHistory as Succession};

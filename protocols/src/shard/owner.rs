@@ -9,7 +9,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use crate::shard::succession::{Fate, Succession, TenureId};
+use crate::shard::ownership_history::{CommitStatus, OwnerEpoch, OwnershipHistory};
 
 /// One process's part in the ownership of one shard.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub struct Owner<C, T> {
 /// What an owner has under way.
 #[derive(Debug)]
 struct Tenure<C, T> {
-    id: TenureId,
+    id: OwnerEpoch,
     writing: Option<Writing<C, T>>,
     /// Rounds after it that take no more changes, each with its answers.
     closed: VecDeque<(Round<C>, Vec<T>)>,
@@ -57,7 +57,7 @@ struct Writing<C, T> {
 #[derive(Debug, PartialEq, Eq)]
 pub struct Round<C> {
     /// Whose they are.
-    pub tenure: TenureId,
+    pub tenure: OwnerEpoch,
     /// Their number within the tenure, from 1 on.
     pub number: u64,
     /// What changes, in order.
@@ -112,13 +112,13 @@ impl<C, T> Owner<C, T> {
 
     /// The tenure in which messages may be handled now.
     #[must_use]
-    pub fn tenure(&self) -> Option<TenureId> {
+    pub fn tenure(&self) -> Option<OwnerEpoch> {
         self.tenure.as_ref().filter(|_| self.leads).map(|tenure| tenure.id)
     }
 
     /// The tenure that lasts as far as this node knows, whether it leads now or not. The entities stay in memory for as long.
     #[must_use]
-    pub fn id(&self) -> Option<TenureId> {
+    pub fn id(&self) -> Option<OwnerEpoch> {
         self.tenure.as_ref().map(|tenure| tenure.id)
     }
 
@@ -177,7 +177,7 @@ impl<C, T> Owner<C, T> {
 
     /// What was wanted has ended. `now` is the succession as this node's replica has it by then, with everything that was committed before the want
     /// if there is a proof.
-    pub fn ended(&mut self, what: Ended, now: &Succession) -> Vec<Verdict<T>> {
+    pub fn ended(&mut self, what: Ended, now: &OwnershipHistory) -> Vec<Verdict<T>> {
         if what == Ended::Claim {
             self.claiming = false;
         }
@@ -206,11 +206,12 @@ impl<C, T> Owner<C, T> {
     }
 
     /// This node's replica has applied more of the log.
-    pub fn observe(&mut self, now: &Succession) -> Vec<Verdict<T>> {
+    pub fn observe(&mut self, now: &OwnershipHistory) -> Vec<Verdict<T>> {
         let mut verdicts = Vec::new();
         if let Some(tenure) = &mut self.tenure {
-            let fate = tenure.writing.as_ref().map_or(Fate::Open, |it| now.fate(tenure.id, it.round.number));
-            if let Some(writing) = tenure.writing.take_if(|_| fate != Fate::Open) {
+            let fate =
+                tenure.writing.as_ref().map_or(CommitStatus::Open, |it| now.fate(tenure.id, it.round.number));
+            if let Some(writing) = tenure.writing.take_if(|_| fate != CommitStatus::Open) {
                 verdicts.extend(writing.answers.into_iter().map(|answer| fate.verdict(answer)));
                 tenure.unproven.extend(writing.later);
             }
@@ -218,7 +219,7 @@ impl<C, T> Owner<C, T> {
                 verdicts.extend(self.leave());
             }
         }
-        if self.tenure.is_none() && now.owner() == self.name && now.tenure() != TenureId::default() {
+        if self.tenure.is_none() && now.owner() == self.name && now.tenure() != OwnerEpoch::default() {
             self.tenure = Some(Tenure::new(now.tenure()));
         }
         verdicts
@@ -278,7 +279,7 @@ impl<C, T> Owner<C, T> {
 }
 
 impl<C, T> Tenure<C, T> {
-    const fn new(id: TenureId) -> Self {
+    const fn new(id: OwnerEpoch) -> Self {
         Self {
             id,
             writing: None,
@@ -302,7 +303,7 @@ impl<C, T> Tenure<C, T> {
     }
 }
 
-impl Fate {
+impl CommitStatus {
     fn verdict<T>(self, answer: T) -> Verdict<T> {
         match self {
             Self::Accepted => Verdict::Release(answer),

@@ -1,4 +1,4 @@
-//! Which nodes keep each shard, and which shards move: the value that a cluster agrees on.
+//! The placement that a cluster agrees on: the nodes of each shard, and the shards that move.
 //!
 //! The current voters are in the log of each shard. Its leader changes them to match this value. `rebalancing` decides what moves next.
 //!

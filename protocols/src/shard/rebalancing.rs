@@ -1,4 +1,4 @@
-//! Which shards move next, so that the placement approaches the ring.
+//! Chooses the shards that move next, so that the placement approaches the ring.
 //!
 //! A move adds at most one node to a shard. No move begins while a host is unreachable, so a restart moves nothing.
 

@@ -8,7 +8,7 @@ const MILLION: u128 = 1_000_000;
 
 /// A clock that started at some local time and runs a little fast or slow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Clock {
+pub(crate) struct Clock {
     origin: u64,
     started: u64,
     /// Local nanoseconds per million nanoseconds of the world.
@@ -18,21 +18,21 @@ pub(super) struct Clock {
 impl Clock {
     /// A clock that shows `origin` at world time `now` and gains `drift_ppm` millionths (loses, when negative).
     #[must_use]
-    pub(super) fn new(now: Timestamp, origin: u64, drift_ppm: i32) -> Self {
+    pub(crate) fn new(now: Timestamp, origin: u64, drift_ppm: i32) -> Self {
         let rate = (1_000_000_i64 + i64::from(drift_ppm)).max(1) as u128;
         Self { origin, started: now.0, rate }
     }
 
     /// What the clock shows at a time of the world.
     #[must_use]
-    pub(super) fn local(&self, world: Timestamp) -> Timestamp {
+    pub(crate) fn local(&self, world: Timestamp) -> Timestamp {
         let passed = u128::from(world.0.saturating_sub(self.started)) * self.rate / MILLION;
         Timestamp(self.origin.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX)))
     }
 
     /// The first time of the world at which the clock shows `local` or more.
     #[must_use]
-    pub(super) fn world(&self, local: Timestamp) -> Timestamp {
+    pub(crate) fn world(&self, local: Timestamp) -> Timestamp {
         let ahead = u128::from(local.0.saturating_sub(self.origin)) * MILLION;
         let passed = ahead.div_ceil(self.rate);
         Timestamp(self.started.saturating_add(u64::try_from(passed).unwrap_or(u64::MAX)))

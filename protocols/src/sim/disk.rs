@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use crate::prng::Prng;
 use crate::protocol::{Input, KeyWork, Place, Placed, Recovered};
+use crate::sim::disk_image::{Image, Misuse, Snapshot, Write};
 use crate::sim::fault::{FaultKind, Tally};
-use crate::sim::image::{Image, Misuse, Snapshot, Write};
 use crate::sim::subject::Subject;
 use crate::types::{LogIndex, Timestamp, WriteId};
 
@@ -69,7 +69,7 @@ pub struct Disk<P: Subject> {
     durable: Image<P>,
     pending: VecDeque<Write<P>>,
     syncing: usize,
-    chance: Prng,
+    rng: Prng,
     stalled_until: Timestamp,
     stall_waits: bool,
     fail_next: bool,
@@ -92,7 +92,7 @@ impl<P: Subject> Disk<P> {
             durable: Image::default(),
             pending: VecDeque::new(),
             syncing: 0,
-            chance: Prng::new(seed),
+            rng: Prng::new(seed),
             stalled_until: Timestamp::ZERO,
             stall_waits: false,
             fail_next: false,
@@ -155,23 +155,23 @@ impl<P: Subject> Disk<P> {
         if stalled > Duration::ZERO && std::mem::take(&mut self.stall_waits) {
             self.tally.inject(FaultKind::Stall);
         }
-        let mut latency = self.chance.duration(self.config.sync_min, self.config.sync_max);
-        if self.chance.chance(self.config.stall) {
+        let mut latency = self.rng.duration(self.config.sync_min, self.config.sync_max);
+        if self.rng.chance(self.config.stall) {
             self.tally.request(FaultKind::Stall);
             self.tally.inject(FaultKind::Stall);
-            latency += self.chance.duration(self.config.sync_max, self.config.stall_max);
+            latency += self.rng.duration(self.config.sync_max, self.config.stall_max);
         }
         Some(stalled + latency)
     }
 
     /// Syncs the first `writes` of those that wait, whatever sync is in flight.
-    pub(super) fn sync(&mut self, writes: usize) -> Synced {
+    pub(crate) fn sync(&mut self, writes: usize) -> Synced {
         self.syncing = writes.min(self.pending.len());
         self.finish_sync()
     }
 
     /// The writes that are not durable, in order.
-    pub(super) fn waiting(&self) -> impl ExactSizeIterator<Item = &Write<P>> {
+    pub(crate) fn waiting(&self) -> impl ExactSizeIterator<Item = &Write<P>> {
         self.pending.iter()
     }
 
@@ -191,19 +191,19 @@ impl<P: Subject> Disk<P> {
 
     /// How long it takes to read entries back, this time.
     pub fn read_time(&mut self) -> Duration {
-        self.chance.duration(Duration::ZERO, self.config.sync_max)
+        self.rng.duration(Duration::ZERO, self.config.sync_max)
     }
 
     /// How long it takes to write a snapshot, this time; never so long that one begun on a slow disk is still being written when
     /// everybody has to answer again.
     pub fn snapshot_time(&mut self) -> Duration {
-        self.chance.duration(self.config.sync_min, self.config.sync_max * 4).min(SNAPSHOT_MAX)
+        self.rng.duration(self.config.sync_min, self.config.sync_max * 4).min(SNAPSHOT_MAX)
     }
 
     /// The process died: decides what survives of the writes that were not synced.
     pub fn crash(&mut self) {
-        let keep = if self.chance.chance(self.config.lose) {
-            self.chance.below(self.pending.len() as u64 + 1) as usize
+        let keep = if self.rng.chance(self.config.lose) {
+            self.rng.below(self.pending.len() as u64 + 1) as usize
         } else {
             self.pending.len()
         };
@@ -218,7 +218,7 @@ impl<P: Subject> Disk<P> {
     }
 
     /// The process died: the first `writes` of those that were not synced survive, and the first `records` of the next.
-    pub(super) fn crash_keeping(&mut self, writes: usize, records: usize) {
+    pub(crate) fn crash_keeping(&mut self, writes: usize, records: usize) {
         for (position, write) in
             std::mem::take(&mut self.pending).into_iter().take(writes.saturating_add(1)).enumerate()
         {
@@ -322,14 +322,14 @@ impl<P: Subject> Disk<P> {
             index = index.next();
         }
         if now < self.bad_reads_until {
-            self.spoil(&mut records);
+            self.corrupt(&mut records);
         }
         records
     }
 
     /// Reads what is kept by key. Writes that are not durable may be seen or not.
     pub fn read_keys(&mut self, work: KeyWork<P::Record>) -> Option<Input<P>> {
-        let image = if self.chance.chance(0.5) { &self.written } else { &self.durable };
+        let image = if self.rng.chance(0.5) { &self.written } else { &self.durable };
         image.read_keys(work)
     }
 
@@ -359,14 +359,14 @@ impl<P: Subject> Disk<P> {
 
     /// What checks of a log leave of a bad read: what stands before the bad place, in half of the cases followed by a record that is
     /// whole and belongs elsewhere.
-    fn spoil(&mut self, records: &mut Vec<P::Record>) {
+    fn corrupt(&mut self, records: &mut Vec<P::Record>) {
         let Some(last) = records.len().checked_sub(1) else { return };
         if !std::mem::replace(&mut self.bad_reads_told, true) {
             self.tally.inject(FaultKind::BadRead);
         }
-        let elsewhere = self.written.entry(LogIndex(self.chance.between(1, self.written.last_index().0)));
-        let elsewhere = elsewhere.cloned().filter(|_| self.chance.chance(0.5));
-        records.truncate(self.chance.below(last as u64 + 1) as usize);
+        let elsewhere = self.written.entry(LogIndex(self.rng.between(1, self.written.last_index().0)));
+        let elsewhere = elsewhere.cloned().filter(|_| self.rng.chance(0.5));
+        records.truncate(self.rng.below(last as u64 + 1) as usize);
         records.extend(elsewhere);
     }
 
@@ -383,11 +383,11 @@ impl<P: Subject> Disk<P> {
     fn draw_tear(&mut self, position: usize) -> usize {
         let Some(Write::Persist { records, .. }) = self.pending.get(position) else { return 0 };
         let least = records.len().saturating_sub(1) as u64;
-        if least == 0 || !self.chance.chance(self.config.tear) {
+        if least == 0 || !self.rng.chance(self.config.tear) {
             return 0;
         }
         self.tally.request(FaultKind::TornWrite);
         self.tally.inject(FaultKind::TornWrite);
-        self.chance.between(1, least) as usize
+        self.rng.between(1, least) as usize
     }
 }

@@ -1,20 +1,20 @@
-//! What waits in the queue of a simulated world.
+//! The events in the queue of a simulated world.
 //!
-//! Data only; what an event does stands in `world.rs` and `drive.rs`.
+//! Data only; what an event does stands in `world/event_loop.rs` and `world/effects.rs`.
 
 use crate::log::Entries;
 use crate::log::SnapshotMeta;
 use crate::protocol::KeyWork;
 use crate::sim::disk::Synced;
+use crate::sim::disk_image::Snapshot;
 use crate::sim::fault::Fault;
-use crate::sim::image::Snapshot;
-use crate::sim::links::Pair;
+use crate::sim::links::NodePair;
 use crate::sim::subject::Subject;
 use crate::types::{LogIndex, NodeId, RequestId, SessionId, Timestamp, Token};
 
 /// Something planned for an instant of virtual time.
 #[derive(Clone, Debug)]
-pub(super) enum Event<P: Subject> {
+pub(crate) enum WorldEvent<P: Subject> {
     /// Something comes to one process; void if that process has died since.
     Node {
         /// The node's position.
@@ -22,7 +22,7 @@ pub(super) enum Event<P: Subject> {
         /// Which of its processes; each start counts one up.
         life: u64,
         /// What comes.
-        arrival: Arrival<P>,
+        arrival: NodeInput<P>,
     },
     /// A node's machine may have run into its deadline.
     Timer {
@@ -42,9 +42,9 @@ pub(super) enum Event<P: Subject> {
         node: usize,
     },
     /// A link has been broken for the idle timeout, unless its generation changed.
-    LinkExpires(Pair, u64),
+    LinkExpires(NodePair, u64),
     /// A link comes up, unless its generation changed.
-    LinkConnects(Pair, u64),
+    LinkConnects(NodePair, u64),
     /// A fault strikes, unless the world has come to peace before.
     Fault(Fault),
     /// What brings the world to peace.
@@ -55,7 +55,7 @@ pub(super) enum Event<P: Subject> {
 
 /// What comes to a process from its disk, its links, its application or its users.
 #[derive(Clone, Debug)]
-pub(super) enum Arrival<P: Subject> {
+pub(crate) enum NodeInput<P: Subject> {
     /// A peer's message.
     Message {
         /// The sender.
@@ -127,10 +127,10 @@ pub(super) enum Arrival<P: Subject> {
     Space(bool),
 }
 
-impl<P: Subject> Arrival<P> {
+impl<P: Subject> NodeInput<P> {
     /// A short name for the trace.
     #[must_use]
-    pub(super) fn kind(&self) -> &'static str {
+    pub(crate) fn kind(&self) -> &'static str {
         match self {
             Self::Message { .. } => "message",
             Self::Command { .. } => "command",
@@ -150,7 +150,7 @@ impl<P: Subject> Arrival<P> {
 
     /// A number that tells this arrival from others of its kind.
     #[must_use]
-    pub(super) fn digest(&self) -> u64 {
+    pub(crate) fn digest(&self) -> u64 {
         match self {
             Self::Message { from, session, message } => {
                 P::message_size(message) as u64 ^ from.0 << 32 ^ session.0 << 40
@@ -173,7 +173,7 @@ impl<P: Subject> Arrival<P> {
 
 /// What the application of a process still has to do, in order.
 #[derive(Clone, Debug)]
-pub(super) enum Job {
+pub(crate) enum Job {
     /// Let entries take effect.
     Apply(Entries),
     /// Write a snapshot.

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use crate::sim::shape::Shape;
+use crate::sim::partition_shape::Shape;
 use crate::types::NodeId;
 
 /// Something bad that is done to the cluster at one instant.

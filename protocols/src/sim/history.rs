@@ -1,4 +1,4 @@
-//! What clients asked and what they were told, with the instants of both: the input of a consistency checker.
+//! The requests of clients and their results, with the times of both: the input of a consistency checker.
 //!
 //! Checks nothing. An operation without an end is one whose outcome its client never learnt.
 

@@ -1,4 +1,4 @@
-//! What must hold after every step of a simulation, whatever faults strike.
+//! The interface of invariants, which are checked after every step of a simulation.
 //!
 //! An invariant is told what the step changed, and keeps its own memory, so that a check costs what the change costs.
 //! The invariants of a protocol live in its column; none live here.
@@ -54,7 +54,7 @@ pub struct Answer<P: Subject> {
 
 /// One step as invariants see it.
 #[derive(Debug)]
-pub struct Scene<'a, P: Subject, A> {
+pub struct StepView<'a, P: Subject, A> {
     /// When, in virtual time.
     pub now: Timestamp,
     /// The position of the node that stepped, in `nodes`.
@@ -67,7 +67,7 @@ pub struct Scene<'a, P: Subject, A> {
     pub nodes: &'a [Node<P, A>],
 }
 
-impl<P: Subject, A> Scene<'_, P, A> {
+impl<P: Subject, A> StepView<'_, P, A> {
     /// The node that stepped.
     #[must_use]
     pub fn node(&self) -> &Node<P, A> {
@@ -87,13 +87,13 @@ pub trait Invariant<P: Subject, A> {
     ///
     /// # Errors
     /// The property does not hold.
-    fn check(&mut self, scene: &Scene<'_, P, A>) -> Result<(), Violation>;
+    fn check(&mut self, view: &StepView<'_, P, A>) -> Result<(), Violation>;
 
     /// Looks at the end of a run that healed and came to rest; `actor` means nothing then.
     ///
     /// # Errors
     /// Something that was owed did not come.
-    fn finish(&mut self, _scene: &Scene<'_, P, A>) -> Result<(), Violation> {
+    fn finish(&mut self, _view: &StepView<'_, P, A>) -> Result<(), Violation> {
         Ok(())
     }
 }

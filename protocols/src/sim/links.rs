@@ -18,11 +18,11 @@ pub struct LinkConfig {
 
 /// Two different nodes, by their position in the world; the first is the smaller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Pair(pub(super) usize, pub(super) usize);
+pub(crate) struct NodePair(pub(crate) usize, pub(crate) usize);
 
 /// What has to be planned after a link changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum LinkPlan {
+pub(crate) enum LinkPlan {
     /// Nothing.
     Nothing,
     /// Ask [`Links::expire`] after the idle timeout, with this generation.
@@ -32,7 +32,7 @@ pub(super) enum LinkPlan {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Link {
+struct SimulatedLink {
     session: Option<SessionId>,
     broken: bool,
     generation: u64,
@@ -40,22 +40,22 @@ struct Link {
 
 /// The links between all nodes.
 #[derive(Clone, Debug)]
-pub(super) struct Links {
+pub(crate) struct Links {
     size: usize,
-    links: Vec<Link>,
+    links: Vec<SimulatedLink>,
     last_session: SessionId,
 }
 
 impl Links {
     /// Links between `size` nodes, none of them up.
     #[must_use]
-    pub(super) fn new(size: usize) -> Self {
-        let broken = Link { broken: true, ..Link::default() };
+    pub(crate) fn new(size: usize) -> Self {
+        let broken = SimulatedLink { broken: true, ..SimulatedLink::default() };
         Self { size, links: vec![broken; size * size], last_session: SessionId::ZERO }
     }
 
     /// Notes whether the path between two nodes is broken, and says what that leads to.
-    pub(super) fn observe(&mut self, pair: Pair, broken: bool) -> LinkPlan {
+    pub(crate) fn observe(&mut self, pair: NodePair, broken: bool) -> LinkPlan {
         let link = self.link(pair);
         if link.broken == broken {
             return LinkPlan::Nothing;
@@ -70,13 +70,13 @@ impl Links {
     }
 
     /// Gives the session up if the link has been broken since `generation` was planned; true if both ends hear of it.
-    pub(super) fn expire(&mut self, pair: Pair, generation: u64) -> bool {
+    pub(crate) fn expire(&mut self, pair: NodePair, generation: u64) -> bool {
         let link = self.link(pair);
         link.generation == generation && link.session.take().is_some()
     }
 
     /// Starts a session if the link has been whole since `generation` was planned.
-    pub(super) fn connect(&mut self, pair: Pair, generation: u64) -> Option<SessionId> {
+    pub(crate) fn connect(&mut self, pair: NodePair, generation: u64) -> Option<SessionId> {
         let next = self.last_session.next();
         let link = self.link(pair);
         if link.generation != generation || link.session.is_some() {
@@ -88,7 +88,7 @@ impl Links {
     }
 
     /// Ends the session because one end started anew; true if there was one. The link connects again when it is whole.
-    pub(super) fn reset(&mut self, pair: Pair) -> bool {
+    pub(crate) fn reset(&mut self, pair: NodePair) -> bool {
         let link = self.link(pair);
         link.broken = true;
         link.generation += 1;
@@ -97,24 +97,24 @@ impl Links {
 
     /// The session between two nodes, by position.
     #[must_use]
-    pub(super) fn session(&self, one: usize, other: usize) -> Option<SessionId> {
+    pub(crate) fn session(&self, one: usize, other: usize) -> Option<SessionId> {
         self.links[one.min(other) * self.size + one.max(other)].session
     }
 
     /// Every pair of nodes.
-    pub(super) fn pairs(&self) -> impl Iterator<Item = Pair> + use<> {
+    pub(crate) fn pairs(&self) -> impl Iterator<Item = NodePair> + use<> {
         let size = self.size;
-        (0..size).flat_map(move |one| (one + 1..size).map(move |other| Pair(one, other)))
+        (0..size).flat_map(move |one| (one + 1..size).map(move |other| NodePair(one, other)))
     }
 
-    fn link(&mut self, pair: Pair) -> &mut Link {
+    fn link(&mut self, pair: NodePair) -> &mut SimulatedLink {
         &mut self.links[pair.0 * self.size + pair.1]
     }
 }
 
 /// The two ends of a pair, each with its peer, as node ids counted from 1.
 #[must_use]
-pub(super) fn ends(pair: Pair) -> [(NodeId, NodeId); 2] {
+pub(crate) fn ends(pair: NodePair) -> [(NodeId, NodeId); 2] {
     let (one, other) = (NodeId(pair.0 as u64 + 1), NodeId(pair.1 as u64 + 1));
     [(one, other), (other, one)]
 }
@@ -123,7 +123,7 @@ pub(super) fn ends(pair: Pair) -> [(NodeId, NodeId); 2] {
 mod tests {
     use super::*;
 
-    const PAIR: Pair = Pair(0, 1);
+    const PAIR: NodePair = NodePair(0, 1);
 
     #[test]
     fn a_cut_shorter_than_the_idle_timeout_keeps_the_session() {

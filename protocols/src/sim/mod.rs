@@ -4,60 +4,54 @@
 //! give equal runs, which [`Trace::hash`] shows. Nothing here knows a protocol: a column brings its invariants, its workload
 //! and its report. After FoundationDB (Zhou et al., SIGMOD 2021 §4) and TigerBeetle's VOPR.
 
+mod append_lists;
 mod application;
-mod arrive;
 pub mod check;
 mod clock;
 mod disk;
-mod draw;
-mod drive;
+mod disk_image;
 mod event;
 mod fault;
-mod heal;
 mod history;
-mod image;
-mod inject;
 mod invariant;
 mod links;
-mod lists;
-mod lost_disk;
-mod mishaps;
 mod network;
 mod node;
-mod profile;
-mod queue;
+mod partition_shape;
 mod report;
 pub mod scenario;
 mod schedule;
-mod shape;
 mod subject;
-mod trace;
-mod violation;
-mod watch;
-mod weather;
-mod world;
-
 #[cfg(test)]
 mod tests;
+mod trace;
+mod violation;
+mod world;
 
 pub use application::Application;
 
+pub use append_lists::{Append, Lists};
 pub use disk::{Disk, DiskConfig, Synced};
-pub use drive::entry_hash;
+pub use disk_image::{Image, Misuse, Snapshot, Write};
 pub use fault::{Count, Fault, FaultKind, Tally};
-pub use heal::Fate;
 pub use history::{Ending, History, Operation, OperationId};
-pub use image::{Image, Misuse, Snapshot, Write};
-pub use invariant::{Answer, Happening, Invariant, Scene};
+pub use invariant::{Answer, Happening, Invariant, StepView};
 pub use links::LinkConfig;
-pub use lists::{Append, Lists};
 pub use network::{Network, NetworkConfig, Routes};
 pub use node::Node;
-pub use profile::Profile;
+pub use partition_shape::Shape;
 pub use report::{Commands, Report};
-pub use schedule::{Demand, Schedule};
-pub use shape::Shape;
+pub use schedule::plan::{Demand, Schedule};
+pub use schedule::profile::Profile;
 pub use subject::{Holder, Subject};
 pub use trace::{Trace, TraceLine, mix, mix_bytes};
 pub use violation::Violation;
-pub use world::{Step, World, WorldConfig};
+pub use world::effects::entry_hash;
+pub use world::event_loop::{Step, World, WorldConfig};
+pub use world::healing::PermanentFault;
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use invariant::StepView as Scene;
+#[doc(hidden)]
+pub use world::healing::PermanentFault as Fate;

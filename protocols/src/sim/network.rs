@@ -77,7 +77,7 @@ impl Routes {
 
 /// How a message travels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Carriage {
+pub(crate) enum TransportKind {
     /// Behind those before it, unless the network's settings let it overtake them.
     Lane,
     /// By itself.
@@ -85,7 +85,7 @@ pub(super) enum Carriage {
 }
 
 #[derive(Clone, Debug, Default)]
-struct Path {
+struct PathState {
     cut: Option<usize>,
     clogged_until: Timestamp,
     busy_until: Timestamp,
@@ -97,7 +97,7 @@ struct Path {
 }
 
 #[derive(Clone, Debug)]
-struct Cut {
+struct PathCut {
     kind: FaultKind,
     effective: bool,
 }
@@ -107,9 +107,9 @@ struct Cut {
 pub struct Network {
     config: NetworkConfig,
     nodes: Vec<NodeId>,
-    paths: Vec<Path>,
-    cuts: Vec<Cut>,
-    chance: Prng,
+    paths: Vec<PathState>,
+    cuts: Vec<PathCut>,
+    rng: Prng,
     tally: Tally,
 }
 
@@ -124,22 +124,22 @@ impl Network {
         let mut nodes: Vec<_> = nodes.into_iter().collect();
         nodes.sort_unstable();
         nodes.dedup();
-        let paths = vec![Path::default(); nodes.len() * nodes.len()];
-        Self { config, nodes, paths, cuts: Vec::new(), chance: Prng::new(seed), tally: Tally::default() }
+        let paths = vec![PathState::default(); nodes.len() * nodes.len()];
+        Self { config, nodes, paths, cuts: Vec::new(), rng: Prng::new(seed), tally: Tally::default() }
     }
 
     /// Decides what becomes of one message of `bytes` bytes. A message between nodes the network does not know is lost.
     pub fn route(&mut self, now: Timestamp, from: NodeId, to: NodeId, bytes: usize) -> Routes {
-        self.carry(now, (from, to), bytes, Carriage::Lane)
+        self.carry(now, (from, to), bytes, TransportKind::Lane)
     }
 
     /// Does the same for a message that is carried in one of the two ways.
-    pub(super) fn carry(
+    pub(crate) fn carry(
         &mut self,
         now: Timestamp,
         (from, to): (NodeId, NodeId),
         bytes: usize,
-        carriage: Carriage,
+        carriage: TransportKind,
     ) -> Routes {
         let mut routes = Routes::default();
         let Some(path) = self.path(from, to) else { return routes };
@@ -147,7 +147,7 @@ impl Network {
             self.note_effect(cut);
             return routes;
         }
-        if self.chance.chance(self.config.loss) {
+        if self.rng.chance(self.config.loss) {
             self.count(FaultKind::Loss);
             return routes;
         }
@@ -159,7 +159,7 @@ impl Network {
         if self.config.capacity > 0 {
             self.paths[path].travelling.push_back(now.after(routes.delays[0]));
         }
-        if self.chance.chance(self.config.duplicate) {
+        if self.rng.chance(self.config.duplicate) {
             self.count(FaultKind::Duplicate);
             let spread = self.tail();
             routes.add(routes.delays[0] + spread);
@@ -186,7 +186,7 @@ impl Network {
     /// Cuts the given directed paths as one fault of `kind`, which counts as injected once it has swallowed a message.
     pub fn cut(&mut self, kind: FaultKind, paths: impl IntoIterator<Item = (NodeId, NodeId)>) {
         let cut = self.cuts.len();
-        self.cuts.push(Cut { kind, effective: false });
+        self.cuts.push(PathCut { kind, effective: false });
         self.tally.request(kind);
         for (from, to) in paths {
             if let Some(path) = self.path(from, to) {
@@ -242,19 +242,19 @@ impl Network {
         &self.tally
     }
 
-    fn delay(&mut self, now: Timestamp, path: usize, bytes: usize, carriage: Carriage) -> Duration {
+    fn delay(&mut self, now: Timestamp, path: usize, bytes: usize, carriage: TransportKind) -> Duration {
         let mut delay =
             (self.config.delay_min + self.tail()).min(self.config.delay_max) + self.paths[path].distance;
-        if self.chance.chance(self.config.clog) {
+        if self.rng.chance(self.config.clog) {
             self.tally.request(FaultKind::Clog);
-            let span = self.chance.duration(Duration::ZERO, self.config.clog_max);
+            let span = self.rng.duration(Duration::ZERO, self.config.clog_max);
             let until = now.after(span);
             self.paths[path].clogged_until = self.paths[path].clogged_until.max(until);
             if span > Duration::ZERO {
                 self.tally.inject(FaultKind::Clog);
             }
         }
-        let overtakes = self.chance.chance(self.config.reorder) || carriage == Carriage::Datagram;
+        let overtakes = self.rng.chance(self.config.reorder) || carriage == TransportKind::Datagram;
         delay += self.paths[path].clogged_until.since(now) + self.queueing(now, path, bytes);
         let arrival = now.after(delay);
         let last = self.paths[path].last_arrival;
@@ -290,7 +290,7 @@ impl Network {
 
     /// An exponential tail from whole numbers only: leading zeros are geometric, and no platform's logarithm is asked.
     fn tail(&mut self) -> Duration {
-        let bits = self.chance.next_u64();
+        let bits = self.rng.next_u64();
         let halvings = u64::from(bits.leading_zeros());
         let fraction = bits & 0xFFFF;
         let mean = self.config.delay_mean.as_nanos() as u64;
@@ -379,7 +379,7 @@ mod tests {
         let mut network = network(NetworkConfig { loss: 0.2, ..NetworkConfig::calm() });
         let mut arrivals = Vec::new();
         for at in (0..2_000).map(|step| Timestamp(step * 1_000)) {
-            let routes = network.carry(at, (A, B), 10, Carriage::Datagram);
+            let routes = network.carry(at, (A, B), 10, TransportKind::Datagram);
             arrivals.extend(routes.delays().iter().map(|&delay| at.after(delay)));
         }
         let overtaken = arrivals.windows(2).filter(|pair| pair[1] < pair[0]).count();

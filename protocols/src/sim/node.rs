@@ -1,6 +1,6 @@
 //! One simulated node: a process that lives and dies, and the disk that outlives it.
 //!
-//! Holds state only; `world.rs` and `drive.rs` move it.
+//! Holds state only; `world/event_loop.rs` and `world/effects.rs` move it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -9,57 +9,57 @@ use crate::interpreter::Interpreter;
 use crate::protocol::Outbox;
 use crate::sim::clock::Clock;
 use crate::sim::disk::Disk;
-use crate::sim::event::{Arrival, Job};
-use crate::sim::image::{Image, Snapshot};
+use crate::sim::disk_image::{Image, Snapshot};
+use crate::sim::event::{Job, NodeInput};
 use crate::sim::subject::Subject;
 use crate::types::{LogIndex, NodeId, StoreId, Timestamp, WriteId};
 
 /// A node of a simulated world.
 #[derive(Clone, Debug)]
 pub struct Node<P: Subject, A> {
-    pub(super) id: NodeId,
-    pub(super) config: P::Config,
-    pub(super) life: u64,
-    pub(super) disk: Disk<P>,
+    pub(crate) id: NodeId,
+    pub(crate) config: P::Config,
+    pub(crate) life: u64,
+    pub(crate) disk: Disk<P>,
     /// The identity of the disk.
-    pub(super) store: StoreId,
+    pub(crate) store: StoreId,
     /// Whether the disk is known not to be the one it was.
-    pub(super) rejoin: bool,
+    pub(crate) rejoin: bool,
     /// What was durable on the disks that were lost, for those who judge what was promised.
-    pub(super) lost: Vec<(StoreId, Image<P>)>,
+    pub(crate) lost: Vec<(StoreId, Image<P>)>,
     /// Whether the process is to die during its next write, and for how long.
-    pub(super) dies_in_write: Option<Duration>,
+    pub(crate) dies_in_write: Option<Duration>,
     /// Whether the node stays broken for ever.
-    pub(super) retired: bool,
-    pub(super) process: Option<Process<P, A>>,
+    pub(crate) retired: bool,
+    pub(crate) process: Option<Process<P, A>>,
 }
 
 /// What a node loses when it crashes.
 #[derive(Clone, Debug)]
-pub(super) struct Process<P: Subject, A> {
+pub(crate) struct Process<P: Subject, A> {
     /// Scripts give names to questions.
-    pub(super) interpreter: Interpreter<P, String>,
+    pub(crate) interpreter: Interpreter<P, String>,
     /// Whether the machine was seen to lead.
-    pub(super) leads: bool,
-    pub(super) outbox: Outbox<P>,
-    pub(super) clock: Clock,
+    pub(crate) leads: bool,
+    pub(crate) outbox: Outbox<P>,
+    pub(crate) clock: Clock,
     /// For which world time a timer event is in the queue.
-    pub(super) armed: Option<Timestamp>,
-    pub(super) application: A,
-    pub(super) applied: LogIndex,
-    pub(super) jobs: VecDeque<Job>,
-    pub(super) received: BTreeMap<NodeId, Snapshot>,
+    pub(crate) armed: Option<Timestamp>,
+    pub(crate) application: A,
+    pub(crate) applied: LogIndex,
+    pub(crate) jobs: VecDeque<Job>,
+    pub(crate) received: BTreeMap<NodeId, Snapshot>,
     /// Snapshots that wait for the writes before them: on a disk without these, one would be ahead of the log there.
-    pub(super) frozen: Vec<(WriteId, Snapshot)>,
+    pub(crate) frozen: Vec<(WriteId, Snapshot)>,
     /// The peers of whose silence the machine wants to hear.
-    pub(super) watched: BTreeSet<NodeId>,
-    pub(super) paused_until: Option<Timestamp>,
-    pub(super) backlog: Vec<Arrival<P>>,
+    pub(crate) watched: BTreeSet<NodeId>,
+    pub(crate) paused_until: Option<Timestamp>,
+    pub(crate) backlog: Vec<NodeInput<P>>,
 }
 
 impl<P: Subject, A> Process<P, A> {
     /// A process that has just started, with what it found on its disk.
-    pub(super) fn new(machine: P, clock: Clock, application: A, applied: LogIndex) -> Self {
+    pub(crate) fn new(machine: P, clock: Clock, application: A, applied: LogIndex) -> Self {
         Self {
             interpreter: Interpreter::new(machine),
             leads: false,
@@ -80,7 +80,7 @@ impl<P: Subject, A> Process<P, A> {
 
 impl<P: Subject, A> Node<P, A> {
     /// A node whose process was never started, on an empty disk.
-    pub(super) fn new(id: NodeId, config: P::Config, disk: Disk<P>, store: StoreId) -> Self {
+    pub(crate) fn new(id: NodeId, config: P::Config, disk: Disk<P>, store: StoreId) -> Self {
         Self {
             id,
             config,

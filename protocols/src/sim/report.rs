@@ -1,4 +1,4 @@
-//! What many runs came to, for people: how much was simulated, which faults struck, which rare paths were taken.
+//! The report of many runs: simulated time, injected faults and rare paths taken.
 //!
 //! Measures no time: whoever knows a clock says how long it took.
 

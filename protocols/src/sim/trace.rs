@@ -1,4 +1,4 @@
-//! What happened in a run, as one rolling number and as the last few events.
+//! The trace of a run: a rolling hash of all events, and the last few events.
 //!
 //! Formats nothing until asked; descriptions of inputs are kept only when a run is traced.
 
@@ -80,7 +80,7 @@ impl Trace {
 }
 
 /// Something in words, cut where a line gets too long to be read.
-pub(super) fn in_words(it: &impl fmt::Debug) -> String {
+pub(crate) fn in_words(it: &impl fmt::Debug) -> String {
     const LONGEST: usize = 320;
     let mut words = format!("{it:?}");
     if let Some((cut, _)) = words.char_indices().nth(LONGEST) {

@@ -6,7 +6,7 @@ use synod_protocols::coherence::{Hit, Stamp};
 
 /// An operation of a client.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Deed {
+pub(crate) struct Operation {
     pub(crate) process: u64,
     pub(crate) key: u8,
     pub(crate) begun: u64,
@@ -28,10 +28,10 @@ pub(crate) enum Source {
 pub(crate) struct History {
     pub(crate) seed: u64,
     /// By value, with its time to live.
-    pub(crate) values: Vec<(Deed, Source, Option<u64>)>,
+    pub(crate) values: Vec<(Operation, Source, Option<u64>)>,
     pub(crate) reached: BTreeMap<&'static str, u64>,
     /// Completed writes by key, in the order of their ends.
-    writes: BTreeMap<u8, Vec<(Deed, u64)>>,
+    writes: BTreeMap<u8, Vec<(Operation, u64)>>,
     stamps: BTreeMap<usize, Stamp>,
     swapped: BTreeSet<Stamp>,
 }
@@ -45,7 +45,7 @@ impl History {
         *self.reached.entry(path).or_default() += 1;
     }
 
-    pub(crate) fn wrote(&mut self, write: Deed, now: u64) {
+    pub(crate) fn wrote(&mut self, write: Operation, now: u64) {
         self.writes.entry(write.key).or_default().push((write, now));
     }
 
@@ -56,7 +56,7 @@ impl History {
     }
 
     /// Judges a read that may be `staleness` behind.
-    pub(crate) fn read(&mut self, read: Deed, hit: &Hit, staleness: u64) {
+    pub(crate) fn read(&mut self, read: Operation, hit: &Hit, staleness: u64) {
         let (number, now) = (usize::from_le_bytes(hit.value[..].try_into().unwrap()), read.begun);
         let (origin, source, life) = self.values[number];
         self.check(origin.key == read.key, "a value belongs to its key", now);

@@ -10,12 +10,12 @@ use synod_protocols::prng::Prng;
 pub(crate) struct Small {
     items: BTreeMap<Bytes, Item>,
     capacity: u64,
-    chance: Prng,
+    rng: Prng,
 }
 
 impl Small {
-    pub(crate) fn new(chance: &mut Prng) -> Self {
-        Self { items: BTreeMap::new(), capacity: chance.between(2, 12), chance: Prng::new(chance.next_u64()) }
+    pub(crate) fn new(rng: &mut Prng) -> Self {
+        Self { items: BTreeMap::new(), capacity: rng.between(2, 12), rng: Prng::new(rng.next_u64()) }
     }
 }
 
@@ -28,7 +28,7 @@ impl ItemStore for Small {
         if let Some(before) = self.items.remove(key) {
             gone(key, before);
         } else if self.items.len() as u64 == self.capacity {
-            let victim = self.items.keys().nth(self.chance.below(self.capacity) as usize).unwrap().clone();
+            let victim = self.items.keys().nth(self.rng.below(self.capacity) as usize).unwrap().clone();
             gone(&victim, self.items.remove(&victim).unwrap());
         }
         self.items.insert(Bytes::copy_from_slice(key), item);

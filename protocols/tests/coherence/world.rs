@@ -12,7 +12,7 @@ use synod_protocols::coherence::{
 use synod_protocols::prng::Prng;
 use synod_protocols::{Incarnation, NodeId, Timestamp, Token};
 
-use super::history::{Deed, History, Source};
+use super::history::{History, Operation, Source};
 use super::store::Small;
 
 const MS: u64 = 1_000_000;
@@ -22,7 +22,7 @@ const KEYS: u8 = 8;
 const REGISTER: usize = usize::MAX;
 
 pub(crate) struct World {
-    chance: Prng,
+    rng: Prng,
     now: u64,
     /// By time and number: the node, the process if the event is for that one only, and the event.
     events: BTreeMap<(u64, u64), (usize, Option<u64>, Event)>,
@@ -34,7 +34,7 @@ pub(crate) struct World {
     /// Until when each path is cut.
     cuts: BTreeMap<(usize, usize), u64>,
     /// The share of messages that are lost, of those that are repeated, and of those that are late.
-    mishaps: f64,
+    fault_rate: f64,
     /// The share of operations that only read.
     reads: f64,
     history: History,
@@ -53,7 +53,7 @@ struct Host {
     timer: u64,
     /// Until when it waits for its load of each key. Then it may begin another one.
     loading: [u64; KEYS as usize],
-    open: BTreeMap<Token, (Deed, Purpose)>,
+    open: BTreeMap<Token, (Operation, Purpose)>,
 }
 
 #[derive(Clone)]
@@ -67,7 +67,7 @@ enum Event {
     Message(usize, Message),
     RosterRead(Timestamp, Roster),
     RosterWrite(Roster, Roster),
-    Loaded(Deed, Stamp),
+    Loaded(Operation, Stamp),
 }
 
 enum Purpose {
@@ -82,11 +82,11 @@ enum Purpose {
 
 impl World {
     pub(crate) fn new(seed: u64) -> Self {
-        let mut chance = Prng::new(seed);
+        let mut rng = Prng::new(seed);
         let mut world = Self {
-            mishaps: *chance.pick(&[0.0, 0.01, 0.05, 0.15]).unwrap(),
-            reads: *chance.pick(&[0.5, 0.9, 0.97]).unwrap(),
-            chance,
+            fault_rate: *rng.pick(&[0.0, 0.01, 0.05, 0.15]).unwrap(),
+            reads: *rng.pick(&[0.5, 0.9, 0.97]).unwrap(),
+            rng,
             now: 0,
             events: BTreeMap::new(),
             numbers: 0,
@@ -99,13 +99,13 @@ impl World {
             probes: Vec::new(),
         };
         world.history.seed = seed;
-        for node in 0..world.chance.between(2, 5) as usize {
+        for node in 0..world.rng.between(2, 5) as usize {
             let host = world.boot(node);
             world.hosts.push(host);
             for event in [Event::Rejoin, Event::Poll, Event::Client] {
                 world.schedule(0, node, event);
             }
-            let first = world.chance.below(15_000 * MS);
+            let first = world.rng.below(15_000 * MS);
             world.schedule(first, node, Event::Fault);
         }
         world
@@ -114,7 +114,7 @@ impl World {
     /// Runs the faults, then checks that the cache works again. Returns how often rare paths were taken.
     pub(crate) fn run(mut self) -> BTreeMap<&'static str, u64> {
         self.advance(FAULTS_END);
-        self.mishaps = 0.0;
+        self.fault_rate = 0.0;
         self.advance(20_000 * MS);
         self.history.check(self.hosts.iter().all(|host| host.open.is_empty()), "each call ends", self.now);
         for key in (0..KEYS).map(|key| Bytes::from(vec![key])) {
@@ -142,7 +142,7 @@ impl World {
     /// Makes a request on all nodes at once.
     fn probe(&mut self, request: &Request) -> Vec<Response> {
         for node in 0..self.hosts.len() {
-            self.call(node, self.deed(node, 0), Purpose::Probe, Route::Owner, request.clone());
+            self.call(node, self.operation(node, 0), Purpose::Probe, Route::Owner, request.clone());
         }
         self.advance(50 * MS);
         let responses: Vec<Response> = self.probes.drain(..).flatten().collect();
@@ -151,15 +151,15 @@ impl World {
     }
 
     fn boot(&mut self, node: usize) -> Host {
-        let chance = &mut self.chance;
-        let staleness = chance.between(100, 1_500) * MS;
-        let timeout = Duration::from_millis(chance.between(200, 2_000));
+        let rng = &mut self.rng;
+        let staleness = rng.between(100, 1_500) * MS;
+        let timeout = Duration::from_millis(rng.between(200, 2_000));
         let config = Config { id: id(node), staleness: Duration::from_nanos(staleness), timeout };
         Host {
-            machine: Coherence::new(config, chance.next_u64(), Small::new(chance), Small::new(chance)),
-            process: chance.next_u64(),
+            machine: Coherence::new(config, rng.next_u64(), Small::new(rng), Small::new(rng)),
+            process: rng.next_u64(),
             incarnation: Incarnation(self.now + 1),
-            drift: chance.below(10),
+            drift: rng.below(10),
             staleness,
             paused_until: 0,
             timer: 0,
@@ -178,7 +178,7 @@ impl World {
                 continue;
             }
             if self.now < host.paused_until {
-                let wait = host.paused_until - self.now + self.chance.below(MS);
+                let wait = host.paused_until - self.now + self.rng.below(MS);
                 self.schedule(wait, node, event);
             } else {
                 self.handle(node, event);
@@ -205,7 +205,7 @@ impl World {
                 self.schedule(0, node, Event::Rejoin);
             }
             Event::Rejoin => {
-                host.incarnation.0 += self.chance.below(2);
+                host.incarnation.0 += self.rng.below(2);
                 self.members.insert(id(node), host.incarnation);
                 self.view += 1;
             }
@@ -230,20 +230,20 @@ impl World {
     }
 
     fn fault(&mut self, node: usize) {
-        let longest = *self.chance.pick(&[1_000, 8_000]).unwrap();
-        let lasts = self.chance.below(longest * MS);
+        let longest = *self.rng.pick(&[1_000, 8_000]).unwrap();
+        let lasts = self.rng.below(longest * MS);
         let (until, count) = (self.now + lasts, self.hosts.len());
-        match self.chance.below(6) {
+        match self.rng.below(6) {
             0 => self.schedule(0, node, Event::Restart),
             1 => self.hosts[node].paused_until = until,
             2 => {
                 self.hosts[node].machine.stop();
                 self.schedule(lasts, node, Event::Restart);
             }
-            3 => drop(self.cuts.insert((node, self.chance.below(count as u64) as usize), until)),
+            3 => drop(self.cuts.insert((node, self.rng.below(count as u64) as usize), until)),
             _ => {
                 let side: Vec<usize> =
-                    (0..count).filter(|other| *other == node || self.chance.chance(0.3)).collect();
+                    (0..count).filter(|other| *other == node || self.rng.chance(0.3)).collect();
                 for outer in (0..count).chain([REGISTER]).filter(|other| !side.contains(other)) {
                     self.cuts.extend(
                         side.iter().flat_map(|inner| [((*inner, outer), until), ((outer, *inner), until)]),
@@ -251,19 +251,19 @@ impl World {
                 }
             }
         }
-        if self.chance.chance(0.4) {
+        if self.rng.chance(0.4) {
             self.members.remove(&id(node));
             self.view += 1;
             self.schedule(lasts, node, Event::Rejoin);
         }
-        let next = self.chance.below(4 * longest * MS);
+        let next = self.rng.below(4 * longest * MS);
         self.schedule(next, node, Event::Fault);
     }
 
     fn client(&mut self, node: usize) {
-        let (next, key) = (self.chance.below(40 * MS), self.chance.below(KEYS.into()) as u8);
+        let (next, key) = (self.rng.below(40 * MS), self.rng.below(KEYS.into()) as u8);
         self.schedule(next, node, Event::Client);
-        let (deed, key, now) = (self.deed(node, key), Bytes::from(vec![key]), self.clock(node));
+        let (operation, key, now) = (self.operation(node, key), Bytes::from(vec![key]), self.clock(node));
         let owners = (0..self.hosts.len()).filter(|other| {
             let now = self.clock(*other);
             matches!(self.hosts[*other].machine.lookup(now, &key), Lookup::Owned(_))
@@ -271,23 +271,23 @@ impl World {
         let owners = owners.count();
         self.history.check(owners <= 1, "one owner for each key", self.now);
         let host = &mut self.hosts[node];
-        let (purpose, request) = if self.chance.chance(self.reads) {
+        let (purpose, request) = if self.rng.chance(self.reads) {
             match host.machine.lookup(now, &key) {
-                Lookup::Owned(Some(item)) => return self.history.read(deed, &item.hit(now), 0),
+                Lookup::Owned(Some(item)) => return self.history.read(operation, &item.hit(now), 0),
                 Lookup::Copied(item) => {
                     self.history.reach("copy");
-                    return self.history.read(deed, &item.hit(now), host.staleness);
+                    return self.history.read(operation, &item.hit(now), host.staleness);
                 }
-                _ if self.now < host.loading[usize::from(deed.key)] || self.chance.chance(0.5) => {
+                _ if self.now < host.loading[usize::from(operation.key)] || self.rng.chance(0.5) => {
                     (Purpose::Read, Request::Get(key))
                 }
                 _ => (Purpose::Read, Request::Acquire(key, Duration::from_secs(5))),
             }
         } else {
-            match self.chance.below(30) {
+            match self.rng.below(30) {
                 0 if !host.machine.roster().hosts.is_empty() => {
                     let Roster { epoch, hosts, .. } = host.machine.roster().clone();
-                    return self.clear(node, deed, epoch, hosts.into_keys().collect());
+                    return self.clear(node, operation, epoch, hosts.into_keys().collect());
                 }
                 0..8 => (Purpose::ReadToSwap, Request::Peek(key)),
                 8..18 => {
@@ -295,7 +295,7 @@ impl World {
                     (Purpose::Write(None, None), Request::Write(vec![], vec![removal]))
                 }
                 _ => {
-                    let (number, mutation) = self.value(deed, Source::Open);
+                    let (number, mutation) = self.value(operation, Source::Open);
                     let (purpose, value) = (Purpose::Write(Some(number), None), number.to_le_bytes());
                     if self.hosts[node].machine.try_set(
                         now,
@@ -303,46 +303,52 @@ impl World {
                         &value,
                         self.history.values[number].2.map(Duration::from_nanos),
                     ) {
-                        return self.replied(node, deed, purpose, Ok(Response::Done));
+                        return self.replied(node, operation, purpose, Ok(Response::Done));
                     }
                     (purpose, Request::Write(vec![], vec![mutation]))
                 }
             }
         };
-        self.call(node, deed, purpose, Route::Owner, request);
+        self.call(node, operation, purpose, Route::Owner, request);
     }
 
-    fn clear(&mut self, node: usize, deed: Deed, epoch: RosterEpoch, mut hosts: Vec<NodeId>) {
+    fn clear(&mut self, node: usize, operation: Operation, epoch: RosterEpoch, mut hosts: Vec<NodeId>) {
         if let Some(host) = hosts.pop() {
-            self.call(node, deed, Purpose::Clear(epoch, hosts), Route::Host(host), Request::Clear);
+            self.call(node, operation, Purpose::Clear(epoch, hosts), Route::Host(host), Request::Clear);
         } else if self.hosts[node].machine.roster().epoch == epoch {
             self.history.reach("cleared");
-            (0..KEYS).for_each(|key| self.history.wrote(Deed { key, ..deed }, self.now));
+            (0..KEYS).for_each(|key| self.history.wrote(Operation { key, ..operation }, self.now));
         }
     }
 
-    fn replied(&mut self, node: usize, deed: Deed, purpose: Purpose, result: Result<Response, CallFailure>) {
+    fn replied(
+        &mut self,
+        node: usize,
+        operation: Operation,
+        purpose: Purpose,
+        result: Result<Response, CallFailure>,
+    ) {
         match (purpose, result) {
             (Purpose::Probe, result) => self.probes.push(result),
-            (Purpose::Read, Ok(Response::Found(hit))) => self.history.read(deed, &hit, 0),
+            (Purpose::Read, Ok(Response::Found(hit))) => self.history.read(operation, &hit, 0),
             (Purpose::Read, Ok(Response::Granted(ticket))) => {
-                let longest = *self.chance.pick(&[20, 300, 5_000]).unwrap();
-                let takes = self.chance.below(longest * MS);
-                self.hosts[node].loading[usize::from(deed.key)] = self.now + self.chance.below(3 * takes);
-                self.schedule(takes, node, Event::Loaded(self.deed(node, deed.key), ticket));
+                let longest = *self.rng.pick(&[20, 300, 5_000]).unwrap();
+                let takes = self.rng.below(longest * MS);
+                self.hosts[node].loading[usize::from(operation.key)] = self.now + self.rng.below(3 * takes);
+                self.schedule(takes, node, Event::Loaded(self.operation(node, operation.key), ticket));
             }
             (Purpose::ReadToSwap, Ok(Response::Found(hit))) => {
-                self.history.read(deed, &hit, 0);
-                let (deed, stamp) = (self.deed(node, deed.key), Some(hit.stamp));
-                let (number, mutation) = self.value(deed, Source::Open);
+                self.history.read(operation, &hit, 0);
+                let (operation, stamp) = (self.operation(node, operation.key), Some(hit.stamp));
+                let (number, mutation) = self.value(operation, Source::Open);
                 let request =
                     Request::Write(vec![Precondition { key: mutation.key.clone(), stamp }], vec![mutation]);
-                self.call(node, deed, Purpose::Write(Some(number), stamp), Route::Owner, request);
+                self.call(node, operation, Purpose::Write(Some(number), stamp), Route::Owner, request);
             }
             (Purpose::Write(value, condition), result) => {
                 let source = match result {
                     Ok(Response::Done) => {
-                        self.history.wrote(deed, self.now);
+                        self.history.wrote(operation, self.now);
                         condition.into_iter().for_each(|stamp| self.history.swapped(stamp, self.now));
                         Source::Written(self.now)
                     }
@@ -356,24 +362,27 @@ impl World {
             }
             (Purpose::Fill, Ok(Response::Done)) => self.history.reach("filled"),
             (Purpose::Fill, Ok(_)) => self.history.reach("fill refused"),
-            (Purpose::Clear(epoch, hosts), Ok(_)) => self.clear(node, deed, epoch, hosts),
+            (Purpose::Clear(epoch, hosts), Ok(_)) => self.clear(node, operation, epoch, hosts),
             _ => {}
         }
     }
 
     /// A value that no other write has.
-    fn value(&mut self, deed: Deed, source: Source) -> (usize, Mutation) {
-        let life = self.chance.chance(0.2).then(|| self.chance.between(MS, 1_000 * MS));
+    fn value(&mut self, operation: Operation, source: Source) -> (usize, Mutation) {
+        let life = self.rng.chance(0.2).then(|| self.rng.between(MS, 1_000 * MS));
         let number = self.history.values.len();
-        self.history.values.push((deed, source, life));
+        self.history.values.push((operation, source, life));
         let value = Some(Bytes::copy_from_slice(&number.to_le_bytes()));
-        (number, Mutation { key: vec![deed.key].into(), value, life: life.map(Duration::from_nanos).into() })
+        (
+            number,
+            Mutation { key: vec![operation.key].into(), value, life: life.map(Duration::from_nanos).into() },
+        )
     }
 
-    fn call(&mut self, node: usize, deed: Deed, purpose: Purpose, route: Route, request: Request) {
+    fn call(&mut self, node: usize, operation: Operation, purpose: Purpose, route: Route, request: Request) {
         self.numbers += 1;
         let (now, token) = (self.clock(node), Token(self.numbers));
-        self.hosts[node].open.insert(token, (deed, purpose));
+        self.hosts[node].open.insert(token, (operation, purpose));
         self.hosts[node].machine.call(now, token, route, request);
         self.carry_out(node);
     }
@@ -386,8 +395,9 @@ impl World {
                 }
                 Output::ReadRoster => self.read_roster(node),
                 Output::Reply(token, result) => {
-                    let (deed, purpose) = self.hosts[node].open.remove(&token).expect("one reply to a call");
-                    self.replied(node, deed, purpose, result);
+                    let (operation, purpose) =
+                        self.hosts[node].open.remove(&token).expect("one reply to a call");
+                    self.replied(node, operation, purpose, result);
                 }
             }
         }
@@ -405,13 +415,13 @@ impl World {
 
     fn transmit(&mut self, from: usize, to: usize, event: Event) {
         if self.cuts.get(&(from, to)).is_some_and(|until| self.now < *until)
-            || self.chance.chance(self.mishaps)
+            || self.rng.chance(self.fault_rate)
         {
             return;
         }
-        for _ in 0..=u8::from(self.chance.chance(self.mishaps)) {
-            let longest = *self.chance.pick(&[50, 500, 4_000]).unwrap();
-            let late = if self.chance.chance(self.mishaps) { self.chance.below(longest * MS) } else { 0 };
+        for _ in 0..=u8::from(self.rng.chance(self.fault_rate)) {
+            let longest = *self.rng.pick(&[50, 500, 4_000]).unwrap();
+            let late = if self.rng.chance(self.fault_rate) { self.rng.below(longest * MS) } else { 0 };
             self.schedule(2 * MS + late, to, event.clone());
         }
     }
@@ -423,8 +433,8 @@ impl World {
         self.events.insert((self.now + after, self.numbers), (node, process, event));
     }
 
-    fn deed(&self, node: usize, key: u8) -> Deed {
-        Deed { process: self.hosts[node].process, key, begun: self.now }
+    fn operation(&self, node: usize, key: u8) -> Operation {
+        Operation { process: self.hosts[node].process, key, begun: self.now }
     }
 
     fn clock(&self, node: usize) -> Timestamp {

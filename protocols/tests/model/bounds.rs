@@ -1,4 +1,4 @@
-//! How much of the world a check takes in: every number here is a limit on what may happen, not on what is looked at.
+//! The bounds of a model check. Each limits what may happen, not what is checked.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What must hold in every state, and what must come about in some, lest the check be about nothing.
+//! The properties that must hold in every state, and those that some state must reach so that the check is not vacuous.
 
 use std::collections::BTreeMap;
 

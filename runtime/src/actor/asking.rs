@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use actix::Arbiter;
-use synod_transport::{Hand, Lane};
+use synod_transport::{FlushThread, Lane};
 use tokio::runtime::Handle;
 
 use crate::cluster::{Answer, Session, Waiting};
@@ -76,7 +76,7 @@ pub(super) fn flush(session: &Arc<Session>, lane: Lane, others: usize) {
     match Handle::try_current() {
         Ok(runtime) if others > 0 => {
             let link = session.link().clone();
-            let hand = if others < FEW { Hand::Own } else { Hand::Links };
+            let hand = if others < FEW { FlushThread::Own } else { FlushThread::Links };
             runtime.spawn(async move { link.flush(lane, hand) });
         }
         _ => session.link().flush(lane, alone()),
@@ -84,7 +84,7 @@ pub(super) fn flush(session: &Arc<Session>, lane: Lane, others: usize) {
 }
 
 /// How this thread sends one message when the next thing to do may be what comes back.
-pub(super) fn alone() -> Hand {
+pub(super) fn alone() -> FlushThread {
     // The runtime of an arbiter watches sockets; another one may not.
-    if Arbiter::try_current().is_some() { Hand::Alone } else { Hand::Own }
+    if Arbiter::try_current().is_some() { FlushThread::Alone } else { FlushThread::Own }
 }

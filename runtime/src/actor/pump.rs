@@ -15,7 +15,7 @@ use std::task::{self, Poll, Waker};
 use actix::fut::{ActorFuture, WrapFuture};
 use actix::{Actor, ActorContext, ActorState, AsyncContext, Context};
 use synod_protocols::Timestamp;
-use synod_transport::{Hand, Lane};
+use synod_transport::{FlushThread, Lane};
 
 use super::asking::alone;
 use super::asks::{AskId, News};
@@ -254,7 +254,7 @@ impl<A: Actor<Context = Context<A>>> Turn<'_, A> {
     /// Sends the answers that were held back until nothing more was to answer.
     fn send_answers(&mut self) {
         if let Some(session) = self.hands.as_mut().and_then(|hands| hands.answered.take()) {
-            let hand = if self.left == TURN - 1 { alone() } else { Hand::Own };
+            let hand = if self.left == TURN - 1 { alone() } else { FlushThread::Own };
             session.link().flush(Lane::for_target(self.source.feed().actor), hand);
         }
     }

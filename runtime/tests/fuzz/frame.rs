@@ -1,7 +1,7 @@
 //! The bytes of a lane, cut into frames. The first two bytes of an input say into how large pieces the rest is cut on the way.
 
 use bytes::Bytes;
-use synod::transport::entrances::{Cut, cut};
+use synod::transport::parsers::{Cut, cut};
 
 use crate::target::{Target, Verdict, unsealed};
 

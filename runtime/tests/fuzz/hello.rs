@@ -1,6 +1,6 @@
 //! The first bytes of a link.
 
-use synod::transport::entrances::{hello, written_hello};
+use synod::transport::parsers::{hello, written_hello};
 
 use crate::target::{Target, Verdict, unsealed};
 

@@ -11,9 +11,9 @@ const CRATE: &str = "synod-protocols";
 const SHARED: [&str; 11] = [
     "types",
     "prng",
-    "lean",
+    "exact_growth",
     "timer",
-    "roll",
+    "vec_map",
     "protocol",
     "interpreter",
     "quorum",

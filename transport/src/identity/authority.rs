@@ -61,7 +61,7 @@ pub struct Authority {
 }
 
 /// What chance decides of a certificate.
-pub(crate) struct Drawn {
+pub(crate) struct KeyAndSerial {
     key: KeyPair,
     serial: [u8; 16],
 }
@@ -85,15 +85,19 @@ impl Authority {
     /// # Errors
     /// [`IdentityError::Cluster`], [`IdentityError::Validity`], [`IdentityError::Issue`].
     pub fn create(cluster: &str, validity: Validity) -> Result<Self, IdentityError> {
-        Self::with_drawn(cluster, validity, Drawn::new()?)
+        Self::with_drawn(cluster, validity, KeyAndSerial::new()?)
     }
 
     /// An authority whose key and serial number are these.
-    pub(crate) fn with_drawn(cluster: &str, validity: Validity, drawn: Drawn) -> Result<Self, IdentityError> {
+    pub(crate) fn with_drawn(
+        cluster: &str,
+        validity: Validity,
+        drawn: KeyAndSerial,
+    ) -> Result<Self, IdentityError> {
         if PeerName::new(cluster).is_none() {
             return Err(IdentityError::Cluster(cluster.to_owned()));
         }
-        let Drawn { key, serial } = drawn;
+        let KeyAndSerial { key, serial } = drawn;
         let mut params = parameters(&cluster_dns_name(cluster), validity, serial)?;
         params.distinguished_name.push(DnType::CommonName, format!("synod authority of {cluster}"));
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
@@ -162,7 +166,7 @@ impl Authority {
         role: Role,
         validity: Validity,
     ) -> Result<Credential, IdentityError> {
-        self.issue_drawn(cluster, name, role, validity, Drawn::new()?)
+        self.issue_drawn(cluster, name, role, validity, KeyAndSerial::new()?)
     }
 
     /// As [`Authority::issue_in`], with this key and serial number.
@@ -172,13 +176,13 @@ impl Authority {
         name: &PeerName,
         role: Role,
         validity: Validity,
-        drawn: Drawn,
+        drawn: KeyAndSerial,
     ) -> Result<Credential, IdentityError> {
         if PeerName::new(cluster).is_none() {
             return Err(IdentityError::Cluster(cluster.to_owned()));
         }
         let subject = Subject { name: name.clone(), role, cluster: cluster.to_owned() };
-        let Drawn { key, serial } = drawn;
+        let KeyAndSerial { key, serial } = drawn;
         let mut params = parameters(&subject.dns_name(), validity, serial)?;
         params.distinguished_name.push(DnType::CommonName, subject.dns_name());
         params.is_ca = IsCa::ExplicitNoCa;
@@ -211,7 +215,7 @@ impl Authority {
     }
 }
 
-impl Drawn {
+impl KeyAndSerial {
     /// From the operating system's chance.
     fn new() -> Result<Self, IdentityError> {
         Self::with_key(KeyPair::generate_for(&PKCS_ED25519).map_err(issue)?)

@@ -1,4 +1,4 @@
-//! What a certificate says, for people and for the checks after a handshake. Verifies nothing.
+//! The contents of a certificate, for display and for the checks after a handshake. Verifies nothing.
 
 use std::time::{Duration, SystemTime};
 

@@ -9,7 +9,7 @@ use rcgen::KeyPair;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use super::authority::{Authority, Credential, Drawn, Validity, key_of, owns};
+use super::authority::{Authority, Credential, KeyAndSerial, Validity, key_of, owns};
 use super::certificate::{Certificate, read_chain};
 use super::error::IdentityError;
 use super::files::read_text;
@@ -76,7 +76,7 @@ impl Identity {
     /// # Errors
     /// [`IdentityError::Cluster`].
     pub fn insecure(cluster: &str, name: &PeerName, role: Role) -> Result<Self, IdentityError> {
-        let drawn = Drawn::with_key(key_of(INSECURE_KEY)?)?;
+        let drawn = KeyAndSerial::with_key(key_of(INSECURE_KEY)?)?;
         let validity = Validity::from_now(Duration::from_secs(10 * 365 * 86_400));
         // One subject for all clusters, so that another cluster is told from another authority.
         let authority = Authority::with_drawn("insecure", validity, drawn)?;

@@ -1,4 +1,4 @@
-//! What can be wrong with certificates and keys before anybody is dialled. Nothing was written or changed where it says so.
+//! Errors of certificates and keys, found before any dial. Each says whether something was written.
 
 use std::io;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
-//! Who a process is: a cluster's authority, the certificates it issues, and a process's own certificate with its key.
+//! The identity of a process: a cluster's authority, the certificates it issues, and the process's own certificate and key.
 //!
 //! The peer's name is the one DNS name in its certificate: `<node>.<cluster>.synod` for members,
-//! `<client>.client.<cluster>.synod` for clients. Keys are Ed25519. Verification during the handshake is `quic::verify`.
+//! `<client>.client.<cluster>.synod` for clients. Keys are Ed25519. Verification during the handshake is `quic::tls::verify`.
 
 mod authority;
 mod certificate;
@@ -15,7 +15,7 @@ mod subject;
 mod tests;
 mod trusted;
 
-pub(crate) use authority::Drawn;
+pub(crate) use authority::KeyAndSerial;
 pub use authority::{AUTHORITY_FILE, AUTHORITY_KEY_FILE, Authority, Credential, Validity};
 pub use certificate::Certificate;
 pub use credentials::Identity;

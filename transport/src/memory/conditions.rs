@@ -1,4 +1,4 @@
-//! What the simulated network does to each batch and each dial. Decides only; [`super::Network`] carries out.
+//! Decides what the simulated network does to each batch and each dial. [`super::Network`] carries it out.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The connections of one station at work: what they carry, and what becomes of it when they break.
+//! The connections of one node at work: what they carry, and what becomes of it when they break.
 
 use std::sync::Arc;
 
@@ -6,25 +6,27 @@ use bytes::Bytes;
 use tokio::task::spawn_local;
 use tokio::time::Instant;
 
-use super::conveyance::End;
+use super::connection_end::ConnectionEnd;
 use super::event::{Event, Told};
 use super::link::{MemoryBulkReceiver, MemoryLink, RETRY};
 use super::network::Routed;
+use super::node_task::NodeTask;
 use super::pipe::Pipe;
-use super::station::Station;
-use crate::batch::Taken;
 use crate::contract::{CloseReason, Link};
-use crate::frame::Frames;
+use crate::framing::decoder::Frames;
 use crate::lane::{Lane, REPLAYED};
 use crate::metrics::add;
 use crate::peer::{Peer, PeerName};
-use crate::session::{ACK_DELAY, Birth, Carrier, Due, RESUME_BYTES, Resume, Session, SessionName, is_final};
+use crate::send::batch::Taken;
+use crate::session::{
+    ACK_DELAY, AckUrgency, Carrier, RESUME_BYTES, Resume, Session, SessionName, SessionParams, is_final,
+};
 
-impl Station {
+impl NodeTask {
     pub(super) fn opened(&mut self, peer: Peer, number: u64, frame_max: usize) {
         if number <= self.outdated {
             // The peer finds out when it says something.
-            self.shared.place.hub.end(number, self.shared.place.station, &peer.name);
+            self.shared.place.network.end(number, self.shared.place.node, &peer.name);
             return self.dial_again(&peer.name);
         }
         let before = self.ends.iter().find(|(_, end)| end.link.peer().name == peer.name);
@@ -36,7 +38,8 @@ impl Station {
         place.inbox.post(now + config.keep_alive, Event::KeepAlive(number));
         place.inbox.post(now + config.idle_timeout, Event::IdleCheck(number));
         let (held, latest) = (self.hold(&peer, number), self.shared.sessions.latest(&peer.name));
-        let mut end = End::new(MemoryLink::new(peer, number, &self.shared.config, place), frame_max);
+        let mut end =
+            ConnectionEnd::new(MemoryLink::new(peer, number, &self.shared.config, place), frame_max);
         let own = held.as_ref().map(|session| (session.name(), session.receipts.tell()));
         end.own = Some(Resume::of(own, begun_by(number), latest));
         end.held = held;
@@ -61,7 +64,7 @@ impl Station {
         let Some(end) = self.ends.get_mut(&number) else { return };
         let (Some(own), None) = (end.own, end.said) else { return };
         let place = &self.shared.place;
-        match place.hub.route(number, place.station, RESUME_BYTES) {
+        match place.network.route(number, place.node, RESUME_BYTES) {
             Routed::Deliver(at, inbox) => {
                 end.said = Some(at);
                 inbox.post(at, Event::Resume(number, own));
@@ -124,9 +127,9 @@ impl Station {
     fn begin(&self, link: &MemoryLink, name: SessionName, frame_max: usize) -> Arc<Session> {
         let (peer, id) = (link.peer().clone(), link.number());
         let (inbox, whom) = (self.shared.place.inbox.clone(), peer.name.clone());
-        let birth = Birth { peer, id, name, frame_max };
+        let params = SessionParams { peer, id, name, frame_max };
         let closer = move || inbox.post_now(Event::Close(whom.clone(), id));
-        let session = Arc::new(Session::new(birth, &self.shared.config, None, closer));
+        let session = Arc::new(Session::new(params, &self.shared.config, None, closer));
         session.begin(id);
         session
     }
@@ -155,7 +158,7 @@ impl Station {
                 Taken::Nothing | Taken::End => return,
             },
         };
-        match place.hub.route(number, place.station, bytes.len()) {
+        match place.network.route(number, place.node, bytes.len()) {
             Routed::Deliver(at, inbox) => {
                 end.link.measured(at.saturating_duration_since(Instant::now()));
                 let at = at.max(way.last.unwrap_or(said)).max(said);
@@ -181,11 +184,11 @@ impl Station {
         add(&self.shared.place.counters.bytes_in, size);
         self.receiver.frames(&session.handle(), lane, Frames::new(bytes));
         let place = &self.shared.place;
-        place.hub.acknowledge(number, place.station, Event::Written(number, lane, size));
+        place.network.acknowledge(number, place.node, Event::Written(number, lane, size));
         match session.receipts.received(lane, count, size) {
-            Due::Settled => {}
-            Due::Soon => place.inbox.post(Instant::now() + ACK_DELAY, Event::Acknowledge(number)),
-            Due::Now => self.acknowledge(number),
+            AckUrgency::Settled => {}
+            AckUrgency::Soon => place.inbox.post(Instant::now() + ACK_DELAY, Event::Acknowledge(number)),
+            AckUrgency::Now => self.acknowledge(number),
         }
     }
 
@@ -205,7 +208,7 @@ impl Station {
             return;
         }
         let place = &self.shared.place;
-        match place.hub.route(number, place.station, 8 * REPLAYED) {
+        match place.network.route(number, place.node, 8 * REPLAYED) {
             Routed::Deliver(at, inbox) => {
                 add(&place.counters.acks_out, 1);
                 inbox.post(at.max(said), Event::Acknowledged(number, session.receipts.tell()));
@@ -253,7 +256,7 @@ impl Station {
         let Some(end) = self.ends.get(&number) else { return };
         let place = &self.shared.place;
         let now = Instant::now();
-        if let Routed::Deliver(at, inbox) = place.hub.route(number, place.station, 0) {
+        if let Routed::Deliver(at, inbox) = place.network.route(number, place.node, 0) {
             end.link.measured(at.saturating_duration_since(now));
             inbox.post(at, Event::Heard(number));
         }
@@ -352,7 +355,7 @@ impl Station {
         let peer = end.link.peer().clone();
         let place = &self.shared.place;
         if told == Told::Peer
-            && let Routed::Deliver(at, inbox) = place.hub.route(number, place.station, 0)
+            && let Routed::Deliver(at, inbox) = place.network.route(number, place.node, 0)
         {
             // Only this end knows that it gave the session up. To the peer, the connection is lost.
             let given_up = *reason == CloseReason::GivenUp;
@@ -360,14 +363,14 @@ impl Station {
             let said = if given_up { lost() } else { reason.clone() };
             inbox.post(at, Event::End(number, said, Told::Nobody));
         }
-        place.hub.end(number, place.station, &peer.name);
+        place.network.end(number, place.node, &peer.name);
         end.link.cut("the connection is gone");
         self.dial_again(&peer.name);
         Some(peer)
     }
 
     /// The end of a connection that just gave a sign of life.
-    pub(super) fn heard(&mut self, number: u64) -> Option<&mut End> {
+    pub(super) fn heard(&mut self, number: u64) -> Option<&mut ConnectionEnd> {
         let end = self.ends.get_mut(&number)?;
         end.heard = Instant::now();
         Some(end)

@@ -1,4 +1,4 @@
-//! What is due at one node of the simulated network, ordered by time and then by birth.
+//! The events due at one node of the simulated network, ordered by time and then by creation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -79,14 +79,14 @@ pub(crate) enum Told {
 
 /// The events of one node.
 pub(crate) struct Inbox {
-    due: Mutex<Due>,
+    due: Mutex<EventQueue>,
     pub(crate) wake: Notify,
 }
 
 #[derive(Default)]
-struct Due {
+struct EventQueue {
     events: BTreeMap<(Instant, u64), Event>,
-    births: u64,
+    created: u64,
     shut: bool,
 }
 
@@ -101,8 +101,8 @@ impl Inbox {
         if due.shut {
             return;
         }
-        due.births += 1;
-        let key = (at, due.births);
+        due.created += 1;
+        let key = (at, due.created);
         due.events.insert(key, event);
         let first = due.events.first_key_value().is_some_and(|(earliest, _)| *earliest == key);
         drop(due);

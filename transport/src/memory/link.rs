@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::event::{Event, Inbox};
-use super::network::{Hub, Routed};
+use super::network::{Routed, SharedNetwork};
 use super::pipe::Pipe;
 use crate::config::Config;
 use crate::contract::{BulkReceiver, BulkSender, LinkError};
@@ -31,7 +31,7 @@ pub(crate) struct MemoryLink {
     number: u64,
     header_max: usize,
     window: usize,
-    place: Place,
+    place: Location,
     life: Arc<Life>,
     round_trip_nanos: AtomicU64,
 }
@@ -45,15 +45,15 @@ struct Life {
 
 /// Where an end of a connection is.
 #[derive(Clone)]
-pub(crate) struct Place {
-    pub(crate) hub: Arc<Hub>,
-    pub(crate) station: u64,
+pub(crate) struct Location {
+    pub(crate) network: Arc<SharedNetwork>,
+    pub(crate) node: u64,
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) counters: Arc<Counters>,
 }
 
 impl MemoryLink {
-    pub(crate) fn new(peer: Peer, number: u64, config: &Config, place: Place) -> Self {
+    pub(crate) fn new(peer: Peer, number: u64, config: &Config, place: Location) -> Self {
         Self {
             peer,
             number,
@@ -108,10 +108,10 @@ impl Carrier for MemoryLink {
     }
 
     fn remote_address(&self) -> Option<SocketAddr> {
-        self.place.hub.remote_address(self.number, self.place.station)
+        self.place.network.remote_address(self.number, self.place.node)
     }
 
-    fn nudge(&self, lane: Lane) {
+    fn wake_writer(&self, lane: Lane) {
         self.place.inbox.post_now(Event::Flush(self.number, lane));
     }
 
@@ -121,7 +121,7 @@ impl Carrier for MemoryLink {
             return Err(LinkError::TooLarge { size: payload.len(), limit: DATAGRAM_MAX });
         }
         add(&self.place.counters.datagrams_out, 1);
-        match self.place.hub.route(self.number, self.place.station, payload.len()) {
+        match self.place.network.route(self.number, self.place.node, payload.len()) {
             Routed::Deliver(at, inbox) => inbox.post(at, Event::Datagram(self.number, payload)),
             Routed::Held | Routed::Broken => {}
         }
@@ -158,7 +158,7 @@ impl Carrier for MemoryLink {
 /// The sending end of a bulk stream.
 struct MemoryBulk {
     pipe: Arc<Pipe>,
-    place: Place,
+    place: Location,
     session: u64,
     finished: bool,
 }
@@ -168,7 +168,7 @@ impl MemoryBulk {
     async fn routed(&mut self, bytes: usize) -> Result<(Instant, Arc<Inbox>), LinkError> {
         loop {
             self.pipe.check()?;
-            match self.place.hub.route(self.session, self.place.station, bytes) {
+            match self.place.network.route(self.session, self.place.node, bytes) {
                 Routed::Deliver(at, inbox) => return Ok((at, inbox)),
                 Routed::Held | Routed::Broken => sleep(RETRY).await,
             }

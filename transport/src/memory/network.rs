@@ -15,15 +15,15 @@ use super::conditions::{Conditions, DialVerdict, Verdict};
 use super::event::{Event, Inbox, Told};
 use super::greeting::{Greeter, exchange};
 use crate::contract::{CloseReason, Link as _, Receiver, Refusal, TransportError};
+use crate::duplicate_links::{Admission, admit};
 use crate::error::StartError;
 use crate::peer::{Address, Peer, PeerName, Role};
-use crate::pool::{Admission, admit};
 use crate::session::Sessions;
 
 /// A network in memory. Clones are the same network.
 #[derive(Clone)]
 pub struct Network {
-    pub(crate) hub: Arc<Hub>,
+    pub(crate) shared: Arc<SharedNetwork>,
 }
 
 impl Network {
@@ -32,24 +32,24 @@ impl Network {
     pub fn new(conditions: impl Conditions) -> Self {
         let state = State {
             conditions: Box::new(conditions),
-            stations: BTreeMap::new(),
+            nodes: BTreeMap::new(),
             addresses: BTreeMap::new(),
             hosts: BTreeMap::new(),
             links: BTreeMap::new(),
-            births: 0,
+            created: 0,
         };
-        Self { hub: Arc::new(Hub { state: Mutex::new(state) }) }
+        Self { shared: Arc::new(SharedNetwork { state: Mutex::new(state) }) }
     }
 
     /// Ends a process as `kill -9` does: it hears nothing more, says nothing more, and its peers notice after their idle timeout.
     /// What it sent before is still on its way. Gives whether there was such a process.
     pub fn kill(&self, name: &PeerName) -> bool {
         let found: Vec<u64> = {
-            let state = self.hub.state.lock();
-            state.stations.iter().filter(|(_, entry)| entry.peer.name == *name).map(|(id, _)| *id).collect()
+            let state = self.shared.state.lock();
+            state.nodes.iter().filter(|(_, entry)| entry.peer.name == *name).map(|(id, _)| *id).collect()
         };
-        for &station in &found {
-            self.hub.remove(station);
+        for &node in &found {
+            self.shared.remove(node);
         }
         !found.is_empty()
     }
@@ -57,21 +57,21 @@ impl Network {
     /// The address of a name's host, at which its process listens on `port`: the same over restarts.
     #[must_use]
     pub fn host(&self, name: &PeerName) -> IpAddr {
-        self.hub.state.lock().host(name)
+        self.shared.state.lock().host(name)
     }
 }
 
-pub(crate) struct Hub {
+pub(crate) struct SharedNetwork {
     state: Mutex<State>,
 }
 
 struct State {
     conditions: Box<dyn Conditions>,
-    stations: BTreeMap<u64, Entry>,
+    nodes: BTreeMap<u64, Entry>,
     addresses: BTreeMap<SocketAddr, u64>,
     hosts: BTreeMap<PeerName, IpAddr>,
-    links: BTreeMap<u64, [End; 2]>,
-    births: u64,
+    links: BTreeMap<u64, [LinkEnd; 2]>,
+    created: u64,
 }
 
 /// One living process.
@@ -85,12 +85,12 @@ pub(crate) struct Entry {
     pub(crate) links: BTreeMap<PeerName, (u64, Peer)>,
     /// Whose peers are awaited while they have no link.
     pub(crate) sessions: Arc<Sessions>,
-    /// Gives and checks greetings. The station owns it.
+    /// Gives and checks greetings. The node owns it.
     pub(crate) receiver: Weak<dyn Receiver>,
 }
 
-struct End {
-    station: u64,
+struct LinkEnd {
+    node: u64,
     name: PeerName,
     live: bool,
 }
@@ -104,7 +104,7 @@ pub(crate) enum Routed {
     Broken,
 }
 
-impl Hub {
+impl SharedNetwork {
     /// Gives a process its place; port 0 and an address that is nobody's own become those of the name's host.
     pub(crate) fn register(
         &self,
@@ -123,32 +123,32 @@ impl Hub {
             return Err(StartError::Bind { address, source: io::Error::from(io::ErrorKind::AddrInUse) });
         }
         entry.address = address;
-        let station = state.birth();
-        state.addresses.insert(address, station);
-        state.stations.insert(station, entry);
-        Ok((station, address))
+        let node = state.params();
+        state.addresses.insert(address, node);
+        state.nodes.insert(node, entry);
+        Ok((node, address))
     }
 
     /// Lets the process be a later incarnation. Gives the number of the last connection that the one before may have opened.
-    pub(crate) fn renew(&self, station: u64, incarnation: u64) -> u64 {
+    pub(crate) fn renew(&self, node: u64, incarnation: u64) -> u64 {
         let mut state = self.state.lock();
-        if let Some(entry) = state.stations.get_mut(&station) {
+        if let Some(entry) = state.nodes.get_mut(&node) {
             entry.peer.incarnation = incarnation;
         }
-        state.births
+        state.created
     }
 
     /// Nobody can dial the process any longer; its links stay.
-    pub(crate) fn deafen(&self, station: u64) {
-        self.state.lock().addresses.retain(|_, id| *id != station);
+    pub(crate) fn stop_listening(&self, node: u64) {
+        self.state.lock().addresses.retain(|_, id| *id != node);
     }
 
     /// Takes the process off the network; its peers are not told.
-    pub(crate) fn remove(&self, station: u64) {
+    pub(crate) fn remove(&self, node: u64) {
         let entry = {
             let mut state = self.state.lock();
-            state.addresses.retain(|_, id| *id != station);
-            state.stations.remove(&station)
+            state.addresses.retain(|_, id| *id != node);
+            state.nodes.remove(&node)
         };
         if let Some(entry) = entry {
             entry.inbox.shut();
@@ -156,10 +156,10 @@ impl Hub {
     }
 
     /// How long a dial takes to be answered; an error when it is not.
-    pub(crate) fn reach(&self, station: u64, endpoint: &str) -> Result<Duration, String> {
+    pub(crate) fn reach(&self, node: u64, endpoint: &str) -> Result<Duration, String> {
         let mut state = self.state.lock();
         let target = state.resolve(endpoint)?;
-        let (Some(from), Some(to)) = (state.stations.get(&station), state.stations.get(&target)) else {
+        let (Some(from), Some(to)) = (state.nodes.get(&node), state.nodes.get(&target)) else {
             return Err("nobody listens there".to_owned());
         };
         let (from, to) = (from.peer.name.clone(), to.peer.name.clone());
@@ -173,41 +173,41 @@ impl Hub {
     }
 
     /// Lets a dial come about: checks both identities, settles which link survives, and tells both ends. Gives the peer's name.
-    pub(crate) fn establish(&self, station: u64, address: &Address) -> Result<PeerName, TransportError> {
+    pub(crate) fn establish(&self, node: u64, address: &Address) -> Result<PeerName, TransportError> {
         let state = self.state.lock();
         let target = state.resolve(&address.endpoint).map_err(TransportError::Unreachable)?;
-        if target == station {
+        if target == node {
             return Err(TransportError::Myself);
         }
-        state.authenticate(station, target, address)?;
-        let ends = [state.entry(station)?.greeter()?, state.entry(target)?.greeter()?];
+        state.authenticate(node, target, address)?;
+        let ends = [state.entry(node)?.greeter()?, state.entry(target)?.greeter()?];
         // Receivers may call the network.
         drop(state);
         let (at_dialer, at_target) = exchange(&ends[0], &ends[1]);
         let mut state = self.state.lock();
         if let Err(error) = &at_target {
-            state.entry(target)?.refuse(state.entry(station)?, error.clone());
+            state.entry(target)?.refuse(state.entry(node)?, error.clone());
         }
         at_dialer.and(at_target)?;
         let name = state.entry(target)?.peer.name.clone();
-        if state.settle(station, target)? {
-            state.open(station, target)?;
+        if state.settle(node, target)? {
+            state.open(node, target)?;
         }
         Ok(name)
     }
 
     /// Where the other end of a link listens.
-    pub(crate) fn remote_address(&self, session: u64, station: u64) -> Option<SocketAddr> {
+    pub(crate) fn remote_address(&self, session: u64, node: u64) -> Option<SocketAddr> {
         let state = self.state.lock();
-        let [_, peer] = state.ends(session, station)?;
-        Some(state.stations.get(&peer.station)?.address)
+        let [_, peer] = state.ends(session, node)?;
+        Some(state.nodes.get(&peer.node)?.address)
     }
 
     /// What happens to `bytes` sent over a link by one of its ends.
-    pub(crate) fn route(&self, session: u64, station: u64, bytes: usize) -> Routed {
+    pub(crate) fn route(&self, session: u64, node: u64, bytes: usize) -> Routed {
         let mut state = self.state.lock();
-        let Some([own, peer]) = state.ends(session, station) else { return Routed::Held };
-        if !state.stations.contains_key(&own.station) || !state.stations.contains_key(&peer.station) {
+        let Some([own, peer]) = state.ends(session, node) else { return Routed::Held };
+        if !state.nodes.contains_key(&own.node) || !state.nodes.contains_key(&peer.node) {
             return Routed::Held;
         }
         let verdict = match state.conditions.route(&own.name, &peer.name, bytes) {
@@ -220,14 +220,14 @@ impl Hub {
         };
         match verdict {
             Verdict::Deliver(delay) => {
-                let inbox = state.stations[&peer.station].inbox.clone();
+                let inbox = state.nodes[&peer.node].inbox.clone();
                 Routed::Deliver(Instant::now() + delay, inbox)
             }
             Verdict::Held => Routed::Held,
             Verdict::Broken => {
                 let reason = CloseReason::Lost("the link broke".to_owned());
-                for id in [own.station, peer.station] {
-                    state.stations[&id].inbox.post_now(Event::End(session, reason.clone(), Told::Nobody));
+                for id in [own.node, peer.node] {
+                    state.nodes[&id].inbox.post_now(Event::End(session, reason.clone(), Told::Nobody));
                 }
                 Routed::Broken
             }
@@ -235,25 +235,25 @@ impl Hub {
     }
 
     /// Tells the other end that bytes have arrived, beside all conditions: they only free its window.
-    pub(crate) fn acknowledge(&self, session: u64, station: u64, event: Event) {
+    pub(crate) fn acknowledge(&self, session: u64, node: u64, event: Event) {
         let state = self.state.lock();
-        if let Some([_, peer]) = state.ends(session, station)
-            && let Some(entry) = state.stations.get(&peer.station)
+        if let Some([_, peer]) = state.ends(session, node)
+            && let Some(entry) = state.nodes.get(&peer.node)
         {
             entry.inbox.post_now(event);
         }
     }
 
     /// One end of a link is gone.
-    pub(crate) fn end(&self, session: u64, station: u64, peer: &PeerName) {
+    pub(crate) fn end(&self, session: u64, node: u64, peer: &PeerName) {
         let mut state = self.state.lock();
-        if let Some(entry) = state.stations.get_mut(&station)
+        if let Some(entry) = state.nodes.get_mut(&node)
             && entry.links.get(peer).is_some_and(|(id, _)| *id == session)
         {
             entry.links.remove(peer);
         }
         let Some(ends) = state.links.get_mut(&session) else { return };
-        ends.iter_mut().filter(|end| end.station == station).for_each(|end| end.live = false);
+        ends.iter_mut().filter(|end| end.node == node).for_each(|end| end.live = false);
         if ends.iter().all(|end| !end.live) {
             state.links.remove(&session);
         }
@@ -261,9 +261,9 @@ impl Hub {
 }
 
 impl State {
-    fn birth(&mut self) -> u64 {
-        self.births += 1;
-        self.births
+    fn params(&mut self) -> u64 {
+        self.created += 1;
+        self.created
     }
 
     fn host(&mut self, name: &PeerName) -> IpAddr {
@@ -281,12 +281,12 @@ impl State {
         self.addresses.get(&address).copied().ok_or_else(|| "nobody listens there".to_owned())
     }
 
-    fn entry(&self, station: u64) -> Result<&Entry, TransportError> {
-        self.stations.get(&station).ok_or_else(|| TransportError::Unreachable("it stopped".to_owned()))
+    fn entry(&self, node: u64) -> Result<&Entry, TransportError> {
+        self.nodes.get(&node).ok_or_else(|| TransportError::Unreachable("it stopped".to_owned()))
     }
 
-    fn authenticate(&self, station: u64, target: u64, address: &Address) -> Result<(), TransportError> {
-        let (own, other) = (self.entry(station)?, self.entry(target)?);
+    fn authenticate(&self, node: u64, target: u64, address: &Address) -> Result<(), TransportError> {
+        let (own, other) = (self.entry(node)?, self.entry(target)?);
         if own.cluster != other.cluster {
             let wrong = |expected: &Entry, found: &Entry| TransportError::WrongCluster {
                 expected: expected.cluster.clone(),
@@ -310,11 +310,11 @@ impl State {
     }
 
     /// Whether a link has to be opened; ends the links that it replaces.
-    fn settle(&mut self, station: u64, target: u64) -> Result<bool, TransportError> {
-        let at_target = self.judge(target, station)?;
-        let at_dialer = self.judge(station, target)?;
+    fn settle(&mut self, node: u64, target: u64) -> Result<bool, TransportError> {
+        let at_target = self.judge(target, node)?;
+        let at_dialer = self.judge(node, target)?;
         if let Admission::Refuse(error) = at_target {
-            self.entry(target)?.refuse(self.entry(station)?, error.clone());
+            self.entry(target)?.refuse(self.entry(node)?, error.clone());
             return Err(TransportError::RefusedByPeer(error.to_string()));
         }
         if let Admission::Refuse(error) = at_dialer {
@@ -323,7 +323,7 @@ impl State {
         if at_target == Admission::Duplicate || at_dialer == Admission::Duplicate {
             return Ok(false);
         }
-        for (own, other, admission) in [(target, station, at_target), (station, target, at_dialer)] {
+        for (own, other, admission) in [(target, node, at_target), (node, target, at_dialer)] {
             if let Admission::Replace(reason) = admission {
                 let name = self.entry(other)?.peer.name.clone();
                 let entry = self.entry(own)?;
@@ -342,9 +342,9 @@ impl State {
             let awaited = sessions.living(&peer.name);
             return Ok(admit(awaited.as_ref().map(|session| session.peer()), peer, true));
         };
-        let other = self.links.get(session).and_then(|ends| ends.iter().find(|end| end.station != at));
+        let other = self.links.get(session).and_then(|ends| ends.iter().find(|end| end.node != at));
         let admission = admit(Some(present), peer, other.is_some_and(|end| !end.live));
-        let later = other.and_then(|end| self.stations.get(&end.station));
+        let later = other.and_then(|end| self.nodes.get(&end.node));
         Ok(match (admission, later) {
             (Admission::Refuse(TransportError::Superseded { .. }), Some(later)) => {
                 Admission::Refuse(self.entry(newcomer)?.beside(later))
@@ -353,14 +353,14 @@ impl State {
         })
     }
 
-    fn open(&mut self, station: u64, target: u64) -> Result<(), TransportError> {
-        let session = self.birth();
-        let (one, two) = (self.entry(station)?.peer.clone(), self.entry(target)?.peer.clone());
-        let end = |station, peer: &Peer| End { station, name: peer.name.clone(), live: true };
-        self.links.insert(session, [end(station, &one), end(target, &two)]);
-        let frame_max = self.entry(station)?.frame_max.min(self.entry(target)?.frame_max);
-        for (own, peer) in [(target, one), (station, two)] {
-            if let Some(entry) = self.stations.get_mut(&own) {
+    fn open(&mut self, node: u64, target: u64) -> Result<(), TransportError> {
+        let session = self.params();
+        let (one, two) = (self.entry(node)?.peer.clone(), self.entry(target)?.peer.clone());
+        let end = |node, peer: &Peer| LinkEnd { node, name: peer.name.clone(), live: true };
+        self.links.insert(session, [end(node, &one), end(target, &two)]);
+        let frame_max = self.entry(node)?.frame_max.min(self.entry(target)?.frame_max);
+        for (own, peer) in [(target, one), (node, two)] {
+            if let Some(entry) = self.nodes.get_mut(&own) {
                 entry.links.insert(peer.name.clone(), (session, peer.clone()));
                 entry.inbox.post_now(Event::Opened(peer, session, frame_max));
             }
@@ -369,10 +369,10 @@ impl State {
     }
 
     /// This end and the other one.
-    fn ends(&self, session: u64, station: u64) -> Option<[End; 2]> {
-        let copy = |end: &End| End { station: end.station, name: end.name.clone(), live: end.live };
+    fn ends(&self, session: u64, node: u64) -> Option<[LinkEnd; 2]> {
+        let copy = |end: &LinkEnd| LinkEnd { node: end.node, name: end.name.clone(), live: end.live };
         let [one, two] = self.links.get(&session)?;
-        Some(if one.station == station { [copy(one), copy(two)] } else { [copy(two), copy(one)] })
+        Some(if one.node == node { [copy(one), copy(two)] } else { [copy(two), copy(one)] })
     }
 }
 

@@ -10,9 +10,9 @@ use tokio::sync::{oneshot, watch};
 use tokio::time::timeout;
 
 use super::event::{Event, Inbox};
-use super::link::Place;
+use super::link::Location;
 use super::network::{Entry, Network};
-use super::station::{Shared, Station, ended};
+use super::node_task::{NodeTask, Shared, ended};
 use crate::config::Config;
 use crate::contract::{CloseReason, Link, Receiver, Transport};
 use crate::error::StartError;
@@ -65,11 +65,11 @@ impl MemoryTransport {
             sessions: sessions.clone(),
             receiver: Arc::downgrade(&receiver),
         };
-        let (station, address) = network.hub.register(config.bind, entry)?;
+        let (node, address) = network.shared.register(config.bind, entry)?;
         let counters = Arc::<Counters>::default();
-        let place = Place { hub: network.hub.clone(), station, inbox, counters };
+        let place = Location { network: network.shared.clone(), node, inbox, counters };
         let shared = Arc::new(Shared { place, config, sessions, ended: watch::Sender::new(false) });
-        spawn(Box::pin(Station::new(shared.clone(), receiver, seed).run()));
+        spawn(Box::pin(NodeTask::new(shared.clone(), receiver, seed).run()));
         Ok(Arc::new(Self { shared, address }))
     }
 }
@@ -107,7 +107,7 @@ impl Transport for MemoryTransport {
     fn close(&self, reason: CloseReason, grace: Duration) -> BoxFuture<'static, ()> {
         let (shared, sessions) = (self.shared.clone(), self.shared.sessions.all());
         Box::pin(async move {
-            shared.place.hub.deafen(shared.place.station);
+            shared.place.network.stop_listening(shared.place.node);
             shared.place.inbox.post_now(Event::Retire);
             sessions.iter().for_each(|session| session.drain());
             let drained = async {

@@ -32,7 +32,7 @@ const LEAST: usize = BESIDE.0 - STEP;
 
 /// How long it is looked at whether small messages flow, and how many batches of them are a flow: one ask at a time makes more on a slow machine,
 /// and what large messages bring with them is less.
-const LOOK: Duration = Duration::from_millis(10);
+const FLOW_INTERVAL: Duration = Duration::from_millis(10);
 const FLOW: i64 = 10;
 
 /// How a stream says that it was given up before its end.
@@ -155,9 +155,9 @@ impl Traffic {
     fn flows(&self) -> bool {
         let mut seen = self.seen.lock();
         let passed = seen.at.elapsed();
-        if passed >= LOOK {
+        if passed >= FLOW_INTERVAL {
             let batches = batches(&self.counters);
-            let looks = (passed.as_millis() / LOOK.as_millis()) as i64;
+            let looks = (passed.as_millis() / FLOW_INTERVAL.as_millis()) as i64;
             *seen = Seen { at: Instant::now(), batches, flows: batches - seen.batches >= FLOW * looks };
         }
         seen.flows
@@ -253,7 +253,7 @@ mod tests {
             add(&counters.bulk_out, bulk);
             add(&counters.batches_out, bulk + small / 2);
             add(&counters.batches_in, 2 * bulk + small - small / 2);
-            advance(2 * LOOK).await;
+            advance(2 * FLOW_INTERVAL).await;
             assert_eq!(traffic.flows(), flows, "{bulk} large ones, {small} small ones");
         }
     }

@@ -18,17 +18,17 @@ use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, LocalSet, spawn_local};
 
-use super::dial::{accept_all, keep};
-use super::doorway::Doorway;
-use super::ending::{end_all, farewell, forget};
-use super::footing::{Footing, Tasks, World};
+use super::connect::dial::{accept_all, keep};
 use super::goodbye::Goodbyes;
-use super::hub::Hub;
-use super::renewal::Renewal;
+use super::handshake_limiter::HandshakeLimiter;
+use super::link_table::Table;
+use super::platform::environment::{Environment, Tasks, TlsEnvironment};
+use super::platform::task::Turn;
+use super::platform::thread_runtime;
 use super::settings;
-use super::table::Table;
-use super::task::Turn;
-use super::thread_runtime;
+use super::shared_state::QuicShared;
+use super::shutdown::{drain_and_close, end_all, forget};
+use super::tls::renewal::Renewal;
 use crate::config::Config;
 use crate::contract::{CloseReason, Link, Receiver, RenewError, Transport};
 use crate::error::StartError;
@@ -45,11 +45,11 @@ pub struct QuicTransport {
     table: Arc<Table>,
     sessions: Arc<Sessions>,
     tls: Arc<Renewal>,
-    orders: mpsc::UnboundedSender<Order>,
+    orders: mpsc::UnboundedSender<EndpointCommand>,
 }
 
 /// What the handle asks of the thread.
-enum Order {
+enum EndpointCommand {
     Connect(Address),
     Forget(Address),
     Renew(u64, oneshot::Sender<()>),
@@ -65,7 +65,7 @@ struct Dialling {
 impl QuicTransport {
     /// Listens at `config.bind` and starts the transport's thread; does not block, and needs no runtime around it. `incarnation`
     /// must grow from one start of a process to the next. Calls of `receiver` come from that thread, or from one that sends or waits (see
-    /// [`crate::Hand`]), and never from two at once.
+    /// [`crate::FlushThread`]), and never from two at once.
     ///
     /// # Errors
     /// [`StartError`]; nothing runs then and the address is free.
@@ -76,7 +76,7 @@ impl QuicTransport {
         seed: u64,
         receiver: Arc<dyn Receiver>,
     ) -> Result<Arc<Self>, StartError> {
-        let parts = Parts::new(config, &identity, World::real(), incarnation, seed, receiver)?;
+        let parts = Parts::new(config, &identity, TlsEnvironment::real(), incarnation, seed, receiver)?;
         let bind = parts.config.bind;
         let failed = |source: io::Error| StartError::Bind { address: bind, source };
         let socket = settings::socket(&parts.config)?;
@@ -86,11 +86,11 @@ impl QuicTransport {
         let (transport, inbox) = Self::of(&parts, address);
         let started = {
             let _within = runtime.enter();
-            Footing::real(socket, Tasks::Thread(turn.clone()))
+            Environment::real(socket, Tasks::Thread(turn.clone()))
                 .map_err(failed)
-                .and_then(|footing| parts.assemble(footing))
+                .and_then(|environment| parts.assemble(environment))
         };
-        let hub = match started {
+        let shared = match started {
             Ok(started) => started,
             Err(error) => {
                 // A runtime must not be dropped where its user may be asynchronous.
@@ -100,7 +100,7 @@ impl QuicTransport {
         };
         thread::Builder::new()
             .name(format!("quic-{}", identity.name()))
-            .spawn(move || run(runtime, &turn, hub, inbox))
+            .spawn(move || run(runtime, &turn, shared, inbox))
             .map_err(StartError::Thread)?;
         Ok(Arc::new(transport))
     }
@@ -117,30 +117,30 @@ impl QuicTransport {
         seed: u64,
         receiver: Arc<dyn Receiver>,
     ) -> Result<Arc<Self>, StartError> {
-        let parts = Parts::new(config, identity, World::real(), incarnation, seed, receiver)?;
+        let parts = Parts::new(config, identity, TlsEnvironment::real(), incarnation, seed, receiver)?;
         let bind = parts.config.bind;
         let failed = |source: io::Error| StartError::Bind { address: bind, source };
         let socket = settings::socket(&parts.config)?;
         let address = socket.local_addr().map_err(failed)?;
-        let footing = Footing::real(socket, Tasks::Local).map_err(failed)?;
-        Ok(Self::start_within(parts, footing, address, |body| drop(spawn_local(body()))))
+        let environment = Environment::real(socket, Tasks::Local).map_err(failed)?;
+        Ok(Self::start_within(parts, environment, address, |body| drop(spawn_local(body()))))
     }
 
     /// Starts a transport whose tasks are all of one future, which `spawn` is given to run where it likes; dropping that future is
     /// `kill -9`. Nothing runs before.
     pub(crate) fn start_within(
         parts: Parts,
-        footing: Footing,
+        environment: Environment,
         address: SocketAddr,
         spawn: impl FnOnce(Box<dyn FnOnce() -> LocalBoxFuture<'static, ()> + Send>),
     ) -> Arc<Self> {
         let (transport, inbox) = Self::of(&parts, address);
-        spawn(Box::new(move || Box::pin(live(parts, footing, inbox))));
+        spawn(Box::new(move || Box::pin(live(parts, environment, inbox))));
         Arc::new(transport)
     }
 
     /// The handle on what these parts will be, and where its orders arrive.
-    fn of(parts: &Parts, address: SocketAddr) -> (Self, mpsc::UnboundedReceiver<Order>) {
+    fn of(parts: &Parts, address: SocketAddr) -> (Self, mpsc::UnboundedReceiver<EndpointCommand>) {
         let (orders, inbox) = mpsc::unbounded_channel();
         let (counters, table, sessions) =
             (parts.counters.clone(), parts.table.clone(), parts.sessions.clone());
@@ -154,11 +154,11 @@ impl Transport for QuicTransport {
     }
 
     fn connect(&self, address: Address) {
-        self.order(Order::Connect(address));
+        self.order(EndpointCommand::Connect(address));
     }
 
     fn forget(&self, address: &Address) {
-        self.order(Order::Forget(address.clone()));
+        self.order(EndpointCommand::Forget(address.clone()));
     }
 
     fn link(&self, peer: &PeerName) -> Option<Arc<dyn Link>> {
@@ -185,22 +185,25 @@ impl Transport for QuicTransport {
     }
 
     fn renew_incarnation(&self, incarnation: u64) -> BoxFuture<'static, ()> {
-        self.carry_out(|done| Order::Renew(incarnation, done))
+        self.carry_out(|done| EndpointCommand::Renew(incarnation, done))
     }
 
     fn close(&self, reason: CloseReason, grace: Duration) -> BoxFuture<'static, ()> {
-        self.carry_out(|done| Order::Close(reason, grace, done))
+        self.carry_out(|done| EndpointCommand::Close(reason, grace, done))
     }
 }
 
 impl QuicTransport {
     /// Orders to a transport that is closed have nobody to carry them out, as its callers know.
-    fn order(&self, order: Order) {
+    fn order(&self, order: EndpointCommand) {
         let _ = self.orders.send(order);
     }
 
     /// Completes when the order has been carried out.
-    fn carry_out(&self, order: impl FnOnce(oneshot::Sender<()>) -> Order) -> BoxFuture<'static, ()> {
+    fn carry_out(
+        &self,
+        order: impl FnOnce(oneshot::Sender<()>) -> EndpointCommand,
+    ) -> BoxFuture<'static, ()> {
         let (done, carried_out) = oneshot::channel();
         self.order(order(done));
         // The sender is dropped without a word when the transport was closed before.
@@ -210,7 +213,7 @@ impl QuicTransport {
     }
 }
 
-/// What a hub is made of, checked.
+/// What a shared state is made of, checked.
 pub(crate) struct Parts {
     config: Config,
     name: PeerName,
@@ -227,7 +230,7 @@ impl Parts {
     pub(crate) fn new(
         config: Config,
         identity: &Identity,
-        world: World,
+        world: TlsEnvironment,
         incarnation: u64,
         seed: u64,
         receiver: Arc<dyn Receiver>,
@@ -248,17 +251,18 @@ impl Parts {
     }
 
     /// Where the endpoint's tasks are to run.
-    fn assemble(self, footing: Footing) -> Result<Arc<Hub>, StartError> {
+    fn assemble(self, environment: Environment) -> Result<Arc<QuicShared>, StartError> {
         let bind = self.config.bind;
         let failed = |source: io::Error| StartError::Bind { address: bind, source };
         let unusable = |reason| StartError::Identity { name: self.name.to_string(), reason };
-        let Footing { socket, readiness, runtime, tasks, resolver, endpoint, server, client } = footing;
+        let Environment { socket, readiness, runtime, tasks, resolver, endpoint, server, client } =
+            environment;
         let (crypto, _) = self.tls.current().for_dialer().map_err(unusable)?;
         let server = settings::server(server(crypto), &self.config, self.connection.clone());
         let endpoint = settings::endpoint(endpoint, &self.config)?;
         let endpoint = Endpoint::new_with_abstract_socket(endpoint, Some(server.clone()), socket, runtime)
             .map_err(failed)?;
-        Ok(Arc::new(Hub {
+        Ok(Arc::new(QuicShared {
             name: self.name,
             seed: self.seed,
             receiver: self.receiver,
@@ -271,7 +275,7 @@ impl Parts {
             connection: self.connection,
             client,
             server,
-            doorway: Doorway::new(self.config.handshakes_max),
+            limiter: HandshakeLimiter::new(self.config.handshakes_max),
             goodbyes: Goodbyes::new(tasks.clone()),
             tasks,
             held: Arc::default(),
@@ -282,22 +286,28 @@ impl Parts {
 }
 
 /// The thread.
-fn run(runtime: Runtime, turn: &Turn, hub: Arc<Hub>, inbox: mpsc::UnboundedReceiver<Order>) {
-    let (table, sessions) = (hub.table.clone(), hub.sessions.clone());
-    let done = turn.run(&runtime, serve(hub, inbox)).flatten();
+fn run(
+    runtime: Runtime,
+    turn: &Turn,
+    shared: Arc<QuicShared>,
+    inbox: mpsc::UnboundedReceiver<EndpointCommand>,
+) {
+    let (table, sessions) = (shared.table.clone(), shared.sessions.clone());
+    let done = turn.run(&runtime, serve(shared, inbox)).flatten();
     // With the runtime and the connections goes the socket: the address is free.
     drop(runtime);
     over(&table, &sessions, done);
 }
 
 /// The same in one future: what it starts runs in a local set of its own, and ends with it.
-async fn live(parts: Parts, footing: Footing, inbox: mpsc::UnboundedReceiver<Order>) {
+async fn live(parts: Parts, environment: Environment, inbox: mpsc::UnboundedReceiver<EndpointCommand>) {
     let (table, sessions) = (parts.table.clone(), parts.sessions.clone());
     let local = LocalSet::new();
     let done = local
         .run_until(async move {
-            let hub = parts.assemble(footing).expect("the settings are checked, the socket has an address");
-            serve(hub, inbox).await
+            let shared =
+                parts.assemble(environment).expect("the settings are checked, the socket has an address");
+            serve(shared, inbox).await
         })
         .await;
     drop(local);
@@ -317,33 +327,36 @@ fn over(table: &Table, sessions: &Sessions, done: Option<oneshot::Sender<()>>) {
 }
 
 /// Carries out orders until the transport is closed or its last handle is gone.
-async fn serve(hub: Arc<Hub>, mut inbox: mpsc::UnboundedReceiver<Order>) -> Option<oneshot::Sender<()>> {
-    let accepting = hub.tasks.spawn(accept_all(hub.clone()));
-    if let Some(readiness) = &hub.readiness {
-        hub.tasks.spawn(hub.held.clone().keep_watch());
-        hub.tasks.spawn(readiness.clone().look_after());
+async fn serve(
+    shared: Arc<QuicShared>,
+    mut inbox: mpsc::UnboundedReceiver<EndpointCommand>,
+) -> Option<oneshot::Sender<()>> {
+    let accepting = shared.tasks.spawn(accept_all(shared.clone()));
+    if let Some(readiness) = &shared.readiness {
+        shared.tasks.spawn(shared.held.clone().keep_watch());
+        shared.tasks.spawn(readiness.clone().supervise());
     }
     let mut dialling: BTreeMap<(String, Option<PeerName>), Dialling> = BTreeMap::new();
     while let Some(order) = inbox.recv().await {
         match order {
-            Order::Connect(address) => {
-                dialling.entry(key(&address)).or_insert_with(|| Dialling::start(&hub, address));
+            EndpointCommand::Connect(address) => {
+                dialling.entry(key(&address)).or_insert_with(|| Dialling::start(&shared, address));
             }
-            Order::Forget(address) => {
+            EndpointCommand::Forget(address) => {
                 let mut names = dialling.remove(&key(&address)).map(Dialling::stop).unwrap_or_default();
                 names.extend(address.name);
-                names.iter().for_each(|name| forget(&hub, name));
+                names.iter().for_each(|name| forget(&shared, name));
             }
-            Order::Renew(incarnation, done) => {
-                hub.table.renew(incarnation);
-                end_all(&hub, &CloseReason::GivenUp);
+            EndpointCommand::Renew(incarnation, done) => {
+                shared.table.renew(incarnation);
+                end_all(&shared, &CloseReason::GivenUp);
                 // It may have stopped waiting.
                 let _ = done.send(());
             }
-            Order::Close(reason, grace, done) => {
+            EndpointCommand::Close(reason, grace, done) => {
                 accepting.abort();
                 dialling.values().for_each(|dialling| dialling.task.abort());
-                farewell(&hub, reason, grace).await;
+                drain_and_close(&shared, reason, grace).await;
                 return Some(done);
             }
         }
@@ -356,13 +369,13 @@ fn key(address: &Address) -> (String, Option<PeerName>) {
 }
 
 impl Dialling {
-    fn start(hub: &Arc<Hub>, address: Address) -> Self {
+    fn start(shared: &Arc<QuicShared>, address: Address) -> Self {
         let peers = Arc::<Mutex<BTreeSet<PeerName>>>::default();
         let note = peers.clone();
         let found = move |name: &PeerName| {
             note.lock().insert(name.clone());
         };
-        Self { task: hub.tasks.spawn(keep(hub.clone(), address, found)), peers }
+        Self { task: shared.tasks.spawn(keep(shared.clone(), address, found)), peers }
     }
 
     /// Stops dialling; gives who was found at the address.

@@ -1,4 +1,4 @@
-//! The last word on a link: why it ends, on a stream of its own, before the connection is closed.
+//! The goodbye of a link: the reason for its end, sent on a stream of its own before the connection is closed.
 //!
 //! CONNECTION_CLOSE alone does not do: quinn holds it back while the congestion window is full, and a closed connection takes no
 //! acknowledgements that would empty it, so that the peer of a busy link would never hear why it ended.
@@ -9,15 +9,15 @@ use quinn::{Connection, RecvStream};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::close::{Close, LAST_WORD_MAX};
-use super::footing::Tasks;
+use super::close_codes::{Close, GOODBYE_BYTES_MAX};
+use super::platform::environment::Tasks;
 use crate::contract::CloseReason;
 
 /// The first byte of the stream.
-pub(crate) const LAST_WORD: u8 = 0x11;
+pub(crate) const GOODBYE_STREAM: u8 = 0x11;
 
 /// How long the peer may take to acknowledge it.
-pub(crate) const LAST_WORD_PATIENCE: Duration = Duration::from_millis(300);
+pub(crate) const GOODBYE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Counts the links that are being ended.
 pub(crate) struct Goodbyes {
@@ -43,13 +43,13 @@ impl Goodbyes {
                 let mut stream = connection.open_uni().await.ok()?;
                 // Above all lanes.
                 stream.set_priority(2).ok()?;
-                let bytes = [&[LAST_WORD], &close.encode()[..]].concat();
+                let bytes = [&[GOODBYE_STREAM], &close.encode()[..]].concat();
                 stream.write_all(&bytes).await.ok()?;
                 stream.finish().ok()?;
                 stream.stopped().await.ok()
             };
             // A peer that does not hear it hears the close, or its own idle timeout.
-            let _ = timeout(LAST_WORD_PATIENCE, said).await;
+            let _ = timeout(GOODBYE_TIMEOUT, said).await;
             close.apply(&connection);
             count.send_modify(|count| *count -= 1);
         });
@@ -62,8 +62,8 @@ impl Goodbyes {
     }
 }
 
-/// The peer's last word.
+/// The peer's goodbye.
 pub(crate) async fn hear(mut stream: RecvStream) -> Option<CloseReason> {
-    let bytes = stream.read_to_end(LAST_WORD_MAX).await.ok()?;
+    let bytes = stream.read_to_end(GOODBYE_BYTES_MAX).await.ok()?;
     Close::decode(&bytes).map(Close::into_link_reason)
 }

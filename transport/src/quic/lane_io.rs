@@ -8,11 +8,11 @@ use quinn::{ReadError, ReadExactError, RecvStream, SendStream};
 use tokio::time::timeout;
 
 use super::link::QuicLink;
-use crate::batch::{Batch, Taken};
 use crate::contract::{Link, Receiver};
-use crate::frame::{Cutter, Oversized};
+use crate::framing::decoder::{FrameDecoder, Oversized};
 use crate::lane::{Lane, REPLAYED};
 use crate::metrics::{Counters, add};
+use crate::send::batch::{Batch, Taken};
 use crate::session::{ACK_DELAY, Receipts, Session};
 
 /// The first byte of the stream of acknowledgements; lanes begin with their number.
@@ -84,13 +84,13 @@ pub(crate) async fn read_lane(
     frame_max: usize,
     receiver: Arc<dyn Receiver>,
 ) -> LaneEnd {
-    let mut cutter = Cutter::new(frame_max);
+    let mut decoder = FrameDecoder::new(frame_max);
     let mut chunks: [Bytes; CHUNKS] = std::array::from_fn(|_| Bytes::new());
     let handle: Arc<dyn Link> = session.clone();
     loop {
         let count = match stream.read_chunks(&mut chunks).await {
             Ok(Some(count)) => count,
-            Ok(None) if cutter.is_midway() => {
+            Ok(None) if decoder.is_midway() => {
                 return LaneEnd::Violation("a lane ended within a frame".to_owned());
             }
             Ok(None) => {
@@ -102,7 +102,7 @@ pub(crate) async fn read_lane(
         if link.is_over() || link.closed_by_us().is_some() {
             return LaneEnd::Over;
         }
-        let fed = cutter.feed(&chunks[..count], |frames, count| {
+        let fed = decoder.feed(&chunks[..count], |frames, count| {
             let size = frames.len();
             add(&link.counters.batches_in, 1);
             add(&link.counters.bytes_in, size);

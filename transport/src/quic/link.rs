@@ -12,15 +12,15 @@ use quinn::{Connection, SendDatagramError};
 use tokio::sync::{Notify, watch};
 
 use super::bulk::{Traffic, open_bulk};
-use super::readiness::Readiness;
-use crate::contract::{BulkSender, CloseReason, Hand, LinkError};
+use super::platform::readiness::Readiness;
+use crate::contract::{BulkSender, CloseReason, FlushThread, LinkError};
 use crate::lane::Lane;
 use crate::metrics::{Counters, add};
 use crate::peer::Peer;
 use crate::session::Carrier;
 
 pub(crate) struct QuicLink {
-    pub(crate) birth: Birth,
+    pub(crate) params: LinkParams,
     /// Taken out at the end: it holds the socket, and so the address, which users of ended links must not keep.
     connection: RwLock<Option<Connection>>,
     pub(crate) counters: Arc<Counters>,
@@ -36,7 +36,7 @@ pub(crate) struct QuicLink {
 
 /// What the handshake settled.
 #[derive(Clone, Debug)]
-pub(crate) struct Birth {
+pub(crate) struct LinkParams {
     pub(crate) peer: Peer,
     /// This end's number for the connection.
     pub(crate) number: u64,
@@ -50,13 +50,13 @@ pub(crate) struct Birth {
 
 impl QuicLink {
     pub(crate) fn new(
-        birth: Birth,
+        params: LinkParams,
         connection: Connection,
         readiness: Option<Arc<Readiness>>,
         counters: Arc<Counters>,
     ) -> Self {
         Self {
-            birth,
+            params,
             connection: RwLock::new(Some(connection)),
             traffic: Arc::new(Traffic::new(counters.clone())),
             counters,
@@ -92,13 +92,13 @@ impl QuicLink {
         self.closed_by_us.lock().clone()
     }
 
-    /// Keeps the peer's last word.
+    /// Keeps the peer's goodbye.
     pub(crate) fn peer_closes(&self, reason: CloseReason) {
         // A second one is none.
         let _ = self.closed_by_peer.set(reason);
     }
 
-    /// The peer's last word, if it said one.
+    /// The peer's goodbye, if it said one.
     pub(crate) fn closed_by_peer(&self) -> Option<CloseReason> {
         self.closed_by_peer.get().cloned()
     }
@@ -138,7 +138,7 @@ impl QuicLink {
 
 impl Carrier for QuicLink {
     fn number(&self) -> u64 {
-        self.birth.number
+        self.params.number
     }
 
     fn remote_address(&self) -> Option<SocketAddr> {
@@ -146,12 +146,12 @@ impl Carrier for QuicLink {
     }
 
     /// The writer was woken by the lane itself.
-    fn nudge(&self, _lane: Lane) {}
+    fn wake_writer(&self, _lane: Lane) {}
 
-    fn write_here(&self, hand: Hand, wake: &dyn Fn()) {
+    fn write_here(&self, hand: FlushThread, wake: &dyn Fn()) {
         let Some(readiness) = &self.readiness else { return wake() };
         readiness.write_here(wake);
-        if hand == Hand::Alone {
+        if hand == FlushThread::Alone {
             readiness.expect();
         }
     }
@@ -179,7 +179,7 @@ impl Carrier for QuicLink {
     }
 
     fn open_bulk(&self, header: Bytes) -> BoxFuture<'static, Result<Box<dyn BulkSender>, LinkError>> {
-        let (size, limit) = (header.len(), self.birth.header_max);
+        let (size, limit) = (header.len(), self.params.header_max);
         if size > limit {
             return Box::pin(async move { Err(LinkError::TooLarge { size, limit }) });
         }

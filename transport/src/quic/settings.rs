@@ -24,7 +24,7 @@ const STRANGERS_BYTES: u64 = 4 << 20;
 /// asks for, so that a dial finds a peer that starts meanwhile; on long ways a few packets go twice.
 const ROUND_TRIP: Duration = Duration::from_millis(100);
 
-/// The settings of each connection: streams for the lanes, for bulk, one for acknowledgements and one for the last word.
+/// The settings of each connection: streams for the lanes, for bulk, one for acknowledgements and one for the goodbye.
 pub(crate) fn connection(config: &Config) -> Result<Arc<TransportConfig>, StartError> {
     let idle = IdleTimeout::try_from(config.idle_timeout)
         .map_err(|_| crate::config::ConfigError { field: "idle_timeout", rule: "below 2^62 ms" })?;

@@ -1,4 +1,4 @@
-//! What carries a session just then: one connection, whatever it is made of.
+//! The interface of the connection that currently carries a session.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use crate::contract::{BulkSender, Hand, LinkError};
+use crate::contract::{BulkSender, FlushThread, LinkError};
 use crate::lane::Lane;
 
 /// One connection, as a session uses it.
@@ -18,10 +18,10 @@ pub(crate) trait Carrier: Send + Sync {
     fn remote_address(&self) -> Option<SocketAddr>;
 
     /// A lane that was empty has something to write.
-    fn nudge(&self, lane: Lane);
+    fn wake_writer(&self, lane: Lane);
 
     /// Writes on this thread what is to be written once `wake` has woken a lane's writer, if that is possible; else the writer does it.
-    fn write_here(&self, _hand: Hand, wake: &dyn Fn()) {
+    fn write_here(&self, _hand: FlushThread, wake: &dyn Fn()) {
         wake();
     }
 

@@ -7,13 +7,13 @@
 //! given back then.
 
 mod carrier;
-mod open;
+mod handle;
 mod receipts;
 mod resume;
 mod table;
 
 pub(crate) use carrier::Carrier;
-pub(crate) use open::{Birth, Session, is_final};
-pub(crate) use receipts::{ACK_DELAY, Due, Receipts};
+pub(crate) use handle::{Session, SessionParams, is_final};
+pub(crate) use receipts::{ACK_DELAY, AckUrgency, Receipts};
 pub(crate) use resume::{RESUME_BYTES, Resume, SessionName};
 pub(crate) use table::Sessions;

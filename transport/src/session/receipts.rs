@@ -1,4 +1,4 @@
-//! What one end has received of each lane, and when the other has to hear of it.
+//! Counts the frames received on each lane, and decides when to acknowledge them.
 //!
 //! Counts and decides; who sends the word, and how, is the implementation's business.
 
@@ -27,7 +27,7 @@ pub(crate) struct Receipts {
 
 /// When the peer has to be told.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Due {
+pub(crate) enum AckUrgency {
     /// Somebody sees to it already, or there is nothing to tell.
     Settled,
     /// Within [`ACK_DELAY`].
@@ -38,17 +38,17 @@ pub(crate) enum Due {
 
 impl Receipts {
     /// Counts frames that were handed to the receiver; `bytes` with their lengths.
-    pub(crate) fn received(&self, lane: Lane, frames: usize, bytes: usize) -> Due {
-        let Some(count) = self.counts.get(usize::from(lane.number())) else { return Due::Settled };
+    pub(crate) fn received(&self, lane: Lane, frames: usize, bytes: usize) -> AckUrgency {
+        let Some(count) = self.counts.get(usize::from(lane.number())) else { return AckUrgency::Settled };
         count.fetch_add(frames as u64, Ordering::Relaxed);
         let before = self.untold.fetch_add(bytes, Ordering::Relaxed);
         let due = match before {
-            0 if bytes >= ACK_BYTES => Due::Now,
-            0 => Due::Soon,
-            _ if before < ACK_BYTES && before + bytes >= ACK_BYTES => Due::Now,
-            _ => Due::Settled,
+            0 if bytes >= ACK_BYTES => AckUrgency::Now,
+            0 => AckUrgency::Soon,
+            _ if before < ACK_BYTES && before + bytes >= ACK_BYTES => AckUrgency::Now,
+            _ => AckUrgency::Settled,
         };
-        if due != Due::Settled {
+        if due != AckUrgency::Settled {
             self.due.notify_one();
         }
         due
@@ -86,21 +86,21 @@ mod tests {
     #[test]
     fn a_word_waits_for_more_until_there_is_enough() {
         let receipts = Receipts::default();
-        assert_eq!(receipts.received(Lane::Control, 1, 10), Due::Soon);
-        assert_eq!(receipts.received(Lane::Ordered(0), 2, 20), Due::Settled);
+        assert_eq!(receipts.received(Lane::Control, 1, 10), AckUrgency::Soon);
+        assert_eq!(receipts.received(Lane::Ordered(0), 2, 20), AckUrgency::Settled);
         assert!(receipts.is_due() && !receipts.is_pressing());
-        assert_eq!(receipts.received(Lane::Ordered(3), 1, ACK_BYTES), Due::Now);
-        assert_eq!(receipts.received(Lane::Ordered(3), 1, ACK_BYTES), Due::Settled);
+        assert_eq!(receipts.received(Lane::Ordered(3), 1, ACK_BYTES), AckUrgency::Now);
+        assert_eq!(receipts.received(Lane::Ordered(3), 1, ACK_BYTES), AckUrgency::Settled);
         assert!(receipts.is_pressing());
         assert_eq!(receipts.tell(), [1, 2, 0, 0, 2]);
         assert!(!receipts.is_due());
-        assert_eq!(receipts.received(Lane::Control, 1, ACK_BYTES), Due::Now);
+        assert_eq!(receipts.received(Lane::Control, 1, ACK_BYTES), AckUrgency::Now);
         assert_eq!(receipts.tell(), [2, 2, 0, 0, 2]);
         receipts.press();
         assert!(!receipts.is_due(), "there is nothing to tell");
         assert_eq!(
             receipts.received(Lane::Fleeting, 1, 10),
-            Due::Settled,
+            AckUrgency::Settled,
             "nobody waits for a word about it"
         );
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::open::Session;
+use super::handle::Session;
 use super::resume::SessionName;
 use crate::peer::PeerName;
 

@@ -1,4 +1,4 @@
-//! What the simulated network does to each datagram. Decides only; [`super::Network`] carries out.
+//! Decides what the simulated network does to each datagram. [`super::Network`] carries it out.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What TLS computes with in a simulation. INSECURE, and made to be: everybody who reads the datagrams can read what is in them.
+//! The cryptography of TLS in a simulation. INSECURE by design: the datagrams reveal their contents to any reader.
 //!
 //! Ciphers, hashes, signatures and certificates are the real ones. Chance comes from a seed, and the key exchange is none: what
 //! both ends say in the open is the secret. It stands under a number for private use (RFC 8446 §4.2.7), which no real transport
@@ -10,7 +10,7 @@ use rustls::crypto::{
 use rustls::ffdhe_groups::FfdheGroup;
 use rustls::{Error, NamedGroup, PeerMisbehaved};
 
-use super::chance::Chance;
+use super::shared_rng::SharedRng;
 
 /// The number of the key exchange that is none: of those for private use.
 const NO_SECRET: NamedGroup = NamedGroup::Unknown(0xFE5D);
@@ -22,15 +22,15 @@ const SHARE: usize = 32;
 ///
 /// rustls wants chance to live for ever, so each call leaves a few dozen bytes behind: one call for each simulated network.
 pub(crate) fn provider(seed: u64) -> CryptoProvider {
-    let chance: &'static Chance = Box::leak(Box::new(Chance::new(seed)));
+    let rng: &'static SharedRng = Box::leak(Box::new(SharedRng::new(seed)));
     CryptoProvider {
-        kx_groups: vec![Box::leak(Box::new(NoSecret { chance }))],
-        secure_random: chance,
+        kx_groups: vec![Box::leak(Box::new(NoSecret { rng }))],
+        secure_random: rng,
         ..rustls::crypto::ring::default_provider()
     }
 }
 
-impl SecureRandom for Chance {
+impl SecureRandom for SharedRng {
     fn fill(&self, bytes: &mut [u8]) -> Result<(), GetRandomFailed> {
         Self::fill(self, bytes);
         Ok(())
@@ -40,12 +40,12 @@ impl SecureRandom for Chance {
 /// A key exchange that exchanges no secret.
 #[derive(Debug)]
 struct NoSecret {
-    chance: &'static Chance,
+    rng: &'static SharedRng,
 }
 
 impl SupportedKxGroup for NoSecret {
     fn start(&self) -> Result<Box<dyn ActiveKeyExchange>, Error> {
-        Ok(Box::new(Share(self.chance.bytes())))
+        Ok(Box::new(Share(self.rng.bytes())))
     }
 
     fn ffdhe_group(&self) -> Option<FfdheGroup<'static>> {

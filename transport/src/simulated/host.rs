@@ -35,10 +35,10 @@ struct State {
     coming: BTreeMap<(Instant, u64), Datagram>,
     bytes: usize,
     sent: u64,
-    listener: Option<Listener>,
+    listener: Option<HostListener>,
 }
 
-struct Listener {
+struct HostListener {
     ticket: u64,
     buffer: usize,
     /// Set to the next arrival by whoever sends: it wakes the listener then, and not before.
@@ -59,7 +59,7 @@ impl Host {
         let now = Instant::now();
         // What arrived while nobody listened went nowhere.
         while state.take(now).is_some() {}
-        state.listener = Some(Listener { ticket, buffer, alarm: Box::pin(sleep_until(now + FAR)) });
+        state.listener = Some(HostListener { ticket, buffer, alarm: Box::pin(sleep_until(now + FAR)) });
         true
     }
 

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use super::chance::Chance;
-use crate::identity::{Authority, Drawn, Identity, IdentityError, Validity};
+use super::shared_rng::SharedRng;
+use crate::identity::{Authority, Identity, IdentityError, KeyAndSerial, Validity};
 use crate::peer::{PeerName, Role};
 
 /// How long certificates are valid. Long: a simulation that is to see one expire sets its wall clock.
@@ -52,9 +52,9 @@ impl Identities {
 }
 
 /// The key and the serial number of whom `label` names, whatever else is drawn.
-fn drawn(seed: u64, label: &str) -> Result<Drawn, IdentityError> {
-    let chance = Chance::new(
+fn drawn(seed: u64, label: &str) -> Result<KeyAndSerial, IdentityError> {
+    let rng = SharedRng::new(
         label.bytes().fold(seed, |seed, byte| (seed ^ u64::from(byte)).wrapping_mul(0x0100_0000_01B3)),
     );
-    Drawn::of(&chance.bytes(), chance.bytes())
+    KeyAndSerial::of(&rng.bytes(), rng.bytes())
 }

@@ -9,7 +9,6 @@
 //! Against `crate::memory` it has all that QUIC does: handshakes, packets, acknowledgements, congestion, path discovery, idle
 //! timeouts; and costs as much.
 
-mod chance;
 mod clock;
 mod conditions;
 mod crypto;
@@ -17,6 +16,7 @@ mod host;
 mod identity;
 mod network;
 mod process;
+mod shared_rng;
 mod socket;
 mod tokens;
 

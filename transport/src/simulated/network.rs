@@ -37,7 +37,7 @@ struct State {
 }
 
 /// A place on the network that a process has taken.
-pub(crate) struct Place {
+pub(crate) struct Binding {
     pub(crate) address: SocketAddr,
     pub(crate) host: Arc<Host>,
     pub(crate) ticket: u64,
@@ -87,7 +87,7 @@ impl Network {
         name: &PeerName,
         bind: SocketAddr,
         buffer: usize,
-    ) -> Result<Place, StartError> {
+    ) -> Result<Binding, StartError> {
         let mut state = self.inner.state.lock();
         let ip = if bind.ip().is_unspecified() || bind.ip().is_loopback() {
             state.host(name)
@@ -103,11 +103,11 @@ impl Network {
             return Err(StartError::Bind { address, source: io::Error::from(io::ErrorKind::AddrInUse) });
         }
         owner.clone_from(name);
-        Ok(Place { address, host: host.clone(), ticket })
+        Ok(Binding { address, host: host.clone(), ticket })
     }
 
     /// Sends a datagram on its way.
-    pub(crate) fn send(&self, from: &Place, to: SocketAddr, datagram: &Datagram) {
+    pub(crate) fn send(&self, from: &Binding, to: SocketAddr, datagram: &Datagram) {
         let state = &mut *self.inner.state.lock();
         if !from.host.is_listening(from.ticket) {
             return;

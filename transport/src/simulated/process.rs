@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use futures_util::future::LocalBoxFuture;
 
-use super::chance::Chance;
 use super::clock::{Wall, WallClock};
 use super::network::Network;
-use super::socket::Socket;
+use super::shared_rng::SharedRng;
+use super::socket::SimulatedSocket;
 use super::tokens;
 use crate::config::Config;
 use crate::contract::Receiver;
 use crate::error::StartError;
 use crate::peer::{PeerName, Role};
-use crate::quic::{Footing, LocalRuntime, Parts, QuicTransport, Tasks, World};
+use crate::quic::{Environment, LocalRuntime, Parts, QuicTransport, Tasks, TlsEnvironment};
 
 /// Who a process on the simulated network is.
 #[derive(Clone)]
@@ -55,24 +55,24 @@ pub fn start(
         .with_identities(|identities| identities.of(&cluster, &name, role, wall()))
         .map_err(|error| unusable(error.to_string()))?;
     let clock = WallClock(wall);
-    let world = World { provider: network.provider(), clock: Arc::new(clock.clone()) };
+    let world = TlsEnvironment { provider: network.provider(), clock: Arc::new(clock.clone()) };
     let (bind, buffer) = (config.bind, config.socket_buffer);
     let parts = Parts::new(config, &identity, world, incarnation, seed, receiver)?;
     let place = network.occupy(&name, bind, buffer)?;
     let address = place.address;
     // A process that starts again must not know the ids and resets of the one before, whatever seed it is given.
-    let chance = Chance::new(seed ^ incarnation.rotate_left(32));
-    let token_key = chance.bytes();
-    let first_ids = Arc::new(Chance::new(chance.draw()));
-    let footing = Footing {
-        endpoint: tokens::endpoint(&chance),
+    let rng = SharedRng::new(seed ^ incarnation.rotate_left(32));
+    let token_key = rng.bytes();
+    let first_ids = Arc::new(SharedRng::new(rng.draw()));
+    let environment = Environment {
+        endpoint: tokens::endpoint(&rng),
         server: Box::new(move |crypto| tokens::server(crypto, token_key, clock)),
         client: Box::new(move |crypto| tokens::client(crypto, first_ids.clone())),
-        socket: Arc::new(Socket::new(network.clone(), place)),
+        socket: Arc::new(SimulatedSocket::new(network.clone(), place)),
         readiness: None,
         runtime: Arc::new(LocalRuntime),
         tasks: Tasks::Local,
         resolver: network.resolver(),
     };
-    Ok(QuicTransport::start_within(parts, footing, address, spawn))
+    Ok(QuicTransport::start_within(parts, environment, address, spawn))
 }

@@ -12,21 +12,21 @@ use quinn::{AsyncUdpSocket, UdpPoller};
 use tokio::time::Instant;
 
 use super::host::Datagram;
-use super::network::{Network, Place};
+use super::network::{Binding, Network};
 
 /// A place on the network at work; dropping it frees the address.
-pub(crate) struct Socket {
+pub(crate) struct SimulatedSocket {
     network: Network,
-    place: Place,
+    place: Binding,
 }
 
-impl Socket {
-    pub(crate) fn new(network: Network, place: Place) -> Self {
+impl SimulatedSocket {
+    pub(crate) fn new(network: Network, place: Binding) -> Self {
         Self { network, place }
     }
 }
 
-impl AsyncUdpSocket for Socket {
+impl AsyncUdpSocket for SimulatedSocket {
     fn create_io_poller(self: Arc<Self>) -> Pin<Box<dyn UdpPoller>> {
         Box::pin(AlwaysWritable)
     }
@@ -72,13 +72,13 @@ impl AsyncUdpSocket for Socket {
     }
 }
 
-impl Drop for Socket {
+impl Drop for SimulatedSocket {
     fn drop(&mut self) {
         self.place.host.leave(self.place.ticket);
     }
 }
 
-impl fmt::Debug for Socket {
+impl fmt::Debug for SimulatedSocket {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Socket({})", self.place.address)
     }

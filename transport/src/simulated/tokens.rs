@@ -10,8 +10,8 @@ use quinn::{ClientConfig, ConnectionId, ConnectionIdGenerator, EndpointConfig, S
 use quinn_proto::InvalidCid;
 use rustls::crypto::hash::Output;
 
-use super::chance::Chance;
 use super::clock::WallClock;
+use super::shared_rng::SharedRng;
 
 /// How much of a connection id is drawn; the rest is its signature.
 const NONCE: usize = 3;
@@ -23,11 +23,11 @@ const FIRST_ID: usize = 20;
 const TAG: usize = 16;
 
 /// Settings of an endpoint whose chance is the seed's.
-pub(crate) fn endpoint(chance: &Chance) -> EndpointConfig {
-    let (ids, key) = (chance.draw(), Key(chance.bytes()));
-    let mut settings = EndpointConfig::new(Arc::new(Key(chance.bytes())));
-    settings.rng_seed(Some(chance.bytes()));
-    settings.cid_generator(move || Box::new(Ids { chance: Chance::new(ids), key: key.clone() }));
+pub(crate) fn endpoint(rng: &SharedRng) -> EndpointConfig {
+    let (ids, key) = (rng.draw(), Key(rng.bytes()));
+    let mut settings = EndpointConfig::new(Arc::new(Key(rng.bytes())));
+    settings.rng_seed(Some(rng.bytes()));
+    settings.cid_generator(move || Box::new(Ids { rng: SharedRng::new(ids), key: key.clone() }));
     settings
 }
 
@@ -43,7 +43,7 @@ pub(crate) fn server(
 }
 
 /// Settings of a dial, whose first id for the peer is the seed's.
-pub(crate) fn client(crypto: Arc<dyn quinn::crypto::ClientConfig>, ids: Arc<Chance>) -> ClientConfig {
+pub(crate) fn client(crypto: Arc<dyn quinn::crypto::ClientConfig>, ids: Arc<SharedRng>) -> ClientConfig {
     let mut settings = ClientConfig::new(crypto);
     settings.initial_dst_cid_provider(Arc::new(move || ConnectionId::new(&ids.bytes::<FIRST_ID>())));
     settings
@@ -55,12 +55,12 @@ struct Key([u8; 32]);
 
 /// Makes connection ids and knows its own.
 struct Ids {
-    chance: Chance,
+    rng: SharedRng,
     key: Key,
 }
 
 /// Signs tokens; hides nothing.
-struct Seal {
+struct TokenSigner {
     key: Key,
     nonce: Vec<u8>,
 }
@@ -95,11 +95,11 @@ impl HmacKey for Key {
 
 impl HandshakeTokenKey for Key {
     fn aead_from_hkdf(&self, random_bytes: &[u8]) -> Box<dyn AeadKey> {
-        Box::new(Seal { key: self.clone(), nonce: random_bytes.to_vec() })
+        Box::new(TokenSigner { key: self.clone(), nonce: random_bytes.to_vec() })
     }
 }
 
-impl AeadKey for Seal {
+impl AeadKey for TokenSigner {
     fn seal(&self, data: &mut Vec<u8>, additional: &[u8]) -> Result<(), CryptoError> {
         let tag = self.key.sign(&[&self.nonce, additional, data]);
         data.extend_from_slice(&tag.as_ref()[..TAG]);
@@ -116,7 +116,7 @@ impl AeadKey for Seal {
 
 impl ConnectionIdGenerator for Ids {
     fn generate_cid(&mut self) -> ConnectionId {
-        let nonce: [u8; NONCE] = self.chance.bytes();
+        let nonce: [u8; NONCE] = self.rng.bytes();
         let mut id = [0; ID];
         id[..NONCE].copy_from_slice(&nonce);
         id[NONCE..].copy_from_slice(&self.key.sign(&[&nonce]).as_ref()[..ID - NONCE]);

@@ -49,12 +49,12 @@ fn socket() -> UdpSocket {
 
 /// Draws what becomes of each packet, from a seed of its own.
 pub(crate) struct Relay {
-    chance: u64,
+    rng: u64,
 }
 
 impl Default for Relay {
     fn default() -> Self {
-        Self { chance: 0x5EED }
+        Self { rng: 0x5EED }
     }
 }
 
@@ -77,8 +77,8 @@ impl Relay {
 
     /// SplitMix64.
     fn draw(&mut self) -> u64 {
-        self.chance = self.chance.wrapping_add(0x9E37_79B9_7F4A_7C15);
-        let z = (self.chance ^ (self.chance >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
+        self.rng = self.rng.wrapping_add(0x9E37_79B9_7F4A_7C15);
+        let z = (self.rng ^ (self.rng >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
         z ^ (z >> 31)
     }
 }

@@ -12,7 +12,7 @@ use synod_transport::{
 use tokio::sync::Notify;
 
 /// Generous: a machine under load is slow, and a wait ends with its event.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Heard {
@@ -68,7 +68,7 @@ impl Recorder {
                 told.await;
             }
         };
-        match tokio::time::timeout(PATIENCE, search).await {
+        match tokio::time::timeout(TIMEOUT, search).await {
             Ok(found) => found,
             Err(_) => {
                 let heard = self.heard();

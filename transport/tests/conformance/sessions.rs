@@ -6,12 +6,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_transport::{CloseReason, Lane, Link, LinkError, Role, TransportError, Undelivered};
 
-use crate::conformance::grounds::{Ground, Way, member, name, named};
+use crate::conformance::backends::{Backend, Way, member, name, named};
 use crate::conformance::suite::{LANES, numbered, put, send};
 use crate::recorder::{Heard, Node, Recorder};
 
 /// Two members whose connections break after half a second of silence and are awaited for `window`.
-async fn pair(ground: &Ground, window: Duration) -> (Node, Node, Way) {
+async fn pair(backend: &Backend, window: Duration) -> (Node, Node, Way) {
     let [mut one, mut two] = [member("a"), member("b")];
     for who in [&mut one, &mut two] {
         who.config.idle_timeout = Duration::from_millis(500);
@@ -19,8 +19,8 @@ async fn pair(ground: &Ground, window: Duration) -> (Node, Node, Way) {
         who.config.connect_timeout = Duration::from_millis(300);
         who.config.reconnect_window = window;
     }
-    let (a, b) = (ground.start(&one), ground.start(&two));
-    let way = ground.way("b", &b);
+    let (a, b) = (backend.start(&one), backend.start(&two));
+    let way = backend.way("b", &b);
     a.transport.connect(way.address());
     a.recorder.link(0).await;
     b.recorder.link(0).await;
@@ -52,10 +52,10 @@ fn is_whole(node: &Node, count: u32) {
     }
 }
 
-pub(crate) async fn a_break_loses_and_repeats_nothing(ground: &Ground) {
+pub(crate) async fn a_break_loses_and_repeats_nothing(backend: &Backend) {
     const COUNT: u32 = 6_000;
     const BREAKS: usize = 3;
-    let (a, b, way) = pair(ground, LONG).await;
+    let (a, b, way) = pair(backend, LONG).await;
     let (at_a, at_b) = (a.recorder.link(0).await, b.recorder.link(0).await);
     let breaks = async {
         for nth in 1..=BREAKS {
@@ -83,8 +83,8 @@ pub(crate) async fn a_break_loses_and_repeats_nothing(ground: &Ground) {
     assert!(replayed > 0, "no frame was on its way when the connection broke");
 }
 
-pub(crate) async fn what_a_peer_that_stays_away_did_not_acknowledge_comes_back_once(ground: &Ground) {
-    let (a, b, way) = pair(ground, Duration::from_millis(300)).await;
+pub(crate) async fn what_a_peer_that_stays_away_did_not_acknowledge_comes_back_once(backend: &Backend) {
+    let (a, b, way) = pair(backend, Duration::from_millis(300)).await;
     let link = a.recorder.link(0).await;
     let session = link.session();
     let lane = Lane::Ordered(1);
@@ -125,23 +125,23 @@ pub(crate) async fn what_a_peer_that_stays_away_did_not_acknowledge_comes_back_o
     assert_eq!(Recorder::returned(&a.recorder.heard()).len(), back.len());
 }
 
-pub(crate) async fn a_restarted_peer_hears_nothing_that_was_for_the_one_before(ground: &Ground) {
-    let a = ground.start(&member("a"));
+pub(crate) async fn a_restarted_peer_hears_nothing_that_was_for_the_one_before(backend: &Backend) {
+    let a = backend.start(&member("a"));
     let mut who = member("b");
     // Longer than the test: only the incarnation can tell that the first link is over.
     who.config.idle_timeout = LONG;
-    let b = ground.start(&who);
+    let b = backend.start(&who);
     b.transport.connect(named("a", &a));
     let link = a.recorder.link(0).await;
     let lane = Lane::Ordered(2);
     send(&*link, lane, b"heard").await;
     b.recorder.frames(lane, 1).await;
-    ground.kill(&who, b).await;
+    backend.kill(&who, b).await;
     for number in 0..50 {
         send(&*link, lane, &numbered(number, 100)).await;
     }
     who.incarnation = 2;
-    let b = ground.start(&who);
+    let b = backend.start(&who);
     b.transport.connect(named("a", &a));
     let second = a.recorder.link(1).await;
     assert_eq!(a.recorder.disconnected(link.session()).await, CloseReason::Restarted);
@@ -155,7 +155,7 @@ pub(crate) async fn a_restarted_peer_hears_nothing_that_was_for_the_one_before(g
     assert_eq!(b.recorder.frames(lane, 1).await, ["new"]);
 }
 
-pub(crate) async fn a_peer_that_is_awaited_is_displaced_by_nobody_who_comes_before_it(ground: &Ground) {
+pub(crate) async fn a_peer_that_is_awaited_is_displaced_by_nobody_who_comes_before_it(backend: &Backend) {
     let superseded = |error: &TransportError| *error == TransportError::Superseded { found: 1, known: 2 };
     let client = |error: &TransportError| error.to_string().contains("the name of a member");
     // Both ways round: the smaller name decides which connection is the link.
@@ -163,28 +163,28 @@ pub(crate) async fn a_peer_that_is_awaited_is_displaced_by_nobody_who_comes_befo
         let (mut at, mut who) = (member(node), member(peer));
         at.config.reconnect_window = LONG;
         who.incarnation = 2;
-        let waiting = ground.start(&at);
-        let gone = ground.start(&who);
+        let waiting = backend.start(&at);
+        let gone = backend.start(&who);
         gone.transport.connect(named(node, &waiting));
         let link = waiting.recorder.link(0).await;
-        ground.kill(&who, gone).await;
+        backend.kill(&who, gone).await;
         waiting.recorder.interrupted(1).await;
         who.incarnation = 1;
-        let early = ground.start(&who);
+        let early = backend.start(&who);
         early.transport.connect(named(node, &waiting));
         waiting.recorder.refused("an earlier process", superseded).await;
-        ground.kill(&who, early).await;
+        backend.kill(&who, early).await;
         (who.incarnation, who.role) = (3, Role::Client);
-        let namesake = ground.start(&who);
+        let namesake = backend.start(&who);
         namesake.transport.connect(named(node, &waiting));
         waiting.recorder.refused("a client", client).await;
-        ground.kill(&who, namesake).await;
+        backend.kill(&who, namesake).await;
         assert_eq!(Recorder::living(&waiting.recorder.heard()), [link.session()], "{node} waits");
     }
 }
 
-pub(crate) async fn the_fleeting_lane_ends_with_its_connection(ground: &Ground) {
-    let (a, b, way) = pair(ground, LONG).await;
+pub(crate) async fn the_fleeting_lane_ends_with_its_connection(backend: &Backend) {
+    let (a, b, way) = pair(backend, LONG).await;
     let link = a.recorder.link(0).await;
     link.send(Lane::Fleeting, &mut put(b"first")).expect("a connection is there");
     assert_eq!(b.recorder.frames(Lane::Fleeting, 1).await, ["first"]);
@@ -205,8 +205,8 @@ pub(crate) async fn the_fleeting_lane_ends_with_its_connection(ground: &Ground) 
     assert_eq!(Recorder::returned(&a.recorder.heard()), []);
 }
 
-pub(crate) async fn a_link_that_is_closed_gives_back_what_was_not_received(ground: &Ground) {
-    let (a, b, way) = pair(ground, LONG).await;
+pub(crate) async fn a_link_that_is_closed_gives_back_what_was_not_received(backend: &Backend) {
+    let (a, b, way) = pair(backend, LONG).await;
     let (at_a, at_b) = (a.recorder.link(0).await, b.recorder.link(0).await);
     way.cut(true);
     a.recorder.interrupted(1).await;
@@ -234,10 +234,10 @@ pub(crate) async fn a_link_that_is_closed_gives_back_what_was_not_received(groun
     assert_eq!(a.recorder.frames(Lane::Control, 1).await, ["and back"]);
 }
 
-pub(crate) async fn a_process_that_takes_a_later_incarnation_is_linked_anew(ground: &Ground) {
+pub(crate) async fn a_process_that_takes_a_later_incarnation_is_linked_anew(backend: &Backend) {
     // Both ways round: the smaller name decides which connection is the link.
     for [own, peer] in [["a", "b"], ["d", "c"]] {
-        let (renewed, other) = (ground.start(&member(own)), ground.start(&member(peer)));
+        let (renewed, other) = (backend.start(&member(own)), backend.start(&member(peer)));
         renewed.transport.connect(named(peer, &other));
         let (here, there) = (renewed.recorder.link(0).await, other.recorder.link(0).await);
         renewed.transport.renew_incarnation(2).await;
@@ -253,12 +253,12 @@ pub(crate) async fn a_process_that_takes_a_later_incarnation_is_linked_anew(grou
     }
 }
 
-pub(crate) async fn a_handshake_of_an_earlier_incarnation_leaves_no_link(ground: &Ground) {
+pub(crate) async fn a_handshake_of_an_earlier_incarnation_leaves_no_link(backend: &Backend) {
     // At every point of a handshake, and both ways round.
     for number in 0..24 {
         let (own, peer) = if number % 2 == 0 { ("a", "b") } else { ("d", "c") };
         let (own, peer) = (format!("{own}{number}"), format!("{peer}{number}"));
-        let (renewed, other) = (ground.start(&member(&own)), ground.start(&member(&peer)));
+        let (renewed, other) = (backend.start(&member(&own)), backend.start(&member(&peer)));
         renewed.transport.connect(named(&peer, &other));
         other.transport.connect(named(&own, &renewed));
         tokio::time::sleep(Duration::from_millis(number / 2)).await;

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_transport::{
-    Address, CloseReason, Config, FrameWriter, Hand, Lane, Link, LinkError, Role, StartError, TransportError,
+    Address, CloseReason, Config, FlushThread, FrameWriter, Lane, Link, LinkError, Role, StartError,
+    TransportError,
 };
 
-use crate::conformance::grounds::{Ground, member, name, named, seed};
-use crate::recorder::{Heard, PATIENCE, Recorder};
+use crate::conformance::backends::{Backend, member, name, named, seed};
+use crate::recorder::{Heard, Recorder, TIMEOUT};
 
 pub(crate) const LANES: [Lane; 5] =
     [Lane::Control, Lane::Ordered(0), Lane::Ordered(1), Lane::Ordered(2), Lane::Ordered(3)];
@@ -43,9 +44,9 @@ pub(crate) fn numbered(number: u32, size: usize) -> Vec<u8> {
     body
 }
 
-pub(crate) async fn lanes_keep_order_and_lose_nothing(ground: &Ground) {
+pub(crate) async fn lanes_keep_order_and_lose_nothing(backend: &Backend) {
     const COUNT: u32 = 2_000;
-    let (a, b) = ground.pair().await;
+    let (a, b) = backend.pair().await;
     let link = a.recorder.link(0).await;
     for number in 0..COUNT {
         for lane in LANES {
@@ -61,12 +62,12 @@ pub(crate) async fn lanes_keep_order_and_lose_nothing(ground: &Ground) {
     }
 }
 
-pub(crate) async fn frames_share_reads(ground: &Ground) {
+pub(crate) async fn frames_share_reads(backend: &Backend) {
     const COUNT: usize = 5_000;
-    let (a, b) = ground.pair().await;
+    let (a, b) = backend.pair().await;
     let link = a.recorder.link(0).await;
     // How many gather during a write of the sender's hangs on the scheduler; while it cannot write, all do.
-    let held = ground.hold(&a, &b).await;
+    let held = backend.hold(&a, &b).await;
     for number in 0..COUNT {
         let sent = link.send(Lane::Ordered(0), &mut put(&numbered(number as u32, 64)));
         assert_eq!(sent, Ok(()), "the lane has room for all of them");
@@ -81,8 +82,8 @@ pub(crate) async fn frames_share_reads(ground: &Ground) {
     assert_eq!((sent.bytes_out, received.bytes_in), ((COUNT * 65) as u64, (COUNT * 65) as u64));
 }
 
-pub(crate) async fn what_is_held_back_leaves_with_the_rest_or_by_itself(ground: &Ground) {
-    let (a, b) = ground.pair().await;
+pub(crate) async fn what_is_held_back_leaves_with_the_rest_or_by_itself(backend: &Backend) {
+    let (a, b) = backend.pair().await;
     let (link, lane) = (a.recorder.link(0).await, Lane::Ordered(2));
     for round in 0..20 {
         let first = link.hold(lane, &mut put(&[round, 0])).expect("the link lives");
@@ -90,8 +91,8 @@ pub(crate) async fn what_is_held_back_leaves_with_the_rest_or_by_itself(ground: 
         match round % 4 {
             // Nobody sends it: somebody watches over what is forgotten.
             0 => {}
-            1 => link.flush(lane, Hand::Own),
-            2 => link.flush(lane, Hand::Links),
+            1 => link.flush(lane, FlushThread::Own),
+            2 => link.flush(lane, FlushThread::Links),
             _ => send(&*link, lane, &[round, 2]).await,
         }
         let count = usize::from(round) * 2 + usize::from(round) / 4 + 2 + usize::from(round % 4 == 3);
@@ -100,15 +101,15 @@ pub(crate) async fn what_is_held_back_leaves_with_the_rest_or_by_itself(ground: 
     }
 }
 
-pub(crate) async fn a_full_lane_says_so_and_recovers(ground: &Ground) {
+pub(crate) async fn a_full_lane_says_so_and_recovers(backend: &Backend) {
     let mut who = member("a");
     who.config.lane_bytes_max = 128 << 10;
-    let (a, b) = (ground.start(&who), ground.start(&member("b")));
+    let (a, b) = (backend.start(&who), backend.start(&member("b")));
     a.transport.connect(named("b", &b));
     let link = a.recorder.link(0).await;
     let (lane, body) = (Lane::Ordered(1), vec![1; 64 << 10]);
     // Else a part leaves between the refusal and the look at what is queued.
-    let held = ground.hold(&a, &b).await;
+    let held = backend.hold(&a, &b).await;
     let mut taken = 0;
     let full = loop {
         match link.send(lane, &mut put(&body)) {
@@ -126,11 +127,11 @@ pub(crate) async fn a_full_lane_says_so_and_recovers(ground: &Ground) {
     assert_eq!(b.recorder.frames(lane, taken + 1).await.len(), taken + 1);
 }
 
-pub(crate) async fn a_frame_too_large_is_refused_at_the_sender(ground: &Ground) {
+pub(crate) async fn a_frame_too_large_is_refused_at_the_sender(backend: &Backend) {
     const SMALL: usize = Config::FRAME_BYTES_MIN;
     let mut large = member("a");
     large.config.frame_bytes_max = 2 * SMALL;
-    let (a, b) = (ground.start(&large), ground.start(&member("b")));
+    let (a, b) = (backend.start(&large), backend.start(&member("b")));
     a.transport.connect(named("b", &b));
     let link = a.recorder.link(0).await;
     assert_eq!(link.max_frame(), SMALL, "the smaller limit of the two holds");
@@ -142,12 +143,12 @@ pub(crate) async fn a_frame_too_large_is_refused_at_the_sender(ground: &Ground) 
     assert!(b.recorder.frames(lane, 1).await == [largest]);
 }
 
-pub(crate) async fn bulk_arrives_whole_while_frames_flow(ground: &Ground) {
+pub(crate) async fn bulk_arrives_whole_while_frames_flow(backend: &Backend) {
     const SIZE: usize = 32 << 20;
     // Before anything is connected: on a shared thread, it keeps both ends from speaking, for seconds where a machine is slow.
     let whole: Bytes =
         (0..SIZE as u32 / 4).flat_map(|word| word.wrapping_mul(0x9E37_79B9).to_le_bytes()).collect();
-    let (a, b) = ground.pair().await;
+    let (a, b) = backend.pair().await;
     let link = a.recorder.link(0).await;
     let sending = async {
         let mut sender = link.open_bulk(Bytes::from_static(b"header")).await.expect("a stream");
@@ -172,8 +173,8 @@ pub(crate) async fn bulk_arrives_whole_while_frames_flow(ground: &Ground) {
     assert!(b.recorder.heard().contains(&Heard::Bulk(session, Bytes::from_static(b"header"))));
 }
 
-pub(crate) async fn a_bulk_stream_given_up_is_no_whole(ground: &Ground) {
-    let (a, b) = ground.pair().await;
+pub(crate) async fn a_bulk_stream_given_up_is_no_whole(backend: &Backend) {
+    let (a, b) = backend.pair().await;
     let link = a.recorder.link(0).await;
     let mut sender = link.open_bulk(Bytes::from_static(b"header")).await.expect("a stream");
     sender.write(Bytes::from_static(b"a part")).await.expect("written");
@@ -188,7 +189,7 @@ pub(crate) async fn a_bulk_stream_given_up_is_no_whole(ground: &Ground) {
     assert!(matches!(end, Err(LinkError::Broken(_))), "{end:?}");
 }
 
-pub(crate) async fn bulk_streams_that_nobody_reads_take_nothing_from_the_lanes(ground: &Ground) {
+pub(crate) async fn bulk_streams_that_nobody_reads_take_nothing_from_the_lanes(backend: &Backend) {
     const STREAM: u32 = 128 << 10;
     const LINK: u32 = 512 << 10;
     const FRAME: usize = 64 << 10;
@@ -196,7 +197,7 @@ pub(crate) async fn bulk_streams_that_nobody_reads_take_nothing_from_the_lanes(g
     (two.config.stream_window, two.config.link_window) = (STREAM, LINK);
     let streams = two.config.bulk_streams_max;
     assert!(streams * STREAM > 2 * LINK, "together they would fill the lanes' window, and more");
-    let (a, b) = (ground.start(&one), ground.start(&two));
+    let (a, b) = (backend.start(&one), backend.start(&two));
     a.transport.connect(named("b", &b));
     let link = a.recorder.link(0).await;
     let filling = async {
@@ -208,7 +209,7 @@ pub(crate) async fn bulk_streams_that_nobody_reads_take_nothing_from_the_lanes(g
         }
         held
     };
-    let held = tokio::time::timeout(PATIENCE, filling).await.expect("every stream has its own window");
+    let held = tokio::time::timeout(TIMEOUT, filling).await.expect("every stream has its own window");
     // Four times what the lanes may have unread, on each of them.
     let count = 4 * LINK / FRAME as u32;
     for number in 0..count {
@@ -222,8 +223,8 @@ pub(crate) async fn bulk_streams_that_nobody_reads_take_nothing_from_the_lanes(g
     assert_eq!(held.len() as u32, streams);
 }
 
-pub(crate) async fn datagrams_arrive_and_are_bounded(ground: &Ground) {
-    let (a, b) = ground.pair().await;
+pub(crate) async fn datagrams_arrive_and_are_bounded(backend: &Backend) {
+    let (a, b) = backend.pair().await;
     let link = a.recorder.link(0).await;
     let limit = link.max_datagram();
     assert!(limit >= 1000, "a path of 1200 bytes carries more than {limit}");
@@ -244,11 +245,11 @@ pub(crate) async fn datagrams_arrive_and_are_bounded(ground: &Ground) {
     assert!(matches!(error, Err(LinkError::TooLarge { size: 70_000, .. })), "{error:?}");
 }
 
-pub(crate) async fn two_that_dial_each_other_share_one_link(ground: &Ground) {
+pub(crate) async fn two_that_dial_each_other_share_one_link(backend: &Backend) {
     for round in 1..=10u64 {
         let (mut one, mut two) = (member("a"), member("b"));
         (one.incarnation, two.incarnation) = (round, round);
-        let (a, b) = (ground.start(&one), ground.start(&two));
+        let (a, b) = (backend.start(&one), backend.start(&two));
         a.transport.connect(named("b", &b));
         b.transport.connect(named("a", &a));
         let (at_a, at_b) = (a.recorder.link(0).await, b.recorder.link(0).await);
@@ -272,8 +273,8 @@ pub(crate) async fn two_that_dial_each_other_share_one_link(ground: &Ground) {
     }
 }
 
-pub(crate) async fn the_end_is_told_once_and_last(ground: &Ground) {
-    let (a, b) = ground.pair().await;
+pub(crate) async fn the_end_is_told_once_and_last(backend: &Backend) {
+    let (a, b) = backend.pair().await;
     let link = a.recorder.link(0).await;
     for lane in LANES {
         send(&*link, lane, b"before the end").await;
@@ -294,9 +295,9 @@ pub(crate) async fn the_end_is_told_once_and_last(ground: &Ground) {
     }
 }
 
-pub(crate) async fn closing_lets_queued_frames_out(ground: &Ground) {
+pub(crate) async fn closing_lets_queued_frames_out(backend: &Backend) {
     const COUNT: usize = 3_000;
-    let (a, b) = ground.pair().await;
+    let (a, b) = backend.pair().await;
     let link = a.recorder.link(0).await;
     for number in 0..COUNT {
         send(&*link, Lane::Ordered(3), &numbered(number as u32, 1000)).await;
@@ -310,11 +311,11 @@ pub(crate) async fn closing_lets_queued_frames_out(ground: &Ground) {
     a.transport.close(CloseReason::Shutdown, Duration::ZERO).await;
     let mut again = member("a");
     (again.incarnation, again.config.bind) = (2, a.transport.local_address());
-    ground.start(&again);
+    backend.start(&again);
 }
 
-pub(crate) async fn a_closed_link_takes_nothing(ground: &Ground) {
-    let (a, b) = ground.pair().await;
+pub(crate) async fn a_closed_link_takes_nothing(backend: &Backend) {
+    let (a, b) = backend.pair().await;
     let (at_a, at_b) = (a.recorder.link(0).await, b.recorder.link(0).await);
     at_a.close(CloseReason::Violation("as a test".to_owned()));
     assert_eq!(at_a.send(Lane::Control, &mut put(b"late")), Err(LinkError::Closed));
@@ -332,8 +333,8 @@ pub(crate) async fn a_closed_link_takes_nothing(ground: &Ground) {
     assert_eq!(b.recorder.frames(Lane::Control, 1).await, ["again"]);
 }
 
-pub(crate) async fn the_reason_is_heard_on_a_busy_link_too(ground: &Ground) {
-    let (a, b) = ground.pair().await;
+pub(crate) async fn the_reason_is_heard_on_a_busy_link_too(backend: &Backend) {
+    let (a, b) = backend.pair().await;
     let link = a.recorder.link(0).await;
     let body = vec![1; 64 << 10];
     let mut sender = link.open_bulk(Bytes::new()).await.expect("a stream");
@@ -349,17 +350,17 @@ pub(crate) async fn the_reason_is_heard_on_a_busy_link_too(ground: &Ground) {
     assert!(matches!(sender.write(Bytes::from(vec![2; 8 << 20])).await, Err(LinkError::Broken(_))));
 }
 
-pub(crate) async fn a_restarted_peer_is_a_later_incarnation(ground: &Ground) {
-    let a = ground.start(&member("a"));
+pub(crate) async fn a_restarted_peer_is_a_later_incarnation(backend: &Backend) {
+    let a = backend.start(&member("a"));
     let mut who = member("b");
     // Longer than the test: only the incarnation can tell that the first link is over.
     who.config.idle_timeout = Duration::from_secs(60);
-    let b = ground.start(&who);
+    let b = backend.start(&who);
     b.transport.connect(named("a", &a));
     let first = a.recorder.link(0).await;
-    ground.kill(&who, b).await;
+    backend.kill(&who, b).await;
     who.incarnation = 2;
-    let b = ground.start(&who);
+    let b = backend.start(&who);
     b.transport.connect(named("a", &a));
     let second = a.recorder.link(1).await;
     assert_eq!((first.peer().incarnation, second.peer().incarnation), (1, 2));
@@ -372,18 +373,18 @@ pub(crate) async fn a_restarted_peer_is_a_later_incarnation(ground: &Ground) {
     assert!(gone.is_some() && gone < back, "{heard:#?}");
 }
 
-pub(crate) async fn the_later_of_two_namesakes_wins_and_the_other_is_told(ground: &Ground) {
-    let a = ground.start(&member("a"));
+pub(crate) async fn the_later_of_two_namesakes_wins_and_the_other_is_told(backend: &Backend) {
+    let a = backend.start(&member("a"));
     let (mut early, mut late) = (member("b"), member("b"));
     (early.incarnation, late.incarnation) = (1, 2);
     early.config.bind.set_port(0);
     late.config.bind = SocketAddr::from(([127, 0, 0, 1], 0));
-    let first = ground.start(&early);
+    let first = backend.start(&early);
     first.transport.connect(named("a", &a));
     let displaced = first.recorder.link(0).await.session();
     // In memory both live on one host: the second takes another port there.
     late.config.bind.set_port(if first.transport.local_address().ip().is_loopback() { 0 } else { 7401 });
-    let second = ground.start(&late);
+    let second = backend.start(&late);
     second.transport.connect(named("a", &a));
     second.recorder.link(0).await;
     assert_eq!(first.recorder.disconnected(displaced).await, CloseReason::Restarted);
@@ -399,19 +400,19 @@ pub(crate) async fn the_later_of_two_namesakes_wins_and_the_other_is_told(ground
     assert_eq!((a.metrics)().links_opened, 2);
 }
 
-pub(crate) async fn a_dead_peer_is_noticed_and_found_again(ground: &Ground) {
-    let a = ground.start(&member("a"));
+pub(crate) async fn a_dead_peer_is_noticed_and_found_again(backend: &Backend) {
+    let a = backend.start(&member("a"));
     let mut who = member("b");
-    let b = ground.start(&who);
+    let b = backend.start(&who);
     a.transport.connect(named("b", &b));
     let first = a.recorder.link(0).await;
-    let address = ground.kill(&who, b).await;
+    let address = backend.kill(&who, b).await;
     assert_eq!(a.recorder.disconnected(first.session()).await, CloseReason::Idle);
     assert!(a.transport.link(&name("b")).is_none());
     a.recorder.refused("a failed dial", |error| matches!(error, TransportError::Unreachable(_))).await;
     who.incarnation = 2;
     who.config.bind = address;
-    let b = ground.start(&who);
+    let b = backend.start(&who);
     let second = a.recorder.link(1).await;
     assert_eq!(second.peer().incarnation, 2);
     let reached = Heard::Reached(address.to_string(), name("b"));
@@ -420,11 +421,11 @@ pub(crate) async fn a_dead_peer_is_noticed_and_found_again(ground: &Ground) {
     assert_eq!(b.recorder.frames(Lane::Ordered(0), 1).await, ["found"]);
 }
 
-pub(crate) async fn forgetting_ends_the_link_and_the_dialling(ground: &Ground) {
+pub(crate) async fn forgetting_ends_the_link_and_the_dialling(backend: &Backend) {
     for by_name in [true, false] {
         let (mut one, mut two) = (member("a"), member("b"));
         (one.incarnation, two.incarnation) = (1 + u64::from(by_name), 1 + u64::from(by_name));
-        let (a, b) = (ground.start(&one), ground.start(&two));
+        let (a, b) = (backend.start(&one), backend.start(&two));
         let address = if by_name { named("b", &b) } else { seed(&b) };
         a.transport.connect(address.clone());
         let (at_a, at_b) = (a.recorder.link(0).await, b.recorder.link(0).await);
@@ -441,10 +442,10 @@ pub(crate) async fn forgetting_ends_the_link_and_the_dialling(ground: &Ground) {
     }
 }
 
-pub(crate) async fn a_silent_address_is_told_within_the_connect_timeout(ground: &Ground) {
+pub(crate) async fn a_silent_address_is_told_within_the_connect_timeout(backend: &Backend) {
     let mut who = member("a");
     who.config.connect_timeout = Duration::from_millis(300);
-    let a = ground.start(&who);
+    let a = backend.start(&who);
     // A socket that never answers, held open so that nobody else takes the port.
     let silent = std::net::UdpSocket::bind("127.0.0.1:0").expect("a socket");
     let endpoint = silent.local_addr().expect("an address").to_string();
@@ -464,11 +465,11 @@ pub(crate) async fn a_silent_address_is_told_within_the_connect_timeout(ground: 
     assert!((a.metrics)().refusals["unreachable"] >= 3);
 }
 
-pub(crate) async fn another_name_another_cluster_and_oneself_are_refused(ground: &Ground) {
-    let (a, b) = (ground.start(&member("a")), ground.start(&member("b")));
+pub(crate) async fn another_name_another_cluster_and_oneself_are_refused(backend: &Backend) {
+    let (a, b) = (backend.start(&member("a")), backend.start(&member("b")));
     let mut foreign = member("c");
     foreign.cluster = "bank";
-    let c = ground.start(&foreign);
+    let c = backend.start(&foreign);
 
     a.transport.connect(Address { name: Some(name("d")), ..named("b", &b) });
     let wrong = TransportError::WrongNode { expected: name("d"), found: name("b") };
@@ -490,30 +491,30 @@ pub(crate) async fn another_name_another_cluster_and_oneself_are_refused(ground:
     }
 }
 
-pub(crate) async fn clients_connect_and_are_not_dialled(ground: &Ground) {
-    let a = ground.start(&member("a"));
+pub(crate) async fn clients_connect_and_are_not_dialled(backend: &Backend) {
+    let a = backend.start(&member("a"));
     let mut who = member("bob");
     who.role = Role::Client;
-    let bob = ground.start(&who);
+    let bob = backend.start(&who);
     bob.transport.connect(seed(&a));
     assert_eq!(a.recorder.link(0).await.peer().role, Role::Client);
     assert_eq!(bob.recorder.link(0).await.peer().name, name("a"));
 
-    let b = ground.start(&member("b"));
+    let b = backend.start(&member("b"));
     b.transport.connect(named("bob", &bob));
     let wrong = TransportError::WrongRole { name: name("bob"), found: Role::Client };
     b.recorder.refused("a client", |error| *error == wrong).await;
     assert!(b.recorder.is_untouched());
 }
 
-pub(crate) async fn an_address_in_use_is_a_typed_error(ground: &Ground) {
-    let a = ground.start(&member("a"));
+pub(crate) async fn an_address_in_use_is_a_typed_error(backend: &Backend) {
+    let a = backend.start(&member("a"));
     let mut who = member("b");
     who.config.bind = a.transport.local_address();
-    let error = ground.try_start(&who).err().expect("the address is taken");
+    let error = backend.try_start(&who).err().expect("the address is taken");
     assert!(matches!(&error, StartError::Bind { address, .. } if *address == who.config.bind), "{error}");
     assert!(error.to_string().contains(&who.config.bind.to_string()), "{error}");
     who.config.keep_alive = who.config.idle_timeout;
-    let error = ground.try_start(&who).err().expect("the setting is out of range");
+    let error = backend.try_start(&who).err().expect("the setting is out of range");
     assert!(matches!(&error, StartError::Config(wrong) if wrong.field == "keep_alive"), "{error}");
 }

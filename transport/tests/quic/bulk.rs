@@ -1,4 +1,4 @@
-//! How much of a bulk stream is on its way at once.
+//! Tests of the window of a bulk stream.
 
 use std::time::Duration;
 

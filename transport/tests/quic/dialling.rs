@@ -1,4 +1,4 @@
-//! How a QUIC client dials that is none of ours: it shows what certificate it likes, and trusts everybody.
+//! A foreign QUIC client that shows any certificate and trusts every server.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Which thread hears the answers of one that asks one question after the other.
+//! Tests which thread receives the replies to consecutive requests.
 
 use std::net::UdpSocket;
 use std::sync::Arc;
@@ -6,10 +6,10 @@ use std::sync::mpsc::channel;
 use std::thread::{self, ThreadId};
 use std::time::Duration;
 
-use synod_transport::{Address, CloseReason, Hand, Lane, Link};
+use synod_transport::{Address, CloseReason, FlushThread, Lane, Link};
 
 use crate::members::{authority, member, run};
-use crate::recorder::{Node, PATIENCE};
+use crate::recorder::{Node, TIMEOUT};
 
 const LANE: Lane = Lane::Ordered(1);
 
@@ -37,7 +37,7 @@ impl Pair {
         *self.a.recorder.before.lock().expect("no test panics here") =
             Some(Box::new(move || told.send(thread::current().id()).expect("the test waits")));
         self.there.hold(LANE, &mut |out| out.extend_from_slice(b"how much?")).expect("there is room");
-        self.there.flush(LANE, Hand::Alone);
+        self.there.flush(LANE, FlushThread::Alone);
         self.b.recorder.frames(LANE, self.exchanges).await;
         self.back.send(LANE, &mut |out| out.extend_from_slice(b"so much")).expect("there is room");
         self.a.recorder.frames(LANE, self.exchanges).await;
@@ -47,7 +47,7 @@ impl Pair {
     /// Asks until this thread hears the answers itself.
     async fn exchange_alone(&mut self) {
         let heard = async { while self.exchange().await != thread::current().id() {} };
-        tokio::time::timeout(PATIENCE, heard).await.expect("this thread hears its answers");
+        tokio::time::timeout(TIMEOUT, heard).await.expect("this thread hears its answers");
     }
 }
 
@@ -66,7 +66,7 @@ fn whoever_asks_one_question_after_the_other_hears_the_answers_itself_until_it_i
                 }
             }
         };
-        tokio::time::timeout(PATIENCE, silent).await.expect("the links' thread hears again");
+        tokio::time::timeout(TIMEOUT, silent).await.expect("the links' thread hears again");
     });
 }
 
@@ -79,7 +79,7 @@ fn a_thread_that_hears_the_links_and_blocks_does_not_block_them() {
         *pair.a.recorder.before.lock().expect("no test panics here") =
             Some(Box::new(move || told.send(thread::current().id()).expect("the test waits")));
         pair.back.send(LANE, &mut |out| out.extend_from_slice(b"and another thing")).expect("there is room");
-        let heard = hears.recv_timeout(PATIENCE).expect("it is heard while this thread waits for it");
+        let heard = hears.recv_timeout(TIMEOUT).expect("it is heard while this thread waits for it");
         assert_ne!(heard, thread::current().id());
     });
 }

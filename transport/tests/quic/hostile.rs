@@ -1,4 +1,4 @@
-//! What a peer with a valid certificate and bad manners, or a stranger with none, achieves: a typed end, a count, and no memory.
+//! Tests with hostile peers, with and without a valid certificate. Each causes a typed close and a count, and takes no memory.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use quinn::{Connection, ConnectionError};
 use synod_transport::{Address, CloseReason, Identity, Lane, Role, TransportError, Validity};
 
 use crate::members::{authority, config, credential, member, name, run, start, start_with};
-use crate::recorder::{Heard, Node, PATIENCE, Recorder};
+use crate::recorder::{Heard, Node, Recorder, TIMEOUT};
 use crate::stranger::{hello, link, link_with, stranger, stranger_at};
 
 /// A frame's length, all 32 bits set.
@@ -109,7 +109,7 @@ fn nothing_is_left_of_a_link_that_ended_for_a_broken_rule() {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         };
-        let gone = tokio::time::timeout(PATIENCE, gone).await;
+        let gone = tokio::time::timeout(TIMEOUT, gone).await;
         assert!(gone.is_ok(), "{} hold the link", Arc::strong_count(&link));
     });
 }
@@ -318,7 +318,7 @@ fn one_address_that_begins_handshakes_and_ends_none_keeps_nobody_out() {
         let mut patient = config();
         patient.handshakes_max = 8;
         // Longer than the test waits: what is taken stays taken.
-        patient.connect_timeout = 10 * PATIENCE;
+        patient.connect_timeout = 10 * TIMEOUT;
         let identity = Identity::from_credential(&credential(&authority, "b")).expect("an identity");
         let (a, b) = (member(&authority, "a"), start_with(patient, identity));
         let endpoint = stranger_at([127, 0, 0, 2], Some(&credential(&authority, "c")));

@@ -1,4 +1,4 @@
-//! Who is let in: each fault of a certificate is refused with its own error, at both ends, and nothing of such a peer is heard.
+//! Tests of admission. Each fault of a certificate is refused with its own error at both ends, and no frame of that peer arrives.
 
 use std::time::{Duration, SystemTime};
 

@@ -15,23 +15,23 @@ use crate::simulated::{name, process, run, start_as};
 
 /// A name server that answers what the test has written down, after a while.
 #[derive(Clone, Default)]
-struct Book(Arc<Mutex<BTreeMap<String, Page>>>);
+struct FakeResolver(Arc<Mutex<BTreeMap<String, DnsEntry>>>);
 
 #[derive(Clone, Default)]
-struct Page {
+struct DnsEntry {
     after: Duration,
     /// Nothing for a name that is not known.
     addresses: Vec<SocketAddr>,
 }
 
-impl Book {
+impl FakeResolver {
     fn write(&self, name: &str, after: Duration, nodes: &[&Node]) {
         let addresses = nodes.iter().map(|node| node.transport.local_address()).collect();
-        self.0.lock().expect("no test panics here").insert(name.to_owned(), Page { after, addresses });
+        self.0.lock().expect("no test panics here").insert(name.to_owned(), DnsEntry { after, addresses });
     }
 }
 
-impl Resolver for Book {
+impl Resolver for FakeResolver {
     fn resolve(&self, endpoint: &str) -> Lookup {
         let page = self.0.lock().expect("no test panics here").get(endpoint).cloned().unwrap_or_default();
         Box::pin(async move {
@@ -43,8 +43,8 @@ impl Resolver for Book {
 }
 
 /// A network on which everything takes so long each way.
-fn network(delay: Duration) -> (Network, Book) {
-    let (network, book) = (Network::new(7, Calm(delay)), Book::default());
+fn network(delay: Duration) -> (Network, FakeResolver) {
+    let (network, book) = (Network::new(7, Calm(delay)), FakeResolver::default());
     network.resolve_by(book.clone());
     (network, book)
 }

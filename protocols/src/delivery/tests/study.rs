@@ -92,7 +92,7 @@ pub(super) struct Study {
     seed: u64,
     plan: Plan,
     world: World<Delivery, ()>,
-    chance: Prng,
+    rng: Prng,
     lives: BTreeMap<NodeId, u64>,
     asked: BTreeMap<Token, Asked>,
     due: BTreeMap<u64, Due>,
@@ -120,7 +120,7 @@ impl Study {
             seed,
             plan,
             world: World::new(seed, config, machines.into()),
-            chance: Prng::fork(seed, 77),
+            rng: Prng::fork(seed, 77),
             lives: BTreeMap::new(),
             asked: BTreeMap::new(),
             due: BTreeMap::new(),
@@ -165,7 +165,7 @@ impl Study {
                 self.see(node, event);
             }
             match step {
-                Some(Step::Alarm(alarm)) => self.act(alarm),
+                Some(Step::Alarm(alarm)) => self.effect(alarm),
                 Some(Step::Node(_)) => self.open_roles(),
                 Some(Step::World) | None => {}
             }
@@ -210,7 +210,7 @@ impl Study {
         self.world.alarm(at, self.alarms);
     }
 
-    fn act(&mut self, alarm: u64) {
+    fn effect(&mut self, alarm: u64) {
         match self.due.remove(&alarm) {
             None => {}
             Some(Due::Send) => {
@@ -223,12 +223,12 @@ impl Study {
                         Asked::Send(NodeId(producer), self.next),
                     );
                 }
-                let pause = self.chance.duration(Duration::ZERO, Duration::from_millis(40));
+                let pause = self.rng.duration(Duration::ZERO, Duration::from_millis(40));
                 self.plan_in(pause, Due::Send);
             }
             Some(Due::Strike) => {
                 self.strike();
-                let pause = self.chance.duration(Duration::from_millis(200), Duration::from_secs(4));
+                let pause = self.rng.duration(Duration::from_millis(200), Duration::from_secs(4));
                 self.plan_in(pause, Due::Strike);
             }
             Some(Due::Handled(ticket, done)) => self.handled(ticket, done),
@@ -243,10 +243,10 @@ impl Study {
 
     fn strike(&mut self) {
         let now = self.world.now();
-        let node = NodeId(self.chance.between(1, 3));
-        let span = self.chance.duration(Duration::from_millis(50), Duration::from_secs(9));
+        let node = NodeId(self.rng.between(1, 3));
+        let span = self.rng.duration(Duration::from_millis(50), Duration::from_secs(9));
         let may_die = self.plan.mortal || !self.plan.producers.contains(&node.0);
-        match self.chance.below(7) {
+        match self.rng.below(7) {
             0 | 1 if may_die => {
                 self.world.plan(now, Fault::Crash(node));
                 self.world.plan(now.after(span / 4), Fault::Restart(node));
@@ -355,14 +355,14 @@ impl Study {
                 assert!(confirmed, "seed {seed}: {ticket:?} before {before:?}");
             }
         }
-        let longest = if self.chance.below(50) == 0 { 7_000 } else { 30 };
-        let takes = self.chance.duration(Duration::ZERO, Duration::from_millis(longest));
+        let longest = if self.rng.below(50) == 0 { 7_000 } else { 30 };
+        let takes = self.rng.duration(Duration::ZERO, Duration::from_millis(longest));
         // One worker never gets some jobs done: others have to have them.
         let is_hopeless =
             self.plan.order == Order::Jobs && sequence.0.is_multiple_of(20) && node == NodeId(3);
         // In peace nobody else gives anything back: rests are long by then.
         let is_peace = self.world.now() >= Timestamp::ZERO.after(UNDER_FAULTS);
-        let done = (self.chance.below(8) > 0 || is_peace) && !is_hopeless;
+        let done = (self.rng.below(8) > 0 || is_peace) && !is_hopeless;
         self.plan_in(takes, Due::Handled(ticket, done));
     }
 

@@ -1,4 +1,4 @@
-//! What a register holds, and what changes do to it.
+//! The contents of a register, and the effect of changes on them.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -53,7 +53,7 @@ pub struct Cell {
 
 /// Whether a change is part of what a register holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(crate) enum ChangeStatus {
     /// It is.
     Effected,
     /// It is not, and never will be once something else is chosen.
@@ -64,39 +64,39 @@ pub(super) enum Fate {
 
 impl Cell {
     /// A value with this version, written by no proposer.
-    pub(super) const fn holding(version: u64, value: Bytes) -> Self {
+    pub(crate) const fn holding(version: u64, value: Bytes) -> Self {
         Self { version, value: Some(value), writers: Vec::new() }
     }
 
-    /// The same with at least this version if there is no value: the key may have had one whose mark is gone, with a version up to it.
-    pub(super) fn at_least(self, floor: u64) -> Self {
+    /// The same with at least this version if there is no value: the key may have had one whose tombstone is gone, with a version up to it.
+    pub(crate) fn at_least(self, floor: u64) -> Self {
         let version = if self.is_mark() { self.version.max(floor) } else { self.version };
         Self { version, ..self }
     }
 
     /// What users see.
-    pub(super) fn register(&self) -> Register {
+    pub(crate) fn register(&self) -> Register {
         let version = if self.is_mark() { 0 } else { self.version };
         Register { version, value: self.value.clone() }
     }
 
     /// Whether the value was deleted.
-    pub(super) const fn is_mark(&self) -> bool {
+    pub(crate) const fn is_mark(&self) -> bool {
         self.value.is_none()
     }
 
     /// See the field.
-    pub(super) const fn version(&self) -> u64 {
+    pub(crate) const fn version(&self) -> u64 {
         self.version
     }
 
     /// How many bytes it takes, roughly.
-    pub(super) fn size(&self) -> usize {
+    pub(crate) fn size(&self) -> usize {
         64 + self.value.as_ref().map_or(0, Bytes::len) + self.writers.len() * size_of::<Ballot>()
     }
 
     /// Lets a change take effect if its condition holds. A deletion of nothing changes nothing.
-    pub(super) fn change(&mut self, change: &Change) -> bool {
+    pub(crate) fn change(&mut self, change: &Change) -> bool {
         let holds = match (&change.condition, &self.value) {
             (Condition::Always, _) | (Condition::Absent, None) | (Condition::Present, Some(_)) => true,
             (Condition::Version(version), Some(_)) => *version == self.version,
@@ -114,7 +114,7 @@ impl Cell {
     }
 
     /// Notes under which ballot it is changed.
-    pub(super) fn sign(&mut self, ballot: Ballot) {
+    pub(crate) fn sign(&mut self, ballot: Ballot) {
         self.writers.retain(|writer| writer.proposer != ballot.proposer);
         self.writers.push(ballot);
         let surplus = self.writers.len().saturating_sub(WRITERS);
@@ -122,15 +122,15 @@ impl Cell {
     }
 
     /// What became of the last change of a proposer, which was proposed under `ballot`.
-    pub(super) fn fate(&self, ballot: Ballot) -> Fate {
+    pub(crate) fn fate(&self, ballot: Ballot) -> ChangeStatus {
         let last = |proposer: ProposerId| self.writers.iter().find(|writer| writer.proposer == proposer);
         match last(ballot.proposer) {
-            Some(writer) if *writer == ballot => Fate::Effected,
-            Some(_) => Fate::Void,
+            Some(writer) if *writer == ballot => ChangeStatus::Effected,
+            Some(_) => ChangeStatus::Void,
             // Those that were forgotten came before the first that is there.
-            None if self.writers.len() < WRITERS => Fate::Void,
-            None if self.writers.first().is_some_and(|first| *first < ballot) => Fate::Void,
-            None => Fate::Forgotten,
+            None if self.writers.len() < WRITERS => ChangeStatus::Void,
+            None if self.writers.first().is_some_and(|first| *first < ballot) => ChangeStatus::Void,
+            None => ChangeStatus::Forgotten,
         }
     }
 }

@@ -22,7 +22,7 @@ pub struct Config {
     pub backoff: Duration,
     /// How long a member with an empty disk waits for all others to say that they do not know it, before a majority is enough.
     pub introduction: Duration,
-    /// How often marks of deleted keys are looked for. They go in the second round, if all members are there.
+    /// How often tombstones are looked for. They go in the second round, if all members are there.
     pub cleaning: Duration,
     /// Memory for the registers that were used last, twice: as an acceptor and as a proposer.
     pub cache_bytes: usize,

@@ -1,13 +1,13 @@
-//! The one `match` over what a node with registers takes in.
+//! Dispatches the inputs of a node with registers.
 
 use bytes::Bytes;
 
-use crate::paxos::registers::agenda::{Agenda, Task, Wish};
 use crate::paxos::registers::config::Config;
+use crate::paxos::registers::maintenance::state::Purpose;
 use crate::paxos::registers::message::{Command, Event, Message, Refusal, Reply};
+use crate::paxos::registers::proposer::pending_operations::{KeyOperation, PendingOperations, Task};
 use crate::paxos::registers::record::Record;
 use crate::paxos::registers::state::Registers;
-use crate::paxos::registers::upkeep::Purpose;
 use crate::protocol::{Input, Outbox, Protocol, Recovered};
 use crate::types::{NodeId, Outcome, Timestamp, Token};
 
@@ -34,22 +34,22 @@ impl Protocol for Registers {
     fn handle(&mut self, now: Timestamp, input: Input<Self>, out: &mut Outbox<Self>) {
         if !self.has_begun {
             self.has_begun = true;
-            let reading = self.shelf.read(Bytes::new());
+            let reading = self.acceptors.read(Bytes::new());
             out.get(reading, Bytes::new());
         }
         match input {
             Input::Message { from, message, .. } if !self.has_failed => self.hear(now, from, message, out),
-            Input::Command { token, command } => self.obey(now, token, command, out),
+            Input::Command { token, command } => self.on_command(now, token, command, out),
             Input::Timeout => self.tick(now, out),
             Input::Persisted(id) => {
                 self.note_durable(id);
-                self.go_on_with_chore(now, out);
+                self.continue_scan(now, out);
             }
             Input::WriteFailed => self.fail(out),
             Input::Space { available } => self.has_space = available,
             Input::Reachable { peer, .. } => self.greet(now, peer, out),
             Input::Unreachable { peer } => {
-                self.upkeep.linked.remove(&peer);
+                self.maintenance.linked.remove(&peer);
             }
             Input::Fetched { request, record } => self.on_fetched(now, request, record, out),
             Input::Listed { request, keys } => self.on_listed(now, request, keys, out),
@@ -59,8 +59,8 @@ impl Protocol for Registers {
         loop {
             if let Some(message) = self.local.pop_front() {
                 self.hear(now, self.config.id, message, out);
-            } else if let Some((errand, reply)) = self.returned.pop_front() {
-                self.on_errand(now, errand, reply, out);
+            } else if let Some((task, reply)) = self.returned.pop_front() {
+                self.on_task_done(now, task, reply, out);
             } else {
                 break;
             }
@@ -73,8 +73,8 @@ impl Protocol for Registers {
         }
         let alarm = self.alarms.first().map(|(at, _)| *at);
         let introduction = self.introductions.again_at;
-        let upkeep = self.upkeep_deadline();
-        [alarm, introduction, upkeep].into_iter().flatten().min().filter(|_| !self.has_failed)
+        let maintenance = self.maintenance_deadline();
+        [alarm, introduction, maintenance].into_iter().flatten().min().filter(|_| !self.has_failed)
     }
 
     fn payload_bytes(command: &Command) -> usize {
@@ -92,26 +92,26 @@ impl Registers {
         match message {
             Message::Ask { epoch, key, request } => self.on_ask(now, from, (epoch, key, request), out),
             Message::Promised { key, ballot, accepted } => {
-                self.with_agenda(now, &key, out, |it, agenda, out| {
-                    it.on_promised(now, (&key, agenda), from, ballot, accepted, out);
+                self.with_pending(now, &key, out, |it, pending, out| {
+                    it.on_promised(now, (&key, pending), from, ballot, accepted, out);
                 });
             }
             Message::Accepted { key, ballot } => {
-                self.with_agenda(now, &key, out, |it, agenda, out| {
-                    it.on_accepted((&key, agenda), from, ballot, out);
+                self.with_pending(now, &key, out, |it, pending, out| {
+                    it.on_accepted((&key, pending), from, ballot, out);
                 });
             }
             Message::Refused { key, ballot, promised } => {
-                self.with_agenda(now, &key, out, |it, agenda, _| {
-                    it.on_refused(now, agenda, from, ballot, promised);
+                self.with_pending(now, &key, out, |it, pending, _| {
+                    it.on_refused(now, pending, from, ballot, promised);
                 });
             }
-            Message::Holds { number, accepted, .. } if self.upkeep.burials.contains_key(&number) => {
+            Message::Holds { number, accepted, .. } if self.maintenance.collections.contains_key(&number) => {
                 self.on_mark(now, from, number, accepted, out);
             }
             Message::Holds { key, number, accepted } => {
-                self.with_agenda(now, &key, out, |it, agenda, out| {
-                    it.on_holds(now, (&key, agenda), from, number, accepted, out);
+                self.with_pending(now, &key, out, |it, pending, out| {
+                    it.on_holds(now, (&key, pending), from, number, accepted, out);
                 });
             }
             Message::Introduce { store } => self.on_introduce(from, store, out),
@@ -126,13 +126,15 @@ impl Registers {
         }
     }
 
-    fn obey(&mut self, now: Timestamp, token: Token, command: Command, out: &mut Outbox<Self>) {
+    fn on_command(&mut self, now: Timestamp, token: Token, command: Command, out: &mut Outbox<Self>) {
         if self.has_failed {
             return self.refuse(token, Refusal::Failed(Outcome::NotExecuted), out);
         }
         match command {
-            Command::Get { key } => self.take_on(now, token, key, Wish::Get, out),
-            Command::Change { key, change } => self.take_on(now, token, key, Wish::Change(change), out),
+            Command::Get { key } => self.take_on(now, token, key, KeyOperation::Get, out),
+            Command::Change { key, change } => {
+                self.take_on(now, token, key, KeyOperation::Change(change), out)
+            }
             Command::SetMembers { nodes } => {
                 self.begin_transition(now, Purpose::Wanted { token, nodes }, out);
             }
@@ -144,22 +146,22 @@ impl Registers {
     }
 
     /// Lets a request for a key wait for its turn.
-    pub(super) fn take_on(
+    pub(crate) fn take_on(
         &mut self,
         now: Timestamp,
         token: Token,
         key: Bytes,
-        wish: Wish,
+        operation: KeyOperation,
         out: &mut Outbox<Self>,
     ) {
         let until = now.after(self.config.patience);
         self.last_question += 1;
         let number = self.last_question;
-        self.agendas.entry(key.clone()).or_default();
-        self.with_agenda(now, &key, out, |_, agenda, _| {
-            let is_read = matches!(wish, Wish::Get | Wish::Copy);
-            let task = Task { number, token, wish, until, tried: Vec::new() };
-            if is_read { agenda.reads.push(task) } else { agenda.changes.push_back(task) }
+        self.pending_by_key.entry(key.clone()).or_default();
+        self.with_pending(now, &key, out, |_, pending, _| {
+            let is_read = matches!(operation, KeyOperation::Get | KeyOperation::Copy);
+            let task = Task { number, token, operation, until, tried: Vec::new() };
+            if is_read { pending.reads.push(task) } else { pending.changes.push_back(task) }
         });
     }
 
@@ -167,11 +169,11 @@ impl Registers {
     fn fail(&mut self, out: &mut Outbox<Self>) {
         self.has_failed = true;
         self.alarms.clear();
-        if let Some(Purpose::Wanted { token, .. }) = self.upkeep.transition.take().map(|it| it.purpose) {
+        if let Some(Purpose::Wanted { token, .. }) = self.maintenance.transition.take().map(|it| it.purpose) {
             self.refuse(token, Refusal::Failed(Outcome::Unknown), out);
         }
-        let agendas = std::mem::take(&mut self.agendas).into_values();
-        for (token, outcome) in agendas.flat_map(Agenda::end) {
+        let pending_by_key = std::mem::take(&mut self.pending_by_key).into_values();
+        for (token, outcome) in pending_by_key.flat_map(PendingOperations::end) {
             self.refuse(token, Refusal::Failed(outcome), out);
         }
     }
@@ -181,40 +183,40 @@ impl Registers {
             self.introduce(now, out);
             self.consider_admission(now, out);
         }
-        self.see_to_upkeep(now, out);
+        self.run_maintenance(now, out);
         while let Some((_, key)) = self.alarms.first().filter(|(at, _)| *at <= now).cloned() {
-            self.with_agenda(now, &key, out, |it, agenda, out| {
-                for (token, outcome) in agenda.expire(now) {
+            self.with_pending(now, &key, out, |it, pending, out| {
+                for (token, outcome) in pending.expire(now) {
                     it.refuse(token, Refusal::NoQuorum(outcome), out);
                 }
-                it.go_on_with_round(now, &key, agenda, out);
-                it.go_on_with_inquiry(now, &key, agenda, out);
+                it.go_on_with_round(now, &key, pending, out);
+                it.continue_quorum_read(now, &key, pending, out);
             });
         }
     }
 
     /// Does something for a key for which something is to be done, and begins what can begin then.
-    pub(super) fn with_agenda(
+    pub(crate) fn with_pending(
         &mut self,
         now: Timestamp,
         key: &Bytes,
         out: &mut Outbox<Self>,
-        act: impl FnOnce(&mut Self, &mut Agenda, &mut Outbox<Self>),
+        act: impl FnOnce(&mut Self, &mut PendingOperations, &mut Outbox<Self>),
     ) {
-        let Some(mut agenda) = self.agendas.remove(key) else { return };
-        act(self, &mut agenda, out);
-        self.begin_round(now, key, &mut agenda, out);
-        self.begin_inquiry(now, key, &mut agenda, out);
-        let alarm = agenda.next_alarm().filter(|_| !agenda.is_empty());
-        if alarm != agenda.alarm {
-            if let Some(earlier) = agenda.alarm {
+        let Some(mut pending) = self.pending_by_key.remove(key) else { return };
+        act(self, &mut pending, out);
+        self.begin_round(now, key, &mut pending, out);
+        self.begin_quorum_read(now, key, &mut pending, out);
+        let alarm = pending.next_alarm().filter(|_| !pending.is_empty());
+        if alarm != pending.alarm {
+            if let Some(earlier) = pending.alarm {
                 self.alarms.remove(&(earlier, key.clone()));
             }
             self.alarms.extend(alarm.map(|at| (at, key.clone())));
-            agenda.alarm = alarm;
+            pending.alarm = alarm;
         }
-        if !agenda.is_empty() {
-            self.agendas.insert(key.clone(), agenda);
+        if !pending.is_empty() {
+            self.pending_by_key.insert(key.clone(), pending);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Which nodes keep the registers, by which disks, and since when.
+//! The members of an epoch: the nodes that keep the registers, and their disks.
 //!
 //! Members change in epochs. Each epoch has one value of [`Members`], which a quorum of the epoch before has chosen. An acceptor that knows an
 //! epoch answers no request of an earlier one, and every ballot of an epoch is greater than those before it. Quorums of neighbouring epochs
@@ -26,9 +26,9 @@ pub struct Members {
     now: BTreeMap<NodeId, StoreId>,
     /// Those that decided before, while members change. Zero for one that has lost its disk since: it counts as silent.
     before: BTreeMap<NodeId, StoreId>,
-    /// The greatest version of a deleted key whose mark may be gone. A new value has a greater one.
+    /// The greatest version of a deleted key whose tombstone may be gone. A new value has a greater one.
     floor: u64,
-    /// The first epoch whose marks are all there.
+    /// The first epoch whose tombstones are all there.
     needed: u64,
 }
 
@@ -40,23 +40,23 @@ impl Members {
     }
 
     /// The members of the next epoch: these nodes by these disks. Both sets decide if they differ.
-    pub(super) fn next(&self, now: BTreeMap<NodeId, StoreId>, before: BTreeMap<NodeId, StoreId>) -> Self {
+    pub(crate) fn next(&self, now: BTreeMap<NodeId, StoreId>, before: BTreeMap<NodeId, StoreId>) -> Self {
         let before = if now == before { BTreeMap::new() } else { before };
         Self { epoch: self.epoch + 1, now, before, ..*self }
     }
 
-    /// The same, but marks of deleted keys up to this version go if they are older than the epoch before.
-    pub(super) fn without_marks(self, floor: u64) -> Self {
+    /// The same, but tombstones up to this version go if they are older than the epoch before.
+    pub(crate) fn without_marks(self, floor: u64) -> Self {
         Self { needed: self.epoch - 1, floor: self.floor.max(floor), ..self }
     }
 
     /// The members once the new ones have every register.
-    pub(super) fn settled(&self) -> Self {
+    pub(crate) fn settled(&self) -> Self {
         Self { epoch: self.epoch + 1, before: BTreeMap::new(), ..self.clone() }
     }
 
     /// The members of a much later epoch, in which one node decides alone. No quorum has chosen them.
-    pub(super) fn alone(&self, node: NodeId, store: StoreId) -> Self {
+    pub(crate) fn alone(&self, node: NodeId, store: StoreId) -> Self {
         Self {
             epoch: self.epoch + SKIPPED_EPOCHS,
             now: [(node, store)].into(),
@@ -65,7 +65,7 @@ impl Members {
         }
     }
 
-    /// How often members have changed, or marks of deleted keys were given up.
+    /// How often members have changed, or tombstones were given up.
     #[must_use]
     pub const fn epoch(&self) -> u64 {
         self.epoch
@@ -83,33 +83,33 @@ impl Members {
     }
 
     /// Whether a node voted with this disk before members began to change.
-    pub(super) fn is_before(&self, node: NodeId, store: StoreId) -> bool {
+    pub(crate) fn is_before(&self, node: NodeId, store: StoreId) -> bool {
         store != StoreId::ZERO && self.before.get(&node) == Some(&store)
     }
 
     /// See the field.
-    pub(super) const fn floor(&self) -> u64 {
+    pub(crate) const fn floor(&self) -> u64 {
         self.floor
     }
 
-    /// Whether a mark with this ballot may be gone.
-    pub(super) const fn may_forget(&self, mark: Ballot) -> bool {
+    /// Whether a tombstone with this ballot may be gone.
+    pub(crate) const fn may_forget(&self, mark: Ballot) -> bool {
         epoch_of(mark) < self.needed
     }
 
     /// The disk by which a node decides.
-    pub(super) fn disk(&self, node: NodeId) -> Option<StoreId> {
+    pub(crate) fn disk(&self, node: NodeId) -> Option<StoreId> {
         self.now.get(&node).copied()
     }
 
     /// Whether a node votes with this disk. Not for the first epoch.
-    pub(super) fn counts(&self, node: NodeId, store: StoreId) -> bool {
+    pub(crate) fn counts(&self, node: NodeId, store: StoreId) -> bool {
         store != StoreId::ZERO
             && (self.now.get(&node) == Some(&store) || self.before.get(&node) == Some(&store))
     }
 
     /// Every node that may vote.
-    pub(super) fn voters(&self) -> impl Iterator<Item = NodeId> + Clone {
+    pub(crate) fn voters(&self) -> impl Iterator<Item = NodeId> + Clone {
         let before = self
             .before
             .iter()
@@ -118,13 +118,13 @@ impl Members {
     }
 
     /// Whose agreement decides.
-    pub(super) fn quorum(&self) -> Joint {
+    pub(crate) fn quorum(&self) -> Joint {
         let outgoing = self.is_changing().then(|| self.outgoing());
         Joint::new(self.now.keys().copied().collect(), outgoing)
     }
 
     /// Whether a majority of the members before has done something.
-    pub(super) fn have_before(&self, done: &BTreeSet<NodeId>) -> bool {
+    pub(crate) fn have_before(&self, done: &BTreeSet<NodeId>) -> bool {
         let outgoing = Majority::new(self.outgoing());
         outgoing.tally(|node| done.contains(&node).then_some(true)) == Tally::Won
     }
@@ -138,12 +138,12 @@ impl Members {
     }
 
     /// The round before the first one of this epoch.
-    pub(super) const fn first_round(&self) -> u64 {
+    pub(crate) const fn first_round(&self) -> u64 {
         self.epoch << ROUND_BITS
     }
 
-    /// The bytes under which they are chosen: a version, the epoch, the floor, the first epoch with all marks, and two lists of nodes with their disks.
-    pub(super) fn encode(&self) -> Bytes {
+    /// The bytes under which they are chosen: a version, the epoch, the floor, the first epoch with all tombstones, and two lists of nodes with their disks.
+    pub(crate) fn encode(&self) -> Bytes {
         let mut bytes = BytesMut::new();
         bytes.put_u8(VERSION);
         bytes.put_u64(self.epoch);
@@ -160,7 +160,7 @@ impl Members {
     }
 
     /// Reads what [`Members::encode`] wrote.
-    pub(super) fn decode(mut bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
         if bytes.try_get_u8().ok()? != VERSION {
             return None;
         }
@@ -180,7 +180,7 @@ fn take_list(bytes: &mut &[u8]) -> Option<BTreeMap<NodeId, StoreId>> {
 }
 
 /// The epoch of a ballot.
-pub(super) const fn epoch_of(ballot: Ballot) -> u64 {
+pub(crate) const fn epoch_of(ballot: Ballot) -> u64 {
     ballot.round >> ROUND_BITS
 }
 

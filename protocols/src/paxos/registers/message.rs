@@ -1,4 +1,4 @@
-//! What nodes with registers send to each other, are asked, and answer.
+//! Messages, commands, replies and events of a store of registers.
 
 use std::collections::BTreeSet;
 
@@ -109,7 +109,7 @@ pub enum Request {
     },
     /// Tell what was accepted last. Changes nothing.
     Read(u64),
-    /// Forget the register. All members have said that it has no value, and that its mark is old.
+    /// Forget the register. All members have said that it has no value, and that its tombstone is old.
     Forget,
 }
 
@@ -191,7 +191,7 @@ pub enum Event {
     Stranger,
     /// An epoch with these members has begun.
     Members(Members),
-    /// So many marks of deleted keys are on this node's disk.
+    /// So many tombstones are on this node's disk.
     Marks(usize),
     /// The store began with other members than this node was told. It goes on with those.
     OtherMembers,

@@ -1,24 +1,24 @@
-//! What a node with registers keeps, by key. The empty key, which is no register's, has what concerns all of them.
+//! The records of a node with registers, by key. The empty key holds the record that concerns all registers.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::paxos::acceptor::Acceptor;
-use crate::paxos::registers::acquaintances::Acquaintances;
 use crate::paxos::registers::cell::Cell;
+use crate::paxos::registers::known_members::KnownMembers;
 use crate::protocol::{Place, Placed};
 
-/// What stands before the key of a record that says where a mark is. Keys of users do not begin with a zero byte.
-pub(super) const MARK: &[u8] = b"\0-";
+/// What stands before the key of a record that says where a tombstone is. Keys of users do not begin with a zero byte.
+pub(crate) const MARK: &[u8] = b"\0-";
 
-/// The first key after those of marks, and before those of registers.
-pub(super) const REGISTERS: &[u8] = b"\0.";
+/// The first key after those of tombstones, and before those of registers.
+pub(crate) const REGISTERS: &[u8] = b"\0.";
 
 /// The register that has the members.
-pub(super) const MEMBERS: &[u8] = b"\0members";
+pub(crate) const MEMBERS: &[u8] = b"\0members";
 
-/// The key of the record that says that there is a mark.
-pub(super) fn mark_of(key: &[u8]) -> Bytes {
+/// The key of the record that says that there is a tombstone.
+pub(crate) fn mark_of(key: &[u8]) -> Bytes {
     [MARK, key].concat().into()
 }
 
@@ -28,8 +28,8 @@ pub enum Record {
     /// What this node has promised and accepted for one register.
     Register(Acceptor<Cell>),
     /// Who the other members are, and whether this one votes.
-    Acquaintances(Acquaintances),
-    /// There is a mark of a deleted key. Kept under a key of its own, so that marks are found without a search.
+    Acquaintances(KnownMembers),
+    /// There is a tombstone. Kept under a key of its own, so that tombstones are found without a search.
     Mark,
 }
 

@@ -1,8 +1,8 @@
-//! How a node's part in a store of registers stands.
+//! The status of one node in a store of registers.
 
 use serde::{Deserialize, Serialize};
 
-use crate::paxos::registers::acquaintances::Standing;
+use crate::paxos::registers::known_members::Standing;
 use crate::paxos::registers::members::Members;
 
 /// How a node's part in a store stands.
@@ -20,6 +20,6 @@ pub struct Status {
     pub leads: usize,
     /// Acceptors' states in memory.
     pub cached: usize,
-    /// Marks of deleted keys on this node's disk, when they were last counted.
+    /// Tombstones on this node's disk, when they were last counted.
     pub marks: usize,
 }

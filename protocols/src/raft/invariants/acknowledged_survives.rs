@@ -1,9 +1,9 @@
 //! Acknowledged writes survive: what a client was told to have taken effect is in the log of every later leader, and on
 //! every node that is well when the run ends.
 
-use crate::raft::invariants::vitals::Vitals;
+use crate::raft::invariants::node_sample::NodeSample;
 use crate::raft::{Raft, Reply};
-use crate::sim::{Invariant, Node, Scene, Violation};
+use crate::sim::{Invariant, Node, StepView, Violation};
 use crate::types::{LogIndex, Term};
 
 const NAME: &str = "acknowledged survives";
@@ -25,35 +25,35 @@ pub struct AcknowledgedSurvives {
 }
 
 impl<A> Invariant<Raft, A> for AcknowledgedSurvives {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        self.led.resize(scene.nodes.len(), None);
-        let Some(vitals) = Vitals::of(scene.node()) else { return Ok(()) };
-        let leads = vitals.leads.then_some(vitals.term);
-        if leads != std::mem::replace(&mut self.led[scene.actor], leads) && leads.is_some() {
-            self.check_leader(scene, vitals.term)?;
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        self.led.resize(view.nodes.len(), None);
+        let Some(sample) = NodeSample::of(view.node()) else { return Ok(()) };
+        let leads = sample.leads.then_some(sample.term);
+        if leads != std::mem::replace(&mut self.led[view.actor], leads) && leads.is_some() {
+            self.check_leader(view, sample.term)?;
         }
-        for answer in scene.answers {
+        for answer in view.answers {
             if let Reply::Applied { index, .. } = answer.reply {
-                self.acknowledge(scene, index, vitals)?;
+                self.acknowledge(view, index, sample)?;
             }
         }
         Ok(())
     }
 
-    fn finish(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
+    fn finish(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
         let last = self.acknowledged.iter().map(|it| it.index).max().unwrap_or_default();
-        let leaders = scene.nodes.iter().filter_map(Node::machine).filter(|machine| machine.is_leader());
+        let leaders = view.nodes.iter().filter_map(Node::machine).filter(|machine| machine.is_leader());
         let group = leaders.max_by_key(|machine| machine.term).map(Raft::membership);
         let belongs = |node: &Node<Raft, A>| group.is_none_or(|group| group.member(node.id()).is_some());
         let holds_data = |node: &&Node<Raft, A>| {
             belongs(node) && node.machine().is_some_and(|machine| !machine.is_witness())
         };
-        let mut well = scene.nodes.iter().filter(|node| node.is_well()).filter(holds_data);
+        let mut well = view.nodes.iter().filter(|node| node.is_well()).filter(holds_data);
         match well.find(|node| node.applied() < last) {
             None => Ok(()),
             Some(node) => {
                 let details = format!("applied only {} when {last} was acknowledged", node.applied());
-                Err(Violation { invariant: NAME, at: scene.now, node: Some(node.id()), details })
+                Err(Violation { invariant: NAME, at: view.now, node: Some(node.id()), details })
             }
         }
     }
@@ -62,16 +62,16 @@ impl<A> Invariant<Raft, A> for AcknowledgedSurvives {
 impl AcknowledgedSurvives {
     fn acknowledge<A>(
         &mut self,
-        scene: &Scene<'_, Raft, A>,
+        view: &StepView<'_, Raft, A>,
         index: LogIndex,
-        vitals: Vitals,
+        sample: NodeSample,
     ) -> Result<(), Violation> {
-        if index > vitals.applied || index > scene.node().applied() {
-            let details = format!("acknowledges {index} and has applied {}", scene.node().applied());
-            return Err(scene.violation(NAME, details));
+        if index > sample.applied || index > view.node().applied() {
+            let details = format!("acknowledges {index} and has applied {}", view.node().applied());
+            return Err(view.violation(NAME, details));
         }
-        let entry = scene.node().machine().and_then(|machine| machine.term_at(index));
-        let latest = Acknowledged { index, entry, told: vitals.term };
+        let entry = view.node().machine().and_then(|machine| machine.term_at(index));
+        let latest = Acknowledged { index, entry, told: sample.term };
         match self.acknowledged.last_mut().filter(|last| last.told == latest.told) {
             Some(last) if last.index < index => *last = latest,
             Some(_) => {}
@@ -80,14 +80,14 @@ impl AcknowledgedSurvives {
         Ok(())
     }
 
-    fn check_leader<A>(&self, scene: &Scene<'_, Raft, A>, term: Term) -> Result<(), Violation> {
-        let Some(machine) = scene.node().machine() else { return Ok(()) };
+    fn check_leader<A>(&self, view: &StepView<'_, Raft, A>, term: Term) -> Result<(), Violation> {
+        let Some(machine) = view.node().machine() else { return Ok(()) };
         for it in self.acknowledged.iter().filter(|it| it.told < term) {
             let held = machine.term_at(it.index);
-            let compacted = scene.node().disk().written().base() >= it.index;
+            let compacted = view.node().disk().written().base() >= it.index;
             if !compacted && (held.is_none() || it.entry.is_some() && held != it.entry) {
                 let details = format!("leads term {term} and holds {held:?} where {it:?} was acknowledged");
-                return Err(scene.violation(NAME, details));
+                return Err(view.violation(NAME, details));
             }
         }
         Ok(())

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::raft::Raft;
-use crate::sim::{Happening, Invariant, Scene, Violation};
+use crate::sim::{Happening, Invariant, StepView, Violation};
 use crate::types::Token;
 
 const NAME: &str = "answered once";
@@ -15,33 +15,33 @@ pub struct AnsweredOnce {
 }
 
 impl<A> Invariant<Raft, A> for AnsweredOnce {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        self.open.resize(scene.nodes.len(), (0, BTreeSet::new()));
-        let (life, open) = &mut self.open[scene.actor];
-        if *life != scene.node().life() {
-            *life = scene.node().life();
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        self.open.resize(view.nodes.len(), (0, BTreeSet::new()));
+        let (life, open) = &mut self.open[view.actor];
+        if *life != view.node().life() {
+            *life = view.node().life();
             open.clear();
         }
-        for happening in scene.happenings {
+        for happening in view.happenings {
             if let Happening::Asked(token) = happening {
                 open.insert(*token);
             }
         }
-        for answer in scene.answers {
+        for answer in view.answers {
             if !open.remove(&answer.token) {
                 let details = format!("answers {:?}, which is not open: {:?}", answer.token, answer.reply);
-                return Err(scene.violation(NAME, details));
+                return Err(view.violation(NAME, details));
             }
         }
         Ok(())
     }
 
-    fn finish(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        for (node, (life, open)) in scene.nodes.iter().zip(&self.open) {
+    fn finish(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        for (node, (life, open)) in view.nodes.iter().zip(&self.open) {
             let forgotten = open.first().filter(|_| node.is_well() && node.life() == *life);
             if let Some(token) = forgotten {
                 let details = format!("node {} never answered {token:?}", node.id());
-                return Err(Violation { invariant: NAME, at: scene.now, node: Some(node.id()), details });
+                return Err(Violation { invariant: NAME, at: view.now, node: Some(node.id()), details });
             }
         }
         Ok(())

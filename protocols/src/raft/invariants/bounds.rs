@@ -2,7 +2,7 @@
 //! that no durable snapshot contains (dissertation §5.1).
 
 use crate::raft::Raft;
-use crate::sim::{Invariant, Scene, Violation};
+use crate::sim::{Invariant, StepView, Violation};
 use crate::types::LogIndex;
 
 /// Remembers nothing: one machine's marks are compared with each other.
@@ -10,8 +10,8 @@ use crate::types::LogIndex;
 pub struct Bounds;
 
 impl<A> Invariant<Raft, A> for Bounds {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        let Some(machine) = scene.node().machine() else { return Ok(()) };
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        let Some(machine) = view.node().machine() else { return Ok(()) };
         let (base, last) = (machine.log.base().index, machine.log.last().index);
         let (snapshot, applied, commit) = (machine.snapshots.index, machine.applying.applied, machine.commit);
         // While a snapshot is put in the place of the log, the application is still where it was.
@@ -24,24 +24,24 @@ impl<A> Invariant<Raft, A> for Bounds {
         if contained && taken && known && commit <= last {
             return Ok(());
         }
-        let image = scene.node().disk().durable();
+        let image = view.node().disk().durable();
         let details = format!(
             "compacted {base}, snapshot {snapshot} (installing {installing:?}), applied {applied}, commit {commit}, durable {}, \
              last {last}; its disk begins after {}",
             machine.durable,
             image.base(),
         );
-        Err(scene.violation("order of marks", details))
+        Err(view.violation("order of marks", details))
     }
 
-    fn finish(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        let bare = scene.nodes.iter().find(|node| {
+    fn finish(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        let bare = view.nodes.iter().find(|node| {
             let image = node.disk().durable();
             let witness = node.machine().is_some_and(Raft::is_witness);
             !witness && image.base() > image.snapshot().map_or(LogIndex::ZERO, |snapshot| snapshot.meta.index)
         });
         let Some(node) = bare else { return Ok(()) };
         let details = format!("its disk begins after {} without a snapshot", node.disk().durable().base());
-        Err(Violation { invariant: "order of marks", at: scene.now, node: Some(node.id()), details })
+        Err(Violation { invariant: "order of marks", at: view.now, node: Some(node.id()), details })
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::raft::{Membership, Raft, Role};
-use crate::sim::{Invariant, Scene, Violation};
+use crate::sim::{Invariant, StepView, Violation};
 use crate::types::{LogIndex, NodeId};
 
 /// Remembers from which index each node has been a member, and the configuration last seen on each node.
@@ -17,11 +17,11 @@ pub struct CaughtUp {
 }
 
 impl<A> Invariant<Raft, A> for CaughtUp {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        self.seen.resize(scene.nodes.len(), (0, LogIndex::ZERO));
-        let Some(machine) = scene.node().machine() else { return Ok(()) };
-        let present = (scene.node().life(), machine.configurations.index());
-        let before = std::mem::replace(&mut self.seen[scene.actor], present);
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        self.seen.resize(view.nodes.len(), (0, LogIndex::ZERO));
+        let Some(machine) = view.node().machine() else { return Ok(()) };
+        let present = (view.node().life(), machine.configurations.index());
+        let before = std::mem::replace(&mut self.seen[view.actor], present);
         if before == present || machine.role() != Role::Leader {
             return Ok(());
         }
@@ -32,7 +32,7 @@ impl<A> Invariant<Raft, A> for CaughtUp {
             for node in to.members().keys().filter(|&&node| from.member(node).is_none()) {
                 self.joined.insert(*node, index);
             }
-            self.check_step(scene, from, to)
+            self.check_step(view, from, to)
         })
     }
 }
@@ -40,20 +40,20 @@ impl<A> Invariant<Raft, A> for CaughtUp {
 impl CaughtUp {
     fn check_step<A>(
         &self,
-        scene: &Scene<'_, Raft, A>,
+        view: &StepView<'_, Raft, A>,
         from: &Membership,
         to: &Membership,
     ) -> Result<(), Violation> {
         let raised = |node: &NodeId| to.is_voter(*node) && !from.is_voter(*node);
         for (&node, member) in to.members().iter().filter(|(node, _)| raised(node)) {
             let owed = self.joined.get(&node).map_or(LogIndex::ZERO, |index| index.previous());
-            let image = scene.nodes.iter().find(|it| it.id() == node);
+            let image = view.nodes.iter().find(|it| it.id() == node);
             let held = image.and_then(|it| it.durable_on(member.store));
             let held = held.and_then(|image| image.contained().max(Some(image.last_index())));
             if held.is_none_or(|held| held < owed) {
                 let details =
                     format!("gives {node} a voice by {to}, whose disk holds {held:?} and has to hold {owed}");
-                return Err(scene.violation("caught up", details));
+                return Err(view.violation("caught up", details));
             }
         }
         Ok(())

@@ -1,10 +1,10 @@
-//! What was committed, by index: the entry's term, and the term of the machine that knew it first.
+//! The committed entries by index: the term of each, and the term of the first machine that saw it committed.
 //!
 //! The first to know is the leader that counted the quorum; everybody else learns it from a message.
 
 use crate::raft::Raft;
-use crate::raft::invariants::vitals::Vitals;
-use crate::sim::{Scene, Violation};
+use crate::raft::invariants::node_sample::NodeSample;
+use crate::sim::{StepView, Violation};
 use crate::types::{LogIndex, Term};
 
 #[derive(Clone, Copy, Debug)]
@@ -25,18 +25,18 @@ impl Commits {
     pub(super) fn learn<A>(
         &mut self,
         invariant: &'static str,
-        scene: &Scene<'_, Raft, A>,
-        vitals: Vitals,
+        view: &StepView<'_, Raft, A>,
+        sample: NodeSample,
     ) -> Result<bool, Violation> {
-        let Some(machine) = scene.node().machine() else { return Ok(false) };
+        let Some(machine) = view.node().machine() else { return Ok(false) };
         let before = self.last_index();
-        for index in before.0 + 1..=vitals.commit.0 {
+        for index in before.0 + 1..=sample.commit.0 {
             let Some(entry) = machine.term_at(LogIndex(index)) else {
                 let details =
                     format!("knows {index} to be committed before anybody else, and does not have it");
-                return Err(scene.violation(invariant, details));
+                return Err(view.violation(invariant, details));
             };
-            self.by_index.push(Commit { entry, known: vitals.term });
+            self.by_index.push(Commit { entry, known: sample.term });
         }
         Ok(self.last_index() > before)
     }

@@ -3,7 +3,7 @@
 
 use crate::log::Body;
 use crate::raft::{Membership, Raft};
-use crate::sim::{Happening, Invariant, Scene, Violation};
+use crate::sim::{Happening, Invariant, StepView, Violation};
 use crate::types::LogIndex;
 
 const NAME: &str = "configuration in the log";
@@ -13,9 +13,9 @@ const NAME: &str = "configuration in the log";
 pub struct ConfigurationInLog;
 
 impl<A> Invariant<Raft, A> for ConfigurationInLog {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        let Some(machine) = scene.node().machine() else { return Ok(()) };
-        let written = scene.happenings.iter().filter_map(|happening| match happening {
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        let Some(machine) = view.node().machine() else { return Ok(()) };
+        let written = view.happenings.iter().filter_map(|happening| match happening {
             Happening::LogWritten(from) => Some(*from),
             _ => None,
         });
@@ -24,7 +24,7 @@ impl<A> Invariant<Raft, A> for ConfigurationInLog {
         let from = from.max(machine.log.base().index.next());
         if let Some((index, _)) = machine.configurations.all().find(|(index, _)| *index > last) {
             let details = format!("goes by a configuration of {index}, and its log ends at {last}");
-            return Err(scene.violation(NAME, details));
+            return Err(view.violation(NAME, details));
         }
         for index in (from.0..=last.0).map(LogIndex) {
             let Some(entry) = machine.entry(index) else { continue };
@@ -37,7 +37,7 @@ impl<A> Invariant<Raft, A> for ConfigurationInLog {
             let known = machine.snapshots.index.max(machine.configurations.first());
             if carried.as_ref() != held && index > known {
                 let details = format!("at {index} its log carries {carried:?}, and it goes by {held:?}");
-                return Err(scene.violation(NAME, details));
+                return Err(view.violation(NAME, details));
             }
         }
         Ok(())

@@ -3,7 +3,7 @@
 
 use crate::protocol::{Place, Placed};
 use crate::raft::{Raft, Record};
-use crate::sim::{Image, Invariant, Scene, Violation};
+use crate::sim::{Image, Invariant, StepView, Violation};
 use crate::types::{NodeId, Term};
 
 /// Remembers nothing: disk and machine are compared as they are.
@@ -11,14 +11,14 @@ use crate::types::{NodeId, Term};
 pub struct DurableBallot;
 
 impl<A> Invariant<Raft, A> for DurableBallot {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        let node = scene.node();
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        let node = view.node();
         let Some(machine) = node.machine().filter(|_| node.disk().is_settled()) else { return Ok(()) };
         let (held, believed) = (ballot(node.disk().durable()), (machine.term, machine.vote));
         if held == believed {
             return Ok(());
         }
-        Err(scene.violation("durable ballot", format!("stands by {believed:?} and its disk holds {held:?}")))
+        Err(view.violation("durable ballot", format!("stands by {believed:?} and its disk holds {held:?}")))
     }
 }
 

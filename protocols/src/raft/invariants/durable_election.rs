@@ -5,8 +5,8 @@ use crate::quorum::Tally;
 use crate::raft::Raft;
 use crate::raft::invariants::durable_ballot::ballot;
 use crate::raft::invariants::durable_quorum::named;
-use crate::raft::invariants::vitals::Vitals;
-use crate::sim::{Invariant, Scene, Violation};
+use crate::raft::invariants::node_sample::NodeSample;
+use crate::sim::{Invariant, StepView, Violation};
 use crate::types::Term;
 
 /// Remembers in which term each node was last seen to lead.
@@ -16,18 +16,18 @@ pub struct DurableElection {
 }
 
 impl<A> Invariant<Raft, A> for DurableElection {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        self.led.resize(scene.nodes.len(), None);
-        let leads = Vitals::of(scene.node()).filter(|vitals| vitals.leads).map(|vitals| vitals.term);
-        if std::mem::replace(&mut self.led[scene.actor], leads) == leads {
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        self.led.resize(view.nodes.len(), None);
+        let leads = NodeSample::of(view.node()).filter(|sample| sample.leads).map(|sample| sample.term);
+        if std::mem::replace(&mut self.led[view.actor], leads) == leads {
             return Ok(());
         }
         let Some(term) = leads else { return Ok(()) };
-        let leader = Some(scene.node().id());
-        let Some(machine) = scene.node().machine() else { return Ok(()) };
+        let leader = Some(view.node().id());
+        let Some(machine) = view.node().machine() else { return Ok(()) };
         let membership = machine.membership();
         let gave = |voter| {
-            let node = scene.nodes.iter().find(|node| node.id() == voter)?;
+            let node = view.nodes.iter().find(|node| node.id() == voter)?;
             let (at, vote) = named(node, membership).map(ballot)?;
             Some(at > term || at == term && vote == leader)
         };
@@ -37,6 +37,6 @@ impl<A> Invariant<Raft, A> for DurableElection {
         let voters: Vec<_> =
             membership.voters().into_iter().filter(|&voter| gave(voter) == Some(true)).collect();
         let details = format!("leads term {term} by the votes of {voters:?}, no quorum of {membership:?}");
-        Err(scene.violation("durable election", details))
+        Err(view.violation("durable election", details))
     }
 }

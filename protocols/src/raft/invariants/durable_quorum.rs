@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use crate::quorum::Tally;
 use crate::raft::invariants::commits::Commits;
-use crate::raft::invariants::vitals::Vitals;
+use crate::raft::invariants::node_sample::NodeSample;
 use crate::raft::{Membership, Raft, Record};
-use crate::sim::{Image, Invariant, Node, Scene, Violation};
+use crate::sim::{Image, Invariant, Node, StepView, Violation};
 use crate::types::{LogIndex, NodeId, Term};
 
 const NAME: &str = "durable quorum";
@@ -23,18 +23,18 @@ pub struct DurableQuorum {
 }
 
 impl<A> Invariant<Raft, A> for DurableQuorum {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        let Some(vitals) = Vitals::of(scene.node()) else { return Ok(()) };
-        let before = self.remember(scene.node(), vitals.life);
-        if vitals.commit <= self.commits.last_index() || !self.commits.learn(NAME, scene, vitals)? {
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        let Some(sample) = NodeSample::of(view.node()) else { return Ok(()) };
+        let before = self.remember(view.node(), sample.life);
+        if sample.commit <= self.commits.last_index() || !self.commits.learn(NAME, view, sample)? {
             return Ok(());
         }
         let index = self.commits.last_index();
         let Some(commit) = self.commits.at(index) else { return Ok(()) };
-        let Some(machine) = scene.node().machine() else { return Ok(()) };
+        let Some(machine) = view.node().machine() else { return Ok(()) };
         let membership = machine.membership();
         let held = |membership: &Membership, voter| {
-            let node = scene.nodes.iter().find(|node| node.id() == voter)?;
+            let node = view.nodes.iter().find(|node| node.id() == voter)?;
             Some(named(node, membership).is_some_and(|image| holds(image, index, commit.entry)))
         };
         let decides = |it: &Membership| it.quorum().tally(|voter| held(it, voter)) == Tally::Won;
@@ -47,7 +47,7 @@ impl<A> Invariant<Raft, A> for DurableQuorum {
             "commits {index} of term {}, which {holders:?} hold, no quorum of {membership:?}",
             commit.entry
         );
-        Err(scene.violation(NAME, details))
+        Err(view.violation(NAME, details))
     }
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crate::raft::Raft;
-use crate::raft::invariants::vitals::Vitals;
-use crate::sim::{Invariant, Scene, Violation};
+use crate::raft::invariants::node_sample::NodeSample;
+use crate::sim::{Invariant, StepView, Violation};
 use crate::types::{NodeId, Term};
 
 /// Remembers who led in each term.
@@ -15,9 +15,9 @@ pub struct ElectionSafety {
 }
 
 impl<A> Invariant<Raft, A> for ElectionSafety {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        let Some(vitals) = Vitals::of(scene.node()).filter(|vitals| vitals.leads) else { return Ok(()) };
-        let claim = (vitals.term, scene.node().id());
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        let Some(sample) = NodeSample::of(view.node()).filter(|sample| sample.leads) else { return Ok(()) };
+        let claim = (sample.term, view.node().id());
         if self.last == Some(claim) {
             return Ok(());
         }
@@ -27,6 +27,6 @@ impl<A> Invariant<Raft, A> for ElectionSafety {
         if first == node {
             return Ok(());
         }
-        Err(scene.violation("election safety", format!("leads in term {term}, as {first} does or did")))
+        Err(view.violation("election safety", format!("leads in term {term}, as {first} does or did")))
     }
 }

@@ -3,8 +3,8 @@
 
 use crate::raft::Raft;
 use crate::raft::invariants::commits::Commits;
-use crate::raft::invariants::vitals::Vitals;
-use crate::sim::{Invariant, Scene, Violation};
+use crate::raft::invariants::node_sample::NodeSample;
+use crate::sim::{Invariant, StepView, Violation};
 use crate::types::{LogIndex, Term};
 
 const NAME: &str = "leader completeness";
@@ -18,44 +18,44 @@ pub struct LeaderCompleteness {
 }
 
 impl<A> Invariant<Raft, A> for LeaderCompleteness {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        self.led.resize(scene.nodes.len(), None);
-        self.seen.resize(scene.nodes.len(), LogIndex::ZERO);
-        let Some(vitals) = Vitals::of(scene.node()) else { return Ok(()) };
-        let leads = vitals.leads.then_some(vitals.term);
-        if leads != std::mem::replace(&mut self.led[scene.actor], leads) && leads.is_some() {
-            self.check_leader(scene, vitals.term)?;
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        self.led.resize(view.nodes.len(), None);
+        self.seen.resize(view.nodes.len(), LogIndex::ZERO);
+        let Some(sample) = NodeSample::of(view.node()) else { return Ok(()) };
+        let leads = sample.leads.then_some(sample.term);
+        if leads != std::mem::replace(&mut self.led[view.actor], leads) && leads.is_some() {
+            self.check_leader(view, sample.term)?;
         }
-        if self.seen[scene.actor] != vitals.commit {
-            self.seen[scene.actor] = vitals.commit;
-            self.commits.learn(NAME, scene, vitals)?;
-            self.check_same(scene, vitals.commit)?;
+        if self.seen[view.actor] != sample.commit {
+            self.seen[view.actor] = sample.commit;
+            self.commits.learn(NAME, view, sample)?;
+            self.check_same(view, sample.commit)?;
         }
         Ok(())
     }
 }
 
 impl LeaderCompleteness {
-    fn check_leader<A>(&self, scene: &Scene<'_, Raft, A>, term: Term) -> Result<(), Violation> {
+    fn check_leader<A>(&self, view: &StepView<'_, Raft, A>, term: Term) -> Result<(), Violation> {
         let index = self.commits.last_before(term);
-        self.check_entry(scene, index, || format!("leads term {term}"))
+        self.check_entry(view, index, || format!("leads term {term}"))
     }
 
-    fn check_same<A>(&self, scene: &Scene<'_, Raft, A>, index: LogIndex) -> Result<(), Violation> {
-        self.check_entry(scene, index, || "takes it for committed".to_owned())
+    fn check_same<A>(&self, view: &StepView<'_, Raft, A>, index: LogIndex) -> Result<(), Violation> {
+        self.check_entry(view, index, || "takes it for committed".to_owned())
     }
 
     fn check_entry<A>(
         &self,
-        scene: &Scene<'_, Raft, A>,
+        view: &StepView<'_, Raft, A>,
         index: LogIndex,
         does: impl FnOnce() -> String,
     ) -> Result<(), Violation> {
-        let (Some(commit), Some(machine)) = (self.commits.at(index), scene.node().machine()) else {
+        let (Some(commit), Some(machine)) = (self.commits.at(index), view.node().machine()) else {
             return Ok(());
         };
         let held = machine.term_at(index);
-        let compacted = scene.node().disk().written().base() >= index;
+        let compacted = view.node().disk().written().base() >= index;
         if held == Some(commit.entry) || (held.is_none() && compacted) {
             return Ok(());
         }
@@ -65,6 +65,6 @@ impl LeaderCompleteness {
             commit.entry,
             commit.known
         );
-        Err(scene.violation(NAME, details))
+        Err(view.violation(NAME, details))
     }
 }

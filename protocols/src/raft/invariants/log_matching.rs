@@ -5,11 +5,11 @@
 
 use crate::log::{Body, Entry};
 use crate::raft::{Raft, Record};
-use crate::sim::{Happening, Invariant, Node, Scene, Violation, entry_hash, mix};
+use crate::sim::{Happening, Invariant, Node, StepView, Violation, entry_hash, mix};
 use crate::types::{LogIndex, Term};
 
 #[derive(Clone, Copy, Debug)]
-struct Known {
+struct KnownEntry {
     term: Term,
     entry: u64,
     chain: u64,
@@ -18,32 +18,32 @@ struct Known {
 /// Remembers every entry ever written, and the chain of each node's log.
 #[derive(Clone, Debug, Default)]
 pub struct LogMatching {
-    known: Vec<Vec<Known>>,
-    nodes: Vec<Chain>,
+    known: Vec<Vec<KnownEntry>>,
+    nodes: Vec<LogChain>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Chain {
+struct LogChain {
     life: u64,
     /// The hash of the log up to each index; zero where this node's log was never seen.
     upto: Vec<u64>,
 }
 
 impl<A> Invariant<Raft, A> for LogMatching {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        self.nodes.resize_with(scene.nodes.len(), Chain::default);
-        let node = scene.node();
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        self.nodes.resize_with(view.nodes.len(), LogChain::default);
+        let node = view.node();
         if !node.is_up() {
             return Ok(());
         }
-        let chain = &mut self.nodes[scene.actor];
+        let chain = &mut self.nodes[view.actor];
         let mut from = None;
         if chain.life != node.life() {
             chain.life = node.life();
             chain.upto.clear();
             from = Some(node.disk().written().base().next());
         }
-        for happening in scene.happenings {
+        for happening in view.happenings {
             match happening {
                 Happening::LogWritten(index) => {
                     from = Some(from.map_or(*index, |from: LogIndex| from.min(*index)))
@@ -56,20 +56,20 @@ impl<A> Invariant<Raft, A> for LogMatching {
             }
         }
         match from {
-            Some(from) => self.compare(scene, from),
+            Some(from) => self.compare(view, from),
             None => Ok(()),
         }
     }
 }
 
 impl LogMatching {
-    fn compare<A>(&mut self, scene: &Scene<'_, Raft, A>, from: LogIndex) -> Result<(), Violation> {
-        let node = scene.node();
+    fn compare<A>(&mut self, view: &StepView<'_, Raft, A>, from: LogIndex) -> Result<(), Violation> {
+        let node = view.node();
         let image = node.disk().written();
         let from = from.max(image.base().next());
         let witness = node.machine().is_some_and(Raft::is_witness);
-        let mut before = self.chain_before(scene.actor, node, from);
-        let mut upto = std::mem::take(&mut self.nodes[scene.actor].upto);
+        let mut before = self.chain_before(view.actor, node, from);
+        let mut upto = std::mem::take(&mut self.nodes[view.actor].upto);
         upto.resize(from.0 as usize, 0);
         for index in from.0..=image.last_index().0 {
             let Some(Record::Entry(entry)) = image.entry(LogIndex(index)) else { continue };
@@ -79,12 +79,12 @@ impl LogMatching {
                 continue;
             }
             let chain = self.meet(entry, before).map_err(|what| {
-                scene.violation("log matching", format!("entry {index} of term {}: {what}", entry.term))
+                view.violation("log matching", format!("entry {index} of term {}: {what}", entry.term))
             })?;
             upto.push(chain);
             before = Some(chain);
         }
-        self.nodes[scene.actor].upto = upto;
+        self.nodes[view.actor].upto = upto;
         Ok(())
     }
 
@@ -104,7 +104,7 @@ impl LogMatching {
         let chain = before.map(|before| mix(before, hash));
         let Some(known) = self.known[position].iter().find(|known| known.term == entry.term) else {
             let chain = chain.ok_or("it follows a snapshot of entries that nobody wrote")?;
-            self.known[position].push(Known { term: entry.term, entry: hash, chain });
+            self.known[position].push(KnownEntry { term: entry.term, entry: hash, chain });
             return Ok(chain);
         };
         if known.entry != hash {

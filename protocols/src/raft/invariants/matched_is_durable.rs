@@ -1,5 +1,5 @@
-//! What a leader believes of its peers is on their disks: an acknowledgement is sent only when the write it waits for is durable, and
-//! counted only for the log it speaks of (Raft §5.3; RT-22, RT-23).
+//! A leader's match indexes are durable on its peers. A peer acknowledges only durable writes, and an acknowledgement counts only for the
+//! log that it describes (Raft §5.3; RT-22, RT-23).
 //!
 //! Holds as long as the peer's disk has not gone on to a later term, whose leader may replace what was acknowledged.
 
@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use crate::raft::Raft;
 use crate::raft::invariants::durable_ballot::ballot;
 use crate::raft::invariants::durable_quorum::holds;
-use crate::raft::state::Standing;
-use crate::sim::{Invariant, Scene, Violation};
+use crate::raft::state::RoleState;
+use crate::sim::{Invariant, StepView, Violation};
 use crate::types::{LogIndex, NodeId, Term};
 
 /// Remembers what each leader believed of each peer in which term.
@@ -19,17 +19,17 @@ pub struct MatchedIsDurable {
 }
 
 impl<A> Invariant<Raft, A> for MatchedIsDurable {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        self.believed.resize_with(scene.nodes.len(), BTreeMap::new);
-        let Some(machine) = scene.node().machine() else { return Ok(()) };
-        let Standing::Leader(lead) = &machine.standing else { return Ok(()) };
-        let believed = &mut self.believed[scene.actor];
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        self.believed.resize_with(view.nodes.len(), BTreeMap::new);
+        let Some(machine) = view.node().machine() else { return Ok(()) };
+        let RoleState::Leader(lead) = &machine.standing else { return Ok(()) };
+        let believed = &mut self.believed[view.actor];
         for (&peer, progress) in &lead.progress {
             let belief = (machine.term, progress.matched);
             if progress.matched == LogIndex::ZERO || believed.insert(peer, belief) == Some(belief) {
                 continue;
             }
-            let Some(node) = scene.nodes.iter().find(|node| node.id() == peer) else { continue };
+            let Some(node) = view.nodes.iter().find(|node| node.id() == peer) else { continue };
             let known = progress.member.store.or(progress.heard);
             let (Some(image), Some(term)) = (node.durable_on(known), machine.term_at(progress.matched))
             else {
@@ -42,7 +42,7 @@ impl<A> Invariant<Raft, A> for MatchedIsDurable {
                     image.base().next(),
                     image.last_index(),
                 );
-                return Err(scene.violation("acknowledged is durable", details));
+                return Err(view.violation("acknowledged is durable", details));
             }
         }
         Ok(())

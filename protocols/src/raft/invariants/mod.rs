@@ -1,4 +1,4 @@
-//! What must hold of a Raft group after every step of a simulation, one invariant a file.
+//! The invariants of a Raft group, checked after every step of a simulation. Each has its own file.
 //!
 //! The five properties of Raft's Figure 3, what a durable quorum means, and what clients were promised.
 
@@ -16,11 +16,11 @@ mod leader_completeness;
 mod log_matching;
 mod matched_is_durable;
 mod monotone;
+mod node_sample;
 mod one_change;
 mod snapshot_configuration;
 mod state_machine_safety;
 mod suite;
-mod vitals;
 
 pub use acknowledged_survives::AcknowledgedSurvives;
 pub use answered_once::AnsweredOnce;

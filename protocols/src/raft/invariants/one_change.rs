@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::quorum::Tally;
 use crate::raft::{Membership, Raft};
-use crate::sim::{Invariant, Scene, Violation};
+use crate::sim::{Invariant, StepView, Violation};
 use crate::types::{LogIndex, NodeId};
 
 /// Remembers the greatest commit index, and the configuration last seen in force on each node.
@@ -18,13 +18,13 @@ pub struct OneChange {
 }
 
 impl<A> Invariant<Raft, A> for OneChange {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        self.seen.resize(scene.nodes.len(), (0, LogIndex::ZERO));
-        let node = scene.node();
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        self.seen.resize(view.nodes.len(), (0, LogIndex::ZERO));
+        let node = view.node();
         let Some(machine) = node.machine() else { return Ok(()) };
         self.commit = self.commit.max(machine.commit);
         let present = (node.life(), machine.configurations.index());
-        if std::mem::replace(&mut self.seen[scene.actor], present) == present {
+        if std::mem::replace(&mut self.seen[view.actor], present) == present {
             return Ok(());
         }
         let open = machine.configurations.possible(LogIndex::ZERO).filter(|(index, _)| *index > self.commit);
@@ -34,14 +34,14 @@ impl<A> Invariant<Raft, A> for OneChange {
                 "carries configurations at {open:?}, and nobody knows more than {} committed",
                 self.commit
             );
-            return Err(scene.violation("one change at a time", details));
+            return Err(view.violation("one change at a time", details));
         }
         let (before, current) = (machine.configurations.before(), machine.configurations.current());
         if before == current || meet(before, current) {
             return Ok(());
         }
         let details = format!("goes from {before} to {current}, which can decide without each other");
-        Err(scene.violation("quorums meet", details))
+        Err(view.violation("quorums meet", details))
     }
 }
 

@@ -6,7 +6,7 @@
 use crate::log::SnapshotMeta;
 use crate::protocol::Place;
 use crate::raft::{Membership, Raft, Record};
-use crate::sim::{Image, Invariant, Scene, Violation};
+use crate::sim::{Image, Invariant, StepView, Violation};
 use crate::types::{LogIndex, StoreId};
 
 /// Remembers every committed configuration, and what each disk's snapshot was when it was looked at last.
@@ -18,14 +18,14 @@ pub struct SnapshotConfiguration {
 }
 
 impl<A> Invariant<Raft, A> for SnapshotConfiguration {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        self.seen.resize(scene.nodes.len(), (StoreId::ZERO, LogIndex::ZERO));
-        if let Some(machine) = scene.node().machine() {
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        self.seen.resize(view.nodes.len(), (StoreId::ZERO, LogIndex::ZERO));
+        if let Some(machine) = view.node().machine() {
             self.learn(machine);
         }
-        let newest = newest(scene.node().disk().durable());
-        let present = (scene.node().store(), newest.map_or(LogIndex::ZERO, |meta| meta.index));
-        if std::mem::replace(&mut self.seen[scene.actor], present) == present {
+        let newest = newest(view.node().disk().durable());
+        let present = (view.node().store(), newest.map_or(LogIndex::ZERO, |meta| meta.index));
+        if std::mem::replace(&mut self.seen[view.actor], present) == present {
             return Ok(());
         }
         let Some(meta) = newest else { return Ok(()) };
@@ -42,7 +42,7 @@ impl<A> Invariant<Raft, A> for SnapshotConfiguration {
             meta.index,
             told(owed)
         );
-        Err(scene.violation("snapshot's configuration", details))
+        Err(view.violation("snapshot's configuration", details))
     }
 }
 

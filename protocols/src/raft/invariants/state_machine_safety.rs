@@ -2,7 +2,7 @@
 //! in the same state afterwards, also when a snapshot brought them there.
 
 use crate::raft::Raft;
-use crate::sim::{Happening, Invariant, Scene, Violation};
+use crate::sim::{Happening, Invariant, StepView, Violation};
 use crate::types::LogIndex;
 
 const NAME: &str = "state machine safety";
@@ -14,11 +14,11 @@ pub struct StateMachineSafety {
 }
 
 impl<A> Invariant<Raft, A> for StateMachineSafety {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        for happening in scene.happenings {
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        for happening in view.happenings {
             match *happening {
-                Happening::Applied { index, entry, state } => self.applied(scene, index, entry, state)?,
-                Happening::Restored { index, state } => self.restored(scene, index, state)?,
+                Happening::Applied { index, entry, state } => self.applied(view, index, entry, state)?,
+                Happening::Restored { index, state } => self.restored(view, index, state)?,
                 _ => {}
             }
         }
@@ -29,7 +29,7 @@ impl<A> Invariant<Raft, A> for StateMachineSafety {
 impl StateMachineSafety {
     fn applied<A>(
         &mut self,
-        scene: &Scene<'_, Raft, A>,
+        view: &StepView<'_, Raft, A>,
         index: LogIndex,
         entry: u64,
         state: u64,
@@ -40,23 +40,28 @@ impl StateMachineSafety {
                 Ok(())
             }
             None => {
-                Err(scene.violation(NAME, format!("applies {index}, and nobody applied what is before it")))
+                Err(view.violation(NAME, format!("applies {index}, and nobody applied what is before it")))
             }
             Some((first, _)) if first != entry => {
-                Err(scene.violation(NAME, format!("applies another entry at {index} than a node before it")))
+                Err(view.violation(NAME, format!("applies another entry at {index} than a node before it")))
             }
             Some((_, first)) if first != state => {
-                Err(scene.violation(NAME, format!("is in another state after {index} than a node before it")))
+                Err(view.violation(NAME, format!("is in another state after {index} than a node before it")))
             }
             Some(_) => Ok(()),
         }
     }
 
-    fn restored<A>(&self, scene: &Scene<'_, Raft, A>, index: LogIndex, state: u64) -> Result<(), Violation> {
+    fn restored<A>(
+        &self,
+        view: &StepView<'_, Raft, A>,
+        index: LogIndex,
+        state: u64,
+    ) -> Result<(), Violation> {
         if self.at(index).is_some_and(|(_, first)| first == state) {
             return Ok(());
         }
-        Err(scene.violation(NAME, format!("restored a snapshot of {index} that nobody's state was in")))
+        Err(view.violation(NAME, format!("restored a snapshot of {index} that nobody's state was in")))
     }
 
     fn at(&self, index: LogIndex) -> Option<(u64, u64)> {

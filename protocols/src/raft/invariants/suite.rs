@@ -19,7 +19,7 @@ use crate::raft::invariants::monotone::Monotone;
 use crate::raft::invariants::one_change::OneChange;
 use crate::raft::invariants::snapshot_configuration::SnapshotConfiguration;
 use crate::raft::invariants::state_machine_safety::StateMachineSafety;
-use crate::sim::{Invariant, Scene, Violation};
+use crate::sim::{Invariant, StepView, Violation};
 
 /// Every invariant of Raft, with the memory of one run.
 #[derive(Clone, Debug, Default)]
@@ -66,11 +66,11 @@ impl Suite {
 }
 
 impl<A> Invariant<Raft, A> for Suite {
-    fn check(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        self.each().into_iter().try_for_each(|invariant| invariant.check(scene))
+    fn check(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        self.each().into_iter().try_for_each(|invariant| invariant.check(view))
     }
 
-    fn finish(&mut self, scene: &Scene<'_, Raft, A>) -> Result<(), Violation> {
-        self.each().into_iter().try_for_each(|invariant| invariant.finish(scene))
+    fn finish(&mut self, view: &StepView<'_, Raft, A>) -> Result<(), Violation> {
+        self.each().into_iter().try_for_each(|invariant| invariant.finish(view))
     }
 }

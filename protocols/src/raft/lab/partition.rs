@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::raft::Config;
-use crate::raft::lab::stage::{Latency, Rules, Stage};
+use crate::raft::lab::testbed::{Latency, Rules, Testbed};
 use crate::types::NodeId;
 
 /// Which links fail.
@@ -54,7 +54,7 @@ impl Partition {
     }
 
     /// Lets the links fail. Node 2 leads.
-    fn strike(self, stage: &mut Stage) {
+    fn strike(self, stage: &mut Testbed) {
         match self {
             Self::QuorumLoss => spare_middle(stage),
             Self::Constrained => {
@@ -77,7 +77,7 @@ impl Partition {
 }
 
 /// Of five, only the links of node 1 are left.
-fn spare_middle(stage: &mut Stage) {
+fn spare_middle(stage: &mut Testbed) {
     for one in 2..=5 {
         for other in one + 1..=5 {
             stage.cut(one, other);
@@ -95,7 +95,7 @@ pub fn play_partition(
     latency: Latency,
     timeouts: u32,
 ) -> Outcome {
-    let mut stage = Stage::led_by(partition.nodes(), 2, seed, |config| {
+    let mut stage = Testbed::led_by(partition.nodes(), 2, seed, |config| {
         let config = rules.put_into(config);
         Config { election_timeout: timeout, heartbeat_interval: timeout / 5, ..config }
     });

@@ -1,18 +1,18 @@
-//! How long a group is without a leader after the end of one (Ongaro and Ousterhout, USENIX ATC 2014, Figure 16): five nodes, a
-//! leader that ends anywhere between two heartbeats, and two of those left that cannot win because their logs are behind.
+//! Measures the time to replace a leader (Ongaro and Ousterhout, USENIX ATC 2014, Figure 16). Of five nodes, the leader ends between two
+//! heartbeats, and two others cannot win because their logs are behind.
 
 use std::time::Duration;
 
 use crate::prng::Prng;
 use crate::raft::Config;
-use crate::raft::lab::stage::{Latency, Rules, Stage};
+use crate::raft::lab::testbed::{Latency, Rules, Testbed};
 
 const NODES: u64 = 5;
 
 /// A group whose leader is about to end.
 #[derive(Clone, Debug)]
 pub struct Replacement {
-    stage: Stage,
+    stage: Testbed,
     heartbeat: Duration,
 }
 
@@ -21,7 +21,7 @@ impl Replacement {
     #[must_use]
     pub fn new(least: Duration, spread: Duration, rules: Rules) -> Self {
         let heartbeat = least / 2;
-        let mut stage = Stage::led_by(NODES, 1, 0, |config| {
+        let mut stage = Testbed::led_by(NODES, 1, 0, |config| {
             let config = rules.put_into(config);
             Config {
                 election_timeout: least,
@@ -41,7 +41,7 @@ impl Replacement {
 
     /// The group.
     #[must_use]
-    pub fn stage(&self) -> &Stage {
+    pub fn stage(&self) -> &Testbed {
         &self.stage
     }
 }

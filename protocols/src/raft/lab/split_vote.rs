@@ -4,13 +4,13 @@
 use std::time::Duration;
 
 use crate::raft::Config;
-use crate::raft::lab::stage::{Latency, Rules, Stage};
+use crate::raft::lab::testbed::{Latency, Rules, Testbed};
 use crate::types::Timestamp;
 
 /// A group whose leader is about to end.
 #[derive(Clone, Debug)]
 pub struct SplitVote {
-    stage: Stage,
+    stage: Testbed,
 }
 
 /// What became of an election.
@@ -33,7 +33,7 @@ impl SplitVote {
     #[must_use]
     pub fn new(nodes: u64, alive: u64, rules: Rules) -> Self {
         assert!(alive > nodes / 2 && alive < nodes, "a majority without the leader");
-        let mut stage = Stage::led_by(nodes, 1, 0, |config| tuned(config, rules));
+        let mut stage = Testbed::led_by(nodes, 1, 0, |config| tuned(config, rules));
         for gone in alive + 2..=nodes {
             stage.stop(gone);
         }

@@ -1,4 +1,4 @@
-//! The scenes are what they claim to be, and the figures are near those published already after few trials.
+//! Checks that the experiments are set up as described, and that a few trials come near the published figures.
 
 use std::time::Duration;
 

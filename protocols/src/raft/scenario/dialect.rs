@@ -1,4 +1,4 @@
-//! Raft as a language of scenarios: which words mean what; each answer stands in the file it concerns.
+//! Raft's dialect of the scenario language. The files beside it implement the parts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,31 +6,31 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::raft::invariants::Suite;
-use crate::raft::scenario::glance::Glance;
+use crate::raft::scenario::node_summary::NodeSummary;
 use crate::raft::scenario::view::{Aim, View};
-use crate::raft::scenario::{settings, speech};
+use crate::raft::scenario::{formatting, settings};
 use crate::raft::{Command, Config, Duty, Event, Message, Raft, Record, Reply};
 use crate::sim::Node;
-use crate::sim::scenario::{Ask, Dialect, Misread, Page, Words};
+use crate::sim::scenario::{Ask, CommandError, Dialect, Page, Words};
 use crate::types::{LogIndex, NodeId};
 
 impl Dialect for Raft {
     type Law = Suite;
     type View = View;
     type Aim = Aim;
-    type Glance = Glance;
+    type Glance = NodeSummary;
 
-    const KINDS: &'static [&'static str] = speech::KINDS;
+    const KINDS: &'static [&'static str] = formatting::KINDS;
 
-    fn start(words: &mut Words<'_>) -> Result<Vec<Arc<Config>>, Misread> {
+    fn start(words: &mut Words<'_>) -> Result<Vec<Arc<Config>>, CommandError> {
         Ok(settings::parse(words)?.into_iter().map(Arc::new).collect())
     }
 
-    fn tune(config: &mut Arc<Config>, name: &str, value: &str) -> Result<(), Misread> {
+    fn tune(config: &mut Arc<Config>, name: &str, value: &str) -> Result<(), CommandError> {
         settings::tune(Arc::make_mut(config), name, value)
     }
 
-    fn ask(verb: &str, words: &mut Words<'_>) -> Result<Option<Vec<Ask<Self>>>, Misread> {
+    fn ask(verb: &str, words: &mut Words<'_>) -> Result<Option<Vec<Ask<Self>>>, CommandError> {
         let one =
             |node: NodeId, label: String, command: Command| Ok(Some(vec![Ask { node, label, command }]));
         match verb {
@@ -59,7 +59,7 @@ impl Dialect for Raft {
         View::parse(verb)
     }
 
-    fn aim(words: &mut Words<'_>) -> Result<Aim, Misread> {
+    fn aim(words: &mut Words<'_>) -> Result<Aim, CommandError> {
         Aim::parse(words)
     }
 
@@ -72,37 +72,37 @@ impl Dialect for Raft {
     }
 
     fn kind(message: &Message) -> &'static str {
-        speech::kind(message)
+        formatting::kind(message)
     }
 
     fn say(message: &Message) -> String {
-        speech::message(message)
+        formatting::message(message)
     }
 
     fn answer(reply: &Reply) -> Option<String> {
-        speech::reply(reply)
+        formatting::reply(reply)
     }
 
     fn event(event: &Event) -> Option<String> {
-        speech::event(event)
+        formatting::event(event)
     }
 
     fn record(record: &Record) -> String {
-        speech::record(record)
+        formatting::record(record)
     }
 
-    fn glance(&self) -> Glance {
-        Glance::of(self)
+    fn glance(&self) -> NodeSummary {
+        NodeSummary::of(self)
     }
 
-    fn changes(before: Option<&Glance>, after: &Glance) -> Vec<String> {
-        Glance::changes(before, after)
+    fn changes(before: Option<&NodeSummary>, after: &NodeSummary) -> Vec<String> {
+        NodeSummary::changes(before, after)
     }
 }
 
 /// The members there shall be: `voters=1-3 witnesses=4 learners=5`, `replace=2` for those on another disk than before, and `since=7`
 /// for the index of the configuration from which this was reckoned.
-fn members(words: &mut Words<'_>) -> Result<Command, Misread> {
+fn members(words: &mut Words<'_>) -> Result<Command, CommandError> {
     let (mut members, mut replace, mut since) = (BTreeMap::new(), BTreeSet::new(), None);
     while let Some((name, value)) = words.option() {
         let duty = match name {
@@ -117,7 +117,7 @@ fn members(words: &mut Words<'_>) -> Result<Command, Misread> {
                 since = Some(LogIndex(Words::parse_number(value)?));
                 continue;
             }
-            _ => return Err(Misread::Surplus(format!("{name}={value}"))),
+            _ => return Err(CommandError::Surplus(format!("{name}={value}"))),
         };
         members.extend(Words::parse_nodes(value)?.into_iter().map(|node| (node, duty)));
     }
@@ -129,7 +129,7 @@ const PAYLOADS_MAX: u64 = 100_000;
 const PAYLOAD_BYTES_MAX: usize = 16 << 20;
 
 /// Payloads: a word each; `v1..9` stands for `v1` to `v9`, and `x*200` for two hundred times `x`.
-fn proposals(words: &mut Words<'_>) -> Result<Vec<Ask<Raft>>, Misread> {
+fn proposals(words: &mut Words<'_>) -> Result<Vec<Ask<Raft>>, CommandError> {
     let node = words.node()?;
     let mut payloads = Vec::new();
     while let Some(word) = words.maybe() {
@@ -139,7 +139,7 @@ fn proposals(words: &mut Words<'_>) -> Result<Vec<Ask<Raft>>, Misread> {
                 let (name, first) = first.split_at(digits);
                 let (first, last) = (Words::parse_number(first)?, Words::parse_number(last)?);
                 if last.saturating_sub(first) >= PAYLOADS_MAX {
-                    return Err(Misread::Not {
+                    return Err(CommandError::Not {
                         wanted: "range of at most 100,000 payloads",
                         word: word.to_owned(),
                     });
@@ -149,7 +149,10 @@ fn proposals(words: &mut Words<'_>) -> Result<Vec<Ask<Raft>>, Misread> {
             (None, Some((text, times))) => {
                 let times = usize::try_from(Words::parse_number(times)?).unwrap_or(usize::MAX);
                 if text.len().saturating_mul(times) > PAYLOAD_BYTES_MAX {
-                    return Err(Misread::Not { wanted: "payload of at most 16 MiB", word: word.to_owned() });
+                    return Err(CommandError::Not {
+                        wanted: "payload of at most 16 MiB",
+                        word: word.to_owned(),
+                    });
                 }
                 payloads.push(text.repeat(times));
             }
@@ -157,11 +160,11 @@ fn proposals(words: &mut Words<'_>) -> Result<Vec<Ask<Raft>>, Misread> {
         }
     }
     if payloads.is_empty() {
-        return Err(Misread::Missing("a payload"));
+        return Err(CommandError::Missing("a payload"));
     }
     let asks = payloads.into_iter().map(|payload| Ask {
         node,
-        label: format!("propose {}", speech::shown(payload.as_bytes())),
+        label: format!("propose {}", formatting::shown(payload.as_bytes())),
         command: Command::Propose { session: None, payload: Bytes::from(payload.into_bytes()) },
     });
     Ok(asks.collect())

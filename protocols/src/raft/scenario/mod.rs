@@ -3,7 +3,7 @@
 //! The scripts are in `protocols/tests/scenarios/raft`; how they are written stands in `runtime/docs/scenarios.md`.
 
 mod dialect;
-mod glance;
+mod formatting;
+mod node_summary;
 mod settings;
-mod speech;
 mod view;

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 
 use crate::raft::Config;
-use crate::sim::scenario::{Misread, Words};
+use crate::sim::scenario::{CommandError, Words};
 use crate::types::NodeId;
 
 /// Reads how many nodes there are, and their settings.
-pub(super) fn parse(words: &mut Words<'_>) -> Result<Vec<Config>, Misread> {
+pub(super) fn parse(words: &mut Words<'_>) -> Result<Vec<Config>, CommandError> {
     let count = words.next("the number of nodes")?;
     let ids = Words::parse_nodes(&format!("1-{count}"))
-        .map_err(|_| Misread::Not { wanted: "number of nodes", word: count.to_owned() })?;
+        .map_err(|_| CommandError::Not { wanted: "number of nodes", word: count.to_owned() })?;
     let witnesses = words.named("witnesses").map(Words::parse_nodes).transpose()?.unwrap_or_default();
     let mut voters = match words.named("voters").map(Words::parse_nodes).transpose()? {
         Some(voters) => voters,
@@ -35,7 +35,7 @@ pub(super) fn parse(words: &mut Words<'_>) -> Result<Vec<Config>, Misread> {
         }
     }
     for (node, name, value) in own {
-        let config = configs.iter_mut().find(|config| config.id == node).ok_or(Misread::NoNode(node))?;
+        let config = configs.iter_mut().find(|config| config.id == node).ok_or(CommandError::NoNode(node))?;
         set(config, name, value)?;
     }
     configs.iter().try_for_each(validate)?;
@@ -43,12 +43,12 @@ pub(super) fn parse(words: &mut Words<'_>) -> Result<Vec<Config>, Misread> {
 }
 
 /// Changes one setting.
-pub(super) fn tune(config: &mut Config, name: &str, value: &str) -> Result<(), Misread> {
+pub(super) fn tune(config: &mut Config, name: &str, value: &str) -> Result<(), CommandError> {
     set(config, name, value)?;
     validate(config)
 }
 
-fn set(config: &mut Config, name: &str, value: &str) -> Result<(), Misread> {
+fn set(config: &mut Config, name: &str, value: &str) -> Result<(), CommandError> {
     let number = || Words::parse_number(value);
     let size = || Words::parse_number(value).map(|number| number as usize);
     match name {
@@ -76,12 +76,12 @@ fn set(config: &mut Config, name: &str, value: &str) -> Result<(), Misread> {
         "priority" => config.priority = Words::parse_number(value)? as u32,
         "lease_reads" => config.lease_reads = Words::parse_switch(value)?,
         "clock_drift_ppm" => config.clock_drift_ppm = Words::parse_number(value)? as u32,
-        _ => return Err(Misread::Not { wanted: "setting", word: name.to_owned() }),
+        _ => return Err(CommandError::Not { wanted: "setting", word: name.to_owned() }),
     }
     Ok(())
 }
 
-fn validate(config: &Config) -> Result<(), Misread> {
+fn validate(config: &Config) -> Result<(), CommandError> {
     let reason = |error: crate::raft::ConfigError| error.to_string();
-    config.validate().map_err(|error| Misread::Settings { node: config.id, reason: reason(error) })
+    config.validate().map_err(|error| CommandError::Settings { node: config.id, reason: reason(error) })
 }

@@ -1,12 +1,12 @@
-//! What can be printed of a Raft node, and what time can pass for.
+//! The views of a Raft node that a script can print, and the conditions that it can wait for.
 
 use std::collections::BTreeSet;
 
-use crate::raft::scenario::speech;
-use crate::raft::state::Standing;
+use crate::raft::scenario::formatting;
+use crate::raft::state::RoleState;
 use crate::raft::{Raft, Record, Role};
 use crate::sim::Node;
-use crate::sim::scenario::{Misread, Page, Words};
+use crate::sim::scenario::{CommandError, Page, Words};
 use crate::types::{LogIndex, NodeId};
 
 /// Something of a node that can be printed.
@@ -54,7 +54,8 @@ impl View {
             Self::Progress => progress(machine),
             Self::Page => {
                 let lines = node.application().map(Page::lines).unwrap_or_default();
-                let lines: Vec<String> = lines.iter().map(|line| speech::shown(line.as_bytes())).collect();
+                let lines: Vec<String> =
+                    lines.iter().map(|line| formatting::shown(line.as_bytes())).collect();
                 format!("page [{}]", lines.join(", "))
             }
         }
@@ -62,11 +63,11 @@ impl View {
 }
 
 impl Aim {
-    pub(super) fn parse(words: &mut Words<'_>) -> Result<Self, Misread> {
+    pub(super) fn parse(words: &mut Words<'_>) -> Result<Self, CommandError> {
         match words.next("what to wait for (leader or applied)")? {
             "leader" => Ok(Self::Leader(words.maybe_nodes()?)),
             "applied" => Ok(Self::Applied(LogIndex(words.number()?), words.maybe_nodes()?)),
-            word => Err(Misread::Not { wanted: "aim (leader or applied)", word: word.to_owned() }),
+            word => Err(CommandError::Not { wanted: "aim (leader or applied)", word: word.to_owned() }),
         }
     }
 
@@ -129,7 +130,7 @@ fn log(machine: &Raft, node: &Node<Raft, Page>) -> String {
             Some(Record::Entry(entry)) => Some(entry),
             Some(Record::Ballot { .. } | Record::Founding(_) | Record::Anchor(_)) | None => None,
         };
-        cached.or_else(written).map_or_else(|| format!("{index} not there"), speech::entry)
+        cached.or_else(written).map_or_else(|| format!("{index} not there"), formatting::entry)
     });
     let entries: Vec<String> = entries.collect();
     let before = status.first_index.previous();
@@ -144,7 +145,7 @@ fn config(machine: &Raft) -> String {
 }
 
 fn progress(machine: &Raft) -> String {
-    let Standing::Leader(lead) = &machine.standing else { return "does not lead".to_owned() };
+    let RoleState::Leader(lead) = &machine.standing else { return "does not lead".to_owned() };
     let peers = lead.progress.iter().map(|(peer, progress)| {
         format!("{peer:?} matched {} next {} ({:?})", progress.matched, progress.next, progress.pace)
     });

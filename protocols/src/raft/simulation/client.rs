@@ -34,19 +34,19 @@ pub enum Seen {
 
 /// A client between and during its requests.
 #[derive(Clone, Debug)]
-pub(super) struct Client {
+pub(super) struct SimulatedClient {
     pub(super) id: ClientId,
     pub(super) sequence: u64,
     /// Where it believes the leader to be.
     pub(super) leader: NodeId,
     /// Rises with everything that makes an earlier alarm void.
     pub(super) generation: u32,
-    pub(super) request: Option<Request>,
+    pub(super) request: Option<ClientRequest>,
 }
 
 /// A request under way.
 #[derive(Clone, Debug)]
-pub(super) struct Request {
+pub(super) struct ClientRequest {
     pub(super) action: Action,
     pub(super) operation: OperationId,
     pub(super) tag: Option<SessionTag>,
@@ -60,7 +60,7 @@ pub(super) struct Request {
     pub(super) floor: u64,
 }
 
-impl Client {
+impl SimulatedClient {
     pub(super) fn new(id: ClientId, leader: NodeId) -> Self {
         Self { id, sequence: 0, leader, generation: 0, request: None }
     }

@@ -1,5 +1,4 @@
-//! What must stand in the lists when a run has come to rest: every acknowledged number where its client was told, none twice,
-//! none that was refused.
+//! Checks the lists at the end of a run: each acknowledged number is at the reported place, none is there twice, and none was refused.
 //!
 //! A number whose outcome its client never learnt may stand there or not, but not twice.
 

@@ -4,13 +4,13 @@
 //! `invariants`; here is what only Raft knows: its settings, its clients, and when a run has come to a good end.
 
 mod client;
+mod client_behaviour;
 mod exactly_once;
-mod habits;
-mod intact;
 mod operator;
 mod options;
 mod rare_paths;
 mod reduction;
+mod required_disks;
 mod run;
 mod settings;
 mod shrink;

@@ -1,4 +1,4 @@
-//! Who operates a simulated Raft group: transfers, snapshots and campaigns at odd moments, and in some runs other members.
+//! The simulated operator, which requests transfers, snapshots, campaigns and changes of members at random moments.
 //!
 //! Whether a node is dead, and what it answers, is all the same to the operator.
 
@@ -14,18 +14,18 @@ use crate::types::NodeId;
 pub(super) const OPERATOR: u64 = u64::MAX - 1;
 
 /// How often an operator who brings the group to certain members asks again.
-const INSIST: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// One operator; what it likes to do is drawn from the seed.
 #[derive(Debug)]
 pub(super) struct Operator {
-    chance: Prng,
+    rng: Prng,
     founders: u64,
     nodes: u64,
     witnesses: BTreeSet<NodeId>,
-    /// The mean time between two deeds.
+    /// The mean time between two actions.
     pause: Duration,
-    /// How many deeds of all are changes of members.
+    /// How many actions of all are changes of members.
     changes: f64,
     /// The members that the group shall have in the end, once nothing else is left to do.
     gathering: Option<BTreeSet<NodeId>>,
@@ -34,20 +34,20 @@ pub(super) struct Operator {
 
 impl Operator {
     pub(super) fn new(
-        mut chance: Prng,
+        mut rng: Prng,
         pause: Option<Duration>,
         [founders, nodes]: [u64; 2],
         witnesses: BTreeSet<NodeId>,
         world: &mut World<Raft, Lists>,
     ) -> Self {
-        let changes = if pause.is_some() && chance.chance(0.5) { 0.9 * chance.unit() } else { 0.0 };
-        let hasty = changes > 0.0 && chance.chance(0.5);
+        let changes = if pause.is_some() && rng.chance(0.5) { 0.9 * rng.unit() } else { 0.0 };
+        let hasty = changes > 0.0 && rng.chance(0.5);
         let pause = pause.map(|pause| if hasty { pause / 5 } else { pause });
         if let Some(pause) = pause {
             world.alarm(world.now().after(pause), OPERATOR);
         }
         let pause = pause.unwrap_or_default();
-        Self { chance, founders, nodes, witnesses, pause, changes, gathering: None, stopped: false }
+        Self { rng, founders, nodes, witnesses, pause, changes, gathering: None, stopped: false }
     }
 
     /// Whether members come and go.
@@ -77,19 +77,19 @@ impl Operator {
     /// Takes its alarm.
     pub(super) fn act(&mut self, world: &mut World<Raft, Lists>) {
         if self.gathering.is_some() {
-            self.insist(world);
+            self.repeat_change(world);
         } else if !self.stopped {
-            self.meddle(world);
+            self.act_at_random(world);
         }
     }
 
-    fn meddle(&mut self, world: &mut World<Raft, Lists>) {
+    fn act_at_random(&mut self, world: &mut World<Raft, Lists>) {
         let node = self.node();
         let leading = leader(world).unwrap_or(node);
-        let replacement = self.chance.chance(0.25).then(|| replacement(world, leading)).flatten();
+        let replacement = self.rng.chance(0.25).then(|| replacement(world, leading)).flatten();
         if let Some(command) = replacement {
             let _ = world.submit(leading, command);
-        } else if self.chance.chance(self.changes) {
+        } else if self.rng.chance(self.changes) {
             let command = self.change();
             // A process that does nothing would take the wish up when it is an old one.
             if is_awake(world, leading) && is_alive(world, leading, &command) {
@@ -97,7 +97,7 @@ impl Operator {
             }
         } else {
             let other = self.node();
-            let command = match self.chance.below(8) {
+            let command = match self.rng.below(8) {
                 0..3 => Command::Transfer { to: None },
                 3 => Command::Transfer { to: Some(other) },
                 4 | 5 => Command::Snapshot,
@@ -106,11 +106,11 @@ impl Operator {
             };
             let _ = world.submit(node, command);
         }
-        let pause = self.chance.duration(Duration::ZERO, self.pause * 2);
+        let pause = self.rng.duration(Duration::ZERO, self.pause * 2);
         world.alarm(world.now().after(pause), OPERATOR);
     }
 
-    fn insist(&mut self, world: &mut World<Raft, Lists>) {
+    fn repeat_change(&mut self, world: &mut World<Raft, Lists>) {
         let leader = leader(world);
         if let Some(leader) = leader.filter(|&leader| !self.is_whole(world, leader)) {
             let core = self.gathering.iter().flatten();
@@ -120,7 +120,7 @@ impl Operator {
             let _ = world.submit(leader, Command::ChangeMembers { members, replace, since: None });
         }
         if leader.is_none() || !self.stopped || !self.is_done(world) {
-            world.alarm(world.now().after(INSIST), OPERATOR);
+            world.alarm(world.now().after(RETRY_INTERVAL), OPERATOR);
         }
     }
 
@@ -130,11 +130,11 @@ impl Operator {
 
     /// Any set of members: most of them voters, some learners, whoever is a witness a witness.
     fn change(&mut self) -> Command {
-        let share = self.chance.unit();
+        let share = self.rng.unit();
         let mut members = BTreeMap::new();
         for node in (1..=self.nodes).map(NodeId) {
-            if self.chance.chance(share) {
-                let learns = self.full_duty(node) == Duty::Voter && self.chance.chance(0.15);
+            if self.rng.chance(share) {
+                let learns = self.full_duty(node) == Duty::Voter && self.rng.chance(0.15);
                 members.insert(node, if learns { Duty::Learner } else { self.full_duty(node) });
             }
         }
@@ -160,7 +160,7 @@ impl Operator {
     }
 
     fn node(&mut self) -> NodeId {
-        NodeId(self.chance.between(1, self.nodes))
+        NodeId(self.rng.between(1, self.nodes))
     }
 }
 

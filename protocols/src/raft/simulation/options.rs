@@ -1,4 +1,4 @@
-//! How large a simulated run of Raft is, and what is left out of it.
+//! The size of a simulated run of Raft, and the parts left out of it.
 //!
 //! The circumstances (network, disks, faults, limits) are drawn from the seed, not chosen here.
 

@@ -1,4 +1,4 @@
-//! What is left out of a seed's circumstances to make a failing run smaller, and how that is written on a command line.
+//! The parts of a seed's run that are left out to shrink a failure, and their syntax on the command line.
 //!
 //! Which parts to leave out is tried in `shrink.rs`.
 

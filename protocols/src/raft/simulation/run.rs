@@ -14,9 +14,9 @@ use crate::raft::Raft;
 use crate::raft::invariants::Suite;
 use crate::raft::simulation::client::{Action, Seen};
 use crate::raft::simulation::exactly_once;
-use crate::raft::simulation::intact::least_core;
 use crate::raft::simulation::operator::{OPERATOR, Operator};
 use crate::raft::simulation::options::Options;
+use crate::raft::simulation::required_disks::least_core;
 use crate::raft::simulation::settings::settings;
 use crate::raft::simulation::workload::Workload;
 use crate::sim::{
@@ -80,14 +80,14 @@ impl fmt::Display for Failure {
 /// Runs one seed from first start to rest. A machine that panics breaks the invariant "assertions".
 #[must_use]
 pub fn run(seed: u64, options: &Options) -> Outcome {
-    let outcome = Run::new(seed, options, 0).finish();
+    let outcome = RaftRun::new(seed, options, 0).finish();
     if outcome.failure.is_some() && options.tail > 0 {
-        return Run::new(seed, options, options.tail).finish();
+        return RaftRun::new(seed, options, options.tail).finish();
     }
     outcome
 }
 
-struct Run<'a> {
+struct RaftRun<'a> {
     seed: u64,
     options: &'a Options,
     world: World<Raft, Lists>,
@@ -98,17 +98,17 @@ struct Run<'a> {
     /// The nodes that are made well when the faults end.
     core: BTreeSet<NodeId>,
     /// The election timeout of every node.
-    patience: Duration,
+    election_timeout: Duration,
 }
 
-impl<'a> Run<'a> {
+impl<'a> RaftRun<'a> {
     fn new(seed: u64, options: &'a Options, tail: usize) -> Self {
         let mut schedule = options.schedule(seed);
         let nodes = options.nodes_of(seed);
         let configs = settings(seed, options.profile, nodes, &schedule.world);
         let witnesses = configs.first().map(|config| config.witnesses.clone()).unwrap_or_default();
         let founders = configs.iter().filter(|config| !config.voters.is_empty()).count() as u64;
-        let patience = configs.first().map_or(Duration::ZERO, |config| config.election_timeout);
+        let election_timeout = configs.first().map_or(Duration::ZERO, |config| config.election_timeout);
         let config = WorldConfig { trace_tail: tail, trace_words: tail > 0, ..schedule.world.clone() };
         let mut world =
             World::new(options.chance_of(seed), config, configs.into_iter().map(Arc::new).collect());
@@ -116,12 +116,12 @@ impl<'a> Run<'a> {
             world.plan(at, fault);
         }
         let workload = Workload::new(seed, options, &mut world);
-        let chance = Prng::fork(options.chance_of(seed), 0x00BE_7A70);
+        let rng = Prng::fork(options.chance_of(seed), 0x00BE_7A70);
         // Where a witness has decided, any holder of data may be needed in the end.
         schedule.heals_all |= !witnesses.is_empty();
-        let operator = Operator::new(chance, workload.operator(), [founders, nodes], witnesses, &mut world);
+        let operator = Operator::new(rng, workload.operator(), [founders, nodes], witnesses, &mut world);
         let (suite, core) = (Suite::default(), BTreeSet::new());
-        Self { seed, options, world, suite, workload, operator, schedule, core, patience }
+        Self { seed, options, world, suite, workload, operator, schedule, core, election_timeout }
     }
 
     fn finish(mut self) -> Outcome {
@@ -166,8 +166,8 @@ impl<'a> Run<'a> {
         self.workload.stop();
         self.operator.stop();
         self.rest()?;
-        let scene = self.world.scene(0);
-        self.suite.finish(&scene)?;
+        let view = self.world.view(0);
+        self.suite.finish(&view)?;
         let core = self.world.nodes().iter().filter(|node| self.holds_data(node));
         core.into_iter()
             .try_for_each(|node| exactly_once::check(self.workload.history(), self.world.now(), node))
@@ -177,11 +177,11 @@ impl<'a> Run<'a> {
     /// timeouts, and from then on to keep it and to get on.
     fn meet(&mut self, demand: Demand) -> Result<(), Violation> {
         self.advance(demand.from)?;
-        let patience = self.workload.answer_timeout();
-        let settled = demand.from.after(self.patience * SETTLING + patience);
+        let election_timeout = self.workload.answer_timeout();
+        let settled = demand.from.after(self.election_timeout * SETTLING + election_timeout);
         self.advance(settled.min(demand.until))?;
         let (term, moves) = (self.term(), self.moves());
-        let pause = self.patience * 2 + patience;
+        let pause = self.election_timeout * 2 + election_timeout;
         while self.world.now().after(pause) <= demand.until {
             let since = self.world.now();
             self.advance(since.after(pause))?;
@@ -216,7 +216,7 @@ impl<'a> Run<'a> {
     }
 
     fn recovery(&self) -> Duration {
-        RECOVERY.max(self.patience * 8)
+        RECOVERY.max(self.election_timeout * 8)
     }
 
     fn panicked(&self, panic: &(dyn Any + Send)) -> Violation {
@@ -231,7 +231,7 @@ impl<'a> Run<'a> {
         while self.world.next_time().is_some_and(|next| next <= until) {
             match self.world.step()? {
                 Some(Step::Node(node)) => {
-                    self.suite.check(&self.world.scene(node))?;
+                    self.suite.check(&self.world.view(node))?;
                     self.workload.hear(&mut self.world)?;
                 }
                 Some(Step::Alarm(OPERATOR)) => self.operator.act(&mut self.world),

@@ -11,24 +11,22 @@ use crate::sim::{Profile, WorldConfig};
 use crate::types::NodeId;
 
 /// The longest election timeout: runs take a minute.
-const PATIENCE: Duration = Duration::from_secs(4);
+const ELECTION_TIMEOUT_MAX: Duration = Duration::from_secs(4);
 
 /// Draws the settings of all nodes of a seed.
 pub(super) fn settings(seed: u64, profile: Profile, nodes: u64, world: &WorldConfig) -> Vec<Config> {
-    let mut chance = Prng::fork(seed, 0xC0F1_6005);
+    let mut rng = Prng::fork(seed, 0xC0F1_6005);
     let voters: BTreeSet<_> = (1..=nodes).map(NodeId).collect();
     let shared = match profile {
         Profile::Wan => {
             Config { snapshot_entries: 500, keep_entries: 100, ..Config::wan(NodeId(1), voters.clone()) }
         }
-        Profile::Liveness => {
-            steady(timed(brisk(limits(&voters, &mut chance)), &mut chance, world, true), world)
-        }
+        Profile::Liveness => steady(timed(brisk(limits(&voters, &mut rng)), &mut rng, world, true), world),
         Profile::Calm | Profile::Network | Profile::Process | Profile::Swarm | Profile::Safety => {
-            let ample = profile != Profile::Safety && chance.chance(0.875);
-            let config = timed(limits(&voters, &mut chance), &mut chance, world, ample);
+            let ample = profile != Profile::Safety && rng.chance(0.875);
+            let config = timed(limits(&voters, &mut rng), &mut rng, world, ample);
             // Safety must not hang on what only makes elections rare and calm.
-            Config { pre_vote: !chance.chance(0.125), check_quorum: !chance.chance(0.125), ..config }
+            Config { pre_vote: !rng.chance(0.125), check_quorum: !rng.chance(0.125), ..config }
         }
     };
     let sleep = Prng::fork(seed, 0x51EE).duration(Duration::from_millis(1), Duration::from_millis(800));
@@ -36,10 +34,10 @@ pub(super) fn settings(seed: u64, profile: Profile, nodes: u64, world: &WorldCon
     let lend_snapshots = Prng::fork(seed, 0x1E4D).chance(0.5);
     let many = profile != Profile::Liveness && nodes > 2;
     let witnesses: BTreeSet<_> =
-        if many && chance.chance(0.2) { [NodeId(nodes)].into() } else { BTreeSet::new() };
+        if many && rng.chance(0.2) { [NodeId(nodes)].into() } else { BTreeSet::new() };
     // Some groups begin without all of their later members.
     let founders =
-        if many && witnesses.is_empty() && chance.chance(0.2) { chance.between(1, nodes - 1) } else { nodes };
+        if many && witnesses.is_empty() && rng.chance(0.2) { rng.between(1, nodes - 1) } else { nodes };
     let voters: BTreeSet<_> = (1..=founders).map(NodeId).collect();
     let lease_reads = Prng::fork(seed, 0x1EA5).chance(0.5);
     let mut rank = Prng::fork(seed, 0x9A0C);
@@ -65,17 +63,17 @@ pub(super) fn settings(seed: u64, profile: Profile, nodes: u64, world: &WorldCon
         .collect()
 }
 
-fn limits(voters: &BTreeSet<NodeId>, chance: &mut Prng) -> Config {
-    let often = chance.chance(0.25);
+fn limits(voters: &BTreeSet<NodeId>, rng: &mut Prng) -> Config {
+    let often = rng.chance(0.25);
     Config {
-        max_append_entries: 1 << chance.below(8),
-        max_append_bytes: 128 << chance.below(8),
-        max_inflight_appends: 1 << chance.below(6),
-        max_inflight_bytes: 1024 << chance.below(8),
-        max_uncommitted_bytes: 4096 << chance.below(6),
-        cache_bytes: 256 << chance.below(8),
-        snapshot_entries: if often { chance.between(2, 20) } else { chance.between(20, 1_000) },
-        keep_entries: if often { chance.below(10) } else { chance.below(200) },
+        max_append_entries: 1 << rng.below(8),
+        max_append_bytes: 128 << rng.below(8),
+        max_inflight_appends: 1 << rng.below(6),
+        max_inflight_bytes: 1024 << rng.below(8),
+        max_uncommitted_bytes: 4096 << rng.below(6),
+        cache_bytes: 256 << rng.below(8),
+        snapshot_entries: if often { rng.between(2, 20) } else { rng.between(20, 1_000) },
+        keep_entries: if often { rng.below(10) } else { rng.below(200) },
         ..Config::sim(NodeId(1), voters.clone())
     }
 }
@@ -100,12 +98,12 @@ fn steady(config: Config, world: &WorldConfig) -> Config {
 }
 
 /// An election timeout that is `ample` leaves room for some round trips with a write at either end.
-fn timed(config: Config, chance: &mut Prng, world: &WorldConfig, ample: bool) -> Config {
-    let heartbeat = chance.duration(Duration::from_millis(20), Duration::from_millis(100));
-    let timeout = heartbeat * chance.between(3, 12) as u32;
+fn timed(config: Config, rng: &mut Prng, world: &WorldConfig, ample: bool) -> Config {
+    let heartbeat = rng.duration(Duration::from_millis(20), Duration::from_millis(100));
+    let timeout = heartbeat * rng.between(3, 12) as u32;
     let network = &world.network;
     let round_trip = (network.delay_min + network.delay_mean + world.disk.sync_max) * 2;
-    let least = round_trip * chance.between(2, 6) as u32;
-    let timeout = if ample { timeout.max(least.min(PATIENCE)) } else { timeout };
+    let least = round_trip * rng.between(2, 6) as u32;
+    let timeout = if ample { timeout.max(least.min(ELECTION_TIMEOUT_MAX)) } else { timeout };
     Config { heartbeat_interval: heartbeat, election_timeout: timeout, ..config }
 }

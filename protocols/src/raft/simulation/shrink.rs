@@ -37,7 +37,7 @@ pub fn shrink(seed: u64, options: &Options, go_on: impl FnMut(&Shrunk) -> bool) 
     let faults = options.schedule(seed).faults;
     let options = Options { nodes: Some(options.nodes_of(seed)), ..options.clone() };
     let best = Shrunk { seed, options, failure, faults, runs: 1 };
-    let mut search = Search { best, go_on, stopped: false };
+    let mut search = Shrinker { best, go_on, stopped: false };
     search.drop_what_came_later();
     search.fewer_nodes();
     loop {
@@ -56,13 +56,13 @@ pub fn shrink(seed: u64, options: &Options, go_on: impl FnMut(&Shrunk) -> bool) 
     Some(best)
 }
 
-struct Search<F> {
+struct Shrinker<F> {
     best: Shrunk,
     go_on: F,
     stopped: bool,
 }
 
-impl<F: FnMut(&Shrunk) -> bool> Search<F> {
+impl<F: FnMut(&Shrunk) -> bool> Shrinker<F> {
     /// Faults behind the moment at which the invariant broke do not change the run.
     fn drop_what_came_later(&mut self) {
         let end = self.best.failure.violation.at;

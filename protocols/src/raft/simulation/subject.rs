@@ -1,9 +1,9 @@
-//! What a simulated world has to know of Raft.
+//! Adapts Raft to the simulator.
 
 use std::sync::Arc;
 
 use crate::log::SnapshotMeta;
-use crate::raft::simulation::intact;
+use crate::raft::simulation::required_disks;
 use crate::raft::{Config, Message, Raft, Record, Role};
 use crate::sim::{Holder, Subject};
 use crate::types::{NodeId, StoreId};
@@ -19,7 +19,7 @@ impl Subject for Raft {
     }
 
     fn can_spare(node: NodeId, holders: &[Holder<Self>]) -> bool {
-        intact::can_spare(node, holders)
+        required_disks::can_spare(node, holders)
     }
 
     fn leads(&self) -> bool {

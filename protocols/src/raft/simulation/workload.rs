@@ -10,8 +10,8 @@ use bytes::Bytes;
 
 use crate::log::SessionTag;
 use crate::prng::Prng;
-use crate::raft::simulation::client::{Action, Client, Request, Seen};
-use crate::raft::simulation::habits::Habits;
+use crate::raft::simulation::client::{Action, ClientRequest, Seen, SimulatedClient};
+use crate::raft::simulation::client_behaviour::ClientBehaviour;
 use crate::raft::simulation::options::Options;
 use crate::raft::{Command, Raft, Refusal, Reply};
 use crate::sim::{Append, Commands, History, Lists, Violation, World};
@@ -26,9 +26,9 @@ const NEXT_REQUEST: u64 = u64::MAX;
 /// All clients of a run, and what they know.
 #[derive(Debug)]
 pub(super) struct Workload {
-    habits: Habits,
-    chance: Prng,
-    clients: Vec<Client>,
+    behaviour: ClientBehaviour,
+    rng: Prng,
+    clients: Vec<SimulatedClient>,
     asked: BTreeMap<Token, usize>,
     history: History<Action, Seen>,
     commands: Commands,
@@ -44,15 +44,16 @@ pub(super) struct Workload {
 impl Workload {
     pub(super) fn new(seed: u64, options: &Options, world: &mut World<Raft, Lists>) -> Self {
         let nodes = options.nodes_of(seed);
-        let chance = Prng::fork(options.chance_of(seed), 0xC11E_0715);
-        let habits = Habits::draw(&mut Prng::fork(seed, 0x0AB1_7500), options);
-        let clients = (1..=habits.clients).map(|id| Client::new(ClientId(id), NodeId(1 + id % nodes)));
+        let rng = Prng::fork(options.chance_of(seed), 0xC11E_0715);
+        let behaviour = ClientBehaviour::draw(&mut Prng::fork(seed, 0x0AB1_7500), options);
+        let clients =
+            (1..=behaviour.clients).map(|id| SimulatedClient::new(ClientId(id), NodeId(1 + id % nodes)));
         world.alarm(Timestamp::ZERO, NEXT_REQUEST);
         Self {
             clients: clients.collect(),
-            last_client: ClientId(habits.clients),
-            habits,
-            chance,
+            last_client: ClientId(behaviour.clients),
+            behaviour,
+            rng,
             asked: BTreeMap::new(),
             history: History::default(),
             commands: Commands::default(),
@@ -64,9 +65,9 @@ impl Workload {
         }
     }
 
-    /// The mean time between two deeds of the operator, if there is one.
+    /// The mean time between two actions of the operator, if there is one.
     pub(super) fn operator(&self) -> Option<Duration> {
-        self.habits.operator
+        self.behaviour.operator
     }
 
     /// Takes an alarm that was set for it.
@@ -108,7 +109,7 @@ impl Workload {
 
     /// How long clients wait for an answer.
     pub(super) fn answer_timeout(&self) -> Duration {
-        self.habits.answer_timeout
+        self.behaviour.answer_timeout
     }
 
     /// How many commands were asked.
@@ -135,13 +136,13 @@ impl Workload {
         if self.stopped {
             return;
         }
-        let idle = self.chance.chance(self.habits.idle);
-        let pause = if idle { self.habits.pace * 200 } else { self.habits.pace * 2 };
-        let pause = self.chance.duration(Duration::ZERO, pause);
+        let idle = self.rng.chance(self.behaviour.idle);
+        let pause = if idle { self.behaviour.pace * 200 } else { self.behaviour.pace * 2 };
+        let pause = self.rng.duration(Duration::ZERO, pause);
         world.alarm(world.now().after(pause), NEXT_REQUEST);
-        let first = self.chance.below(self.clients.len() as u64) as usize;
+        let first = self.rng.below(self.clients.len() as u64) as usize;
         let count = self.clients.len();
-        let burst = self.chance.between(1, self.habits.burst) as usize;
+        let burst = self.rng.between(1, self.behaviour.burst) as usize;
         let idle =
             (0..count).map(|step| (first + step) % count).filter(|&it| self.clients[it].request.is_none());
         let idle: Vec<_> = idle.take(burst).collect();
@@ -152,28 +153,28 @@ impl Workload {
 
     fn begin(&mut self, world: &mut World<Raft, Lists>, client: usize) {
         let now = world.now();
-        let key = self.chance.below(self.habits.keys) as u32;
-        let (action, tag) = if self.chance.chance(self.habits.reads) {
+        let key = self.rng.below(self.behaviour.keys) as u32;
+        let (action, tag) = if self.rng.chance(self.behaviour.reads) {
             (Action::Read { key }, None)
         } else {
             self.last_id += 1;
             (Action::Append { key, id: self.last_id }, self.next_tag(client))
         };
         let it = &mut self.clients[client];
-        it.request = Some(Request {
+        it.request = Some(ClientRequest {
             action,
             operation: self.history.invoke(now, it.id, action),
             tag,
             token: None,
             uncertain: false,
-            deadline: now.after(self.habits.patience),
+            deadline: now.after(self.behaviour.timeout),
             floor: self.known.get(&key).copied().unwrap_or(0),
         });
         self.attempt(world, client);
     }
 
     fn next_tag(&mut self, client: usize) -> Option<SessionTag> {
-        if !self.chance.chance(self.habits.tagged) {
+        if !self.rng.chance(self.behaviour.tagged) {
             return None;
         }
         let client = &mut self.clients[client];
@@ -182,7 +183,7 @@ impl Workload {
     }
 
     fn attempt(&mut self, world: &mut World<Raft, Lists>, client: usize) {
-        let padding = self.chance.below(self.habits.padding) as usize;
+        let padding = self.rng.below(self.behaviour.padding) as usize;
         let it = &mut self.clients[client];
         let Some(request) = &mut it.request else { return };
         let command = match request.action {
@@ -195,7 +196,7 @@ impl Workload {
             Some(token) => {
                 request.token = Some(token);
                 self.asked.insert(token, client);
-                self.alarm_in(world, client, self.habits.answer_timeout);
+                self.alarm_in(world, client, self.behaviour.answer_timeout);
             }
             None => self.try_later(world, client, None),
         }
@@ -327,7 +328,7 @@ impl Workload {
     }
 
     fn try_later(&mut self, world: &mut World<Raft, Lists>, client: usize, hint: Option<NodeId>) {
-        let any = NodeId(self.chance.between(1, self.nodes));
+        let any = NodeId(self.rng.between(1, self.nodes));
         let it = &mut self.clients[client];
         it.leader = hint.unwrap_or(any);
         if it.request.as_ref().is_some_and(|request| request.deadline <= world.now()) {
@@ -335,7 +336,7 @@ impl Workload {
             return;
         }
         let pause = if hint.is_some() { Duration::from_millis(2) } else { Duration::from_millis(40) };
-        let pause = self.chance.duration(pause / 2, pause);
+        let pause = self.rng.duration(pause / 2, pause);
         self.alarm_in(world, client, pause);
     }
 
@@ -349,7 +350,7 @@ impl Workload {
         }
         // A session begins with the request numbered 1; a client that does not know whether it did begins another. Half of those
         // that do know go on, so that a late earlier request meets a later one.
-        if request.tag.is_some_and(|tag| tag.sequence <= 1) || self.chance.chance(0.5) {
+        if request.tag.is_some_and(|tag| tag.sequence <= 1) || self.rng.chance(0.5) {
             self.last_client = self.last_client.next();
             self.clients[client].id = self.last_client;
             self.clients[client].sequence = 0;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::log::Position;
 use crate::protocol::Placed;
 use crate::raft::Voice;
-use crate::raft::state::Standing;
+use crate::raft::state::RoleState;
 use crate::raft::tests::harness::{Cluster, config, n};
 use crate::raft::{Command, Duty, Event, Member, Message, Record, Rejection, Reply, Role};
 use crate::types::{LogIndex, Outcome, StoreId, Term};
@@ -403,7 +403,7 @@ fn a_strange_disk_is_forgotten_when_the_members_own_is_back() {
     let mut cluster = Cluster::with(3, named).elect(1);
     cluster.run(Duration::from_secs(2));
     let strangers = |cluster: &Cluster| match &cluster.raft(1).standing {
-        Standing::Leader(lead) => (lead.strangers.len(), lead.progress.get(&n(3)).expect("a member").epoch),
+        RoleState::Leader(lead) => (lead.strangers.len(), lead.progress.get(&n(3)).expect("a member").epoch),
         _ => panic!("node 1 leads"),
     };
     let (_, epoch) = strangers(&cluster);

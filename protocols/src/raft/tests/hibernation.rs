@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::harness::{Cluster, n};
 use crate::log::Position;
 use crate::protocol::{Input, Protocol};
-use crate::raft::state::Standing;
+use crate::raft::state::RoleState;
 use crate::raft::{Command, Message, Reply, Role};
 use crate::types::{LogIndex, SessionId, Term};
 
@@ -232,7 +232,7 @@ fn a_word_that_somebody_slept_in_an_earlier_lull_does_not_count_in_this_one() {
     }
     let early = cluster.raft(1).is_asleep();
     let now = match &cluster.raft(1).standing {
-        Standing::Leader(lead) => lead.lull.number,
+        RoleState::Leader(lead) => lead.lull.number,
         _ => 0,
     };
     assert!(now > 1 && !early, "lull {now}");

@@ -1,4 +1,4 @@
-//! What clients ask of an object and what it answers. Says nothing about which answer is right.
+//! The calls to an object and its answers. The model decides which answer is right.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! How much a search has cost so far, told to whoever decides whether it goes on.
+//! The cost of a search so far, reported to the caller, which decides whether it goes on.
 
 /// The cost of a search, and how far it has come.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

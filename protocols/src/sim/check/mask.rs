@@ -2,34 +2,34 @@
 
 /// A set of numbers below a bound.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Mask {
+pub(crate) struct Mask {
     words: Box<[u64]>,
 }
 
 impl Mask {
     /// The empty set of numbers below `bound`.
-    pub(super) fn empty(bound: usize) -> Self {
+    pub(crate) fn empty(bound: usize) -> Self {
         Self { words: vec![0; bound.div_ceil(64)].into_boxed_slice() }
     }
 
-    pub(super) fn insert(&mut self, number: u32) {
+    pub(crate) fn insert(&mut self, number: u32) {
         self.words[number as usize / 64] |= 1 << (number % 64);
     }
 
-    pub(super) fn remove(&mut self, number: u32) {
+    pub(crate) fn remove(&mut self, number: u32) {
         self.words[number as usize / 64] &= !(1 << (number % 64));
     }
 
-    pub(super) fn has(&self, number: u32) -> bool {
+    pub(crate) fn has(&self, number: u32) -> bool {
         self.words[number as usize / 64] & (1 << (number % 64)) != 0
     }
 
-    pub(super) fn is_within(&self, other: &Self) -> bool {
+    pub(crate) fn is_within(&self, other: &Self) -> bool {
         self.words.iter().zip(&other.words).all(|(own, others)| own & !others == 0)
     }
 
     /// The numbers in it, ascending.
-    pub(super) fn iter(&self) -> impl Iterator<Item = u32> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = u32> {
         (0..).step_by(64).zip(&self.words).flat_map(|(first, &word)| {
             let rest = std::iter::successors(Some(word), |rest| Some(rest & rest.wrapping_sub(1)));
             rest.take_while(|rest| *rest != 0).map(move |rest| first + rest.trailing_zeros())
@@ -37,7 +37,7 @@ impl Mask {
     }
 
     /// How many bytes it takes.
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.words.len() * 8
     }
 }

@@ -5,33 +5,29 @@
 //! the operations, in any order, and says after each stretch of work whether to go on; without an answer the verdict is unknown.
 
 mod call;
-mod deed;
 mod describe;
 mod effort;
-mod fifo;
-mod foresight;
-mod frontier;
+mod encoded_op;
 mod keys;
-mod machine;
 mod mask;
 mod model;
-mod plan;
 mod search;
-mod sought;
+mod sequential_object;
 mod span;
-mod spent;
 mod state;
 mod symbols;
-mod track;
-mod unfounded;
-mod verdict;
-
 #[cfg(test)]
 mod tests;
+mod unwritten_values;
+mod verdict;
 
 pub use call::{Access, Call, Returned};
 pub use effort::Effort;
 pub use keys::check_keys;
-pub use model::{Misfit, Model, Start};
+pub use model::{Model, ModelMismatch, Start};
 pub use symbols::Value;
 pub use verdict::{Refutation, Verdict, check};
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use model::ModelMismatch as Misfit;

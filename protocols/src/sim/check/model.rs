@@ -43,7 +43,7 @@ pub enum Start {
 
 /// A history or a start that is none of the model's. Nothing was checked.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
-pub enum Misfit {
+pub enum ModelMismatch {
     /// The object knows no such call, or the call has no such answer.
     #[error("operation {operation} is none of a {model}")]
     Operation {

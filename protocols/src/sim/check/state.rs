@@ -1,4 +1,4 @@
-//! What an object holds between two operations, in numbers that are cheap to copy and compare.
+//! The state of an object between two operations, in numbers that are cheap to copy and compare.
 
 use std::mem::size_of;
 use std::rc::Rc;
@@ -8,7 +8,7 @@ use crate::sim::check::symbols::{Symbol, Text};
 
 /// The state of an object.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum State {
+pub(crate) enum State {
     /// The value of a register.
     Register(Symbol),
     /// The text of a key.
@@ -27,7 +27,7 @@ pub(super) enum State {
 
 impl State {
     /// About how many bytes it takes.
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         let beyond = match self {
             Self::Register(_) | Self::Text(_) | Self::Total(_) | Self::Taken(_) => 0,
             Self::Elements(elements) => elements.bytes(),

@@ -29,31 +29,31 @@ impl fmt::Display for Value {
 
 /// A value's number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Symbol(pub(super) u32);
+pub(crate) struct Symbol(pub(crate) u32);
 
 impl Symbol {
     /// The number of [`Value::Nil`].
-    pub(super) const NIL: Self = Self(0);
+    pub(crate) const NIL: Self = Self(0);
     /// The number of all values that perhaps were written and of which nobody speaks any more: one is as good as another.
-    pub(super) const UNSPOKEN: Self = Self(1);
+    pub(crate) const UNSPOKEN: Self = Self(1);
 }
 
 /// The values of a history, numbered.
 #[derive(Debug)]
-pub(super) struct Symbols {
+pub(crate) struct Symbols {
     numbers: BTreeMap<Value, Symbol>,
     values: Vec<Value>,
 }
 
 impl Symbols {
     /// Nil, and the one that stands for many, which no value of a history is equal to.
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let unspoken = Value::Other("whatever nobody reads".to_owned());
         Self { numbers: BTreeMap::from([(Value::Nil, Symbol::NIL)]), values: vec![Value::Nil, unspoken] }
     }
 
     /// The number of a value; a value without one gets the next.
-    pub(super) fn number(&mut self, value: &Value) -> Symbol {
+    pub(crate) fn number(&mut self, value: &Value) -> Symbol {
         if let Some(&symbol) = self.numbers.get(value) {
             return symbol;
         }
@@ -64,7 +64,7 @@ impl Symbols {
     }
 
     /// The numbers of values that ascend, found in one walk; a value without one comes back.
-    pub(super) fn known<'a>(
+    pub(crate) fn known<'a>(
         &self,
         ascending: impl Iterator<Item = &'a Value>,
     ) -> impl Iterator<Item = Result<Symbol, &'a Value>> {
@@ -77,23 +77,23 @@ impl Symbols {
     }
 
     /// The value of a number given out here.
-    pub(super) fn value(&self, symbol: Symbol) -> &Value {
+    pub(crate) fn value(&self, symbol: Symbol) -> &Value {
         &self.values[symbol.0 as usize]
     }
 
     /// How many there are.
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.values.len()
     }
 }
 
 /// A text, as the last node of its path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Text(u32);
+pub(crate) struct Text(u32);
 
 /// A text but the empty one: the text before its last byte, and that byte.
 #[derive(Clone, Copy, Debug)]
-struct Node {
+struct TrieNode {
     above: Text,
     byte: u8,
     length: u32,
@@ -103,10 +103,10 @@ struct Node {
 
 /// Texts that share their beginnings.
 #[derive(Debug)]
-pub(super) struct Texts {
+pub(crate) struct Texts {
     /// From a node by a byte to the next; the root is 0 and node n + 1 was the n-th made.
     next: BTreeMap<(Text, u8), Text>,
-    nodes: Vec<Node>,
+    nodes: Vec<TrieNode>,
     /// The whole text that was asked for last, with the node of each byte: the next one mostly begins like it.
     last: Vec<(u8, Text)>,
 }
@@ -116,27 +116,27 @@ impl Texts {
     const NOWHERE: u8 = u8::MAX;
 
     /// The empty text, and the unread one.
-    pub(super) fn new() -> Self {
+    pub(crate) fn new() -> Self {
         let mut texts = Self { next: BTreeMap::new(), nodes: Vec::new(), last: Vec::new() };
         texts.child(Self::EMPTY, Self::NOWHERE);
         texts
     }
 
     /// The text that stands for all that are replaced before anybody reads them.
-    pub(super) fn unread(&self) -> Text {
+    pub(crate) fn unread(&self) -> Text {
         self.next[&(Self::EMPTY, Self::NOWHERE)]
     }
 
     /// The empty text.
-    pub(super) const EMPTY: Text = Text(0);
+    pub(crate) const EMPTY: Text = Text(0);
 
     /// A text with more behind it.
-    pub(super) fn append(&mut self, text: Text, more: &str) -> Text {
+    pub(crate) fn append(&mut self, text: Text, more: &str) -> Text {
         more.bytes().fold(text, |at, byte| self.child(at, byte))
     }
 
     /// A text from its first byte on.
-    pub(super) fn whole(&mut self, text: &str) -> Text {
+    pub(crate) fn whole(&mut self, text: &str) -> Text {
         let shared =
             self.last.iter().zip(text.bytes()).take_while(|((known, _), byte)| known == byte).count();
         self.last.truncate(shared);
@@ -149,7 +149,7 @@ impl Texts {
     }
 
     /// Whether a text begins with another one.
-    pub(super) fn begins(&self, text: Text, beginning: Text) -> bool {
+    pub(crate) fn begins(&self, text: Text, beginning: Text) -> bool {
         let length = self.length(beginning);
         let mut at = text;
         while at != Self::EMPTY && self.length(at) > length {
@@ -163,7 +163,7 @@ impl Texts {
         if let Some(&text) = self.next.get(&(above, byte)) {
             return text;
         }
-        let node = Node { above, byte, length: self.length(above) + 1, leap: self.leap(above) };
+        let node = TrieNode { above, byte, length: self.length(above) + 1, leap: self.leap(above) };
         self.nodes.push(node);
         let number = u32::try_from(self.nodes.len()).expect("texts of a history have fewer than 2^32 bytes");
         self.next.insert((above, byte), Text(number));
@@ -185,12 +185,12 @@ impl Texts {
         if text == Self::EMPTY { 0 } else { self.node(text).length }
     }
 
-    fn node(&self, text: Text) -> &Node {
+    fn node(&self, text: Text) -> &TrieNode {
         &self.nodes[text.0 as usize - 1]
     }
 
     /// A text's words.
-    pub(super) fn spell(&self, text: Text) -> String {
+    pub(crate) fn spell(&self, text: Text) -> String {
         let mut bytes = Vec::new();
         let mut at = text;
         while at != Self::EMPTY {
@@ -206,7 +206,7 @@ impl Texts {
     }
 
     /// About how many bytes they take.
-    pub(super) fn bytes(&self) -> usize {
+    pub(crate) fn bytes(&self) -> usize {
         self.nodes.len() * 48
     }
 }

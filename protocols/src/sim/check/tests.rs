@@ -401,11 +401,17 @@ fn calls_and_answers_of_another_model_are_refused() {
         check(model, &Start::Usual, script.history.operations(), |_| true).expect_err("it does not fit")
     };
     let script = Script::default().did(1, write(1), Done).did(1, Call::Enqueue(int(1)), Done);
-    assert_eq!(misfit(script, Model::Register), Misfit::Operation { operation: 1, model: Model::Register });
+    assert_eq!(
+        misfit(script, Model::Register),
+        ModelMismatch::Operation { operation: 1, model: Model::Register }
+    );
     let script = Script::default().did(1, Call::Read, elements(&[]));
-    assert_eq!(misfit(script, Model::Counter), Misfit::Operation { operation: 0, model: Model::Counter });
+    assert_eq!(
+        misfit(script, Model::Counter),
+        ModelMismatch::Operation { operation: 0, model: Model::Counter }
+    );
     let start = Start::Value(int(1));
-    assert_eq!(check(Model::Mutex, &start, &[], |_| true), Err(Misfit::Start { model: Model::Mutex }));
+    assert_eq!(check(Model::Mutex, &start, &[], |_| true), Err(ModelMismatch::Start { model: Model::Mutex }));
 }
 
 #[test]

@@ -1,18 +1,18 @@
-//! The question and its answer: is this history linearizable, and if not, which is the shortest part of it that is not?
+//! Checks whether a history is linearizable, and finds the shortest part of it that is not.
 
 use std::collections::BTreeMap;
 
 use crate::sim::check::call::{Call, Returned};
-use crate::sim::check::deed::Deed;
 use crate::sim::check::effort::Effort;
-use crate::sim::check::fifo::{Fifo, Passage};
-use crate::sim::check::machine::Machine;
-use crate::sim::check::model::{Misfit, Model, Start};
-use crate::sim::check::plan::Plan;
-use crate::sim::check::search::{DeadEnd, Found, Search};
+use crate::sim::check::encoded_op::EncodedOp;
+use crate::sim::check::model::{Model, ModelMismatch, Start};
+use crate::sim::check::search::depth_first::{DeadEnd, Found, Search};
+use crate::sim::check::search::fifo::{Fifo, FifoResult};
+use crate::sim::check::search::plan::Plan;
+use crate::sim::check::sequential_object::SequentialObject;
 use crate::sim::check::span::Span;
 use crate::sim::check::state::State;
-use crate::sim::check::unfounded::unfounded;
+use crate::sim::check::unwritten_values::unfounded;
 use crate::sim::history::{Ending, Operation};
 use crate::types::Timestamp;
 
@@ -56,14 +56,14 @@ pub struct Refutation {
 /// `keep_going` is asked every few hundred steps and may hold a clock and a limit of memory.
 ///
 /// # Errors
-/// [`Misfit`] when calls, answers or the start are none of the model's; nothing was checked then.
+/// [`ModelMismatch`] when calls, answers or the start are none of the model's; nothing was checked then.
 pub fn check(
     model: Model,
     start: &Start,
     operations: &[Operation<Call, Returned>],
     mut keep_going: impl FnMut(&Effort) -> bool,
-) -> Result<Verdict, Misfit> {
-    let mut inquiry = Inquiry::new(model, start, operations)?;
+) -> Result<Verdict, ModelMismatch> {
+    let mut inquiry = EncodedHistory::new(model, start, operations)?;
     let found = if let Some(answer) = unfounded(model, start, operations) {
         match inquiry.refute_by(answer, &mut keep_going) {
             Ok(refutation) => return Ok(Verdict::NotLinearizable(refutation)),
@@ -94,18 +94,22 @@ enum Explained {
 }
 
 /// A history in numbers, of which beginnings are searched: what was answered up to an instant, and what was open then.
-struct Inquiry<'a> {
+struct EncodedHistory<'a> {
     operations: &'a [Operation<Call, Returned>],
     /// The operations that did not fail, in the order in which they were invoked.
     invoked: Vec<usize>,
     /// What each of them did.
-    deeds: BTreeMap<usize, Deed>,
-    machine: Machine,
+    ops: BTreeMap<usize, EncodedOp>,
+    machine: SequentialObject,
     start: State,
 }
 
-impl<'a> Inquiry<'a> {
-    fn new(model: Model, start: &Start, operations: &'a [Operation<Call, Returned>]) -> Result<Self, Misfit> {
+impl<'a> EncodedHistory<'a> {
+    fn new(
+        model: Model,
+        start: &Start,
+        operations: &'a [Operation<Call, Returned>],
+    ) -> Result<Self, ModelMismatch> {
         let mut invoked: Vec<usize> =
             (0..operations.len()).filter(|&operation| operations[operation].ending != Ending::Fail).collect();
         invoked.sort_by_key(|&operation| operations[operation].invoked);
@@ -114,15 +118,15 @@ impl<'a> Inquiry<'a> {
             let answer = if let Ending::Ok(returned) = ending { Some(returned) } else { None };
             (action, answer)
         });
-        let (machine, start, deeds) =
-            Machine::prepare(model, start, calls).map_err(|misfit| match misfit {
-                Misfit::Operation { operation, model } => {
-                    Misfit::Operation { operation: invoked[operation], model }
+        let (machine, start, ops) =
+            SequentialObject::prepare(model, start, calls).map_err(|misfit| match misfit {
+                ModelMismatch::Operation { operation, model } => {
+                    ModelMismatch::Operation { operation: invoked[operation], model }
                 }
-                Misfit::Start { model } => Misfit::Start { model },
+                ModelMismatch::Start { model } => ModelMismatch::Start { model },
             })?;
-        let deeds = invoked.iter().copied().zip(deeds).collect();
-        Ok(Self { operations, invoked, deeds, machine, start })
+        let ops = invoked.iter().copied().zip(ops).collect();
+        Ok(Self { operations, invoked, ops, machine, start })
     }
 
     /// Finds the shortest beginning that fails. Beginnings of a linearizable history are linearizable, so it can be bisected; it mostly
@@ -209,8 +213,8 @@ impl<'a> Inquiry<'a> {
     fn states_after(&mut self, order: &[usize], end: Timestamp) -> Vec<String> {
         let mut state = self.start.clone();
         for &operation in order {
-            let deed = self.deed(operation, end);
-            state = self.machine.step(&state, &deed).expect("the order explains the answers");
+            let op = self.op(operation, end);
+            state = self.machine.step(&state, &op).expect("the order explains the answers");
         }
         vec![self.machine.describe(&state)]
     }
@@ -219,18 +223,18 @@ impl<'a> Inquiry<'a> {
     fn explain(&mut self, end: Timestamp, keep_going: &mut impl FnMut(&Effort) -> bool) -> Explained {
         let known = self.invoked.partition_point(|&operation| self.operations[operation].invoked <= end);
         let part = self.invoked[..known].to_vec();
-        let deeds: Vec<Deed> = part.iter().map(|&operation| self.deed(operation, end)).collect();
+        let ops: Vec<EncodedOp> = part.iter().map(|&operation| self.op(operation, end)).collect();
         let spans: Vec<Span> = part.iter().map(|&operation| self.span(operation, end)).collect();
         if let State::Items(items) = &self.start {
-            return match Fifo::new(items, &deeds, &spans).run(keep_going) {
-                Passage::Order(order) => {
+            return match Fifo::new(items, &ops, &spans).run(keep_going) {
+                FifoResult::Order(order) => {
                     Explained::Order(order.into_iter().map(|position| part[position]).collect())
                 }
-                Passage::Stopped => Explained::Stopped,
-                Passage::Nothing => Explained::Not(self.refute_queue(part, end)),
+                FifoResult::Stopped => Explained::Stopped,
+                FifoResult::Nothing => Explained::Not(self.refute_queue(part, end)),
             };
         }
-        let plan = Plan::new(deeds, &spans);
+        let plan = Plan::new(ops, &spans);
         let originals = |order: &[usize]| -> Vec<usize> {
             plan.origins(order).into_iter().map(|origin| part[origin]).collect()
         };
@@ -265,9 +269,9 @@ impl<'a> Inquiry<'a> {
     }
 
     /// What an operation did, as far as it is known at an instant.
-    fn deed(&self, operation: usize, end: Timestamp) -> Deed {
-        let deed = &self.deeds[&operation];
-        if self.is_answered(operation, end) { deed.clone() } else { deed.unanswered() }
+    fn op(&self, operation: usize, end: Timestamp) -> EncodedOp {
+        let op = &self.ops[&operation];
+        if self.is_answered(operation, end) { op.clone() } else { op.unanswered() }
     }
 
     fn span(&self, operation: usize, end: Timestamp) -> Span {

@@ -1,12 +1,12 @@
-//! What a protocol adds to the language: its commands, its settings, and its words for what happens.
+//! A protocol's additions to the language: its commands, its settings, and the text of its output.
 //!
-//! Words only; the stage decides when something happens, the machine what.
+//! Words only; the cluster decides when something happens, the machine what.
 
 use std::fmt::Debug;
 
 use crate::sim::invariant::Invariant;
 use crate::sim::node::Node;
-use crate::sim::scenario::misread::Misread;
+use crate::sim::scenario::error::CommandError;
 use crate::sim::scenario::page::Page;
 use crate::sim::scenario::words::Words;
 use crate::sim::subject::Subject;
@@ -41,19 +41,19 @@ pub trait Dialect: Subject {
     ///
     /// # Errors
     /// A word is wrong or missing.
-    fn start(words: &mut Words<'_>) -> Result<Vec<Self::Config>, Misread>;
+    fn start(words: &mut Words<'_>) -> Result<Vec<Self::Config>, CommandError>;
 
     /// Changes the settings of a node that starts again.
     ///
     /// # Errors
     /// There is no such setting, or not with this value.
-    fn tune(config: &mut Self::Config, name: &str, value: &str) -> Result<(), Misread>;
+    fn tune(config: &mut Self::Config, name: &str, value: &str) -> Result<(), CommandError>;
 
     /// Reads a command that asks machines something; `None` when the verb is none.
     ///
     /// # Errors
     /// A word is wrong or missing.
-    fn ask(verb: &str, words: &mut Words<'_>) -> Result<Option<Vec<Ask<Self>>>, Misread>;
+    fn ask(verb: &str, words: &mut Words<'_>) -> Result<Option<Vec<Ask<Self>>>, CommandError>;
 
     /// Reads a command that prints something of nodes; `None` when the verb is none.
     fn view(verb: &str) -> Option<Self::View>;
@@ -62,7 +62,7 @@ pub trait Dialect: Subject {
     ///
     /// # Errors
     /// A word is wrong or missing.
-    fn aim(words: &mut Words<'_>) -> Result<Self::Aim, Misread>;
+    fn aim(words: &mut Words<'_>) -> Result<Self::Aim, CommandError>;
 
     /// Whether that has come about.
     fn is_reached(aim: &Self::Aim, nodes: &[Node<Self, Page>]) -> bool;

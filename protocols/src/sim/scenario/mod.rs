@@ -4,25 +4,28 @@
 //! commands and its own words by a [`Dialect`]. The language is described in `runtime/docs/scenarios.md`. After the
 //! data-driven tests of etcd-raft.
 
-mod deed;
+mod background_work;
 mod dialect;
-mod misread;
+mod error;
+mod execute;
 mod page;
-mod perform;
 mod play;
 mod script;
+mod script_command;
+mod scripted_cluster;
 mod selection;
-mod stage;
-mod story;
-mod wire;
-mod words;
-mod work;
-
 #[cfg(test)]
 mod tests;
+mod transcript;
+mod wire;
+mod words;
 
 pub use dialect::{Ask, Dialect};
-pub use misread::{Fault, Misread};
+pub use error::{CommandError, ScriptError};
 pub use page::Page;
 pub use play::{Difference, Played, play};
 pub use words::Words;
+
+// Names of earlier releases.
+#[doc(hidden)]
+pub use error::{CommandError as Misread, ScriptError as Fault};

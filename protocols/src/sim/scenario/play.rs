@@ -2,11 +2,11 @@
 
 use std::fmt;
 
-use crate::sim::scenario::deed::Order;
 use crate::sim::scenario::dialect::Dialect;
-use crate::sim::scenario::misread::{Fault, Misread};
+use crate::sim::scenario::error::{CommandError, ScriptError};
 use crate::sim::scenario::script::Script;
-use crate::sim::scenario::stage::Stage;
+use crate::sim::scenario::script_command::ScriptLine;
+use crate::sim::scenario::scripted_cluster::ScriptedCluster;
 use crate::sim::violation::Violation;
 
 /// A block whose output is not the expected one.
@@ -47,23 +47,23 @@ impl Played {
 ///
 /// # Errors
 /// A command cannot be understood or cannot be done; the line is named.
-pub fn play<P: Dialect>(text: &str) -> Result<Played, Fault> {
+pub fn play<P: Dialect>(text: &str) -> Result<Played, ScriptError> {
     let script = Script::parse(text)?;
     let orders = script.blocks().map(|block| {
         let parsed = block.commands.iter().map(|&(line, command)| {
-            let order = Order::<P>::parse(command).map_err(|reason| Fault { line, reason })?;
+            let order = ScriptLine::<P>::parse(command).map_err(|reason| ScriptError { line, reason })?;
             Ok((line, order))
         });
-        parsed.collect::<Result<Vec<_>, Fault>>()
+        parsed.collect::<Result<Vec<_>, ScriptError>>()
     });
-    let orders = orders.collect::<Result<Vec<_>, Fault>>()?;
-    let mut stage = Stage::<P>::default();
+    let orders = orders.collect::<Result<Vec<_>, ScriptError>>()?;
+    let mut cluster = ScriptedCluster::<P>::default();
     let (mut outputs, mut differences, mut broken) = (Vec::new(), Vec::new(), None);
     for (block, orders) in script.blocks().zip(orders) {
         for (line, order) in orders {
-            stage.perform(order).map_err(|reason: Misread| Fault { line, reason })?;
+            cluster.perform(order).map_err(|reason: CommandError| ScriptError { line, reason })?;
         }
-        let found = stage.story.take();
+        let found = cluster.transcript.take();
         if block.expected.iter().map(|line| line.trim_end()).ne(found.iter().map(|line| line.trim_end())) {
             differences.push(Difference {
                 line: block.rule,
@@ -73,7 +73,7 @@ pub fn play<P: Dialect>(text: &str) -> Result<Played, Fault> {
             });
         }
         outputs.push(found);
-        broken = broken.or_else(|| stage.broken.clone().map(|violation| (block.rule, violation)));
+        broken = broken.or_else(|| cluster.broken.clone().map(|violation| (block.rule, violation)));
     }
     Ok(Played { blocks: outputs.len(), differences, broken, text: script.rewritten(&outputs) })
 }

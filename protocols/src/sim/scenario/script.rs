@@ -2,7 +2,7 @@
 //!
 //! Says nothing about what a command means.
 
-use crate::sim::scenario::misread::{Fault, Misread};
+use crate::sim::scenario::error::{CommandError, ScriptError};
 
 const RULE: &str = "----";
 
@@ -17,7 +17,7 @@ pub(super) struct Block<'a> {
 }
 
 #[derive(Clone, Debug)]
-enum Piece<'a> {
+enum ScriptPart<'a> {
     /// A remark or an empty line, kept as it is.
     Remark(&'a str),
     Block(Block<'a>),
@@ -26,44 +26,44 @@ enum Piece<'a> {
 /// A whole script.
 #[derive(Clone, Debug)]
 pub(super) struct Script<'a> {
-    pieces: Vec<Piece<'a>>,
+    pieces: Vec<ScriptPart<'a>>,
 }
 
 impl<'a> Script<'a> {
     /// Takes a text apart.
-    pub(super) fn parse(text: &'a str) -> Result<Self, Fault> {
+    pub(super) fn parse(text: &'a str) -> Result<Self, ScriptError> {
         let mut pieces = Vec::new();
         let mut commands: Vec<(usize, &str)> = Vec::new();
         let mut lines = text.lines().enumerate().map(|(at, line)| (at + 1, line));
         while let Some((at, line)) = lines.next() {
             if line.trim_end() == RULE {
                 if commands.is_empty() {
-                    return Err(Fault { line: at, reason: Misread::NoCommand });
+                    return Err(ScriptError { line: at, reason: CommandError::NoCommand });
                 }
                 let output = lines.by_ref().map(|(_, line)| line).take_while(|line| !line.trim().is_empty());
                 let block =
                     Block { commands: std::mem::take(&mut commands), rule: at, expected: output.collect() };
-                pieces.push(Piece::Block(block));
-                pieces.push(Piece::Remark(""));
+                pieces.push(ScriptPart::Block(block));
+                pieces.push(ScriptPart::Remark(""));
             } else if line.trim().is_empty() || line.trim_start().starts_with('#') {
                 if let Some(&(line, _)) = commands.first() {
-                    return Err(Fault { line, reason: Misread::NoOutput });
+                    return Err(ScriptError { line, reason: CommandError::NoOutput });
                 }
-                pieces.push(Piece::Remark(line));
+                pieces.push(ScriptPart::Remark(line));
             } else {
                 commands.push((at, line));
             }
         }
         match commands.first() {
-            Some(&(line, _)) => Err(Fault { line, reason: Misread::NoOutput }),
+            Some(&(line, _)) => Err(ScriptError { line, reason: CommandError::NoOutput }),
             None => Ok(Self { pieces }),
         }
     }
 
     pub(super) fn blocks(&self) -> impl Iterator<Item = &Block<'a>> {
         self.pieces.iter().filter_map(|piece| match piece {
-            Piece::Block(block) => Some(block),
-            Piece::Remark(_) => None,
+            ScriptPart::Block(block) => Some(block),
+            ScriptPart::Remark(_) => None,
         })
     }
 
@@ -77,8 +77,8 @@ impl<'a> Script<'a> {
         };
         for piece in &self.pieces {
             match piece {
-                Piece::Remark(line) => add(line),
-                Piece::Block(block) => {
+                ScriptPart::Remark(line) => add(line),
+                ScriptPart::Block(block) => {
                     block.commands.iter().for_each(|(_, command)| add(command));
                     add(RULE);
                     outputs.next().into_iter().flatten().for_each(|line| add(line));

@@ -1,16 +1,16 @@
-//! Which messages a command means: by path, by kind, and by their place among those.
+//! Selects messages in flight: by path, by kind, and by their place among those.
 //!
 //! `1->2`, `1->`, `->2`, `1,2->3-5` or `all`; then kinds, as in `Append,Vote`; then `#2` for the second of them.
 
 use std::collections::BTreeSet;
 
-use crate::sim::scenario::misread::Misread;
+use crate::sim::scenario::error::CommandError;
 use crate::sim::scenario::words::Words;
 use crate::types::NodeId;
 
 /// Directed paths; an end that is not named is any node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Path {
+pub(super) struct PathPattern {
     from: Option<BTreeSet<NodeId>>,
     to: Option<BTreeSet<NodeId>>,
 }
@@ -18,21 +18,24 @@ pub(super) struct Path {
 /// Messages in flight.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Selection {
-    path: Path,
+    path: PathPattern,
     /// Any, when empty.
     kinds: BTreeSet<&'static str>,
     /// Only the one at this place, counted from 1.
     place: Option<usize>,
 }
 
-impl Path {
+impl PathPattern {
     /// Reads `all`, `1->2`, `1->` or `->2`.
-    pub(super) fn parse(word: &str) -> Result<Self, Misread> {
+    pub(super) fn parse(word: &str) -> Result<Self, CommandError> {
         if word == "all" {
             return Ok(Self { from: None, to: None });
         }
         let Some((from, to)) = word.split_once("->") else {
-            return Err(Misread::Not { wanted: "path (as in 1->2, 1->, ->2 or all)", word: word.to_owned() });
+            return Err(CommandError::Not {
+                wanted: "path (as in 1->2, 1->, ->2 or all)",
+                word: word.to_owned(),
+            });
         };
         let end = |nodes: &str| (!nodes.is_empty()).then(|| Words::parse_nodes(nodes)).transpose();
         Ok(Self { from: end(from)?, to: end(to)? })
@@ -46,8 +49,8 @@ impl Path {
 
 impl Selection {
     /// Reads a path, kinds and a place, as far as they are there. Without any word, all messages are meant.
-    pub(super) fn parse(words: &mut Words<'_>, known: &[&'static str]) -> Result<Self, Misread> {
-        let path = Path::parse(words.maybe().unwrap_or("all"))?;
+    pub(super) fn parse(words: &mut Words<'_>, known: &[&'static str]) -> Result<Self, CommandError> {
+        let path = PathPattern::parse(words.maybe().unwrap_or("all"))?;
         let mut kinds = BTreeSet::new();
         let mut place = None;
         while let Some(word) = words.maybe() {
@@ -57,7 +60,7 @@ impl Selection {
             }
             for name in word.split(',') {
                 let Some(kind) = known.iter().find(|kind| kind.eq_ignore_ascii_case(name)) else {
-                    return Err(Misread::Not { wanted: "kind of message", word: name.to_owned() });
+                    return Err(CommandError::Not { wanted: "kind of message", word: name.to_owned() });
                 };
                 kinds.insert(*kind);
             }

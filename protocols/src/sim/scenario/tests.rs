@@ -1,5 +1,5 @@
-//! The language, and the stage, with a protocol of a few lines.
+//! Tests of the language and the scripted cluster, with a protocol of a few lines.
 
+mod commands;
+mod echo;
 mod language;
-mod parrot;
-mod stage;

@@ -1,16 +1,16 @@
-//! What is between the nodes: messages in flight, in the order in which they were sent, and what stops them.
+//! The messages in flight between nodes, in the order of sending, and the cuts and holds that stop them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::sim::image::Snapshot;
+use crate::sim::disk_image::Snapshot;
 use crate::sim::scenario::dialect::Dialect;
 use crate::sim::scenario::selection::Selection;
 use crate::types::{NodeId, Timestamp};
 
 /// A message on its way.
 #[derive(Clone, Debug)]
-pub(super) struct Parcel<P: Dialect> {
+pub(super) struct Packet<P: Dialect> {
     pub(super) from: NodeId,
     pub(super) to: NodeId,
     pub(super) message: P::Message,
@@ -20,7 +20,7 @@ pub(super) struct Parcel<P: Dialect> {
     pub(super) due: Timestamp,
 }
 
-impl<P: Dialect> Parcel<P> {
+impl<P: Dialect> Packet<P> {
     pub(super) fn words(&self) -> String {
         let size = self.snapshot.as_ref().map_or(String::new(), |snapshot| {
             format!(" with snapshot {}@{}", snapshot.meta.index, snapshot.meta.term)
@@ -32,7 +32,7 @@ impl<P: Dialect> Parcel<P> {
 /// The paths between nodes.
 #[derive(Clone, Debug)]
 pub(super) struct Wire<P: Dialect> {
-    flight: Vec<Parcel<P>>,
+    flight: Vec<Packet<P>>,
     /// Directed paths on which whatever is sent is lost.
     cut: BTreeSet<(NodeId, NodeId)>,
     holds: Vec<Selection>,
@@ -46,24 +46,24 @@ impl<P: Dialect> Default for Wire<P> {
 }
 
 impl<P: Dialect> Wire<P> {
-    pub(super) fn send(&mut self, parcel: Parcel<P>) {
-        self.flight.push(parcel);
+    pub(super) fn send(&mut self, packet: Packet<P>) {
+        self.flight.push(packet);
     }
 
     /// The places of the messages that are meant.
     pub(super) fn find(&self, selection: &Selection) -> Vec<usize> {
         let matches =
-            |parcel: &Parcel<P>| selection.matches(parcel.from, parcel.to, P::kind(&parcel.message));
-        let matching = self.flight.iter().enumerate().filter(|(_, parcel)| matches(parcel));
+            |packet: &Packet<P>| selection.matches(packet.from, packet.to, P::kind(&packet.message));
+        let matching = self.flight.iter().enumerate().filter(|(_, packet)| matches(packet));
         selection.chosen(matching.map(|(place, _)| place).collect())
     }
 
-    pub(super) fn at(&self, place: usize) -> Option<&Parcel<P>> {
+    pub(super) fn at(&self, place: usize) -> Option<&Packet<P>> {
         self.flight.get(place)
     }
 
     /// Takes the message at a place.
-    pub(super) fn take(&mut self, place: usize) -> Option<Parcel<P>> {
+    pub(super) fn take(&mut self, place: usize) -> Option<Packet<P>> {
         (place < self.flight.len()).then(|| self.flight.remove(place))
     }
 
@@ -72,20 +72,20 @@ impl<P: Dialect> Wire<P> {
         &mut self,
         now: Timestamp,
         is_waiting: impl Fn(NodeId) -> bool,
-    ) -> Option<Parcel<P>> {
-        let free = |parcel: &Parcel<P>| parcel.due <= now && !is_waiting(parcel.to) && !self.is_held(parcel);
+    ) -> Option<Packet<P>> {
+        let free = |packet: &Packet<P>| packet.due <= now && !is_waiting(packet.to) && !self.is_held(packet);
         let place = self.flight.iter().position(free)?;
         self.take(place)
     }
 
     /// When the next message arrives that nothing holds up.
     pub(super) fn next_arrival(&self, is_waiting: impl Fn(NodeId) -> bool) -> Option<Timestamp> {
-        let free = |parcel: &&Parcel<P>| !is_waiting(parcel.to) && !self.is_held(parcel);
-        self.flight.iter().filter(free).map(|parcel| parcel.due).min()
+        let free = |packet: &&Packet<P>| !is_waiting(packet.to) && !self.is_held(packet);
+        self.flight.iter().filter(free).map(|packet| packet.due).min()
     }
 
-    pub(super) fn is_held(&self, parcel: &Parcel<P>) -> bool {
-        self.holds.iter().any(|hold| hold.matches(parcel.from, parcel.to, P::kind(&parcel.message)))
+    pub(super) fn is_held(&self, packet: &Packet<P>) -> bool {
+        self.holds.iter().any(|hold| hold.matches(packet.from, packet.to, P::kind(&packet.message)))
     }
 
     pub(super) fn hold(&mut self, selection: Selection) {

@@ -5,7 +5,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use crate::sim::scenario::misread::Misread;
+use crate::sim::scenario::error::CommandError;
 use crate::types::NodeId;
 
 /// The words of a command that were not taken yet.
@@ -25,8 +25,8 @@ impl<'a> Words<'a> {
     ///
     /// # Errors
     /// There is none.
-    pub fn next(&mut self, wanted: &'static str) -> Result<&'a str, Misread> {
-        self.rest.pop_front().ok_or(Misread::Missing(wanted))
+    pub fn next(&mut self, wanted: &'static str) -> Result<&'a str, CommandError> {
+        self.rest.pop_front().ok_or(CommandError::Missing(wanted))
     }
 
     /// The next word, if there is one.
@@ -57,7 +57,7 @@ impl<'a> Words<'a> {
     ///
     /// # Errors
     /// It is none, or missing.
-    pub fn node(&mut self) -> Result<NodeId, Misread> {
+    pub fn node(&mut self) -> Result<NodeId, CommandError> {
         node(self.next("a node")?)
     }
 
@@ -65,7 +65,7 @@ impl<'a> Words<'a> {
     ///
     /// # Errors
     /// It is no list of nodes.
-    pub fn maybe_nodes(&mut self) -> Result<Option<BTreeSet<NodeId>>, Misread> {
+    pub fn maybe_nodes(&mut self) -> Result<Option<BTreeSet<NodeId>>, CommandError> {
         self.maybe().map(nodes).transpose()
     }
 
@@ -73,7 +73,7 @@ impl<'a> Words<'a> {
     ///
     /// # Errors
     /// It is none, or missing.
-    pub fn number(&mut self) -> Result<u64, Misread> {
+    pub fn number(&mut self) -> Result<u64, CommandError> {
         number(self.next("a number")?)
     }
 
@@ -81,7 +81,7 @@ impl<'a> Words<'a> {
     ///
     /// # Errors
     /// It is none, or missing.
-    pub fn duration(&mut self) -> Result<Duration, Misread> {
+    pub fn duration(&mut self) -> Result<Duration, CommandError> {
         duration(self.next("a duration")?)
     }
 
@@ -89,15 +89,15 @@ impl<'a> Words<'a> {
     ///
     /// # Errors
     /// One is.
-    pub fn end(&self) -> Result<(), Misread> {
-        self.rest.front().map_or(Ok(()), |word| Err(Misread::Surplus((*word).to_owned())))
+    pub fn end(&self) -> Result<(), CommandError> {
+        self.rest.front().map_or(Ok(()), |word| Err(CommandError::Surplus((*word).to_owned())))
     }
 
     /// A word as a whole number.
     ///
     /// # Errors
     /// It is none.
-    pub fn parse_number(word: &str) -> Result<u64, Misread> {
+    pub fn parse_number(word: &str) -> Result<u64, CommandError> {
         number(word)
     }
 
@@ -105,7 +105,7 @@ impl<'a> Words<'a> {
     ///
     /// # Errors
     /// It is none.
-    pub fn parse_duration(word: &str) -> Result<Duration, Misread> {
+    pub fn parse_duration(word: &str) -> Result<Duration, CommandError> {
         duration(word)
     }
 
@@ -113,7 +113,7 @@ impl<'a> Words<'a> {
     ///
     /// # Errors
     /// It is none.
-    pub fn parse_nodes(word: &str) -> Result<BTreeSet<NodeId>, Misread> {
+    pub fn parse_nodes(word: &str) -> Result<BTreeSet<NodeId>, CommandError> {
         nodes(word)
     }
 
@@ -121,45 +121,45 @@ impl<'a> Words<'a> {
     ///
     /// # Errors
     /// It is neither.
-    pub fn parse_switch(word: &str) -> Result<bool, Misread> {
+    pub fn parse_switch(word: &str) -> Result<bool, CommandError> {
         match word {
             "on" => Ok(true),
             "off" => Ok(false),
-            _ => Err(Misread::Not { wanted: "switch (on or off)", word: word.to_owned() }),
+            _ => Err(CommandError::Not { wanted: "switch (on or off)", word: word.to_owned() }),
         }
     }
 }
 
-fn number(word: &str) -> Result<u64, Misread> {
-    word.parse().map_err(|_| Misread::Not { wanted: "whole number", word: word.to_owned() })
+fn number(word: &str) -> Result<u64, CommandError> {
+    word.parse().map_err(|_| CommandError::Not { wanted: "whole number", word: word.to_owned() })
 }
 
-fn node(word: &str) -> Result<NodeId, Misread> {
+fn node(word: &str) -> Result<NodeId, CommandError> {
     let digits = word.strip_prefix('n').unwrap_or(word);
     match digits.parse() {
         Ok(id) if id > 0 => Ok(NodeId(id)),
-        _ => Err(Misread::Not { wanted: "node", word: word.to_owned() }),
+        _ => Err(CommandError::Not { wanted: "node", word: word.to_owned() }),
     }
 }
 
 /// More nodes than a script can mean.
 const NODES_MAX: u64 = 99;
 
-fn nodes(word: &str) -> Result<BTreeSet<NodeId>, Misread> {
+fn nodes(word: &str) -> Result<BTreeSet<NodeId>, CommandError> {
     let mut found = BTreeSet::new();
     for part in word.split(',') {
         let (first, last) = part.split_once('-').unwrap_or((part, part));
         let (first, last) = (node(first)?, node(last)?);
         if last < first || last.0 > NODES_MAX {
-            return Err(Misread::Not { wanted: "list of nodes", word: word.to_owned() });
+            return Err(CommandError::Not { wanted: "list of nodes", word: word.to_owned() });
         }
         found.extend((first.0..=last.0).map(NodeId));
     }
     Ok(found)
 }
 
-fn duration(word: &str) -> Result<Duration, Misread> {
-    let wrong = || Misread::Not { wanted: "duration", word: word.to_owned() };
+fn duration(word: &str) -> Result<Duration, CommandError> {
+    let wrong = || CommandError::Not { wanted: "duration", word: word.to_owned() };
     let unit = word.find(|c: char| !c.is_ascii_digit()).ok_or_else(wrong)?;
     let count: u32 = word[..unit].parse().map_err(|_| wrong())?;
     let one = match &word[unit..] {

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::{FutureExt, StreamExt, stream};
 use synod::address::node_id;
 use synod::node::{Founders, GroupError, Groups, Listed, Node};
-use synod::protocols::roll::Roll;
+use synod::protocols::vec_map::VecMap;
 use synod::protocols::{LogIndex, NodeId};
 use synod::services;
 use synod::services::entities::Entities;
@@ -94,7 +94,7 @@ impl Member {
     /// Who the members are, given how its replica stands.
     fn roll(&self, replica: &services::Status) -> Members {
         let membership = &replica.membership;
-        let leaving = membership.outgoing().into_iter().flat_map(Roll::keys);
+        let leaving = membership.outgoing().into_iter().flat_map(VecMap::keys);
         let disk = |(&node, member): (&NodeId, &services::Member)| {
             Some((self.name_of(node), member.store?.to_string()))
         };
@@ -113,7 +113,7 @@ impl Member {
         told.collect()
     }
 
-    fn roster(&self, members: &Roll<NodeId, services::Member>) -> Roster {
+    fn roster(&self, members: &VecMap<NodeId, services::Member>) -> Roster {
         let with = |duties: &[Duty]| {
             let nodes = members.iter().filter(|(_, member)| duties.contains(&member.duty));
             sorted(nodes.map(|(&node, _)| self.name_of(node)))
@@ -138,7 +138,7 @@ impl Member {
     fn change(
         &self,
         wanted: &Roster,
-        members: &Roll<NodeId, services::Member>,
+        members: &VecMap<NodeId, services::Member>,
     ) -> Result<Change, ReplicaError> {
         let number = |name: &String| {
             let member =

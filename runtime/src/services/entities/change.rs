@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use synod_protocols::shard::LetterId;
+use synod_protocols::shard::MessageId;
 
 use crate::services::entities::outbox::Posted;
 
@@ -49,7 +49,7 @@ pub(super) enum Change {
     /// A letter changed something, and is answered.
     Answered {
         /// The letter.
-        letter: LetterId,
+        letter: MessageId,
         /// The first letter of its sender whose answer may not have arrived.
         first: u64,
         /// The packed answer.
@@ -130,7 +130,7 @@ mod tests {
             Deed::Remind { name: "r".repeat(70_000), after_ms: most, posted, date_ms: Some(most) },
             Deed::Forget("r".repeat(70_000)),
         ];
-        let letter = LetterId { sender: most, number: most };
+        let letter = MessageId { sender: most, number: most };
         let others = [Change::Answered { letter, first: most, answer: bytes }, Change::Arrived(most)];
         let changes = deeds.map(|deed| Change::Entity { name: name.clone(), deed });
         for (number, change) in changes.iter().chain(&others).enumerate() {

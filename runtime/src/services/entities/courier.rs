@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_protocols::shard::{LetterId, shard_of};
+use synod_protocols::shard::{MessageId, shard_of};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -80,7 +80,7 @@ impl Courier {
 
 /// The name by which one shard knows the letters of another.
 pub(super) fn sender_of(from: u32, to: u32) -> u64 {
-    stable_hash(format!("{from} to {to}").as_bytes()) | LetterId::KEEPING
+    stable_hash(format!("{from} to {to}").as_bytes()) | MessageId::KEEPING
 }
 
 impl Drop for Courier {

@@ -5,7 +5,7 @@ use std::io;
 
 use actix::fut::WrapFuture;
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, ResponseFuture};
-use synod_protocols::shard::{LetterId, shard_of};
+use synod_protocols::shard::{MessageId, shard_of};
 
 use crate::error::{AskError, Cause};
 use crate::services::entities::batch::{Batch, Ticket};
@@ -55,7 +55,7 @@ impl Handler<DeliverForClient> for Region {
             call.marks.is_foreign = true;
             call
         });
-        self.deliver(sender & !LetterId::KEEPING | LetterId::CLIENT, first, foreign, ctx)
+        self.deliver(sender & !MessageId::KEEPING | MessageId::CLIENT, first, foreign, ctx)
     }
 }
 
@@ -136,7 +136,7 @@ impl Region {
             } else {
                 // The first copy of a letter may arrive after another owner has handled the second one.
                 call.marks.is_again |= call.number <= handled;
-                let letter = Letter { id: LetterId { sender, number: call.number }, first };
+                let letter = Letter { id: MessageId { sender, number: call.number }, first };
                 bytes += self.receive(letter, ticket, call);
             }
         }

@@ -2,7 +2,7 @@
 
 use actix::fut::WrapFuture;
 use actix::{ActorFutureExt, AsyncContext, Context};
-use synod_protocols::shard::{Counter, Ended, Verdict, Want};
+use synod_protocols::shard::{Ended, InFlightMessages, Verdict, Want};
 use tokio::time::sleep;
 
 use crate::services::entities::change::{Answer, Command};
@@ -30,7 +30,7 @@ impl Region {
             (self.backlog, self.unrecorded, self.redated) = Default::default();
             self.parked.clear();
             // Senders that still wait are told to ask the next owner.
-            self.counter = Counter::default();
+            self.counter = InFlightMessages::default();
             let Host { system, places, .. } = &*self.host;
             self.courier = Courier::new(system.clone(), self.shard, places.clone());
             self.arrived.clear();

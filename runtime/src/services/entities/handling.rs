@@ -3,7 +3,7 @@
 use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
-use synod_protocols::shard::{Arrival, LetterId, Receipts};
+use synod_protocols::shard::{Arrival, MessageId, Receipts};
 
 use crate::error::{AskError, Cause};
 use crate::services::entities::annotations::{count_in, counter_of};
@@ -129,7 +129,7 @@ impl Region {
     }
 
     /// Whether the log and the outbox have room for what a message has changed.
-    fn admit(&self, letter: LetterId, changes: &[Change]) -> Result<(), Failed> {
+    fn admit(&self, letter: MessageId, changes: &[Change]) -> Result<(), Failed> {
         check_size(size_of_all(changes), self.round_bytes_max)?;
         if !changes.iter().any(|change| matches!(change, Change::Entity { deed: Deed::Send(_), .. })) {
             return Ok(());
@@ -188,7 +188,7 @@ impl Region {
     }
 
     /// Answers everyone that waits for the answer to a letter.
-    pub(super) fn answer(&mut self, letter: LetterId, ticket: Option<Ticket>, answered: &Answered) {
+    pub(super) fn answer(&mut self, letter: MessageId, ticket: Option<Ticket>, answered: &Answered) {
         for ticket in ticket.into_iter().chain(self.counter.leave(letter)) {
             ticket.answer(answered.clone());
         }

@@ -4,7 +4,7 @@ use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
 
 use bytes::BytesMut;
 use serde::de::DeserializeOwned;
-use synod_protocols::shard::{Admission, Receipts, Succession, TenureId};
+use synod_protocols::shard::{Admission, OwnerEpoch, OwnershipHistory, Receipts};
 use synod_protocols::{LogIndex, LogTime};
 
 use crate::services::entities::annotations::date_in;
@@ -24,7 +24,7 @@ const RECORD_BYTES_MAX: u32 = 1 << 30;
 
 /// One replica of it.
 pub(super) struct Journal {
-    succession: Succession,
+    succession: OwnershipHistory,
     /// How many shards there are; zero before the first claim.
     shards: u32,
     shelf: Shelf,
@@ -39,7 +39,7 @@ pub(super) struct Journal {
 impl Default for Journal {
     fn default() -> Self {
         Self {
-            succession: Succession::default(),
+            succession: OwnershipHistory::default(),
             shards: 0,
             shelf: Shelf::default(),
             receipts: Receipts::default(),
@@ -52,7 +52,7 @@ impl Default for Journal {
 
 impl Journal {
     /// Who owns the shard.
-    pub(super) const fn succession(&self) -> &Succession {
+    pub(super) const fn succession(&self) -> &OwnershipHistory {
         &self.succession
     }
 
@@ -164,7 +164,7 @@ impl StateMachine for Journal {
                 self.tell();
             }
             Command::Write { tenure, round, changes } => {
-                if self.succession.admit(TenureId(tenure), round) == Admission::Accepted {
+                if self.succession.admit(OwnerEpoch(tenure), round) == Admission::Accepted {
                     changes.into_iter().for_each(|change| self.change(at, change));
                 }
             }

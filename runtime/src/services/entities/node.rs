@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::{AbortHandle, BoxFuture, abortable, join, ready};
 use synod_protocols::prng::Prng;
-use synod_protocols::shard::{LetterId, Placement, RECEIPTS_KEPT, ShardHost, shard_of};
+use synod_protocols::shard::{MessageId, Placement, RECEIPTS_KEPT, ShardHost, shard_of};
 use tokio::time::{Instant, timeout};
 
 use crate::actor::{ActorRef, ActorSystem, EntityLetter, Interface, Postman};
@@ -221,7 +221,7 @@ impl Postman for Entities {
             let compass = Compass::new(self.system.clone(), shard, self.places.clone());
             let (lanes, system) = (self.lanes.clone(), self.system.clone());
             // The other names are for clients, and for senders whose receipts never expire.
-            let sender = Prng::fork(self.seed, u64::from(shard)).next_u64() % LetterId::CLIENT;
+            let sender = Prng::fork(self.seed, u64::from(shard)).next_u64() % MessageId::CLIENT;
             self.system.core.run(place, async move { lanes[place].run(&system, sender, compass).await });
         }
         Ok(())

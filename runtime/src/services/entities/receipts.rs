@@ -1,7 +1,7 @@
 //! Writes the receipts by which any later owner answers a letter without handling it again.
 
 use bytes::{Bytes, BytesMut};
-use synod_protocols::shard::LetterId;
+use synod_protocols::shard::MessageId;
 
 use crate::error::{AskError, Cause};
 use crate::services::entities::change::Change;
@@ -20,7 +20,7 @@ pub(super) const STILL_OPEN: Answered = Answered::Bad(AskError::not_executed(Cau
 
 /// Whether the sender is a shard, which sends a letter until it takes effect.
 pub(super) const fn is_keeping(sender: u64) -> bool {
-    sender >= LetterId::KEEPING
+    sender >= MessageId::KEEPING
 }
 
 impl Region {
@@ -40,7 +40,7 @@ impl Region {
     /// Writes receipts for the sender's earlier letters to an entity that `letter` changes.
     pub(super) fn record_earlier(&mut self, letter: Letter, entity: &[u8]) {
         for (number, answered) in self.unrecorded.take(letter.id.sender, entity) {
-            let earlier = Letter { id: LetterId { number, ..letter.id }, ..letter };
+            let earlier = Letter { id: MessageId { number, ..letter.id }, ..letter };
             self.gather([self.receipt(earlier, &answered)]);
         }
     }
@@ -56,7 +56,7 @@ impl Region {
             if receipts.count(sender) <= PINNED_MAX + 2 * numbers.len() {
                 return Vec::new();
             }
-            let kept = numbers.iter().map(|&number| LetterId { sender, number }).filter_map(|letter| {
+            let kept = numbers.iter().map(|&number| MessageId { sender, number }).filter_map(|letter| {
                 let open = || (!receipts.is_past(letter)).then(|| packed(&STILL_OPEN));
                 let answer = receipts.find(letter).cloned().or_else(open)?;
                 Some(Change::Answered { letter, first: *next, answer })

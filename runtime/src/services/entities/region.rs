@@ -12,7 +12,7 @@ use actix::fut::WrapFuture;
 use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, MessageResult};
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::Role;
-use synod_protocols::shard::{Counter, LetterId, Owner, TenureId};
+use synod_protocols::shard::{InFlightMessages, MessageId, Owner, OwnerEpoch};
 
 use crate::actor::{ActorSystem, Backoff, Restarts, Scope};
 use crate::services::entities::backlog::{Backlog, ROUND_HEAD_BYTES};
@@ -82,14 +82,14 @@ pub(super) struct Region {
     /// Draws the names of claims.
     pub(super) names: Prng,
     /// The tenure in which the residents woke up.
-    pub(super) tenure: Option<TenureId>,
+    pub(super) tenure: Option<OwnerEpoch>,
     pub(super) residents: Residents,
     /// Messages to entities that wait until a round stands in the log.
     pub(super) parked: BTreeMap<Name, (u64, Vec<(Letter, Call)>)>,
     /// Records that were read from the disk for the bundle that is being handled.
     pub(super) fetched: BTreeMap<Name, io::Result<Record>>,
     /// Who waits for which answer.
-    pub(super) counter: Counter<Ticket>,
+    pub(super) counter: InFlightMessages<Ticket>,
     /// Takes the messages of entities to others.
     pub(super) courier: Courier,
     /// Messages that were answered, which the log does not say yet.
@@ -115,14 +115,14 @@ pub(super) struct Region {
 /// An answer that is held back.
 #[derive(Debug)]
 pub(super) struct Held {
-    pub(super) letter: LetterId,
+    pub(super) letter: MessageId,
     pub(super) answer: Answered,
 }
 
 /// A letter, and the first one of its sender whose answer may not have arrived.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Letter {
-    pub(super) id: LetterId,
+    pub(super) id: MessageId,
     pub(super) first: u64,
 }
 
@@ -146,7 +146,7 @@ impl Region {
             residents: Residents::default(),
             parked: BTreeMap::new(),
             fetched: BTreeMap::new(),
-            counter: Counter::default(),
+            counter: InFlightMessages::default(),
             courier: Courier::new(host.system.clone(), shard, host.places.clone()),
             arrived: Vec::new(),
             backlog: Backlog::default(),

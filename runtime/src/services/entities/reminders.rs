@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use synod_protocols::shard::LetterId;
+use synod_protocols::shard::MessageId;
 
 use crate::services::entities::annotations::changes_of;
 use crate::services::entities::change::{Change, Deed};
@@ -24,7 +24,7 @@ pub(super) enum Validity {
 
 impl Region {
     /// `changed` is the last round that changed the letter's entity.
-    pub(super) fn validity(&self, letter: LetterId, changed: u64) -> Validity {
+    pub(super) fn validity(&self, letter: MessageId, changed: u64) -> Validity {
         if letter.sender != self.own_sender {
             return Validity::Valid;
         }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use synod_protocols::shard::LetterId;
+use synod_protocols::shard::MessageId;
 
 use crate::services::entities::parcel::Answered;
 
@@ -35,17 +35,17 @@ impl Unrecorded {
     }
 
     /// Whether this is a late copy of a letter that its sender is done with.
-    pub(super) fn is_past(&self, letter: LetterId) -> bool {
+    pub(super) fn is_past(&self, letter: MessageId) -> bool {
         self.0.get(&letter.sender).is_some_and(|of| letter.number < of.first)
     }
 
-    pub(super) fn add(&mut self, letter: LetterId, entity: &Bytes, answered: &Answered) {
+    pub(super) fn add(&mut self, letter: MessageId, entity: &Bytes, answered: &Answered) {
         let of = self.0.entry(letter.sender).or_default();
         of.answers.insert(letter.number, answered.clone());
         of.open.push((letter.number, entity.clone()));
     }
 
-    pub(super) fn find(&self, letter: LetterId) -> Option<&Answered> {
+    pub(super) fn find(&self, letter: MessageId) -> Option<&Answered> {
         self.0.get(&letter.sender)?.answers.get(&letter.number)
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_protocols::detector::subjects;
-use synod_protocols::membership::{Cut, Cutter};
+use synod_protocols::membership::{Cut, CutDetector};
 use synod_protocols::raft::Role;
 use synod_protocols::{NodeId, Timestamp};
 use synod_transport::PeerName;
@@ -95,7 +95,7 @@ fn unreachable(known: &Known, view: &View) -> Vec<PeerName> {
     let by_observer = all.iter().map(|&observer| (observer, subjects(observer, &all))).collect();
     let core = known.core();
     let holders = core.voters.iter().chain(&core.witnesses).filter_map(|name| PeerName::new(name));
-    let cutter = Cutter::new(&by_observer, holders.map(|name| node_id(&name)).collect(), DOUBT);
+    let cutter = CutDetector::new(&by_observer, holders.map(|name| node_id(&name)).collect(), DOUBT);
     let Cut::Leave(leaving) = cutter.decide(known.system.core.now(), &known.accusations(GRACE)) else {
         return Vec::new();
     };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use synod_protocols::NodeId;
 use synod_protocols::raft::{Member, Role, Status};
-use synod_protocols::roll::Roll;
+use synod_protocols::vec_map::VecMap;
 use tokio::time::timeout;
 
 use crate::node::KV;
@@ -81,7 +81,7 @@ impl Replicas {
 /// Whether a replica is a member, or is needed until its group has left the old members behind. A group that has done so tells it nothing, so
 /// that it knows no leader.
 fn has_place(status: &Status) -> bool {
-    let is_in = |members: &Roll<NodeId, Member>| members.contains_key(&status.id);
+    let is_in = |members: &VecMap<NodeId, Member>| members.contains_key(&status.id);
     let membership = &status.membership;
     is_in(membership.members()) || status.leader.is_some() && membership.outgoing().is_some_and(is_in)
 }

@@ -1,4 +1,4 @@
-//! Whether a node has heard of nobody.
+//! Checks that a node has seen no peer.
 
 use crate::recorder::{Heard, Recorder};
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::paxos::registers::simulation::ledger::{Action, End, Entry, Value};
+use crate::paxos::registers::simulation::key_history::{ClientAction, End, HistoryEntry, WrittenValue};
 use crate::paxos::registers::simulation::options::some_of;
 use crate::paxos::registers::{Change, Command, Condition, Registers, Reply};
 use crate::prng::Prng;
@@ -18,8 +18,8 @@ const CHANGE_OF_MEMBERS: u64 = 1;
 
 /// All clients of a run.
 #[derive(Debug)]
-pub(super) struct Clients {
-    chance: Prng,
+pub(super) struct RegisterClients {
+    rng: Prng,
     nodes: u64,
     keys: u64,
     /// The key that is used most for a time.
@@ -27,33 +27,33 @@ pub(super) struct Clients {
     pace: Duration,
     /// Which key's entry a token belongs to.
     open: BTreeMap<Token, (u64, usize)>,
-    ledgers: BTreeMap<u64, Vec<Entry>>,
+    histories: BTreeMap<u64, Vec<HistoryEntry>>,
     /// By key, the value that was seen last.
-    seen: BTreeMap<u64, Value>,
+    seen: BTreeMap<u64, WrittenValue>,
     last_value: u64,
     last_ok: Timestamp,
     members_until: Timestamp,
     has_stopped: bool,
 }
 
-impl Clients {
+impl RegisterClients {
     pub(super) fn new(
         seed: u64,
         nodes: u64,
         members_until: Timestamp,
         world: &mut World<Registers, ()>,
     ) -> Self {
-        let mut chance = Prng::fork(seed, 0xC11E_0715);
+        let mut rng = Prng::fork(seed, 0xC11E_0715);
         world.alarm(Timestamp::ZERO, REQUEST);
         world.alarm(Timestamp::ZERO.after(Duration::from_secs(1)), CHANGE_OF_MEMBERS);
         Self {
             nodes,
-            keys: chance.between(1, 6),
+            keys: rng.between(1, 6),
             favourite: 0,
-            pace: chance.duration(Duration::from_millis(2), Duration::from_millis(60)),
-            chance,
+            pace: rng.duration(Duration::from_millis(2), Duration::from_millis(60)),
+            rng,
             open: BTreeMap::new(),
-            ledgers: BTreeMap::new(),
+            histories: BTreeMap::new(),
             seen: BTreeMap::new(),
             last_value: 0,
             last_ok: Timestamp::ZERO,
@@ -70,9 +70,9 @@ impl Clients {
         if alarm == CHANGE_OF_MEMBERS {
             return self.change_members(world);
         }
-        let pause = self.chance.duration(Duration::ZERO, self.pace * 2);
+        let pause = self.rng.duration(Duration::ZERO, self.pace * 2);
         world.alarm(world.now().after(pause), REQUEST);
-        let burst = if self.chance.chance(0.2) { self.chance.between(2, 8) } else { 1 };
+        let burst = if self.rng.chance(0.2) { self.rng.between(2, 8) } else { 1 };
         for _ in 0..burst {
             self.ask(world);
         }
@@ -83,38 +83,43 @@ impl Clients {
         if world.now() >= self.members_until {
             return;
         }
-        let pause = self.chance.duration(Duration::from_millis(200), Duration::from_secs(5));
+        let pause = self.rng.duration(Duration::from_millis(200), Duration::from_secs(5));
         world.alarm(world.now().after(pause), CHANGE_OF_MEMBERS);
         let all = (1..=self.nodes).map(NodeId).collect();
-        let (node, nodes) = (NodeId(self.chance.between(1, self.nodes)), some_of(&mut self.chance, all));
+        let (node, nodes) = (NodeId(self.rng.between(1, self.nodes)), some_of(&mut self.rng, all));
         world.submit(node, Command::SetMembers { nodes });
     }
 
     fn ask(&mut self, world: &mut World<Registers, ()>) {
-        let node = NodeId(self.chance.between(1, self.nodes));
-        if self.chance.chance(0.02) {
-            self.favourite = self.chance.below(self.keys);
+        let node = NodeId(self.rng.between(1, self.nodes));
+        if self.rng.chance(0.02) {
+            self.favourite = self.rng.below(self.keys);
         }
-        // The others are at rest meanwhile, so that marks of deleted keys go.
-        let key = if self.chance.chance(0.95) { self.favourite } else { self.chance.below(self.keys) };
+        // The others are at rest meanwhile, so that tombstones go.
+        let key = if self.rng.chance(0.95) { self.favourite } else { self.rng.below(self.keys) };
         self.last_value += 1;
-        let new = (!self.chance.chance(0.3)).then_some(self.last_value);
-        let action = match self.chance.below(10) {
-            0..4 => Action::Read,
-            4..7 => Action::Write(new),
-            _ => Action::Exchange(self.seen.get(&key).copied().flatten(), new),
+        let new = (!self.rng.chance(0.3)).then_some(self.last_value);
+        let action = match self.rng.below(10) {
+            0..4 => ClientAction::Read,
+            4..7 => ClientAction::Write(new),
+            _ => ClientAction::Exchange(self.seen.get(&key).copied().flatten(), new),
         };
         let Some(token) = world.submit(node, command(key, action)) else { return };
-        let ledger = self.ledgers.entry(key).or_default();
+        let ledger = self.histories.entry(key).or_default();
         self.open.insert(token, (key, ledger.len()));
-        ledger.push(Entry { action, invoked: world.now(), ended: Timestamp::NEVER, end: End::Unknown });
+        ledger.push(HistoryEntry {
+            action,
+            invoked: world.now(),
+            ended: Timestamp::NEVER,
+            end: End::Unknown,
+        });
     }
 
     /// Takes the answers of the last step.
     pub(super) fn hear(&mut self, world: &World<Registers, ()>) {
         for answer in world.answers() {
             let Some((key, place)) = self.open.remove(&answer.token) else { continue };
-            let entry = &mut self.ledgers.entry(key).or_default()[place];
+            let entry = &mut self.histories.entry(key).or_default()[place];
             entry.ended = world.now();
             entry.end = match &answer.reply {
                 Reply::Changed { version, .. } => End::Changed(*version),
@@ -149,7 +154,7 @@ impl Clients {
     /// How requests ended.
     pub(super) fn commands(&self) -> Commands {
         let mut commands = Commands::default();
-        for entry in self.ledgers.values().flatten() {
+        for entry in self.histories.values().flatten() {
             match entry.end {
                 End::Changed(_) | End::Saw(..) => commands.ok += 1,
                 End::Refused => commands.refused += 1,
@@ -160,19 +165,19 @@ impl Clients {
     }
 
     /// What clients saw of each key.
-    pub(super) fn ledgers(&self) -> &BTreeMap<u64, Vec<Entry>> {
-        &self.ledgers
+    pub(super) fn histories(&self) -> &BTreeMap<u64, Vec<HistoryEntry>> {
+        &self.histories
     }
 }
 
-fn command(key: u64, action: Action) -> Command {
+fn command(key: u64, action: ClientAction) -> Command {
     let key = Bytes::from(format!("key-{key}"));
     let bytes = |value: u64| Bytes::from(value.to_string());
     let (condition, new) = match action {
-        Action::Read => return Command::Get { key },
-        Action::Write(new) => (Condition::Always, new),
-        Action::Exchange(None, new) => (Condition::Absent, new),
-        Action::Exchange(Some(expected), new) => (Condition::Value(bytes(expected)), new),
+        ClientAction::Read => return Command::Get { key },
+        ClientAction::Write(new) => (Condition::Always, new),
+        ClientAction::Exchange(None, new) => (Condition::Absent, new),
+        ClientAction::Exchange(Some(expected), new) => (Condition::Value(bytes(expected)), new),
     };
     Command::Change { key, change: Change { condition, value: new.map(bytes) } }
 }

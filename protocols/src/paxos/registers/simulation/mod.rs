@@ -3,9 +3,9 @@
 //! After every step the rules of Paxos are checked on the disks; in the end, what clients saw of each key has to be linearizable.
 
 mod clients;
-mod ledger;
+mod invariants;
+mod key_history;
 mod options;
-mod rules;
 mod run;
 mod subject;
 

@@ -1,4 +1,4 @@
-//! How large a simulated run of registers is. The circumstances are drawn from the seed.
+//! The size of a simulated run of registers. The seed decides everything else.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -37,8 +37,8 @@ impl Options {
     #[must_use]
     pub fn founders_of(&self, seed: u64) -> BTreeSet<NodeId> {
         let nodes: Vec<NodeId> = (1..=self.nodes_of(seed)).map(NodeId).collect();
-        let mut chance = Prng::fork(seed, 0xF0_0DE5);
-        if chance.chance(0.6) { nodes.into_iter().collect() } else { some_of(&mut chance, nodes) }
+        let mut rng = Prng::fork(seed, 0xF0_0DE5);
+        if rng.chance(0.6) { nodes.into_iter().collect() } else { some_of(&mut rng, nodes) }
     }
 
     /// How many nodes a seed's store has.
@@ -51,7 +51,7 @@ impl Options {
 }
 
 /// One to five of these nodes.
-pub(super) fn some_of(chance: &mut Prng, mut nodes: Vec<NodeId>) -> BTreeSet<NodeId> {
-    let count = chance.between(1, nodes.len().min(5) as u64);
-    (0..count).map(|_| nodes.swap_remove(chance.below(nodes.len() as u64) as usize)).collect()
+pub(super) fn some_of(rng: &mut Prng, mut nodes: Vec<NodeId>) -> BTreeSet<NodeId> {
+    let count = rng.between(1, nodes.len().min(5) as u64);
+    (0..count).map(|_| nodes.swap_remove(rng.below(nodes.len() as u64) as usize)).collect()
 }

@@ -8,10 +8,10 @@ use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use crate::paxos::registers::simulation::clients::Clients;
-use crate::paxos::registers::simulation::ledger;
+use crate::paxos::registers::simulation::clients::RegisterClients;
+use crate::paxos::registers::simulation::invariants::DiskInvariants;
+use crate::paxos::registers::simulation::key_history;
 use crate::paxos::registers::simulation::options::Options;
-use crate::paxos::registers::simulation::rules::Rules;
 use crate::paxos::registers::{Config, Registers};
 use crate::prng::Prng;
 use crate::sim::{Commands, Profile, Schedule, Step, Tally, TraceLine, Violation, World, WorldConfig};
@@ -21,7 +21,7 @@ use crate::types::{NodeId, StoreId, Timestamp};
 const RECOVERY: Duration = Duration::from_secs(30);
 
 /// The longest time that a request may take.
-const PATIENCE_MAX: Duration = Duration::from_secs(5);
+const TIMEOUT_MAX: Duration = Duration::from_secs(5);
 
 /// What one seed came to.
 #[derive(Clone, Debug)]
@@ -65,23 +65,23 @@ impl fmt::Display for Failure {
 /// Runs one seed. A machine that panics breaks the rule "assertions".
 #[must_use]
 pub fn run(seed: u64, options: &Options) -> Outcome {
-    let outcome = Run::new(seed, options, 0).finish();
+    let outcome = RegisterRun::new(seed, options, 0).finish();
     if outcome.failure.is_some() && options.tail > 0 {
-        return Run::new(seed, options, options.tail).finish();
+        return RegisterRun::new(seed, options, options.tail).finish();
     }
     outcome
 }
 
-struct Run<'a> {
+struct RegisterRun<'a> {
     seed: u64,
     options: &'a Options,
     world: World<Registers, ()>,
-    rules: Rules,
-    clients: Clients,
+    rules: DiskInvariants,
+    clients: RegisterClients,
     schedule: Schedule,
 }
 
-impl<'a> Run<'a> {
+impl<'a> RegisterRun<'a> {
     fn new(seed: u64, options: &'a Options, tail: usize) -> Self {
         let nodes = options.nodes_of(seed);
         let until = Timestamp::ZERO.after(options.duration);
@@ -93,9 +93,9 @@ impl<'a> Run<'a> {
             world.plan(at, fault);
         }
         let changes = if options.is_settled(seed) { Duration::ZERO } else { options.duration };
-        let members_until = Timestamp::ZERO.after(changes.saturating_sub(PATIENCE_MAX * 2));
-        let clients = Clients::new(seed, nodes, members_until, &mut world);
-        Self { seed, options, world, rules: Rules::new(&founders), clients, schedule }
+        let members_until = Timestamp::ZERO.after(changes.saturating_sub(TIMEOUT_MAX * 2));
+        let clients = RegisterClients::new(seed, nodes, members_until, &mut world);
+        Self { seed, options, world, rules: DiskInvariants::new(&founders), clients, schedule }
     }
 
     fn finish(mut self) -> Outcome {
@@ -120,8 +120,8 @@ impl<'a> Run<'a> {
     }
 
     fn judge(&self) -> Result<(), Violation> {
-        for (key, entries) in self.clients.ledgers() {
-            let checked = ledger::check(entries);
+        for (key, entries) in self.clients.histories() {
+            let checked = key_history::check(entries);
             checked
                 .map_err(|details| self.broken("linearizable registers", format!("key-{key}: {details}")))?;
         }
@@ -169,7 +169,7 @@ impl<'a> Run<'a> {
         while self.world.next_time().is_some_and(|next| next <= until) {
             match self.world.step()? {
                 Some(Step::Node(node)) => {
-                    self.rules.check(&self.world.scene(node))?;
+                    self.rules.check(&self.world.view(node))?;
                     self.clients.hear(&self.world);
                 }
                 Some(Step::Alarm(alarm)) => self.clients.alarm(alarm, &mut self.world),
@@ -183,18 +183,18 @@ impl<'a> Run<'a> {
 
 /// The settings of a seed's nodes: limits from tiny to ample, the same on every node.
 fn settings(seed: u64, nodes: u64, founders: &BTreeSet<NodeId>, options: &Options) -> Vec<Config> {
-    let mut chance = Prng::fork(seed, 0xC0F1_6005);
-    // Where marks go faster than requests end, nobody knows what became of some.
+    let mut rng = Prng::fork(seed, 0xC0F1_6005);
+    // Where tombstones go faster than requests end, nobody knows what became of some.
     let cleaning = Duration::from_millis(if options.profile == Profile::Calm { 1_000 } else { 50 });
     let shared = Config {
-        retry: chance.duration(Duration::from_millis(20), Duration::from_millis(500)),
-        backoff: chance.duration(Duration::from_micros(100), Duration::from_millis(5)),
-        patience: chance.duration(Duration::from_millis(500), PATIENCE_MAX),
-        cache_bytes: 256 << chance.below(12),
+        retry: rng.duration(Duration::from_millis(20), Duration::from_millis(500)),
+        backoff: rng.duration(Duration::from_micros(100), Duration::from_millis(5)),
+        patience: rng.duration(Duration::from_millis(500), TIMEOUT_MAX),
+        cache_bytes: 256 << rng.below(12),
         cleaning: if options.is_settled(seed) {
             options.duration * 9
         } else {
-            chance.duration(cleaning, Duration::from_secs(2))
+            rng.duration(cleaning, Duration::from_secs(2))
         },
         ..Config::lan(NodeId(1), founders.clone(), StoreId(1))
     };

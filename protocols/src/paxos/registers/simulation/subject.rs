@@ -1,8 +1,8 @@
-//! What a simulated world has to know of registers.
+//! Adapts registers to the simulator.
 
 use crate::log::SnapshotMeta;
 use crate::paxos::registers::cell::Cell;
-use crate::paxos::registers::upkeep::Errand;
+use crate::paxos::registers::maintenance::state::MaintenanceTask;
 use crate::paxos::registers::{Config, Message, Record, Registers, Request, Standing};
 use crate::quorum::Tally;
 use crate::sim::{Holder, Subject};
@@ -14,9 +14,10 @@ const HEADER: usize = 64;
 impl Registers {
     /// Whether this node knows of no epoch that may begin, and will know the present one also after a crash.
     fn is_calm(&self) -> bool {
-        let chooses = self.upkeep.errands.values().any(|errand| !matches!(errand, Errand::Copy { .. }));
+        let chooses =
+            self.maintenance.tasks.values().any(|task| !matches!(task, MaintenanceTask::Copy { .. }));
         let is_durable = self.knows_members() && self.introductions.write <= self.durable;
-        is_durable && !chooses && self.upkeep.transition.is_none() && self.upkeep.look_at.is_none()
+        is_durable && !chooses && self.maintenance.transition.is_none() && self.maintenance.look_at.is_none()
     }
 }
 

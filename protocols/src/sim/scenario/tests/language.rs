@@ -1,6 +1,6 @@
-//! How a text is taken apart, and what is refused with which sentence.
+//! Tests of parsing, and of the error for each bad script.
 
-use crate::sim::scenario::misread::{Fault, Misread};
+use crate::sim::scenario::error::{CommandError, ScriptError};
 use crate::sim::scenario::script::Script;
 use crate::sim::scenario::selection::Selection;
 use crate::sim::scenario::words::Words;
@@ -21,9 +21,12 @@ fn a_script_written_again_with_its_own_output_is_the_same_text() {
 #[test]
 fn commands_without_a_rule_and_rules_without_commands_are_refused_with_their_line() {
     let fault = |text: &str| Script::parse(text).map(|_| ()).expect_err("a bad script");
-    assert_eq!(fault("start 3\n\nsettle\n----\nok\n"), Fault { line: 1, reason: Misread::NoOutput });
-    assert_eq!(fault("# a\nstart 3\n"), Fault { line: 2, reason: Misread::NoOutput });
-    assert_eq!(fault("# a\n----\nok\n"), Fault { line: 2, reason: Misread::NoCommand });
+    assert_eq!(
+        fault("start 3\n\nsettle\n----\nok\n"),
+        ScriptError { line: 1, reason: CommandError::NoOutput }
+    );
+    assert_eq!(fault("# a\nstart 3\n"), ScriptError { line: 2, reason: CommandError::NoOutput });
+    assert_eq!(fault("# a\n----\nok\n"), ScriptError { line: 2, reason: CommandError::NoCommand });
     assert_eq!(fault("# a\nstart 3\n").to_string(), "line 2: the command is not followed by a line ----");
 }
 

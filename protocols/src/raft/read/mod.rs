@@ -1,0 +1,5 @@
+//! Linearizable reads, by ReadIndex or under a lease.
+
+pub(crate) mod lease;
+pub(crate) mod lease_promises;
+pub(crate) mod read_index;

@@ -1,0 +1,5 @@
+//! Snapshots and log compaction.
+
+pub(crate) mod lending;
+pub(crate) mod lifecycle;
+pub(crate) mod retained_tail;

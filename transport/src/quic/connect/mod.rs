@@ -1,0 +1,5 @@
+//! Opens connections: name lookup, dialling and the handshake.
+
+pub(crate) mod dial;
+pub(crate) mod handshake;
+pub(crate) mod name_lookup;
