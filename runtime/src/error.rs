@@ -1,4 +1,4 @@
-//! What a caller learns when a message was not answered: why, and whether it may have been executed all the same.
+//! The error of a message that was not answered: its cause, and whether it may have been executed.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ pub enum Cause {
     Unreachable,
     /// The deadline passed.
     Timeout,
-    /// The target's feed holds its limit of messages or bytes.
+    /// The target's mailbox holds its limit of messages or bytes.
     MailboxFull,
     /// The link's lane holds its limit of unsent bytes, or the peer has its share of what may wait at the target's node.
     LinkFull,

@@ -1,4 +1,4 @@
-//! What an application imports: actix's prelude, references and derives, nodes, replicated state machines, protocols of its own.
+//! The usual imports of an application: actix's prelude, references, derives, nodes, replicated state machines and protocols.
 
 pub use actix::prelude::*;
 pub use bytes::Bytes;

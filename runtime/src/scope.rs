@@ -1,7 +1,7 @@
-//! What a synchronous call finds around it: during a decode the node and the frame, while a large byte field is written that field,
-//! during a restart the new actor.
+//! The context of a synchronous call: the node and the frame during a decode, the large byte field that is being written,
+//! and the new actor during a restart.
 //!
-//! The one thread-local of the house. It is set by a guard for the length of one call and restored when the guard goes,
+//! The one thread-local of the workspace. It is set by a guard for the length of one call and restored when the guard goes,
 //! also on a panic.
 
 use std::any::Any;
@@ -12,10 +12,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 thread_local! {
-    static SCOPE: RefCell<Scope> = const { RefCell::new(Scope { node: None, frame: None, successor: None }) };
+    static SCOPE: RefCell<CallScope> = const { RefCell::new(CallScope { node: None, frame: None, successor: None }) };
 }
 
-struct Scope {
+struct CallScope {
     node: Option<AnyNode>,
     frame: Option<Bytes>,
     successor: Option<Box<dyn Any>>,

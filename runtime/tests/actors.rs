@@ -1,11 +1,11 @@
 //! Actors through their references: on one node, between nodes in memory under a virtual clock, and between nodes over QUIC.
 
 mod bonds;
-mod breaks;
+mod broken_links;
+mod children;
 mod courier;
-mod credit;
 mod failures;
-mod families;
+mod flow_control;
 mod hostile;
 mod limits;
 mod local;
@@ -15,7 +15,7 @@ mod policy;
 mod quic;
 mod remote;
 mod restarting;
-mod subjects;
 mod supervision;
+mod test_actors;
 mod watching;
 mod world;

@@ -1,4 +1,4 @@
-//! What an application is written and tested with: the attributes, the test kit, the simulated cluster, tasks and schedules.
+//! The tools for writing and testing an application: attributes, test kit, simulated cluster, tasks and schedules.
 
 mod actors;
 mod entities;

@@ -1,5 +1,5 @@
-//! What a committed command costs three whole nodes: protocol messages, frames, bytes on the wire, syncs and bytes on the disks. Costs that
-//! no machine changes, counted by the nodes' own metrics in virtual time.
+//! The cost of a committed command on three whole nodes: protocol messages, frames, bytes on the wire, syncs and bytes on the disks.
+//! The nodes' own metrics count them in virtual time, so they are the same on every machine.
 //!
 //! The bounds are what is measured and a little more. What they leave room for are the heartbeats and probes that go on meanwhile; one
 //! message, sync or copy too many for each command goes beyond them.

@@ -1,13 +1,13 @@
 //! Entities on three nodes in virtual time: what they keep, and what becomes of messages while nodes fail.
 
-mod copies;
-mod keeping;
+mod duplicates;
 pub(crate) mod ledger;
 mod limits;
-mod moving;
 mod order;
+mod passivation;
+mod persistence;
+mod rebalancing;
 mod reminders;
-mod sleeping;
 mod sweep;
 mod tape;
 mod transfers;

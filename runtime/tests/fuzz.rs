@@ -17,6 +17,8 @@ mod frame;
 mod hello;
 #[path = "fuzz/log.rs"]
 mod log;
+#[path = "fuzz/memory_store.rs"]
+mod memory_store;
 #[path = "fuzz/message.rs"]
 mod message;
 #[path = "fuzz/mutation.rs"]
@@ -25,8 +27,6 @@ mod mutation;
 mod redis;
 #[path = "fuzz/snapshot.rs"]
 mod snapshot;
-#[path = "fuzz/storehouse.rs"]
-mod storehouse;
 #[path = "fuzz/target.rs"]
 mod target;
 

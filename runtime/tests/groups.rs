@@ -236,7 +236,7 @@ fn a_group_with_a_witness_sleeps_too_and_decides_with_it_when_it_is_woken() {
         sleep(Duration::from_secs(10)).await;
         assert_eq!(cluster.sent("raft"), before, "everybody has everything");
         cluster.kill("b");
-        replicas["a"].execute(&1, PATIENCE).await.expect("one with the data, and the witness");
+        replicas["a"].execute(&1, TIMEOUT).await.expect("one with the data, and the witness");
     });
 }
 
@@ -330,7 +330,7 @@ fn voters(names: &[&str]) -> Change {
     Change { voters: numbers(names), ..Change::default() }
 }
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[test]
 fn members_come_and_go_and_the_leader_goes_too() {
@@ -338,13 +338,13 @@ fn members_come_and_go_and_the_leader_goes_too() {
         let cluster = Cluster::new(simulation, RaftConfig::default()).await;
         let replicas = run_by(&cluster, &Group::of(["a", "b"]).others(["c"])).await;
         replicas["a"].execute(&5, DEADLINE).await.expect("two of two");
-        replicas["b"].change_members(&voters(&["a", "b", "c"]), PATIENCE).await.expect("c is taken in");
+        replicas["b"].change_members(&voters(&["a", "b", "c"]), TIMEOUT).await.expect("c is taken in");
         assert_eq!(replicas["c"].query_here((), DEADLINE).await.expect("c has it all").0, 5);
 
         let leader = replicas["a"].leader().await;
         let stays: Vec<&str> =
             NAMES.into_iter().filter(|name| synod::address::node_id(&named(name)) != leader).collect();
-        replicas["a"].change_members(&voters(&stays), PATIENCE).await.expect("the leader goes");
+        replicas["a"].change_members(&voters(&stays), TIMEOUT).await.expect("the leader goes");
         let status = replicas[stays[0]].status().await.expect("a status");
         assert_eq!(status.voters, numbers(&stays));
         // Both that are left are needed and enough.
@@ -371,11 +371,11 @@ fn leadership_is_handed_over_from_anywhere_and_never_to_who_cannot_lead() {
         let refused = |reason| Err(ReplicaError::not_executed(ReplicaCause::Successor(reason)));
         assert_eq!(asked(first, Some("c")).await, refused(NoSuccessor::Stranger(number("c"))));
         let change = Change { learners: numbers(&["c"]), ..voters(&["a", "b"]) };
-        replicas["a"].change_members(&change, PATIENCE).await.expect("c learns");
+        replicas["a"].change_members(&change, TIMEOUT).await.expect("c learns");
         let learner = asked("c", Some("c")).await;
         assert_eq!(learner, refused(NoSuccessor::Learner(number("c"))));
         let alone = Change { learners: numbers(&[second, "c"]), ..voters(&[first]) };
-        replicas["a"].change_members(&alone, PATIENCE).await.expect("one decides");
+        replicas["a"].change_members(&alone, TIMEOUT).await.expect("one decides");
         assert_eq!(asked(second, None).await, refused(NoSuccessor::Nobody));
         replicas["c"].execute(&7, DEADLINE).await.expect("the leader goes on");
     });
@@ -421,7 +421,7 @@ fn whoever_is_no_member_passes_on_what_it_is_asked() {
         // It waits to be taken in, and never heard of a leader.
         assert_eq!(replicas["c"].execute(&1, DEADLINE).await, Ok(1));
         assert_eq!(replicas["c"].query(&(), DEADLINE).await.map(|(count, _)| count), Ok(1));
-        replicas["c"].change_members(&voters(&["b", "c"]), PATIENCE).await.expect("it can be asked that too");
+        replicas["c"].change_members(&voters(&["b", "c"]), TIMEOUT).await.expect("it can be asked that too");
         // It was a member, and the leader it knew may be none any more.
         assert_eq!(replicas["a"].execute(&1, DEADLINE).await, Ok(2));
         let leader = replicas["b"].leader().await;
@@ -431,8 +431,8 @@ fn whoever_is_no_member_passes_on_what_it_is_asked() {
         cluster.start(leader).await;
         let node = cluster.node(leader);
         node.replicated_by("count", &group, Counter::default()).await.expect("it starts");
-        assert_eq!(replicas["a"].query(&(), PATIENCE).await.map(|(count, _)| count), Ok(2));
-        assert_eq!(replicas["a"].execute(&1, PATIENCE).await, Ok(3));
+        assert_eq!(replicas["a"].query(&(), TIMEOUT).await.map(|(count, _)| count), Ok(2));
+        assert_eq!(replicas["a"].execute(&1, TIMEOUT).await, Ok(3));
     });
 }
 
@@ -449,7 +449,7 @@ fn a_set_that_nobody_could_lead_is_refused_and_changes_nothing() {
             Change { replace: numbers(&["c"]), ..voters(&NAMES) },
         ];
         for change in bad {
-            let refused = replicas["b"].change_members(&change, PATIENCE).await.expect_err("no group");
+            let refused = replicas["b"].change_members(&change, TIMEOUT).await.expect_err("no group");
             assert_eq!(refused.outcome, Outcome::NotExecuted, "{change:?}: {refused}");
         }
         assert_eq!(replicas["a"].status().await.expect("a status").voters, numbers(&NAMES));
@@ -482,16 +482,16 @@ fn a_member_with_an_empty_disk_counts_for_nothing_until_it_is_replaced() {
         assert!(alone.is_err(), "an emptied disk helped to decide: {alone:?}");
         cluster.start("b").await;
         let back = cluster.node("b").replicated("count", NAMES, Counter::default()).await.expect("it starts");
-        back.execute(&1, PATIENCE).await.expect("two of three again");
+        back.execute(&1, TIMEOUT).await.expect("two of three again");
 
         // Whoever leads has to have heard c from its new disk.
         sleep(Duration::from_secs(1)).await;
         let anew = Change { replace: numbers(&["c"]), ..voters(&NAMES) };
-        back.change_members(&anew, PATIENCE).await.expect("c is taken in anew");
+        back.change_members(&anew, TIMEOUT).await.expect("c is taken in anew");
         let (count, _) = again.query_here((), DEADLINE).await.expect("c has it all");
         assert!(count == 8 || count == 108, "{count}");
         cluster.kill("b");
-        replicas["a"].execute(&1, PATIENCE).await.expect("a and c decide");
+        replicas["a"].execute(&1, TIMEOUT).await.expect("a and c decide");
     });
 }
 
@@ -518,7 +518,7 @@ fn a_witness_decides_without_data_and_finds_its_log_again() {
         assert!(again.status().await.expect("a status").first_index >= witness.first_index);
         cluster.kill("b");
         for _ in 0..40 {
-            replicas["a"].execute(&1, PATIENCE).await.expect("one with the data, and the witness");
+            replicas["a"].execute(&1, TIMEOUT).await.expect("one with the data, and the witness");
         }
         assert_eq!(replicas["a"].query_here((), DEADLINE).await.expect("a read").0, 100);
     });
@@ -547,9 +547,9 @@ fn a_witness_that_is_to_hold_data_does_not_start_from_what_it_kept() {
 
 /// A count that panics whenever it is to be written.
 #[derive(Default)]
-struct Shy(Counter);
+struct PanicsOnWrite(Counter);
 
-impl StateMachine for Shy {
+impl StateMachine for PanicsOnWrite {
     type Command = u64;
     type Reply = u64;
     type Query = ();
@@ -576,7 +576,7 @@ impl StateMachine for Shy {
 fn a_service_that_panics_over_its_snapshot_keeps_nobody_else_from_writing_one() {
     run(36, RaftConfig::default(), |cluster| async move {
         let nodes: Vec<Node> = cluster.nodes.borrow().values().cloned().collect();
-        let shy = nodes.iter().map(|node| node.replicated("shy", NAMES, Shy::default()));
+        let shy = nodes.iter().map(|node| node.replicated("shy", NAMES, PanicsOnWrite::default()));
         let (shy, sound) = (try_join_all(shy).await.expect("it starts"), cluster.run("sound").await);
         assert_eq!(shy[0].execute(&1, DEADLINE).await, Ok(1));
         let written = timeout(Duration::from_secs(10), shy[0].snapshot()).await;
@@ -589,9 +589,9 @@ fn a_service_that_panics_over_its_snapshot_keeps_nobody_else_from_writing_one() 
 }
 
 /// A count that panics at 13, and whose version reads only amounts up to one.
-struct Dated(Counter, u64);
+struct OldCounter(Counter, u64);
 
-impl StateMachine for Dated {
+impl StateMachine for OldCounter {
     type Command = u64;
     type Reply = u64;
     type Query = ();
@@ -620,9 +620,9 @@ impl StateMachine for Dated {
     }
 }
 
-async fn dated(cluster: &Cluster, service: &str, last_knows: u64) -> Vec<Replicated<Dated>> {
+async fn dated(cluster: &Cluster, service: &str, last_knows: u64) -> Vec<Replicated<OldCounter>> {
     let nodes = NAMES.map(|name| cluster.node(name));
-    let known = [u64::MAX, u64::MAX, last_knows].map(|known| Dated(Counter::default(), known));
+    let known = [u64::MAX, u64::MAX, last_knows].map(|known| OldCounter(Counter::default(), known));
     let started = nodes.iter().zip(known).map(|(node, state)| node.replicated(service, NAMES, state));
     try_join_all(started).await.expect("the service starts")
 }
@@ -696,7 +696,7 @@ fn a_service_that_panics_at_a_command_takes_no_other_along() {
         cluster.kill("a");
         cluster.start("a").await;
         let node = cluster.node("a");
-        let again = node.replicated("faulty", NAMES, Dated(Counter::default(), u64::MAX)).await;
+        let again = node.replicated("faulty", NAMES, OldCounter(Counter::default(), u64::MAX)).await;
         let sound = node.replicated("sound", NAMES, Counter::default()).await.expect("it is there");
         assert!(again.expect("it starts").execute(&1, DEADLINE).await.is_err(), "it stops there again");
         assert_eq!(sound.execute(&1, DEADLINE).await, Ok(4));

@@ -1,5 +1,4 @@
-//! What a service with nothing to do holds on each of its nodes, counted by an allocator of this test's own: a cost that no
-//! machine changes.
+//! The memory of an idle service on each of its nodes. This test's own allocator counts it, so it is the same on every machine.
 //!
 //! Three whole nodes in virtual time. What their simulated disks hold is counted too, so that a real node has less.
 

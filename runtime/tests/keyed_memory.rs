@@ -1,4 +1,4 @@
-//! What the keyed store and a store of registers hold in memory, however large the values: counted by an allocator of this test's own.
+//! The memory of the keyed store and of a store of registers, however large the values. This test's own allocator counts it.
 
 use std::alloc::System;
 use std::sync::Arc;

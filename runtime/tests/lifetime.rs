@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::counter::Counter;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const GRACE: Duration = Duration::from_secs(1);
 
 #[expect(clippy::disallowed_methods, reason = "the test is the caller that has the system")]
@@ -39,7 +39,7 @@ fn builder(authority: &Authority, name: &str) -> NodeBuilder {
 
 /// Starts a node on a directory that its predecessor is about to leave.
 async fn start_after(authority: &Authority, directory: &Path) -> Node {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         match builder(authority, "a").directory(directory).start().await {
             Ok(node) => return node,
@@ -79,7 +79,7 @@ fn an_empty_path_is_no_directory() {
 }
 
 /// The configuration of the node `a`, which keeps its data in `directory`.
-fn config(ground: &Path, directory: &str) -> NodeConfig {
+fn config(root: &Path, directory: &str) -> NodeConfig {
     let text = format!(
         r#"cluster = "test"
         node = "a"
@@ -91,20 +91,20 @@ fn config(ground: &Path, directory: &str) -> NodeConfig {
         certificate = "a.pem"
         key = "a.key""#
     );
-    NodeConfig::parse(&text, "node.toml", ground, &[]).expect("a configuration")
+    NodeConfig::parse(&text, "node.toml", root, &[]).expect("a configuration")
 }
 
 /// A backup of a sum of seven, which a node has left behind.
-async fn backed_up(authority: &Authority, ground: &Path) -> PathBuf {
-    let node = start_after(authority, &ground.join("old")).await;
+async fn backed_up(authority: &Authority, root: &Path) -> PathBuf {
+    let node = start_after(authority, &root.join("old")).await;
     let sum = node.replicated("sum", ["a"], Counter::default()).await.expect("a service");
-    assert_eq!(sum.execute(&7, PATIENCE).await, Ok(7));
+    assert_eq!(sum.execute(&7, TIMEOUT).await, Ok(7));
     node.shutdown(GRACE).await;
     drop((sum, node));
-    let file = ground.join("sum.backup");
-    let deadline = Instant::now() + PATIENCE;
+    let file = root.join("sum.backup");
+    let deadline = Instant::now() + TIMEOUT;
     let taken = loop {
-        match config(ground, "old").back_up("sum", Counter::default(), &file).await {
+        match config(root, "old").back_up("sum", Counter::default(), &file).await {
             Err(RestingFault::Open { source: OpenError::Locked(_), .. }) if Instant::now() < deadline => {
                 sleep(Duration::from_millis(10)).await;
             }
@@ -124,7 +124,7 @@ async fn restored(config: &NodeConfig, file: &Path) -> Result<Restored, RestingF
 async fn goes_on(authority: &Authority, directory: &Path) {
     let node = start_after(authority, directory).await;
     let sum = node.replicated("sum", ["a"], Counter::default()).await.expect("a service");
-    assert_eq!(sum.execute(&1, PATIENCE).await, Ok(8));
+    assert_eq!(sum.execute(&1, TIMEOUT).await, Ok(8));
     node.shutdown(GRACE).await;
 }
 
@@ -132,11 +132,11 @@ async fn goes_on(authority: &Authority, directory: &Path) {
 #[test]
 fn a_service_of_an_applications_own_is_backed_up_and_restored() {
     run(async {
-        let (authority, ground) = (authority(), tempfile::tempdir().expect("a directory"));
-        let file = backed_up(&authority, ground.path()).await;
-        let new = restored(&config(ground.path(), "new"), &file).await.expect("a directory");
+        let (authority, root) = (authority(), tempfile::tempdir().expect("a directory"));
+        let file = backed_up(&authority, root.path()).await;
+        let new = restored(&config(root.path(), "new"), &file).await.expect("a directory");
         new.keep().expect("in its place");
-        goes_on(&authority, &ground.path().join("new")).await;
+        goes_on(&authority, &root.path().join("new")).await;
     });
 }
 
@@ -152,9 +152,9 @@ fn names(directory: &Path) -> Vec<String> {
 #[test]
 fn a_restore_fills_a_new_volume_after_however_many_attempts_and_no_directory_with_data() {
     run(async {
-        let (authority, ground) = (authority(), tempfile::tempdir().expect("a directory"));
-        let file = backed_up(&authority, ground.path()).await;
-        let (volume, config) = (ground.path().join("volume"), config(ground.path(), "volume"));
+        let (authority, root) = (authority(), tempfile::tempdir().expect("a directory"));
+        let file = backed_up(&authority, root.path()).await;
+        let (volume, config) = (root.path().join("volume"), config(root.path(), "volume"));
         fs::create_dir_all(volume.join("lost+found")).expect("a volume");
         // Killed at once, in the middle, and while it put the state in place.
         for left in [&[][..], &["restoring/log", "restoring/snapshots"], &["restoring/log", "snapshots"]] {
@@ -177,15 +177,15 @@ fn a_restore_fills_a_new_volume_after_however_many_attempts_and_no_directory_wit
         assert_eq!(names(&volume), ["log", "lost+found", "snapshots"]);
         goes_on(&authority, &volume).await;
 
-        let notes = ground.path().join("notes");
+        let notes = root.path().join("notes");
         fs::create_dir_all(notes.join("restoring")).expect("a directory");
         fs::write(notes.join("a.txt"), "mine").expect("a file");
         for directory in ["volume", "notes", "old"] {
-            let before = names(&ground.path().join(directory));
-            let config = self::config(ground.path(), directory);
+            let before = names(&root.path().join(directory));
+            let config = self::config(root.path(), directory);
             assert!(matches!(config.has_room_for_restore(), Err(RestingFault::Occupied { .. })));
             assert!(matches!(restored(&config, &file).await, Err(RestingFault::Occupied { .. })));
-            assert_eq!(names(&ground.path().join(directory)), before);
+            assert_eq!(names(&root.path().join(directory)), before);
         }
     });
 }
@@ -204,7 +204,7 @@ fn the_metrics_show_whom_the_network_refused() {
 
         let endpoint = node.system().transport().local_address().to_string();
         let stranger = builder(&authority(), "b").join([endpoint]).start().await.expect("a stranger");
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         while refusals("wrong_authority") == 0 && refusals("refused_by_peer") == 0 {
             assert!(Instant::now() < deadline, "{}", node.metrics().render());
             sleep(Duration::from_millis(10)).await;

@@ -1,5 +1,4 @@
-//! What an actor that does nothing holds, and what a question to an actor of the same node takes, however fast the machine is: memory,
-//! counted by an allocator of this test's own.
+//! The memory of an idle actor, and of an ask to an actor of the same node. This test's own allocator counts it.
 
 use std::alloc::System;
 
@@ -27,13 +26,13 @@ interface!(Sums = "costs.sums" { Double });
 
 #[derive(Default, Remote)]
 #[remote(Sums)]
-struct Clerk;
+struct Doubler;
 
-impl Actor for Clerk {
+impl Actor for Doubler {
     type Context = Context<Self>;
 }
 
-impl Handler<Double> for Clerk {
+impl Handler<Double> for Doubler {
     type Result = u64;
 
     fn handle(&mut self, Double(number): Double, _: &mut Context<Self>) -> u64 {
@@ -47,8 +46,8 @@ async fn held(node: &Node, count: usize, prefix: Option<&str>) -> usize {
     let region = Region::new(ALLOCATOR);
     for number in 0..count {
         let spawned = match prefix {
-            None => node.system().spawn_anonymous(Clerk::default).await,
-            Some(prefix) => node.spawn(format!("{prefix}{number}"), Clerk::default).await,
+            None => node.system().spawn_anonymous(Doubler::default).await,
+            Some(prefix) => node.spawn(format!("{prefix}{number}"), Doubler::default).await,
         };
         references.push(spawned.expect("it lives").reference::<Sums>());
     }
@@ -70,7 +69,7 @@ fn an_idle_actor_is_small_and_an_ask_takes_one_piece_of_memory() {
         assert!(named <= idle + NAMED, "{named} bytes an actor with a name, {idle} without");
         assert!(idle > 500, "something was counted");
 
-        let clerk = node.spawn("clerk", Clerk::default).await.expect("it lives").reference::<Sums>();
+        let clerk = node.spawn("clerk", Doubler::default).await.expect("it lives").reference::<Sums>();
         for number in 0..FIRST as u64 {
             assert_eq!(clerk.ask(Double(number)).await, Ok(2 * number));
         }

@@ -17,6 +17,6 @@ mod replicated;
 // What the tests share.
 #[path = "services/counter.rs"]
 mod counter;
-#[path = "nodes/ground.rs"]
-mod ground;
 mod seeds;
+#[path = "nodes/setup.rs"]
+mod setup;

@@ -1,5 +1,5 @@
-//! What small messages cost between two whole nodes over QUIC, however fast the machine is: bytes on the stream, memory asked for,
-//! datagrams, and calls of the operating system.
+//! The cost of small messages between two whole nodes over QUIC, on any machine: bytes on the stream, allocations,
+//! datagrams, and system calls.
 //!
 //! Counted by the transport and by an allocator of this test's own; in virtual time, all nodes on one thread, but for the calls of a real
 //! socket. And what a member costs that says whatever comes to it.

@@ -1,25 +1,25 @@
 //! Whole nodes in virtual time: nothing acknowledged is lost, and a seed is one run.
 
+mod backpressure;
 mod bonds;
 mod caches;
 mod cluster;
-mod editions;
-mod fragile;
 mod halted_disk;
 mod membership;
 mod named;
-mod pressure;
+mod panicking_messages;
+mod protocol_versions;
 mod queues;
-mod reach;
 mod records;
+mod recoverability;
 mod registers;
 mod rows;
 mod service;
-mod stuck;
-mod talk;
+mod tell_delivery;
 mod topics;
+mod unreachable_peers;
 mod values;
-mod words;
+mod wire_compatibility;
 
 use synod::Node;
 use synod::protocols::sim::FaultKind;

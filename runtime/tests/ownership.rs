@@ -1,4 +1,4 @@
-//! What one node of a cluster owns at a time, in virtual time: locks, and what rests on them.
+//! Tests in virtual time of what one node of a cluster owns at a time: locks, and the services built on them.
 
 mod locks;
 mod names;

@@ -66,13 +66,13 @@ interface!(Scribe = "scribe" { Line });
 /// Keeps what it is told.
 #[derive(Remote)]
 #[remote(Scribe)]
-struct Book(Arc<Mutex<Vec<(u64, String)>>>);
+struct Recorder(Arc<Mutex<Vec<(u64, String)>>>);
 
-impl Actor for Book {
+impl Actor for Recorder {
     type Context = Context<Self>;
 }
 
-impl Handler<Line> for Book {
+impl Handler<Line> for Recorder {
     type Result = ();
 
     fn handle(&mut self, line: Line, _context: &mut Context<Self>) {
@@ -94,7 +94,7 @@ fn a_corrupted_datagram_never_reaches_an_actor() {
         let keeper = keeper.join([teller.address().to_string()]).start().await.unwrap();
         let kept = Arc::new(Mutex::new(Vec::new()));
         let book = kept.clone();
-        keeper.spawn("book", move || Book(book.clone())).await.unwrap();
+        keeper.spawn("book", move || Recorder(book.clone())).await.unwrap();
         let book: ActorRef<Scribe> = teller.wait_for("book", Duration::from_secs(5)).await.unwrap();
         simulation.weather(NetworkConfig {
             loss: 0.02,

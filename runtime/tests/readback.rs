@@ -12,7 +12,7 @@ use synod::services::members::Cluster;
 use synod::services::queues::SenderOptions;
 use synod::sim::simulate;
 
-use crate::ground::start;
+use crate::setup::start;
 
 const DEADLINE: Duration = Duration::from_secs(10);
 

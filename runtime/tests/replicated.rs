@@ -757,9 +757,9 @@ fn a_leader_whose_disk_is_full_gives_way_to_who_has_room() {
 #[derive(Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "()")]
 #[wire(id = "test.Nod")]
-struct Nod;
+struct Ping;
 
-interface!(Standing = "test.standing" { Nod });
+interface!(Standing = "test.standing" { Ping });
 
 /// An actor that has nothing to do with any service.
 #[derive(Remote)]
@@ -770,10 +770,10 @@ impl Actor for Bystander {
     type Context = Context<Self>;
 }
 
-impl Handler<Nod> for Bystander {
+impl Handler<Ping> for Bystander {
     type Result = ();
 
-    fn handle(&mut self, _: Nod, _: &mut Context<Self>) {}
+    fn handle(&mut self, _: Ping, _: &mut Context<Self>) {}
 }
 
 #[test]
@@ -807,6 +807,6 @@ fn a_node_whose_actors_are_in_quarantine_still_leads_for_those_who_took_it_for_d
             assert_eq!(read.expect("the leader answers").value.expect("it was written").value, large);
         }
         assert_eq!(a.node.system().quarantined().len(), 1);
-        assert_eq!(bystander.ask(Nod).await.unwrap_err().cause, Cause::Quarantined);
+        assert_eq!(bystander.ask(Ping).await.unwrap_err().cause, Cause::Quarantined);
     });
 }

@@ -1,67 +1,69 @@
-//! The laws of the house, as a test: which crate may know which, which file may import which, what a file may hold.
+//! Checks the structure of the workspace: dependencies between crates, imports between files, and the contents of a file.
 //!
-//! Not a style guide and not a linter: rustfmt and clippy (with the bans in each crate's `clippy.toml`) judge the lines,
-//! this judges the rooms. Every breach is one line `file:line: rule: what`, all of them reported at once. Beside each rule
-//! stands the proof that it fires, on a small bad tree in memory.
+//! Not a linter: rustfmt and clippy (with the bans in each crate's `clippy.toml`) check single lines. All violations are
+//! reported at once, each as `file:line: rule: what`. Each rule has a test that shows it firing on a small tree in memory.
 
-#[path = "tidy/arrows.rs"]
-mod arrows;
-#[path = "tidy/circles.rs"]
-mod circles;
-#[path = "tidy/columns.rs"]
-mod columns;
-#[path = "tidy/floors.rs"]
-mod floors;
-#[path = "tidy/house.rs"]
-mod house;
+#[path = "tidy/banned_names.rs"]
+mod banned_names;
+#[path = "tidy/dependencies.rs"]
+mod dependencies;
+#[path = "tidy/file_contents.rs"]
+mod file_contents;
+#[path = "tidy/file_cycles.rs"]
+mod file_cycles;
 #[path = "tidy/imports.rs"]
 mod imports;
 #[path = "tidy/links.rs"]
 mod links;
-#[path = "tidy/minima.rs"]
-mod minima;
+#[path = "tidy/minimum_versions.rs"]
+mod minimum_versions;
+#[path = "tidy/module_cycles.rs"]
+mod module_cycles;
 #[path = "tidy/modules.rs"]
 mod modules;
 #[path = "tidy/mutants.rs"]
 mod mutants;
-#[path = "tidy/rooms.rs"]
-mod rooms;
-#[path = "tidy/shape.rs"]
-mod shape;
+#[path = "tidy/protocol_imports.rs"]
+mod protocol_imports;
+#[path = "tidy/provenance.rs"]
+mod provenance;
 #[path = "tidy/test_files.rs"]
 mod test_files;
 #[path = "tidy/tokens.rs"]
 mod tokens;
-#[path = "tidy/traces.rs"]
-mod traces;
 #[path = "tidy/tree.rs"]
 mod tree;
-#[path = "tidy/words.rs"]
-mod words;
+#[path = "tidy/type_names.rs"]
+mod type_names;
+#[path = "tidy/vague_names.rs"]
+mod vague_names;
+#[path = "tidy/workspace.rs"]
+mod workspace;
 
 use std::path::Path;
 
-use house::{Breach, House};
 use tree::Tree;
+use workspace::{Violation, Workspace};
 
-/// Every breach of every law in a tree.
-fn breaches(tree: &Tree) -> Vec<Breach> {
-    let (house, mut found) = House::enter(tree);
-    arrows::judge(&house, &mut found);
-    rooms::judge(tree, &house, &mut found);
-    shape::judge(&house, &mut found);
-    words::judge(&house, &mut found);
-    traces::judge(tree, &mut found);
-    links::judge(tree, &mut found);
-    minima::judge(tree, &mut found);
-    mutants::judge(tree, &mut found);
-    test_files::judge(tree, &house, &mut found);
-    for member in &house.members {
+/// All violations in a tree.
+fn violations(tree: &Tree) -> Vec<Violation> {
+    let (workspace, mut found) = Workspace::parse(tree);
+    dependencies::check(&workspace, &mut found);
+    vague_names::check(tree, &workspace, &mut found);
+    file_contents::check(&workspace, &mut found);
+    banned_names::check(&workspace, &mut found);
+    provenance::check(tree, &mut found);
+    links::check(tree, &mut found);
+    minimum_versions::check(tree, &mut found);
+    mutants::check(tree, &mut found);
+    test_files::check(tree, &workspace, &mut found);
+    type_names::check(tree, &workspace, &mut found);
+    for member in &workspace.members {
         let modules = modules::Modules::of(member, &mut found);
         let edges = imports::edges(member, &modules);
-        columns::judge(member, &edges, &mut found);
-        circles::judge(&edges, &mut found);
-        floors::judge(member, &edges, &mut found);
+        protocol_imports::check(member, &edges, &mut found);
+        file_cycles::check(&edges, &mut found);
+        module_cycles::check(member, &edges, &mut found);
     }
     found.sort();
     found.dedup();
@@ -69,15 +71,19 @@ fn breaches(tree: &Tree) -> Vec<Breach> {
 }
 
 #[test]
-fn the_house_obeys_its_laws() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the runtime stands in the workspace");
+fn the_workspace_has_no_violations() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the runtime is in the workspace");
     let tree = Tree::read(root).expect("the workspace can be read");
-    let (house, _) = House::enter(&tree);
-    for law in arrows::LAWS {
-        let seen = house.members.iter().any(|m| m.name == law.package && !m.sources.is_empty());
-        assert!(seen, "{} has a law but no sources were found: is this the workspace?", law.package);
+    let (workspace, _) = Workspace::parse(&tree);
+    for rules in dependencies::CRATES {
+        let seen = workspace.members.iter().any(|m| m.name == rules.package && !m.sources.is_empty());
+        assert!(
+            seen,
+            "{} has dependency rules but no sources were found: is this the workspace?",
+            rules.package
+        );
     }
-    let found = breaches(&tree);
+    let found = violations(&tree);
     let lines: Vec<String> = found.iter().map(ToString::to_string).collect();
-    assert!(lines.is_empty(), "{} breaches of the laws of the house\n{}", lines.len(), lines.join("\n"));
+    assert!(lines.is_empty(), "{} violations\n{}", lines.len(), lines.join("\n"));
 }

@@ -1,4 +1,4 @@
-//! Where a sample's nodes live: for real on loopback, or in virtual time. The sample itself does not know which.
+//! Runs a sample's nodes for real on loopback, or in virtual time. The sample itself does not know which.
 //!
 //! Not a part of synod: it only shows that a simulated node differs from a real one by the environment its builder gets.
 

@@ -1,4 +1,4 @@
-//! What the samples share: how they are started, the ground their nodes stand on, a state machine and a protocol to bring along, and a
+//! The code that the samples share: their start, the environment of their nodes, a state machine, a protocol, and a
 //! process of a cluster that is upgraded while it works.
 
 pub mod counter;

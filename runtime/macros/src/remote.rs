@@ -9,7 +9,7 @@ use syn::{DeriveInput, Error, Expr, LitInt, LitStr, Path, Token, parenthesized};
 use crate::root::root;
 
 #[derive(Default)]
-struct Options {
+struct RemoteOptions {
     interfaces: Vec<Path>,
     mailbox: Option<LitInt>,
     restart: Option<(LitInt, LitStr)>,
@@ -32,7 +32,7 @@ pub(crate) fn derive(input: &DeriveInput) -> TokenStream {
 }
 
 fn implement(input: &DeriveInput) -> syn::Result<TokenStream> {
-    let mut options = Options::default();
+    let mut options = RemoteOptions::default();
     for attribute in input.attrs.iter().filter(|attribute| attribute.path().is_ident("remote")) {
         attribute.parse_nested_meta(|meta| options.read(&meta))?;
     }
@@ -67,7 +67,7 @@ fn implement(input: &DeriveInput) -> syn::Result<TokenStream> {
     })
 }
 
-impl Options {
+impl RemoteOptions {
     fn read(&mut self, meta: &ParseNestedMeta<'_>) -> syn::Result<()> {
         if meta.path.is_ident("mailbox") {
             let mailbox: LitInt = meta.value()?.parse()?;

@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use parking_lot::Mutex;
 
-use super::ledger::INITIAL_MAX;
+use super::mailbox::window_accounts::INITIAL_MAX;
 use crate::cluster::Quarantine;
 use crate::wire::{Manifest, MessageShape, PROTOCOL, split_number};
 
 /// Which interface, by our type of it.
 #[derive(Clone, Copy)]
-pub(crate) struct Key {
+pub(crate) struct InterfaceKey {
     pub(crate) id: TypeId,
     pub(crate) name: &'static str,
     pub(crate) quarantine: Quarantine,
@@ -32,13 +32,13 @@ pub(crate) struct Catalogue {
 
 #[derive(Default)]
 struct State {
-    served: Vec<Served>,
+    served: Vec<ServedInterface>,
     shapes: HashMap<TypeId, Arc<[MessageShape]>>,
     /// What is shared by all actors of a type, by that type.
     kinds: HashMap<TypeId, Arc<dyn Any + Send + Sync>>,
 }
 
-struct Served {
+struct ServedInterface {
     key: TypeId,
     name: &'static str,
     window: Arc<AtomicU32>,
@@ -50,13 +50,13 @@ pub(crate) struct Serving {
     /// The window that its manifest announces, in messages.
     pub(crate) window: Arc<AtomicU32>,
     /// Its manifest, where peers do not know it as it is.
-    pub(crate) news: Option<Manifest>,
+    pub(crate) announcement: Option<Manifest>,
 }
 
 impl Catalogue {
     /// Serves an interface from here on with actors before whom so many messages wait: as many as before the one with the fewest
     /// may be sent to any of them at first.
-    pub(crate) fn serve(&self, key: Key, mailbox: usize) -> Result<Serving, NameConflict> {
+    pub(crate) fn serve(&self, key: InterfaceKey, mailbox: usize) -> Result<Serving, NameConflict> {
         if key.name.starts_with(PROTOCOL) {
             return Err(NameConflict);
         }
@@ -64,18 +64,18 @@ impl Catalogue {
         let room = u32::try_from(mailbox).unwrap_or(u32::MAX).clamp(1, INITIAL_MAX);
         let mut state = self.state.lock();
         if let Some(position) = state.served.iter().position(|served| served.name == key.name) {
-            let Served { key: known, window, .. } = &state.served[position];
+            let ServedInterface { key: known, window, .. } = &state.served[position];
             if *known != key.id {
                 return Err(NameConflict);
             }
             let smaller = window.fetch_min(room, Ordering::Relaxed) > room;
-            let news = smaller.then(|| state.manifest(position));
-            return Ok(Serving { number: position as u16, window: window.clone(), news });
+            let announcement = smaller.then(|| state.manifest(position));
+            return Ok(Serving { number: position as u16, window: window.clone(), announcement });
         }
         let number = u16::try_from(state.served.len()).map_err(|_| NameConflict)?;
         let window = Arc::new(AtomicU32::new(room));
-        state.served.push(Served { key: key.id, name: key.name, window: window.clone() });
-        Ok(Serving { number, window, news: Some(Manifest::of(key.name, number, &shapes, room)) })
+        state.served.push(ServedInterface { key: key.id, name: key.name, window: window.clone() });
+        Ok(Serving { number, window, announcement: Some(Manifest::of(key.name, number, &shapes, room)) })
     }
 
     /// The manifest of an interface; `None` when it is not served.
@@ -100,7 +100,7 @@ impl Catalogue {
     }
 
     /// The messages of an interface as this node knows them.
-    pub(crate) fn shapes(&self, key: Key) -> Arc<[MessageShape]> {
+    pub(crate) fn shapes(&self, key: InterfaceKey) -> Arc<[MessageShape]> {
         if let Some(shapes) = self.state.lock().shapes.get(&key.id) {
             return shapes.clone();
         }

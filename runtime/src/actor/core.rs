@@ -1,4 +1,4 @@
-//! What all parts of one actor system share: its identity, its actors, its links, its counters.
+//! The state that all parts of an actor system share: identity, actors, links and counters.
 //!
 //! No behaviour beyond counting and giving back; who sends and who receives stands elsewhere.
 
@@ -13,20 +13,20 @@ use synod_protocols::Timestamp;
 use synod_transport::{CloseReason, Lane, PeerName, Role};
 use tokio::sync::Notify;
 
-use super::asks::{Entered, News};
-use super::bonds::Bonds;
+use super::bonds::table::Bonds;
 use super::catalogue::Catalogue;
-use super::feed::Feed;
-use super::incarnation::Present;
-use super::item::{Item, LocalItem};
-use super::ledger::Word;
-use super::letter::DeadLetter;
-use super::patience::Patience;
-use super::postman::PostOffice;
-use super::registry::{Registry, Watcher};
+use super::dead_letter::DeadLetter;
+use super::incarnation::CurrentIncarnation;
+use super::lifecycle::terminated::{Reason, Terminated};
+use super::mailbox::ask_deadlines::AskDeadlines;
+use super::mailbox::ask_table::{AskEvent, NewAsk};
+use super::mailbox::item::{LocalItem, MailboxItem};
+use super::mailbox::queue::Mailbox;
+use super::mailbox::window_accounts::WindowUpdate;
+use super::registry::{ActorWatcher, Registry};
+use super::sending::entity_router::EntityRouterSlot;
 use super::settings::Settings;
-use super::terminated::{Reason, Terminated};
-use crate::cluster::{Admission, Greetings, Links, Origin, SendError, Session, Unsent, put};
+use crate::cluster::{Admission, Greetings, LinkSendError, Links, Origin, Session, Unsent, put};
 use crate::env::spawn_boxed;
 use crate::error::{AskError, Cause};
 use crate::telemetry::{Counter, CounterFamily, Gauge};
@@ -38,31 +38,31 @@ pub(crate) struct Core {
     me: Weak<Self>,
     pub(crate) settings: Settings,
     /// The incarnation of this process, which began with that of the settings.
-    pub(crate) present: Present,
+    pub(crate) present: CurrentIncarnation,
     pub(crate) registry: Registry,
     pub(crate) catalogue: Catalogue,
     pub(crate) bonds: Bonds,
     pub(crate) links: Arc<Links>,
     pub(crate) greetings: Arc<Greetings>,
     /// When the deadlines of asks to actors of this node pass.
-    pub(crate) patience: Patience,
+    pub(crate) ask_deadlines: AskDeadlines,
     /// Told when a request with an earlier deadline than all others was entered, and at shutdown.
     pub(crate) sooner: Arc<Notify>,
-    pub(crate) counters: Counters,
+    pub(crate) counters: ActorCounters,
     /// Where the next actor without a name goes.
     pub(crate) turn: AtomicUsize,
     /// The seed of the next backoff.
     pub(crate) jitter_seed: AtomicU64,
     /// Who takes messages to entities, once this node knows where they are.
-    pub(crate) post_office: PostOffice,
+    pub(crate) entity_router: EntityRouterSlot,
     /// The same for transient entities.
-    pub(crate) transient_post: PostOffice,
+    pub(crate) transient_router: EntityRouterSlot,
     /// What the embedding program wants its actors to find. Not kept alive by them: it holds this system in its turn.
     pub(crate) attached: OnceLock<Weak<dyn Any + Send + Sync>>,
 }
 
 /// What an actor system counts.
-pub(crate) struct Counters {
+pub(crate) struct ActorCounters {
     pub(crate) dead_letters: CounterFamily,
     pub(crate) refused: CounterFamily,
     pub(crate) hostile: CounterFamily,
@@ -76,7 +76,7 @@ pub(crate) struct Counters {
     pub(crate) quarantined: Gauge,
     /// Messages of peers that wait before actors.
     pub(crate) waiting: Gauge,
-    /// Pairs of an actor and a link of which the actor's feed keeps account.
+    /// Pairs of an actor and a link of which the actor's mailbox keeps account.
     pub(crate) accounts: Gauge,
 }
 
@@ -92,7 +92,7 @@ const LONG: std::time::Duration = std::time::Duration::from_secs(1);
 /// After what actors are started again.
 const RESTARTED: [Reason; 3] = [Reason::Panicked, Reason::Stopped, Reason::Escalated];
 
-impl Counters {
+impl ActorCounters {
     /// Counts an actor that was started again after it had fallen.
     pub(crate) fn restarted(&self, fallen: Reason) {
         self.restarts.get_or_create(&vec![("reason", fallen.as_str().to_owned())]).inc();
@@ -102,7 +102,7 @@ impl Counters {
 impl Core {
     pub(crate) fn new(settings: Settings, origin: Origin, me: Weak<Self>) -> Self {
         let metrics = &settings.metrics;
-        let counters = Counters {
+        let counters = ActorCounters {
             dead_letters: metrics
                 .counters("synod_dead_letters", "Messages that came back to this node, by cause"),
             refused: metrics
@@ -139,19 +139,19 @@ impl Core {
         Self {
             me,
             greetings: Arc::new(Greetings::new(Admission::new(settings.name.clone(), origin))),
-            present: Present::new(settings.incarnation.0),
+            present: CurrentIncarnation::new(settings.incarnation.0),
             jitter_seed: AtomicU64::new(settings.env.seed),
             settings,
             registry: Registry::default(),
             catalogue: Catalogue::default(),
             bonds: Bonds::default(),
             links: Arc::default(),
-            patience: Patience::default(),
+            ask_deadlines: AskDeadlines::default(),
             sooner: Arc::default(),
             counters,
             turn: AtomicUsize::new(0),
-            post_office: PostOffice::new(),
-            transient_post: PostOffice::new(),
+            entity_router: EntityRouterSlot::new(),
+            transient_router: EntityRouterSlot::new(),
             attached: OnceLock::new(),
         }
     }
@@ -203,7 +203,7 @@ impl Core {
         self.count_refusal(error.cause);
         match session.refuse(head, body, error) {
             Ok(()) => {}
-            Err(Unsent { error: SendError::Full | SendError::TooLarge, lane, head, body }) => {
+            Err(Unsent { error: LinkSendError::Full | LinkSendError::TooLarge, lane, head, body }) => {
                 self.send_later(session.clone(), lane, head, body);
             }
             Err(Unsent { head, body, .. }) => self.strand(session, &head, Some(body)),
@@ -234,7 +234,7 @@ impl Core {
     /// Sends a frame with a ready body as soon as its lane has room.
     pub(crate) fn send(&self, session: Arc<Session>, lane: Lane, head: Head, body: Bytes) {
         let sent = session.send(lane, &head, &mut |out| put(&body, out));
-        if matches!(sent, Err(SendError::Full | SendError::TooLarge)) {
+        if matches!(sent, Err(LinkSendError::Full | LinkSendError::TooLarge)) {
             self.send_later(session, lane, head, body);
         }
     }
@@ -272,7 +272,7 @@ impl Core {
         let core = self.me.clone();
         self.run(0, async move {
             // A link that breaks meanwhile has told the peer what it needs to know of its requests.
-            if session.send_patiently(lane, &head, body).await.is_err()
+            if session.send_or_wait(lane, &head, body).await.is_err()
                 && let Some(core) = core.upgrade()
             {
                 core.strand(&session, &head, None);
@@ -291,11 +291,11 @@ impl Core {
     }
 
     /// Tells one watcher.
-    pub(crate) fn tell(&self, watcher: Watcher, terminated: Terminated) {
+    pub(crate) fn tell(&self, watcher: ActorWatcher, terminated: Terminated) {
         match watcher {
             // Who dropped his watch does not want to know.
-            Watcher::Local(sender) => drop(sender.send(terminated)),
-            Watcher::Remote(session, correlation) => {
+            ActorWatcher::Local(sender) => drop(sender.send(terminated)),
+            ActorWatcher::Remote(session, correlation) => {
                 session.shares.watches.give(1);
                 let head = Head::Reply { correlation, stream: false };
                 self.send(session, Lane::Control, head, encode_body(&terminated));
@@ -303,47 +303,49 @@ impl Core {
         }
     }
 
-    /// Says to a peer what an actor's feed has let go.
-    pub(crate) fn grant(&self, actor: u64, word: Word) {
-        let Word { session, spent, grant } = word;
+    /// Says to a peer what an actor's mailbox has let go.
+    pub(crate) fn grant(&self, actor: u64, update: WindowUpdate) {
+        let WindowUpdate { session, spent, grant } = update;
         self.send(session, Lane::Control, Head::Credit { target: actor, spent, grant }, Bytes::new());
     }
 
-    /// Closes the feed of an actor that is no more: what was taken from it before and what waits in it comes back.
-    pub(crate) fn close(&self, feed: &Feed, taken: impl IntoIterator<Item = Item>) {
-        let (waiting, words) = feed.close(Cause::Stopped);
+    /// Closes the mailbox of an actor that is no more: what was taken from it before and what waits in it comes back.
+    pub(crate) fn close(&self, mailbox: &Mailbox, taken: impl IntoIterator<Item = MailboxItem>) {
+        let (waiting, updates) = mailbox.close(Cause::Stopped);
         for item in taken.into_iter().chain(waiting) {
-            if let Item::Remote(run) = &item {
+            if let MailboxItem::Remote(run) = &item {
                 self.counters.waiting.dec_by(i64::from(run.messages.len()));
             }
             // A message may panic when it is dropped. The others come back all the same, and the actor's end is told.
-            let give_back = || self.give_back(feed, item, AskError::not_executed(Cause::Stopped));
+            let give_back = || self.give_back(mailbox, item, AskError::not_executed(Cause::Stopped));
             if catch_unwind(AssertUnwindSafe(give_back)).is_err() {
-                tracing::error!(node = %self.name(), actor = feed.actor, "a message panicked that came back");
+                tracing::error!(node = %self.name(), actor = mailbox.actor, "a message panicked that came back");
             }
         }
-        self.counters.accounts.dec_by(words.len() as i64);
-        for word in words {
-            self.grant(feed.actor, word);
+        self.counters.accounts.dec_by(updates.len() as i64);
+        for update in updates {
+            self.grant(mailbox.actor, update);
         }
     }
 
     /// Gives back a message that was accepted and will not be delivered.
-    fn give_back(&self, feed: &Feed, item: Item, error: AskError) {
+    fn give_back(&self, mailbox: &Mailbox, item: MailboxItem, error: AskError) {
         match item {
-            Item::Local(LocalItem { ask: Some(ask), .. }) => feed.tell(ask, News::Failed(error)),
-            Item::Local(LocalItem { call, .. }) => self.dead_letter(DeadLetter {
+            MailboxItem::Local(LocalItem { ask: Some(ask), .. }) => {
+                mailbox.tell(ask, AskEvent::Failed(error))
+            }
+            MailboxItem::Local(LocalItem { call, .. }) => self.dead_letter(DeadLetter {
                 node: self.name().clone(),
-                actor: feed.actor,
+                actor: mailbox.actor,
                 message: call.id().to_owned(),
                 error,
                 body: None,
             }),
-            Item::Remote(run) => {
+            MailboxItem::Remote(run) => {
                 for mut frame in run.messages.frames() {
                     match Head::read(&mut frame) {
                         Ok(head) => self.refuse(&run.session, &head, &frame, error),
-                        Err(_) => unreachable!("the switchboard has read this header"),
+                        Err(_) => unreachable!("the demultiplexer has read this header"),
                     }
                 }
             }
@@ -369,10 +371,10 @@ impl Core {
         );
     }
 
-    /// An ask has come into a feed: it is looked at again when the ask is due, if nothing else is before.
-    pub(crate) fn expect(&self, feed: &Arc<Feed>, entered: &Entered) {
+    /// An ask has come into a mailbox: it is looked at again when the ask is due, if nothing else is before.
+    pub(crate) fn expect(&self, mailbox: &Arc<Mailbox>, entered: &NewAsk) {
         if let Some(due) = entered.due
-            && self.patience.enter(due, feed)
+            && self.ask_deadlines.enter(due, mailbox)
         {
             self.sooner.notify_one();
         }

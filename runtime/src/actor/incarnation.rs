@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::sync::Notify;
 
 /// The present incarnation.
-pub(crate) struct Present {
+pub(crate) struct CurrentIncarnation {
     number: AtomicU64,
     changed: Notify,
 }
 
-impl Present {
+impl CurrentIncarnation {
     pub(crate) fn new(first: u64) -> Self {
         Self { number: AtomicU64::new(first), changed: Notify::new() }
     }

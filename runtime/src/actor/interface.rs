@@ -1,4 +1,4 @@
-//! What an interface is: a name and its messages; and what it takes for an actor to serve it.
+//! The traits that define an interface, its messages, and the actors that serve it.
 //!
 //! `interface!` and `#[derive(Remote)]` implement these traits; they contain data, no control flow.
 
@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use actix::{Actor, Context, Supervised};
 
-use super::catalogue::Key;
-use super::dispatch::Entry;
+use super::catalogue::InterfaceKey;
+use super::lifecycle::restarts::Restarts;
+use super::mailbox::dispatch::Entry;
 use super::remote_message::RemoteMessage;
-use super::restarts::Restarts;
 use crate::cluster::Quarantine;
 use crate::wire::MessageShape;
 
@@ -62,7 +62,7 @@ pub trait Remote: Actor<Context = Context<Self>> + Supervised {
 
 /// An interface as one actor type serves it.
 pub struct Served<A: Actor<Context = Context<A>>> {
-    pub(crate) key: Key,
+    pub(crate) key: InterfaceKey,
     pub(crate) clients: bool,
     pub(crate) entries: Vec<Entry<A>>,
 }
@@ -82,7 +82,7 @@ impl<A: Actor<Context = Context<A>>> Served<A> {
 }
 
 /// The key of an interface.
-pub(crate) fn key<I: Interface>() -> Key {
+pub(crate) fn key<I: Interface>() -> InterfaceKey {
     let quarantine = if I::IN_QUARANTINE { Quarantine::Spares } else { Quarantine::Holds };
-    Key { id: TypeId::of::<I>(), name: I::NAME, quarantine, messages: I::messages }
+    InterfaceKey { id: TypeId::of::<I>(), name: I::NAME, quarantine, messages: I::messages }
 }

@@ -3,10 +3,10 @@
 use std::future::IntoFuture;
 use std::time::Duration;
 
-use super::ask::Ask;
 use super::interface::{Accepts, Interface};
 use super::reference::ActorRef;
 use super::remote_message::RemoteMessage;
+use super::sending::ask::Ask;
 use crate::error::AskError;
 
 /// A message with its receiver. Await it for the answer, [`tell`](Self::tell) it, or [`send`](Self::send) it from an entity.

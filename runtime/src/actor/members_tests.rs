@@ -133,8 +133,8 @@ impl Pair {
     }
 
     /// How the second node's actor ends for the first node, if it does within this time.
-    async fn end(&self, patience: Duration) -> Option<Reason> {
-        let end = timeout(patience, self.nodes[0].system().watch(&self.actors[1])).await;
+    async fn end(&self, wait_max: Duration) -> Option<Reason> {
+        let end = timeout(wait_max, self.nodes[0].system().watch(&self.actors[1])).await;
         end.ok().map(|end| end.reason)
     }
 }
@@ -354,7 +354,7 @@ fn after_cuts_and_later_incarnations_all_members_talk_again() {
     for seed in 0..24 {
         let medium = if seed % 2 == 0 { Medium::Memory } else { Medium::Quic };
         simulate_on(medium, seed, &["a", "b", "c"], async |simulation| {
-            let (names, mut chance) = (simulation.names(), Prng::fork(seed, 0x1C));
+            let (names, mut rng) = (simulation.names(), Prng::fork(seed, 0x1C));
             let nodes = join_all(names.iter().map(|name| start(&simulation, name))).await;
             for node in &nodes {
                 spawn(node, node.name().as_str()).await;
@@ -365,17 +365,17 @@ fn after_cuts_and_later_incarnations_all_members_talk_again() {
             };
             for _ in 0..5 {
                 tell();
-                match chance.below(3) {
+                match rng.below(3) {
                     0 => simulation.partition(&names[..1]),
                     1 => simulation.partition_one_way(&names[1..2]),
                     _ => simulation.weather(NetworkConfig { loss: 0.1, ..NetworkConfig::calm() }),
                 }
                 for _ in 0..2 {
-                    sleep(chance.duration(Duration::ZERO, Duration::from_secs(12))).await;
-                    let renewed = &nodes[chance.below(3) as usize];
+                    sleep(rng.duration(Duration::ZERO, Duration::from_secs(12))).await;
+                    let renewed = &nodes[rng.below(3) as usize];
                     renewed.system().renew_incarnation_after(0).await.expect("there are threads");
                 }
-                sleep(chance.duration(Duration::ZERO, Duration::from_secs(12))).await;
+                sleep(rng.duration(Duration::ZERO, Duration::from_secs(12))).await;
                 simulation.weather(NetworkConfig::calm());
                 tell();
                 for (one, other) in nodes.iter().flat_map(|one| nodes.iter().map(move |other| (one, other))) {

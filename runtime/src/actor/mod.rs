@@ -1,91 +1,61 @@
-//! Actors that other nodes can call: plain actix actors behind a bounded feed, named by references that travel.
+//! Actors that other nodes can call: plain actix actors behind a bounded mailbox, named by references that travel.
 //!
-//! A message goes from an [`ActorRef`] along its route: into the target's feed as it is when the target is on this node, onto a
-//! link encoded when it is not. The feed's pump hands it to the handler on the actor's own thread; the supervisor keeps feed and
+//! A message goes from an [`ActorRef`] along its route: into the target's mailbox as it is when the target is on this node, onto a
+//! link encoded when it is not. The mailbox's pump hands it to the handler on the actor's own thread; the supervisor keeps mailbox and
 //! reference when the handler panics. Nothing vanishes: what is not delivered comes back as an [`crate::error::AskError`] or a
 //! [`DeadLetter`].
 
-mod ask;
-mod asking;
-mod asks;
-mod binder;
-mod bond;
-mod bond_half;
-mod bond_words;
 mod bonds;
 mod catalogue;
-mod charged;
-mod children;
 mod core;
-mod dispatch;
-mod entity;
-mod factory;
-mod farewell;
-mod feed;
+mod dead_letter;
+pub(crate) mod discovery;
 mod greeting;
 mod incarnation;
 mod interface;
 mod invocation;
-mod item;
-mod kind;
-mod ledger;
-mod letter;
-mod lookup;
-mod lookup_words;
-mod message;
+mod lifecycle;
+mod link_courier;
+mod mailbox;
 mod named;
 mod offer;
-mod outgoing;
 #[cfg(test)]
 mod parked;
-mod passage;
-mod patience;
 mod policy;
-mod post;
-mod postman;
-mod pump;
 mod reference;
 mod registry;
 mod remote_message;
-mod restarts;
-mod route;
+mod sending;
 mod settings;
-mod signals;
-mod spawn;
-mod spawn_all;
-mod supervisor;
 mod system;
 mod target;
-mod terminated;
-mod watch;
-pub(crate) mod whereabouts;
 
 pub(crate) use self::core::Core;
-pub(crate) use feed::{Fed, Feed};
-pub(crate) use ledger::{Closing, Word};
-pub(crate) use lookup::answer_lookup;
+pub(crate) use discovery::lookup::answer_lookup;
+pub(crate) use lifecycle::watch::{enter_watch, leave_watch};
+pub(crate) use mailbox::queue::{Mailbox, PushedFrames};
+pub(crate) use mailbox::window_accounts::{AccountClosing, WindowUpdate};
 #[cfg(test)]
 pub(crate) use parked::Parked;
-pub(crate) use postman::{EntityLetter, Postman, TRANSIENT, number_of};
-pub(crate) use registry::Watcher;
-pub(crate) use watch::{enter_watch, leave_watch};
+pub(crate) use registry::ActorWatcher;
+pub(crate) use sending::entity_router::{EntityEnvelope, EntityRouter, TRANSIENT, number_of};
 
 pub use crate::inbound::SystemError;
 pub use crate::retry::Backoff;
-pub use ask::Ask;
-pub use bond::BondError;
-pub use dispatch::Entry;
-pub use factory::{Factory, Scope};
+pub use bonds::bond::BondError;
+pub use dead_letter::{DeadLetter, DeadLetterHook};
+pub use discovery::lookup::LookupError;
 pub use interface::{Accepts, Interface, Remote, Served, Serves};
 pub use invocation::Invocation;
-pub use letter::{DeadLetter, DeadLetterHook};
-pub use lookup::LookupError;
+pub use lifecycle::factory::{Factory, Scope};
+pub use lifecycle::restarts::{Beyond, Restarts, When};
+pub use lifecycle::spawn::{SpawnError, Spawned};
+pub use lifecycle::terminated::{BondEnded, CutOff, Reason, Terminated};
+pub use mailbox::dispatch::Entry;
 pub use named::{NamedAsk, NamedRef};
 pub use policy::{Callers, Policy};
 pub use reference::ActorRef;
 pub use remote_message::{RemoteMessage, RemoteValue};
-pub use restarts::{Beyond, Restarts, When};
+pub use sending::ask::Ask;
 pub use settings::{Limits, Settings};
-pub use spawn::{SpawnError, Spawned};
 pub use system::ActorSystem;
-pub use terminated::{BondEnded, CutOff, Reason, Terminated};

@@ -12,8 +12,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout_at};
 
+use super::discovery::lookup::LookupError;
 use super::interface::{Accepts, Interface};
-use super::lookup::LookupError;
 use super::reference::ActorRef;
 use super::remote_message::RemoteMessage;
 use super::system::ActorSystem;

@@ -1,4 +1,4 @@
-//! What an actor offers: its interfaces, to whom, and how much waits before it.
+//! The interfaces that an actor offers, their callers, and the limits of its mailbox.
 //!
 //! Not what it does with a message, which only its dispatch entries know.
 
@@ -15,7 +15,7 @@ use crate::wire::Load;
 /// What every actor of one type offers.
 pub(crate) struct Offer {
     pub(crate) interfaces: Vec<Offered>,
-    pub(crate) limits: FeedLimits,
+    pub(crate) limits: MailboxLimits,
 }
 
 /// An interface of an actor.
@@ -63,16 +63,16 @@ impl Offered {
     }
 }
 
-/// How much a feed holds.
+/// How much a mailbox holds.
 #[derive(Clone, Copy)]
-pub(crate) struct FeedLimits {
+pub(crate) struct MailboxLimits {
     pub(crate) messages: usize,
     /// Of frames; a local message has the size of its type.
     pub(crate) bytes: usize,
 }
 
-impl FeedLimits {
-    /// The window of a peer that has the feed for itself.
+impl MailboxLimits {
+    /// The window of a peer that has the mailbox for itself.
     pub(crate) fn window(self) -> Load {
         // Far from where sums of loads would end.
         Load::window(u32::try_from(self.messages).unwrap_or(u32::MAX).min(1 << 30), self.bytes)

@@ -1,4 +1,4 @@
-//! Who may call an interface from elsewhere: what a node says beyond what its actors admit.
+//! A node's rules for the remote callers of each interface, on top of what its actors admit.
 //!
 //! It narrows and never widens: an interface that an actor has not opened to clients stays closed to them. Names are those in certificates.
 
@@ -9,13 +9,13 @@ use synod_transport::{Peer, Role};
 /// Which peers may call an interface.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Callers {
-    members: Named,
-    clients: Named,
+    members: AllowedNames,
+    clients: AllowedNames,
 }
 
 /// Which ones of a role.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Named {
+enum AllowedNames {
     All,
     Only(BTreeSet<String>),
 }
@@ -30,7 +30,7 @@ impl Callers {
     /// No peer at all, until some are added: for actors of the same node only.
     #[must_use]
     pub fn nobody() -> Self {
-        Self { members: Named::Only(BTreeSet::new()), clients: Named::Only(BTreeSet::new()) }
+        Self { members: AllowedNames::Only(BTreeSet::new()), clients: AllowedNames::Only(BTreeSet::new()) }
     }
 
     /// These members too.
@@ -43,7 +43,7 @@ impl Callers {
     /// Every member.
     #[must_use]
     pub fn all_members(mut self) -> Self {
-        self.members = Named::All;
+        self.members = AllowedNames::All;
         self
     }
 
@@ -57,7 +57,7 @@ impl Callers {
     /// Every client, where the actor admits clients.
     #[must_use]
     pub fn all_clients(mut self) -> Self {
-        self.clients = Named::All;
+        self.clients = AllowedNames::All;
         self
     }
 
@@ -68,13 +68,13 @@ impl Callers {
             Role::Client => &self.clients,
         };
         match named {
-            Named::All => true,
-            Named::Only(names) => names.contains(peer.name.as_str()),
+            AllowedNames::All => true,
+            AllowedNames::Only(names) => names.contains(peer.name.as_str()),
         }
     }
 }
 
-impl Named {
+impl AllowedNames {
     fn add<N: Into<String>>(&mut self, names: impl IntoIterator<Item = N>) {
         if let Self::Only(known) = self {
             known.extend(names.into_iter().map(Into::into));

@@ -12,14 +12,14 @@ use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use synod_transport::PeerName;
 
-use super::ask::Ask;
 use super::core::Core;
-use super::entity::EntityTarget;
-use super::feed::Feed;
 use super::interface::{Accepts, Interface, key};
-use super::outgoing::Outgoing;
+use super::mailbox::queue::Mailbox;
 use super::remote_message::RemoteMessage;
-use super::route::Destination;
+use super::sending::ask::Ask;
+use super::sending::entity_target::EntityTarget;
+use super::sending::outgoing::Outgoing;
+use super::sending::route::Destination;
 use super::target::Target;
 use crate::error::AskError;
 use crate::scope;
@@ -44,9 +44,9 @@ impl<I: Interface> ActorRef<I> {
         Self { destination: Arc::new(Destination::Entity(target)), interface: PhantomData }
     }
 
-    /// To an actor of this node with this feed; `None` when it does not serve the interface.
-    pub(crate) fn born(core: &Arc<Core>, feed: &Arc<Feed>) -> Option<Self> {
-        let destination = Destination::born(core, feed, key::<I>())?;
+    /// To an actor of this node with this mailbox; `None` when it does not serve the interface.
+    pub(crate) fn born(core: &Arc<Core>, mailbox: &Arc<Mailbox>) -> Option<Self> {
+        let destination = Destination::born(core, mailbox, key::<I>())?;
         Some(Self { destination: Arc::new(destination), interface: PhantomData })
     }
 
@@ -83,7 +83,7 @@ impl<I: Interface> ActorRef<I> {
     {
         match Self::outgoing(message).tell(&self.destination)? {
             None => Ok(()),
-            Some(patient) => patient.await,
+            Some(deferred) => deferred.await,
         }
     }
 

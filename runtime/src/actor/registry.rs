@@ -1,6 +1,6 @@
 //! The actors of one node by slot and by name, and who wants to know of their end.
 //!
-//! Holds feeds, not actors: an actor lives on its own thread.
+//! Holds mailboxes, not actors: an actor lives on its own thread.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,9 +8,9 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use tokio::sync::oneshot;
 
-use super::feed::Feed;
+use super::lifecycle::terminated::{Reason, Terminated};
+use super::mailbox::queue::Mailbox;
 use super::offer::Offer;
-use super::terminated::{Reason, Terminated};
 use crate::cluster::Session;
 use crate::error::Cause;
 
@@ -22,12 +22,12 @@ pub(crate) struct Registry {
 
 #[derive(Default)]
 struct State {
-    slots: Vec<Slot>,
+    slots: Vec<ActorSlot>,
     free: Vec<u32>,
     names: BTreeMap<Arc<str>, u32>,
 }
 
-struct Slot {
+struct ActorSlot {
     /// Of the present occupant, or of the next one.
     generation: u32,
     /// How the occupant before that ended.
@@ -36,26 +36,26 @@ struct Slot {
 }
 
 struct Occupant {
-    feed: Arc<Feed>,
+    mailbox: Arc<Mailbox>,
     /// Not there for an actor without a name that nobody has watched.
-    known: Option<Box<Known>>,
+    known: Option<Box<NameAndWatchers>>,
 }
 
 /// By what name others know an actor, and who wants to know of its end.
 #[derive(Default)]
-struct Known {
+struct NameAndWatchers {
     name: Option<Arc<str>>,
-    watchers: Vec<Watcher>,
+    watchers: Vec<ActorWatcher>,
 }
 
 /// Who wants to know of an actor's end.
-pub(crate) enum Watcher {
+pub(crate) enum ActorWatcher {
     Local(oneshot::Sender<Terminated>),
     Remote(Arc<Session>, u64),
 }
 
-impl Watcher {
-    fn is_forsaken(&self) -> bool {
+impl ActorWatcher {
+    fn has_abandoned_asks(&self) -> bool {
         match self {
             Self::Local(sender) => sender.is_closed(),
             Self::Remote(..) => false,
@@ -65,7 +65,7 @@ impl Watcher {
 
 impl Registry {
     /// Gives an actor its slot; `None` when the name is taken.
-    pub(crate) fn enter(&self, name: Option<&str>, offer: &Arc<Offer>) -> Option<Arc<Feed>> {
+    pub(crate) fn enter(&self, name: Option<&str>, offer: &Arc<Offer>) -> Option<Arc<Mailbox>> {
         let name: Option<Arc<str>> = name.map(Into::into);
         let mut state = self.state.write();
         if name.as_ref().is_some_and(|name| state.names.contains_key(name)) {
@@ -73,21 +73,22 @@ impl Registry {
         }
         let number = state.free.pop().unwrap_or(state.slots.len() as u32);
         if number as usize == state.slots.len() {
-            state.slots.push(Slot { generation: 1, last: Reason::Gone, occupant: None });
+            state.slots.push(ActorSlot { generation: 1, last: Reason::Gone, occupant: None });
         }
         let slot = &mut state.slots[number as usize];
         let actor = u64::from(number) << 32 | u64::from(slot.generation);
-        let feed = Arc::new(Feed::new(actor, offer.clone()));
-        let known = name.clone().map(|name| Box::new(Known { name: Some(name), watchers: Vec::new() }));
-        slot.occupant = Some(Occupant { feed: feed.clone(), known });
+        let mailbox = Arc::new(Mailbox::new(actor, offer.clone()));
+        let known =
+            name.clone().map(|name| Box::new(NameAndWatchers { name: Some(name), watchers: Vec::new() }));
+        slot.occupant = Some(Occupant { mailbox: mailbox.clone(), known });
         if let Some(name) = name {
             state.names.insert(name, number);
         }
-        Some(feed)
+        Some(mailbox)
     }
 
     /// Takes an actor out, which ended for this reason; gives who wants to know.
-    pub(crate) fn leave(&self, actor: u64, reason: Reason) -> Vec<Watcher> {
+    pub(crate) fn leave(&self, actor: u64, reason: Reason) -> Vec<ActorWatcher> {
         let mut state = self.state.write();
         let (number, generation) = split(actor);
         let Some(slot) = state.slots.get_mut(number as usize) else { return Vec::new() };
@@ -107,27 +108,32 @@ impl Registry {
         known.watchers
     }
 
-    /// The feed of an actor.
-    pub(crate) fn find(&self, actor: u64) -> Result<Arc<Feed>, Cause> {
+    /// The mailbox of an actor.
+    pub(crate) fn find(&self, actor: u64) -> Result<Arc<Mailbox>, Cause> {
         let state = self.state.read();
         let (number, generation) = split(actor);
         let slot = state.slots.get(number as usize).ok_or(Cause::NoSuchActor)?;
         match &slot.occupant {
-            Some(occupant) if slot.generation == generation => Ok(occupant.feed.clone()),
+            Some(occupant) if slot.generation == generation => Ok(occupant.mailbox.clone()),
             _ if generation != 0 && generation < slot.generation => Err(Cause::Stopped),
             _ => Err(Cause::NoSuchActor),
         }
     }
 
-    /// The feed of the actor with this name.
-    pub(crate) fn named(&self, name: &str) -> Option<Arc<Feed>> {
+    /// The mailbox of the actor with this name.
+    pub(crate) fn named(&self, name: &str) -> Option<Arc<Mailbox>> {
         let state = self.state.read();
         let number = *state.names.get(name)?;
-        Some(state.slots[number as usize].occupant.as_ref()?.feed.clone())
+        Some(state.slots[number as usize].occupant.as_ref()?.mailbox.clone())
     }
 
     /// Keeps a watcher; gives it back with the reason when there is nothing to wait for, or the actor has `limit` of them.
-    pub(crate) fn watch(&self, actor: u64, watcher: Watcher, limit: usize) -> Result<(), (Watcher, Reason)> {
+    pub(crate) fn watch(
+        &self,
+        actor: u64,
+        watcher: ActorWatcher,
+        limit: usize,
+    ) -> Result<(), (ActorWatcher, Reason)> {
         let mut state = self.state.write();
         let (number, generation) = split(actor);
         let Some(slot) = state.slots.get_mut(number as usize) else {
@@ -135,10 +141,10 @@ impl Registry {
         };
         match &mut slot.occupant {
             Some(occupant) if slot.generation == generation => {
-                let Known { watchers, .. } = &mut **occupant.known.get_or_insert_default();
+                let NameAndWatchers { watchers, .. } = &mut **occupant.known.get_or_insert_default();
                 // Now and then, so that watches that nobody awaits any longer do not add up.
                 if watchers.len().is_power_of_two() || watchers.len() >= limit {
-                    watchers.retain(|watcher| !watcher.is_forsaken());
+                    watchers.retain(|watcher| !watcher.has_abandoned_asks());
                 }
                 if watchers.len() >= limit {
                     return Err((watcher, Reason::Denied));
@@ -160,18 +166,20 @@ impl Registry {
         let (number, generation) = split(actor);
         let Some(slot) = state.slots.get_mut(number as usize) else { return };
         let occupant = slot.occupant.as_mut().filter(|_| slot.generation == generation);
-        if let Some(Known { watchers, .. }) = occupant.and_then(|occupant| occupant.known.as_deref_mut()) {
+        if let Some(NameAndWatchers { watchers, .. }) =
+            occupant.and_then(|occupant| occupant.known.as_deref_mut())
+        {
             let before = watchers.len();
             watchers.retain(|watcher| match watcher {
-                Watcher::Remote(known, id) => !(Arc::ptr_eq(known, session) && *id == correlation),
-                Watcher::Local(_) => true,
+                ActorWatcher::Remote(known, id) => !(Arc::ptr_eq(known, session) && *id == correlation),
+                ActorWatcher::Local(_) => true,
             });
             session.shares.watches.give(before - watchers.len());
         }
     }
 
     /// Drops the watchers for which `unwanted` holds. Takes time in all actors: for links that end.
-    pub(crate) fn unwatch(&self, unwanted: impl Fn(&Watcher) -> bool) {
+    pub(crate) fn unwatch(&self, unwanted: impl Fn(&ActorWatcher) -> bool) {
         let mut state = self.state.write();
         let occupants = state.slots.iter_mut().filter_map(|slot| slot.occupant.as_mut());
         for known in occupants.filter_map(|occupant| occupant.known.as_mut()) {
@@ -179,10 +187,10 @@ impl Registry {
         }
     }
 
-    /// All feeds, by slot.
-    pub(crate) fn feeds(&self) -> Vec<Arc<Feed>> {
+    /// All mailboxes, by slot.
+    pub(crate) fn mailboxes(&self) -> Vec<Arc<Mailbox>> {
         let state = self.state.read();
-        state.slots.iter().filter_map(|slot| Some(slot.occupant.as_ref()?.feed.clone())).collect()
+        state.slots.iter().filter_map(|slot| Some(slot.occupant.as_ref()?.mailbox.clone())).collect()
     }
 }
 
@@ -192,11 +200,11 @@ const fn split(actor: u64) -> (u32, u32) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::offer::FeedLimits;
+    use super::super::offer::MailboxLimits;
     use super::*;
 
     fn offer() -> Arc<Offer> {
-        let limits = FeedLimits { messages: 1, bytes: 1 };
+        let limits = MailboxLimits { messages: 1, bytes: 1 };
         Arc::new(Offer { interfaces: Vec::new(), limits })
     }
 
@@ -223,8 +231,9 @@ mod tests {
     fn watching_the_dead_and_the_unknown_is_refused_with_the_reason() {
         let registry = Registry::default();
         let actor = registry.enter(None, &offer()).unwrap().actor;
-        let watch =
-            |actor| registry.watch(actor, Watcher::Local(oneshot::channel().0), 1).map_err(|(_, why)| why);
+        let watch = |actor| {
+            registry.watch(actor, ActorWatcher::Local(oneshot::channel().0), 1).map_err(|(_, why)| why)
+        };
         assert_eq!(watch(actor), Ok(()));
         assert_eq!(registry.leave(actor, Reason::Panicked).len(), 1);
         assert_eq!(watch(actor), Err(Reason::Panicked));
@@ -241,12 +250,12 @@ mod tests {
         let registry = Registry::default();
         let actor = registry.enter(None, &offer()).unwrap().actor;
         let (kept, _awaited) = oneshot::channel();
-        assert!(registry.watch(actor, Watcher::Local(kept), LIMIT).is_ok());
+        assert!(registry.watch(actor, ActorWatcher::Local(kept), LIMIT).is_ok());
         for _ in 0..2 * LIMIT {
-            assert!(registry.watch(actor, Watcher::Local(oneshot::channel().0), LIMIT).is_ok());
+            assert!(registry.watch(actor, ActorWatcher::Local(oneshot::channel().0), LIMIT).is_ok());
         }
         let watchers = registry.leave(actor, Reason::Stopped);
         assert!(watchers.len() < 10, "{}", watchers.len());
-        assert!(matches!(&watchers[0], Watcher::Local(sender) if !sender.is_closed()));
+        assert!(matches!(&watchers[0], ActorWatcher::Local(sender) if !sender.is_closed()));
     }
 }

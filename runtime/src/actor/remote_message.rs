@@ -1,4 +1,4 @@
-//! What a message needs to travel.
+//! The traits of messages and answers that can go to other nodes.
 
 use actix::Message;
 use serde::Serialize;

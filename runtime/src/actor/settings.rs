@@ -1,4 +1,4 @@
-//! What one may set on an actor system. Builds nothing.
+//! The settings and limits of an actor system.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use synod_protocols::Incarnation;
 use synod_transport::{Address, PeerName, Role};
 
-use super::letter::DeadLetterHook;
+use super::dead_letter::DeadLetterHook;
 use super::policy::Policy;
 use crate::env::Env;
 use crate::telemetry::Metrics;

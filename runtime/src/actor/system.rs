@@ -15,13 +15,13 @@ use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
 
 use super::core::Core;
+use super::dead_letter::DeadLetter;
 use super::interface::Interface;
-use super::letter::DeadLetter;
-use super::post::Post;
-use super::postman::EntityLetter;
+use super::lifecycle::terminated::Reason;
+use super::link_courier::LinkCourier;
 use super::reference::ActorRef;
-use super::registry::Watcher;
-use super::terminated::Reason;
+use super::registry::ActorWatcher;
+use super::sending::entity_router::EntityEnvelope;
 use crate::cluster::Courier;
 use crate::env::Env;
 use crate::error::AskError;
@@ -29,7 +29,7 @@ use crate::retry::{Backoff, Pauses};
 use crate::telemetry::Metrics;
 
 /// How often a node that goes down looks whether all has left.
-const LOOK: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The actors of one node or client. Clones are the same system.
 #[derive(Clone)]
@@ -86,7 +86,7 @@ impl ActorSystem {
     /// The way of protocol machines over this system's links.
     #[must_use]
     pub fn courier(&self) -> Arc<dyn Courier> {
-        Arc::new(Post::of(&self.core))
+        Arc::new(LinkCourier::of(&self.core))
     }
 
     /// The members to which a link is up, by name.
@@ -138,14 +138,20 @@ impl ActorSystem {
     }
 
     /// Tells the sender of a letter to an entity what became of it. A failure that nobody waits for is a dead letter.
-    pub(crate) fn finish_letter(&self, letter: EntityLetter, answer: Result<Bytes, AskError>) {
-        match (letter.answer, answer) {
+    pub(crate) fn finish_envelope(&self, envelope: EntityEnvelope, answer: Result<Bytes, AskError>) {
+        match (envelope.answer, answer) {
             // The sender may have given up.
             (Some(waiting), answer) => drop(waiting.send(answer)),
             (None, Ok(_)) => {}
             (None, Err(error)) => {
-                let (node, message) = (self.name().clone(), letter.id.to_owned());
-                self.core.dead_letter(DeadLetter { node, actor: 0, message, error, body: Some(letter.body) });
+                let (node, message) = (self.name().clone(), envelope.id.to_owned());
+                self.core.dead_letter(DeadLetter {
+                    node,
+                    actor: 0,
+                    message,
+                    error,
+                    body: Some(envelope.body),
+                });
             }
         }
     }
@@ -157,7 +163,7 @@ impl ActorSystem {
         if target.node != *self.core.name() || target.incarnation != self.core.incarnation() {
             return false;
         }
-        self.core.registry.find(target.actor).map(|feed| feed.stop(Reason::Stopped)).is_ok()
+        self.core.registry.find(target.actor).map(|mailbox| mailbox.stop(Reason::Stopped)).is_ok()
     }
 
     /// Ends an actor of this node without asking it, in the middle of what it waits for; `false` when it is none, or has stopped.
@@ -167,7 +173,7 @@ impl ActorSystem {
         if target.node != *self.core.name() || target.incarnation != self.core.incarnation() {
             return false;
         }
-        self.core.registry.find(target.actor).map(|feed| feed.kill(Reason::Killed)).is_ok()
+        self.core.registry.find(target.actor).map(|mailbox| mailbox.kill(Reason::Killed)).is_ok()
     }
 
     /// Gives actors something to find through their scope, once: a second call changes nothing. It is found for as long as its
@@ -187,14 +193,15 @@ impl ActorSystem {
     /// Stops all actors, sends what is still to be sent, messages on their way back among it, and closes all links; taking at most `grace` for each
     /// of the three.
     pub async fn shutdown(&self, grace: Duration) {
-        let feeds = self.core.registry.feeds();
-        let children: BTreeSet<u64> = feeds.iter().flat_map(|feed| feed.signals.children()).collect();
-        let stopped = feeds.into_iter().filter_map(|feed| {
+        let mailboxes = self.core.registry.mailboxes();
+        let children: BTreeSet<u64> =
+            mailboxes.iter().flat_map(|mailbox| mailbox.signals.children()).collect();
+        let stopped = mailboxes.into_iter().filter_map(|mailbox| {
             let (sender, receiver) = oneshot::channel();
-            self.core.registry.watch(feed.actor, Watcher::Local(sender), usize::MAX).ok()?;
+            self.core.registry.watch(mailbox.actor, ActorWatcher::Local(sender), usize::MAX).ok()?;
             // Children are stopped by their parents, in their order.
-            if !children.contains(&feed.actor) {
-                feed.stop(Reason::Shutdown);
+            if !children.contains(&mailbox.actor) {
+                mailbox.stop(Reason::Shutdown);
             }
             Some(receiver)
         });
@@ -209,7 +216,7 @@ impl ActorSystem {
     /// Completes when no link has a large message under way, nor an answer without room.
     async fn has_sent_all(&self) {
         while !self.core.links.all().iter().all(|session| session.has_sent_all()) {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 

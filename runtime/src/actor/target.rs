@@ -1,8 +1,8 @@
-//! Which actor: the coordinates that references, watches and bonds share.
+//! The address of an actor, as references, watches and bonds hold it.
 
 use synod_transport::PeerName;
 
-use super::terminated::{BondEnded, Terminated};
+use super::lifecycle::terminated::{BondEnded, Terminated};
 
 /// Which actor.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]

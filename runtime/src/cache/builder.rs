@@ -1,4 +1,4 @@
-//! How a program says what cache it wants.
+//! The builder of a cache.
 
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::Arc;
@@ -8,8 +8,8 @@ use std::time::Duration;
 use synod_protocols::cache::Eviction;
 use tokio::time::Instant;
 
-use super::options::Options;
-use super::store::Store;
+use super::options::LocalCacheOptions;
+use super::table::store::CacheStore;
 use super::time::Time;
 use super::{Cache, RemovalCause};
 use crate::env::Clock;
@@ -22,7 +22,7 @@ const PARTS_PER_CORE: usize = 4;
 /// Builds a [`Cache`].
 #[must_use]
 pub struct CacheBuilder<K, V> {
-    options: Options<K, V>,
+    options: LocalCacheOptions<K, V>,
 }
 
 impl<K, V> Cache<K, V> {
@@ -34,7 +34,7 @@ impl<K, V> Cache<K, V> {
 
 impl<K, V> CacheBuilder<K, V> {
     fn new() -> Self {
-        let options = Options {
+        let options = LocalCacheOptions {
             capacity: 10_000,
             eviction: Eviction::default(),
             shadow: None,
@@ -174,6 +174,6 @@ where
         let whole = usize::try_from(self.options.capacity / PART_MIN).unwrap_or(usize::MAX).clamp(1, most);
         // The power of two below, or the number itself.
         let parts = 1 << whole.ilog2();
-        Cache::of(Store::new(self.options, parts, cores))
+        Cache::of(CacheStore::new(self.options, parts, cores))
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 pub struct LoadError(Arc<dyn Error + Send + Sync>);
 
 impl LoadError {
-    pub(super) fn new(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
+    pub(crate) fn new(error: impl Into<Box<dyn Error + Send + Sync>>) -> Self {
         Self(error.into().into())
     }
 

@@ -18,25 +18,25 @@ const GONE_TAGS_MAX: usize = 64;
 /// Maximum number of errors that a segment remembers.
 const ERRORS_MAX: usize = 1024;
 
-/// The seat of the caller that loads. The first to get the lock loads; the others find the outcome, or, if that caller went away, nothing.
-pub(super) type Seat<V> = Mutex<Option<Outcome<V>>>;
+/// The load lock of the caller that loads. The first to get the lock loads; the others find the outcome, or, if that caller went away, nothing.
+pub(crate) type LoadLock<V> = Mutex<Option<LoadOutcome<V>>>;
 
 /// How a load ended.
 #[derive(Clone)]
-pub(super) struct Outcome<V> {
-    pub(super) result: Result<V, LoadError>,
+pub(crate) struct LoadOutcome<V> {
+    pub(crate) result: Result<V, LoadError>,
     /// Callers that came after more invalidated tags than this may not use it.
-    pub(super) fresh_until: usize,
+    pub(crate) fresh_until: usize,
 }
 
 /// Loads by key.
-pub(super) struct Loads<K, V> {
-    open: HashMap<K, Load<V>>,
+pub(crate) struct Loads<K, V> {
+    open: HashMap<K, PendingLoad<V>>,
     errors: usize,
 }
 
-struct Load<V> {
-    seat: Arc<Seat<V>>,
+struct PendingLoad<V> {
+    load_lock: Arc<LoadLock<V>>,
     callers: usize,
     /// Tags that were invalidated since it began.
     gone_tags: Vec<String>,
@@ -51,25 +51,28 @@ impl<K, V> Default for Loads<K, V> {
 }
 
 impl<K: Hash + Eq, V> Loads<K, V> {
-    /// Takes part in the load of a key, which begins if there is none. Gives its seat, and how many tags were invalidated since it began.
-    pub(super) fn join(&mut self, key: K, now: Timestamp) -> (Arc<Seat<V>>, usize) {
+    /// Takes part in the load of a key, which begins if there is none. Gives its load lock, and how many tags were invalidated since it began.
+    pub(crate) fn join(&mut self, key: K, now: Timestamp) -> (Arc<LoadLock<V>>, usize) {
         if self.open.get(&key).and_then(|load| load.remembered).is_some_and(|until| until <= now) {
             self.cancel(&key);
         }
-        let begin = || Load { seat: Arc::default(), callers: 0, gone_tags: Vec::new(), remembered: None };
+        let begin =
+            || PendingLoad { load_lock: Arc::default(), callers: 0, gone_tags: Vec::new(), remembered: None };
         let load = self.open.entry(key).or_insert_with(begin);
         load.callers += 1;
-        (load.seat.clone(), load.gone_tags.len())
+        (load.load_lock.clone(), load.gone_tags.len())
     }
 
     /// Whether a load of the key is under way, or its error is still remembered.
-    pub(super) fn is_open(&self, key: &K, now: Timestamp) -> bool {
+    pub(crate) fn is_open(&self, key: &K, now: Timestamp) -> bool {
         self.open.get(key).is_some_and(|load| load.remembered.is_none_or(|until| until > now))
     }
 
     /// A caller is gone. The last one takes the registration of a load with it that did not end.
-    pub(super) fn leave(&mut self, key: &K, seat: &Arc<Seat<V>>) {
-        let Some(load) = self.open.get_mut(key).filter(|load| Arc::ptr_eq(&load.seat, seat)) else { return };
+    pub(crate) fn leave(&mut self, key: &K, load_lock: &Arc<LoadLock<V>>) {
+        let Some(load) = self.open.get_mut(key).filter(|load| Arc::ptr_eq(&load.load_lock, load_lock)) else {
+            return;
+        };
         load.callers -= 1;
         if load.callers == 0 && load.remembered.is_none() {
             self.open.remove(key);
@@ -78,8 +81,8 @@ impl<K: Hash + Eq, V> Loads<K, V> {
 
     /// Ends a load whose value has these tags. `None` when the cache may keep the value; otherwise gives the place of the invalidated tag from
     /// which on callers may not use it, and the highest number when all of them may.
-    pub(super) fn end(&mut self, key: &K, seat: &Arc<Seat<V>>, tags: &[String]) -> Option<usize> {
-        if !self.open.get(key).is_some_and(|load| Arc::ptr_eq(&load.seat, seat)) {
+    pub(crate) fn end(&mut self, key: &K, load_lock: &Arc<LoadLock<V>>, tags: &[String]) -> Option<usize> {
+        if !self.open.get(key).is_some_and(|load| Arc::ptr_eq(&load.load_lock, load_lock)) {
             return Some(usize::MAX);
         }
         let load = self.open.remove(key)?;
@@ -87,11 +90,13 @@ impl<K: Hash + Eq, V> Loads<K, V> {
     }
 
     /// Ends a load with an error that is remembered until then.
-    pub(super) fn fail(&mut self, key: &K, seat: &Arc<Seat<V>>, until: Timestamp, now: Timestamp) {
+    pub(crate) fn fail(&mut self, key: &K, load_lock: &Arc<LoadLock<V>>, until: Timestamp, now: Timestamp) {
         if self.errors >= ERRORS_MAX {
             self.forget_errors(now);
         }
-        let Some(load) = self.open.get_mut(key).filter(|load| Arc::ptr_eq(&load.seat, seat)) else { return };
+        let Some(load) = self.open.get_mut(key).filter(|load| Arc::ptr_eq(&load.load_lock, load_lock)) else {
+            return;
+        };
         if until <= now || self.errors >= ERRORS_MAX {
             self.open.remove(key);
         } else {
@@ -102,7 +107,7 @@ impl<K: Hash + Eq, V> Loads<K, V> {
 
     /// The value that a load of this key gives is outdated, and so is its error.
     #[inline]
-    pub(super) fn cancel<Q: Hash + Eq + ?Sized>(&mut self, key: &Q)
+    pub(crate) fn cancel<Q: Hash + Eq + ?Sized>(&mut self, key: &Q)
     where
         K: Borrow<Q>,
     {
@@ -114,13 +119,13 @@ impl<K: Hash + Eq, V> Loads<K, V> {
     }
 
     /// The same for the keys for which this is true.
-    pub(super) fn cancel_where(&mut self, is_outdated: impl Fn(&K) -> bool) {
+    pub(crate) fn cancel_where(&mut self, is_outdated: impl Fn(&K) -> bool) {
         self.open.retain(|key, _| !is_outdated(key));
         self.errors = self.open.values().filter(|load| load.remembered.is_some()).count();
     }
 
     /// The values with this tag are outdated. Whether a load gives one is known at its end.
-    pub(super) fn cancel_tag(&mut self, tag: &str) {
+    pub(crate) fn cancel_tag(&mut self, tag: &str) {
         self.open.retain(|_, load| {
             if !load.gone_tags.iter().any(|gone| gone == tag) {
                 load.gone_tags.push(tag.to_owned());
@@ -131,14 +136,14 @@ impl<K: Hash + Eq, V> Loads<K, V> {
     }
 
     /// Forgets the errors whose time is over.
-    pub(super) fn forget_errors(&mut self, now: Timestamp) {
+    pub(crate) fn forget_errors(&mut self, now: Timestamp) {
         if self.errors > 0 {
             self.open.retain(|_, load| load.remembered.is_none_or(|until| until > now));
             self.errors = self.open.values().filter(|load| load.remembered.is_some()).count();
         }
     }
 
-    pub(super) fn has_errors(&self) -> bool {
+    pub(crate) fn has_errors(&self) -> bool {
         self.errors > 0
     }
 }
@@ -154,8 +159,8 @@ mod tests {
         let calls = [1, 1, 2].map(|key| (key, loads.join(key, start).0));
         assert!(Arc::ptr_eq(&calls[0].1, &calls[1].1));
         loads.fail(&2, &calls[2].1, end, start);
-        for (key, seat) in &calls {
-            loads.leave(key, seat);
+        for (key, load_lock) in &calls {
+            loads.leave(key, load_lock);
         }
         assert!(!loads.open.contains_key(&1) && loads.has_errors());
         loads.forget_errors(end);
@@ -166,9 +171,9 @@ mod tests {
     fn errors_that_are_remembered_are_bounded() {
         let mut loads: Loads<usize, ()> = Loads::default();
         for key in 0..2 * ERRORS_MAX {
-            let (seat, _) = loads.join(key, Timestamp(0));
-            loads.fail(&key, &seat, Timestamp(9), Timestamp(0));
-            loads.leave(&key, &seat);
+            let (load_lock, _) = loads.join(key, Timestamp(0));
+            loads.fail(&key, &load_lock, Timestamp(9), Timestamp(0));
+            loads.leave(&key, &load_lock);
         }
         assert_eq!((loads.open.len(), loads.errors), (ERRORS_MAX, ERRORS_MAX));
     }

@@ -7,17 +7,17 @@ use std::hash::Hash;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::call::Turn;
-use super::lifespan::Freshness;
-use super::loading::Outcome;
-use super::store::Store;
+use super::call::CacheLookup;
+use super::loading::LoadOutcome;
+use super::table::lifespan::Freshness;
+use super::table::store::CacheStore;
 use super::{CacheStatistics, LoadError, refresh, sweeper};
 
 /// A bounded cache in the memory of this process, for any number of threads. Clones share the entries.
 ///
 /// A read clones the value: put large ones into an [`Arc`].
 pub struct Cache<K, V> {
-    store: Arc<Store<K, V>>,
+    store: Arc<CacheStore<K, V>>,
 }
 
 impl<K, V> Clone for Cache<K, V> {
@@ -33,7 +33,7 @@ impl<K, V> fmt::Debug for Cache<K, V> {
 }
 
 impl<K, V> Cache<K, V> {
-    pub(super) fn of(store: Store<K, V>) -> Self {
+    pub(crate) fn of(store: CacheStore<K, V>) -> Self {
         Self { store: Arc::new(store) }
     }
 }
@@ -113,11 +113,11 @@ where
     {
         loop {
             let call = match self.store.join(key) {
-                Turn::Found(value) => return Ok(value),
-                Turn::Load(call) => call,
+                CacheLookup::Found(value) => return Ok(value),
+                CacheLookup::Load(call) => call,
             };
-            let mut seat = call.seat.lock().await;
-            match &*seat {
+            let mut load_lock = call.load_lock.lock().await;
+            match &*load_lock {
                 Some(outcome) if call.gone_tags <= outcome.fresh_until => return outcome.result.clone(),
                 // What was loaded is older than the invalidation that this call came after.
                 Some(_) => continue,
@@ -125,7 +125,8 @@ where
             }
             let begun = self.store.options.time.now();
             let result = loader.await.map_err(LoadError::new);
-            *seat = Some(Outcome { fresh_until: call.finish(&result, begun), result: result.clone() });
+            *load_lock =
+                Some(LoadOutcome { fresh_until: call.finish(&result, begun), result: result.clone() });
             sweeper::start(&self.store);
             return result;
         }

@@ -4,25 +4,16 @@
 mod backed;
 mod builder;
 mod call;
-mod clearing;
 mod error;
-mod expiry;
-mod lifespan;
 mod loading;
 mod local;
 mod options;
-mod reading;
 mod refresh;
-mod removal;
-mod row;
-mod segment;
-mod shadow;
 mod statistics;
-mod store;
 mod sweeper;
-mod tags;
 mod time;
 
+mod table;
 #[cfg(test)]
 mod tests;
 
@@ -30,6 +21,6 @@ pub use backed::{BackedCache, BackingStore, CacheWriteError, WriteBehind, WriteM
 pub use builder::CacheBuilder;
 pub use error::LoadError;
 pub use local::Cache;
-pub use removal::RemovalCause;
 pub use statistics::CacheStatistics;
 pub use synod_protocols::cache::Eviction;
+pub use table::removal::RemovalCause;

@@ -10,33 +10,33 @@ use super::time::Time;
 type Weigher<K, V> = Box<dyn Fn(&K, &V) -> u32 + Send + Sync>;
 type Lifetime<K, V> = Box<dyn Fn(&K, &V) -> Option<Duration> + Send + Sync>;
 type Tagger<K, V> = Box<dyn Fn(&K, &V) -> Vec<String> + Send + Sync>;
-type Listener<K, V> = Box<dyn Fn(K, V, RemovalCause) + Send + Sync>;
+type RemovalListener<K, V> = Box<dyn Fn(K, V, RemovalCause) + Send + Sync>;
 
 /// What a cache is built with.
-pub(super) struct Options<K, V> {
-    pub(super) capacity: u64,
-    pub(super) eviction: Eviction,
-    pub(super) shadow: Option<Eviction>,
-    pub(super) weigher: Option<Weigher<K, V>>,
-    pub(super) time_to_live: Option<Duration>,
-    pub(super) time_to_idle: Option<Duration>,
-    pub(super) lifetime: Option<Lifetime<K, V>>,
+pub(crate) struct LocalCacheOptions<K, V> {
+    pub(crate) capacity: u64,
+    pub(crate) eviction: Eviction,
+    pub(crate) shadow: Option<Eviction>,
+    pub(crate) weigher: Option<Weigher<K, V>>,
+    pub(crate) time_to_live: Option<Duration>,
+    pub(crate) time_to_idle: Option<Duration>,
+    pub(crate) lifetime: Option<Lifetime<K, V>>,
     /// From 0 to 1.
-    pub(super) jitter: f64,
-    pub(super) error_time: Duration,
-    pub(super) refresh_after: Option<Duration>,
-    pub(super) refresh_timeout: Duration,
-    pub(super) stale_while_revalidate: Duration,
-    pub(super) stale_if_error: Duration,
-    pub(super) tags: Option<Tagger<K, V>>,
-    pub(super) listener: Option<Listener<K, V>>,
-    pub(super) time: Time,
-    pub(super) seed: u64,
+    pub(crate) jitter: f64,
+    pub(crate) error_time: Duration,
+    pub(crate) refresh_after: Option<Duration>,
+    pub(crate) refresh_timeout: Duration,
+    pub(crate) stale_while_revalidate: Duration,
+    pub(crate) stale_if_error: Duration,
+    pub(crate) tags: Option<Tagger<K, V>>,
+    pub(crate) listener: Option<RemovalListener<K, V>>,
+    pub(crate) time: Time,
+    pub(crate) seed: u64,
 }
 
-impl<K, V> Options<K, V> {
+impl<K, V> LocalCacheOptions<K, V> {
     /// Whether anything in the cache can expire or become due for a refresh.
-    pub(super) fn expires(&self) -> bool {
+    pub(crate) fn expires(&self) -> bool {
         self.time_to_live.is_some()
             || self.time_to_idle.is_some()
             || self.refresh_after.is_some()
@@ -45,7 +45,7 @@ impl<K, V> Options<K, V> {
     }
 
     /// How long an entry is kept after its expiry.
-    pub(super) fn grace(&self) -> Duration {
+    pub(crate) fn grace(&self) -> Duration {
         self.stale_while_revalidate.max(self.stale_if_error)
     }
 }

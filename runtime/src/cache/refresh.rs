@@ -8,13 +8,13 @@ use std::error::Error;
 use std::hash::Hash;
 use std::sync::Arc;
 
-use super::loading::Outcome;
+use super::loading::LoadOutcome;
 use super::statistics::count;
-use super::store::Store;
+use super::table::store::CacheStore;
 use super::{LoadError, sweeper};
 
 /// Starts a refresh, unless the key is being loaded or has changed since the caller read it.
-pub(super) fn start<K, V, Q, F, E>(store: &Arc<Store<K, V>>, key: &Q, loader: impl FnOnce() -> F)
+pub(crate) fn start<K, V, Q, F, E>(store: &Arc<CacheStore<K, V>>, key: &Q, loader: impl FnOnce() -> F)
 where
     K: Hash + Eq + Clone + Send + Sync + Borrow<Q> + 'static,
     V: Clone + Send + Sync + 'static,
@@ -23,8 +23,10 @@ where
     E: Into<Box<dyn Error + Send + Sync>>,
 {
     let Some(call) = store.join_refresh(key) else { return };
-    // A caller that found the entry expired may have taken the seat already.
-    let Some(mut seat) = call.seat.clone().try_lock_owned().ok().filter(|seat| seat.is_none()) else {
+    // A caller that found the entry expired may have taken the load lock already.
+    let Some(mut load_lock) =
+        call.load_lock.clone().try_lock_owned().ok().filter(|load_lock| load_lock.is_none())
+    else {
         return;
     };
     count(&store.counters.local().refreshes);
@@ -38,7 +40,7 @@ where
         if let Err(error) = &result {
             tracing::debug!(%error, "a cache entry was not refreshed");
         }
-        *seat = Some(Outcome { fresh_until: call.finish(&result, begun), result });
+        *load_lock = Some(LoadOutcome { fresh_until: call.finish(&result, begun), result });
         sweeper::start(&store);
     });
 }

@@ -1,4 +1,4 @@
-//! What a cache counts. Threads count in different stripes, so that they do not share a cache line.
+//! The counters of a cache. Threads count in different stripes, so that they do not share a cache line.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -50,24 +50,24 @@ const STRIPES_PER_CORE: usize = 16;
 const STRIPES_MAX: usize = 256;
 
 /// Several sets of counters, a power of two.
-pub(super) struct Stripes(Box<[Counters]>);
+pub(crate) struct Stripes(Box<[StripeCounters]>);
 
 impl Stripes {
-    pub(super) fn new(cores: usize) -> Self {
+    pub(crate) fn new(cores: usize) -> Self {
         let stripes = (cores * STRIPES_PER_CORE).next_power_of_two().min(STRIPES_MAX);
-        Self((0..stripes).map(|_| Counters::default()).collect())
+        Self((0..stripes).map(|_| StripeCounters::default()).collect())
     }
 
     /// The stripe for the calling thread. Any one is correct; the address of the stack tells threads apart without a thread-local.
     #[inline]
-    pub(super) fn local(&self) -> &Counters {
+    pub(crate) fn local(&self) -> &StripeCounters {
         let marker = 0_u8;
         let mebibyte = (&raw const marker).addr() as u64 >> 20;
         let mixed = mebibyte.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 56;
         &self.0[mixed as usize & (self.0.len() - 1)]
     }
 
-    pub(super) fn sum(&self) -> CacheStatistics {
+    pub(crate) fn sum(&self) -> CacheStatistics {
         let mut sum = CacheStatistics::default();
         self.0.iter().for_each(|counters| counters.add_to(&mut sum));
         sum
@@ -77,23 +77,23 @@ impl Stripes {
 /// One stripe.
 #[derive(Default)]
 #[repr(align(128))]
-pub(super) struct Counters {
-    pub(super) hits: AtomicU64,
-    pub(super) misses: AtomicU64,
-    pub(super) loads: AtomicU64,
-    pub(super) failed_loads: AtomicU64,
-    pub(super) refreshes: AtomicU64,
-    pub(super) stale_reads: AtomicU64,
-    pub(super) load_nanos: AtomicU64,
+pub(crate) struct StripeCounters {
+    pub(crate) hits: AtomicU64,
+    pub(crate) misses: AtomicU64,
+    pub(crate) loads: AtomicU64,
+    pub(crate) failed_loads: AtomicU64,
+    pub(crate) refreshes: AtomicU64,
+    pub(crate) stale_reads: AtomicU64,
+    pub(crate) load_nanos: AtomicU64,
 }
 
 /// Counts one more.
 #[inline]
-pub(super) fn count(counter: &AtomicU64) {
+pub(crate) fn count(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }
 
-impl Counters {
+impl StripeCounters {
     /// Adds these counts to a sum.
     fn add_to(&self, sum: &mut CacheStatistics) {
         let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);

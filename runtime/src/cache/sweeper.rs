@@ -7,15 +7,15 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 
-use super::store::Store;
+use super::table::store::CacheStore;
 
 /// How long the task sleeps between two rounds.
 const PERIOD: Duration = Duration::from_secs(1);
 
-/// Gives the duty back when the task ends, also when its runtime does.
-struct Duty<K, V>(Weak<Store<K, V>>);
+/// Marks the sweeper as stopped when the task ends, also when its runtime does.
+struct SweeperGuard<K, V>(Weak<CacheStore<K, V>>);
 
-impl<K, V> Drop for Duty<K, V> {
+impl<K, V> Drop for SweeperGuard<K, V> {
     fn drop(&mut self) {
         if let Some(store) = self.0.upgrade() {
             store.is_swept.store(false, Ordering::Release);
@@ -24,7 +24,7 @@ impl<K, V> Drop for Duty<K, V> {
 }
 
 /// Starts the task if there is none and the caller runs in a tokio runtime.
-pub(super) fn start<K, V>(store: &Arc<Store<K, V>>)
+pub(crate) fn start<K, V>(store: &Arc<CacheStore<K, V>>)
 where
     K: Hash + Eq + Clone + Send + Sync + 'static,
     V: Clone + Send + Sync + 'static,
@@ -34,18 +34,18 @@ where
     }
     let Ok(runtime) = Handle::try_current() else { return };
     if !store.is_swept.swap(true, Ordering::AcqRel) {
-        runtime.spawn(sweep(Duty(Arc::downgrade(store))));
+        runtime.spawn(sweep(SweeperGuard(Arc::downgrade(store))));
     }
 }
 
-async fn sweep<K, V>(duty: Duty<K, V>)
+async fn sweep<K, V>(guard: SweeperGuard<K, V>)
 where
     K: Hash + Eq + Clone + Send + Sync + 'static,
     V: Clone + Send + Sync + 'static,
 {
     loop {
         tokio::time::sleep(PERIOD).await;
-        let Some(store) = duty.0.upgrade() else { return };
+        let Some(store) = guard.0.upgrade() else { return };
         store.forget_errors();
         for part in 0..store.parts.len() {
             while store.expire(part) {
@@ -53,7 +53,7 @@ where
             }
         }
         if store.is_lasting() {
-            drop(duty);
+            drop(guard);
             // An entry may have come between the question and the answer.
             if !store.is_lasting() {
                 start(&store);

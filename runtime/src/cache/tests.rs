@@ -232,10 +232,10 @@ fn a_shadow_tells_what_another_policy_would_have_hit() {
             Some(shadow) => builder.shadow(shadow).build(),
             None => builder.build(),
         };
-        let mut chance = Prng::new(1);
+        let mut rng = Prng::new(1);
         for _ in 0..50_000 {
             // A product of two numbers is more often small.
-            let key = chance.below(80) * chance.below(80);
+            let key = rng.below(80) * rng.below(80);
             if cache.get(&key).is_none() {
                 cache.insert(key, ());
             }
@@ -253,9 +253,9 @@ fn a_shadow_tells_what_another_policy_would_have_hit() {
 #[test]
 fn a_cache_is_a_map_that_may_forget() {
     for (seed, eviction) in (0..60).flat_map(|seed| Eviction::ALL.map(|eviction| (seed, eviction))) {
-        let mut chance = Prng::new(seed);
-        let has_room = chance.chance(0.5);
-        let capacity = if has_room { 1000 } else { chance.between(1, 30) };
+        let mut rng = Prng::new(seed);
+        let has_room = rng.chance(0.5);
+        let capacity = if has_room { 1000 } else { rng.between(1, 30) };
         let cache: Cache<String, u64> = Cache::builder()
             .capacity(capacity)
             .eviction(eviction)
@@ -265,8 +265,8 @@ fn a_cache_is_a_map_that_may_forget() {
             .build();
         let mut model: BTreeMap<String, u64> = BTreeMap::new();
         for step in 0..500 {
-            let key = format!("{:02}", chance.below(40));
-            match chance.below(20) {
+            let key = format!("{:02}", rng.below(40));
+            match rng.below(20) {
                 0 => {
                     cache.invalidate(&key);
                     model.remove(&key);
@@ -276,16 +276,16 @@ fn a_cache_is_a_map_that_may_forget() {
                     model.retain(|other, _| other[..1] != key[..1]);
                 }
                 2 => {
-                    let tag = chance.below(7);
+                    let tag = rng.below(7);
                     cache.invalidate_tag(&tag.to_string());
                     model.retain(|_, value| *value % 7 != tag);
                 }
-                3 if chance.chance(0.1) => {
+                3 if rng.chance(0.1) => {
                     cache.invalidate_all();
                     model.clear();
                 }
                 4..=10 => {
-                    let value = chance.next_u64() >> 32;
+                    let value = rng.next_u64() >> 32;
                     cache.insert(key.clone(), value);
                     model.insert(key, value);
                 }
@@ -334,10 +334,10 @@ fn threads_that_change_everything_leave_order() {
         for seed in 0..4 {
             let cache = &cache;
             scope.spawn(move || {
-                let mut chance = Prng::new(seed);
+                let mut rng = Prng::new(seed);
                 for _ in 0..50_000 {
-                    let key = chance.below(20_000);
-                    match chance.below(10) {
+                    let key = rng.below(20_000);
+                    match rng.below(10) {
                         0 => cache.invalidate(&key),
                         1..5 => cache.insert(key, key + 1),
                         _ => assert!(cache.get(&key).is_none_or(|value| value == key + 1)),

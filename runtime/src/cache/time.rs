@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use crate::env::Clock;
 
 /// Where the time comes from.
-pub(super) enum Time {
+pub(crate) enum Time {
     /// Time since this instant.
     Tokio(Instant),
     /// A clock that the program gives.
@@ -16,7 +16,7 @@ pub(super) enum Time {
 }
 
 impl Time {
-    pub(super) fn now(&self) -> Timestamp {
+    pub(crate) fn now(&self) -> Timestamp {
         match self {
             Self::Tokio(origin) => Timestamp::default().after(origin.elapsed()),
             Self::Given(clock) => clock.now(),

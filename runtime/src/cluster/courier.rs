@@ -1,4 +1,4 @@
-//! How protocol machines reach the machines of the same protocol on other nodes.
+//! The traits through which protocol machines reach the machines of the same protocol on other nodes.
 //!
 //! Not for actors' messages, which have envelopes of their own; a machine's frame carries whatever its driver put in.
 

@@ -6,26 +6,26 @@ use synod_transport::{PeerName, Refusal, TransportError};
 
 /// The addresses, with and without a name.
 #[derive(Default)]
-pub(super) struct DialTargets {
-    pub(super) named: BTreeMap<PeerName, String>,
+pub(crate) struct DialTargets {
+    pub(crate) named: BTreeMap<PeerName, String>,
     /// The names whose addresses other nodes reported. A later report may replace those.
-    pub(super) learned: BTreeSet<PeerName>,
+    pub(crate) learned: BTreeSet<PeerName>,
     /// The addresses of which the name is not known.
-    pub(super) seeds: BTreeSet<String>,
+    pub(crate) seeds: BTreeSet<String>,
     /// The seeds that lead only to this node at present.
-    pub(super) own: BTreeSet<String>,
+    pub(crate) own: BTreeSet<String>,
     /// Why a peer that was dialled was not reached last.
-    pub(super) obstacle: Option<Refusal>,
+    pub(crate) obstacle: Option<Refusal>,
 }
 
 impl DialTargets {
     /// How many seeds may lead to another node.
-    pub(super) fn foreign_seeds(&self) -> usize {
+    pub(crate) fn foreign_seeds(&self) -> usize {
         self.seeds.len() - self.own.len()
     }
 
     /// Notes why there is no link. Gives whether this node dials the peer.
-    pub(super) fn note(&mut self, refusal: &Refusal) -> bool {
+    pub(crate) fn note(&mut self, refusal: &Refusal) -> bool {
         let is_seed = refusal.expected.is_none() && self.seeds.contains(&refusal.endpoint);
         if is_seed && refusal.error == TransportError::Myself {
             self.own.insert(refusal.endpoint.clone());

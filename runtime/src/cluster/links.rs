@@ -1,6 +1,6 @@
 //! All links of a node by peer, and who hears the frames of which protocol.
 //!
-//! A table, told by the switchboard what comes and goes; it reads no frames.
+//! A table, told by the demultiplexer what comes and goes; it reads no frames.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,13 +12,13 @@ use synod_transport::{Address, CloseReason, Peer, PeerName, Refusal, Role, Trans
 use tokio::sync::Notify;
 
 use super::courier::{Inbox, Spoken};
+use super::dead_incarnations::DeadIncarnations;
 use super::dial_targets::DialTargets;
-use super::graves::Graves;
+use super::member_incarnations::MemberIncarnations;
+use super::node_searches::NodeSearches;
 use super::quarantine::Quarantine;
+use super::reachability::Reachability;
 use super::session::Session;
-use super::sought::Sought;
-use super::view::View;
-use super::way::Way;
 use crate::address::{ProtocolId, node_id};
 use crate::wire::Shape;
 
@@ -30,9 +30,9 @@ pub(crate) struct Links {
     /// Told when a link or a connection of it comes or goes.
     pub(crate) changed: Notify,
     /// Members of which nobody has told this node.
-    pub(crate) sought: Sought,
+    pub(crate) searches: NodeSearches,
     /// The members of the cluster, on a node that is told of them.
-    pub(crate) view: View,
+    pub(crate) view: MemberIncarnations,
     /// Looked at for everything that arrives.
     any_quarantined: AtomicBool,
 }
@@ -41,7 +41,7 @@ pub(crate) struct Links {
 struct State {
     sessions: BTreeMap<PeerName, Arc<Session>>,
     nodes: BTreeMap<NodeId, PeerName>,
-    heard: BTreeMap<ProtocolId, Heard>,
+    heard: BTreeMap<ProtocolId, ProtocolReceiver>,
     /// The latest incarnation of each peer that was ever linked, but for clients that left long ago.
     incarnations: BTreeMap<PeerName, u64>,
     /// Those that said goodbye, by their incarnation.
@@ -51,7 +51,7 @@ struct State {
     /// The linked peers of whom a watcher was told that they are down, by their incarnation.
     quarantined: BTreeMap<PeerName, u64>,
     /// Those of whom a watcher was ever told so, whether they had been linked or not.
-    graves: Graves,
+    dead: DeadIncarnations,
     /// The clients that have left, first those that left first.
     left: VecDeque<PeerName>,
     targets: DialTargets,
@@ -76,7 +76,7 @@ impl State {
 }
 
 /// How a protocol is spoken here, and who hears its frames.
-struct Heard {
+struct ProtocolReceiver {
     protocol: Spoken,
     inbox: Arc<dyn Inbox>,
 }
@@ -126,28 +126,28 @@ impl Links {
     }
 
     /// The way to one incarnation of a peer, for an interface to which `quarantine` means this.
-    pub(crate) fn way(&self, name: &PeerName, incarnation: u64, quarantine: Quarantine) -> Way {
+    pub(crate) fn way(&self, name: &PeerName, incarnation: u64, quarantine: Quarantine) -> Reachability {
         let state = self.state.read();
         let latest = state.incarnations.get(name).copied();
         if latest.is_some_and(|latest| incarnation < latest) {
-            return Way::Stale;
+            return Reachability::Stale;
         }
         if quarantine == Quarantine::Holds && state.quarantined.get(name) == Some(&incarnation) {
-            return Way::Quarantined;
+            return Reachability::Quarantined;
         }
         if let Some(session) = state.sessions.get(name)
             && session.peer().incarnation == incarnation
         {
-            return Way::Up(session.clone());
+            return Reachability::Up(session.clone());
         }
         if state.departed.get(name) == Some(&incarnation) {
-            return Way::Departed;
+            return Reachability::Departed;
         }
         let awaited = latest.is_some()
             || state.targets.foreign_seeds() > 0
             || state.targets.named.contains_key(name)
             || self.view.incarnation_of(name).is_some();
-        if awaited { Way::Expected } else { Way::Nowhere }
+        if awaited { Reachability::Expected } else { Reachability::Nowhere }
     }
 
     /// The name of a member that is dialled, or was linked at some time.
@@ -156,7 +156,7 @@ impl Links {
     }
 
     /// The same, where it is reached, and whether a connection to it is up.
-    pub(crate) fn whereabouts(&self, node: NodeId) -> Option<(PeerName, Option<String>, bool)> {
+    pub(crate) fn location_of(&self, node: NodeId) -> Option<(PeerName, Option<String>, bool)> {
         let state = self.state.read();
         let name = state.nodes.get(&node)?.clone();
         let session = state.sessions.get(&name);
@@ -225,7 +225,7 @@ impl Links {
         if state.departed.get(name) == Some(&incarnation) {
             return None;
         }
-        state.graves.bury(name, incarnation);
+        state.dead.insert(name, incarnation);
         if state.incarnations.get(name) != Some(&incarnation) {
             return None;
         }
@@ -280,7 +280,7 @@ impl Links {
             state.incarnations.insert(peer.name.clone(), peer.incarnation);
             state.departed.remove(&peer.name);
             if state.quarantined.get(&peer.name) == Some(&peer.incarnation)
-                || state.graves.hold(&peer.name, peer.incarnation)
+                || state.dead.hold(&peer.name, peer.incarnation)
             {
                 state.quarantined.insert(peer.name.clone(), peer.incarnation);
                 self.any_quarantined.store(true, Ordering::Release);
@@ -374,7 +374,7 @@ impl Links {
                 inbox.reachable(session.node(), carrier);
             }
         }
-        state.heard.insert(ProtocolId::of(protocol.name), Heard { protocol, inbox });
+        state.heard.insert(ProtocolId::of(protocol.name), ProtocolReceiver { protocol, inbox });
         members
     }
 
@@ -398,7 +398,7 @@ mod tests {
     use synod_transport::memory::{Calm, MemoryTransport, Network, Process};
 
     use super::*;
-    use crate::cluster::graves::NAMES_MAX;
+    use crate::cluster::dead_incarnations::NAMES_MAX;
     use crate::sim::Deaf;
 
     fn name(text: &str) -> PeerName {
@@ -466,9 +466,9 @@ mod tests {
             for number in 0..=LEFT_MAX {
                 links.state.write().leave(&name(&format!("c{number}")));
             }
-            assert!(matches!(links.way(&name("b"), 1, Quarantine::Holds), Way::Quarantined));
+            assert!(matches!(links.way(&name("b"), 1, Quarantine::Holds), Reachability::Quarantined));
             links.down(&member, &CloseReason::Shutdown);
-            assert!(matches!(links.way(&name("b"), 1, Quarantine::Spares), Way::Departed));
+            assert!(matches!(links.way(&name("b"), 1, Quarantine::Spares), Reachability::Departed));
         })
         .await;
     }
@@ -484,7 +484,7 @@ mod tests {
             }
             links.down(&before, &CloseReason::GivenUp);
             links.up(&link_to("b", Role::Member).await);
-            assert!(matches!(links.way(&name("b"), 1, Quarantine::Holds), Way::Quarantined));
+            assert!(matches!(links.way(&name("b"), 1, Quarantine::Holds), Reachability::Quarantined));
         })
         .await;
     }

@@ -1,4 +1,4 @@
-//! What one peer serves, as it has announced it: the interfaces of its actors, and how it speaks the protocols of machines.
+//! The manifests that one peer has announced: the interfaces of its actors, and the shapes of its protocols.
 
 use std::any::TypeId;
 use std::collections::{BTreeMap, HashMap};
@@ -24,10 +24,10 @@ pub(crate) struct Agreement {
 
 /// All that a peer has announced.
 #[derive(Default)]
-pub(crate) struct Manifests(Mutex<Known>);
+pub(crate) struct Manifests(Mutex<PeerManifests>);
 
 #[derive(Default)]
-struct Known {
+struct PeerManifests {
     manifests: BTreeMap<String, Manifest>,
     /// What they take, about.
     bytes: usize,

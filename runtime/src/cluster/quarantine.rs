@@ -1,4 +1,4 @@
-//! Whether quarantine holds the messages of an interface back.
+//! The effect of quarantine on the messages of an interface.
 //!
 //! After a watcher was told that a node is down, it must not see that node's actors act again. An interface may be spared: one of whose
 //! actors no watcher is told.

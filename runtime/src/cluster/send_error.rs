@@ -1,4 +1,4 @@
-//! Why a message did not get onto its way: the link has no room for it, or its target has none.
+//! The error of a message for which the link or the target has no room.
 
 use bytes::Bytes;
 use synod_transport::Lane;
@@ -8,7 +8,7 @@ use crate::wire::Head;
 /// A frame that did not get onto its link.
 #[derive(Debug)]
 pub(crate) struct Unsent {
-    pub(crate) error: SendError,
+    pub(crate) error: LinkSendError,
     pub(crate) lane: Lane,
     pub(crate) head: Head,
     pub(crate) body: Bytes,
@@ -16,7 +16,7 @@ pub(crate) struct Unsent {
 
 /// Why a frame did not get onto a link. Nothing was sent.
 #[derive(Debug)]
-pub(crate) enum SendError {
+pub(crate) enum LinkSendError {
     Closed,
     Full,
     TooLarge,

@@ -13,16 +13,16 @@ use synod_transport::{FrameWriter, Lane, Link, LinkError, Peer};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
-use super::arrivals::Arrivals;
-use super::cancelled::Cancelled;
-use super::flow::{Flow, Flows};
-use super::framed::{put, put_gathered};
+use super::flow_control::flow::{Flow, Flows};
+use super::flow_control::open_accounts::OpenAccounts;
+use super::flow_control::quota::PeerQuotas;
+use super::frame_body::{put, put_gathered};
+use super::large_messages::incoming::IncomingParcels;
+use super::large_messages::outgoing::{OutgoingParcels, Parcel, ParcelResult};
 use super::manifests::Manifests;
-use super::owing::Owing;
-use super::parcels::{Parcel, Parcels, Settled};
-use super::pending::Pending;
-use super::send_error::{SendError, Unsent};
-use super::tally::Shares;
+use super::requests::cancelled::Cancelled;
+use super::requests::pending::PendingRequests;
+use super::send_error::{LinkSendError, Unsent};
 use crate::address::node_id;
 use crate::error::{AskError, Cause};
 use crate::wire::{Gathered, Head, Load, Unwritten};
@@ -35,29 +35,29 @@ const PAUSE: Duration = Duration::from_secs(1);
 const WAITING_MAX: usize = 1 << 16;
 
 /// Writes what a frame says behind its head.
-type Content<'a> = &'a mut dyn FnMut(&mut FrameWriter) -> Result<(), Unwritten>;
+type BodyWriter<'a> = &'a mut dyn FnMut(&mut FrameWriter) -> Result<(), Unwritten>;
 
 /// How a frame gets into its lane; gives whether it is the first that stays there.
-type Way = fn(&Session, Lane, &mut dyn FnMut(&mut FrameWriter)) -> Result<bool, LinkError>;
+type Enqueue = fn(&Session, Lane, &mut dyn FnMut(&mut FrameWriter)) -> Result<bool, LinkError>;
 
 /// One link to one incarnation of one peer.
 pub(crate) struct Session {
     link: Arc<dyn Link>,
     node: NodeId,
-    pub(crate) pending: Pending,
+    pub(crate) pending: PendingRequests,
     /// Large messages on their way out.
-    pub(crate) parcels: Parcels,
+    pub(crate) parcels: OutgoingParcels,
     /// Large messages on their way in, and what waits for them.
-    pub(crate) arrivals: Arrivals,
+    pub(crate) arrivals: IncomingParcels,
     /// What may still be sent to each of the peer's actors.
     pub(crate) flows: Flows,
-    /// This node's actors whose feeds keep account of the peer.
-    pub(crate) owing: Owing,
+    /// This node's actors whose mailboxes keep account of the peer.
+    pub(crate) open_accounts: OpenAccounts,
     pub(crate) cancelled: Cancelled,
     /// What the peer serves.
     pub(crate) manifests: Manifests,
     /// What the peer makes this node keep.
-    pub(crate) shares: Shares,
+    pub(crate) shares: PeerQuotas,
     /// Answers that wait for room in their lane.
     waiting: AtomicUsize,
     /// The connection that carries the link, as machines have been told; 0 for none.
@@ -72,14 +72,14 @@ impl Session {
         Self {
             link,
             node,
-            pending: Pending::default(),
-            parcels: Parcels::default(),
-            arrivals: Arrivals::default(),
+            pending: PendingRequests::default(),
+            parcels: OutgoingParcels::default(),
+            arrivals: IncomingParcels::default(),
             flows: Flows::default(),
-            owing: Owing::default(),
+            open_accounts: OpenAccounts::default(),
             cancelled: Cancelled::default(),
             manifests: Manifests::default(),
-            shares: Shares::default(),
+            shares: PeerQuotas::default(),
             waiting: AtomicUsize::new(0),
             carrier: AtomicU64::new(0),
             moved: Notify::new(),
@@ -111,14 +111,14 @@ impl Session {
     }
 
     /// Appends one frame to a lane.
-    pub(crate) fn send(&self, lane: Lane, head: &Head, body: Content<'_>) -> Result<(), SendError> {
+    pub(crate) fn send(&self, lane: Lane, head: &Head, body: BodyWriter<'_>) -> Result<(), LinkSendError> {
         self.send_charged(Session::leaves, lane, head, body, &mut |_| {})
             .map(drop)
             .map_err(|(error, _)| error)
     }
 
     /// Appends one frame that leaves with those that follow it: see [`Link::hold`].
-    pub(crate) fn hold(&self, lane: Lane, head: &Head, body: Content<'_>) -> Result<(), SendError> {
+    pub(crate) fn hold(&self, lane: Lane, head: &Head, body: BodyWriter<'_>) -> Result<(), LinkSendError> {
         self.send_charged(Session::stays, lane, head, body, &mut |_| {}).map(drop).map_err(|(error, _)| error)
     }
 
@@ -128,8 +128,8 @@ impl Session {
         flow: &Flow,
         lane: Lane,
         head: &Head,
-        body: Content<'_>,
-    ) -> Result<(), SendError> {
+        body: BodyWriter<'_>,
+    ) -> Result<(), LinkSendError> {
         self.charged_to(flow, Session::leaves, lane, head, body).map(drop)
     }
 
@@ -139,19 +139,19 @@ impl Session {
         flow: &Flow,
         lane: Lane,
         head: &Head,
-        body: Content<'_>,
-    ) -> Result<bool, SendError> {
+        body: BodyWriter<'_>,
+    ) -> Result<bool, LinkSendError> {
         self.charged_to(flow, Session::stays, lane, head, body)
     }
 
     fn charged_to(
         &self,
         flow: &Flow,
-        way: Way,
+        way: Enqueue,
         lane: Lane,
         head: &Head,
-        body: Content<'_>,
-    ) -> Result<bool, SendError> {
+        body: BodyWriter<'_>,
+    ) -> Result<bool, LinkSendError> {
         let sent = self.send_charged(way, lane, head, body, &mut |load| flow.charge(load));
         sent.map_err(|(error, charged)| {
             flow.release(charged);
@@ -170,12 +170,12 @@ impl Session {
     /// Appends one frame; `charge` is told its load before anybody else can see it. With the error comes what was charged.
     fn send_charged(
         &self,
-        way: Way,
+        way: Enqueue,
         lane: Lane,
         head: &Head,
-        body: Content<'_>,
+        body: BodyWriter<'_>,
         charge: &mut dyn FnMut(Load),
-    ) -> Result<bool, (SendError, Load)> {
+    ) -> Result<bool, (LinkSendError, Load)> {
         let (mut unwritten, mut load) = (None, Load::default());
         let sent = way(self, lane, &mut |out| {
             head.write(out.buffer());
@@ -191,32 +191,32 @@ impl Session {
         let error = match sent {
             Ok(first) => match unwritten {
                 None => return Ok(first),
-                Some(Unwritten::TooLarge) => SendError::TooLarge,
-                Some(Unwritten::Refused(_)) => SendError::Encode,
+                Some(Unwritten::TooLarge) => LinkSendError::TooLarge,
+                Some(Unwritten::Refused(_)) => LinkSendError::Encode,
             },
-            Err(LinkError::Full) => SendError::Full,
-            Err(LinkError::TooLarge { .. }) => SendError::TooLarge,
-            Err(LinkError::Closed | LinkError::Broken(_)) => SendError::Closed,
+            Err(LinkError::Full) => LinkSendError::Full,
+            Err(LinkError::TooLarge { .. }) => LinkSendError::TooLarge,
+            Err(LinkError::Closed | LinkError::Broken(_)) => LinkSendError::Closed,
         };
         Err((error, load))
     }
 
     /// Appends one frame with a ready body, waiting for room in the lane; goes as a large message when it is too large for a frame.
-    pub(crate) async fn send_patiently(
+    pub(crate) async fn send_or_wait(
         &self,
         lane: Lane,
         head: &Head,
         body: impl Into<Gathered>,
-    ) -> Result<(), SendError> {
+    ) -> Result<(), LinkSendError> {
         let body = body.into();
         loop {
             match self.send(lane, head, &mut |out| put_gathered(&body, out)) {
-                Err(SendError::Full) => self.link.ready(lane).await.map_err(|_| SendError::Closed)?,
-                Err(SendError::TooLarge) => {
+                Err(LinkSendError::Full) => self.link.ready(lane).await.map_err(|_| LinkSendError::Closed)?,
+                Err(LinkSendError::TooLarge) => {
                     let parcel = self.place(lane, head, body.len(), usize::MAX).await?;
                     return match self.carry(parcel, body).await {
                         Err(AskError { cause: Cause::LinkLost | Cause::StaleIncarnation, .. }) => {
-                            Err(SendError::Closed)
+                            Err(LinkSendError::Closed)
                         }
                         // A peer that does not take it has reported that.
                         Ok(()) | Err(_) => Ok(()),
@@ -252,7 +252,7 @@ impl Session {
         head: &Head,
         size: usize,
         limit: usize,
-    ) -> Result<Parcel, SendError> {
+    ) -> Result<Parcel, LinkSendError> {
         let (mut number, mut header) = (0, BytesMut::new());
         let request = match head {
             Head::Ask(correlation, _) => Some(*correlation),
@@ -266,9 +266,9 @@ impl Session {
         });
         match told {
             Ok(told) => Ok(Parcel { number, header: header.freeze(), told }),
-            Err(LinkError::Full) => Err(SendError::Full),
+            Err(LinkError::Full) => Err(LinkSendError::Full),
             Err(LinkError::Closed | LinkError::Broken(_) | LinkError::TooLarge { .. }) => {
-                Err(SendError::Closed)
+                Err(LinkSendError::Closed)
             }
         }
     }
@@ -280,11 +280,11 @@ impl Session {
         head: &Head,
         size: usize,
         limit: usize,
-    ) -> Result<Parcel, SendError> {
+    ) -> Result<Parcel, LinkSendError> {
         loop {
             match self.try_place(lane, head, size, limit) {
-                Err(SendError::Full) => {
-                    self.room_for(lane, size, limit).await.map_err(|_| SendError::Closed)?
+                Err(LinkSendError::Full) => {
+                    self.room_for(lane, size, limit).await.map_err(|_| LinkSendError::Closed)?
                 }
                 other => return other,
             }
@@ -306,7 +306,7 @@ impl Session {
     }
 
     /// The peer has a large message, or does not take it: a request then fails here and now, before its link can end.
-    pub(crate) fn settle(&self, number: u64, settled: Settled) {
+    pub(crate) fn settle(&self, number: u64, settled: ParcelResult) {
         if let Some(request) = self.parcels.settle(number, settled)
             && let Err(error) = settled
         {
@@ -325,8 +325,8 @@ impl Session {
 
     /// Sends the body of a large message, over one connection after the other, until the peer says that it has it. Must not be given
     /// up before.
-    pub(crate) async fn carry(&self, parcel: Parcel, body: Gathered) -> Settled {
-        const GONE: Settled = Err(AskError::unknown(Cause::LinkLost));
+    pub(crate) async fn carry(&self, parcel: Parcel, body: Gathered) -> ParcelResult {
+        const GONE: ParcelResult = Err(AskError::unknown(Cause::LinkLost));
         let Parcel { number, header, mut told } = parcel;
         loop {
             let carrier = self.carrier();

@@ -1,4 +1,4 @@
-//! How what was committed takes effect on the applications.
+//! Applies committed entries to the applications.
 //!
 //! What it does to them is theirs; when it is committed, the machines say.
 
@@ -7,9 +7,9 @@ use std::collections::VecDeque;
 use synod_protocols::log::Entries;
 use synod_protocols::{Input, Protocol, Timestamp};
 
-use crate::driver::guard::guard;
+use crate::driver::machine_instance::MachineInstance;
 use crate::driver::machines::Hosted;
-use crate::driver::seat::Seat;
+use crate::driver::panic_guard::guard;
 use crate::driver::state::Driver;
 
 /// Bytes of answers after which an application has done enough for one turn.
@@ -23,19 +23,19 @@ impl<P: Protocol> Driver<P> {
             return;
         }
         let mut has_left_some = false;
-        while !has_left_some && let Some((seat, entries)) = self.applying.pop_front() {
+        while !has_left_some && let Some((instance, entries)) = self.applying.pop_front() {
             let mut committed = VecDeque::from([entries]);
-            while let Some((_, more)) = self.applying.pop_front_if(|(next, _)| *next == seat) {
+            while let Some((_, more)) = self.applying.pop_front_if(|(next, _)| *next == instance) {
                 committed.push_back(more);
             }
-            let input = self.catch_up(seat, &mut committed, ANSWERS_BYTES);
+            let input = self.catch_up(instance, &mut committed, ANSWERS_BYTES);
             has_left_some = !committed.is_empty();
             // Before the machine hears of the others: a snapshot that it asks for then waits for them.
             for left in committed.into_iter().rev() {
-                self.applying.push_front((seat, left));
+                self.applying.push_front((instance, left));
             }
             if let Some(input) = input {
-                self.step(now, seat.machine, input);
+                self.step(now, instance.machine, input);
             }
         }
         self.go_out(now);
@@ -45,15 +45,15 @@ impl<P: Protocol> Driver<P> {
     /// left stays in `committed`.
     pub(crate) fn catch_up(
         &mut self,
-        seat: Seat,
+        instance: MachineInstance,
         committed: &mut VecDeque<Entries>,
         most: usize,
     ) -> Option<Input<P>> {
         // Nothing takes effect behind a command that did not: a machine that is to fail before the turn ends is not asked again.
         let can_go_on = |hosted: &&mut Box<Hosted<P>>| {
-            hosted.seat == seat && !hosted.core.has_failed() && !self.broken.contains(&seat)
+            hosted.instance == instance && !hosted.core.has_failed() && !self.broken.contains(&instance)
         };
-        let Some(hosted) = self.machines.get_mut(&seat.machine).filter(can_go_on) else {
+        let Some(hosted) = self.machines.get_mut(&instance.machine).filter(can_go_on) else {
             committed.clear();
             return None;
         };
@@ -68,7 +68,7 @@ impl<P: Protocol> Driver<P> {
                 false => host.apply_unheard(entries),
             });
             let Some(effected) = effected else {
-                self.broken.push(seat);
+                self.broken.push(instance);
                 committed.clear();
                 break;
             };
@@ -81,7 +81,7 @@ impl<P: Protocol> Driver<P> {
                 results.extend(effected.results);
             }
             if effected.is_stuck {
-                self.broken.push(seat);
+                self.broken.push(instance);
                 committed.clear();
             } else if !effected.left.is_empty() {
                 committed.push_front(effected.left);

@@ -1,4 +1,4 @@
-//! Why a machine is not hosted.
+//! The error of creating a machine.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! When each machine wants to be called next: one ordered set, of which the driver arms the first.
+//! The next deadline of each machine, in one ordered set. The driver sets a timer for the first.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,9 +8,9 @@ use std::mem;
 use synod_protocols::{Effect, Input, LogWork, Protocol, Records, Timestamp, WriteId};
 
 use crate::address::MachineId;
-use crate::driver::feed::Arrival;
-use crate::driver::guard::guard;
-use crate::driver::persist::encode_records;
+use crate::driver::disk::log_writes::encode_records;
+use crate::driver::input_queue::DriverInput;
+use crate::driver::panic_guard::guard;
 use crate::driver::state::Driver;
 use crate::storage::Write;
 
@@ -53,7 +53,7 @@ impl<P: Protocol> Driver<P> {
     /// Carries out one effect; gives the input that answers it at once.
     fn carry_out(&mut self, machine: MachineId, effect: Effect<P>) -> Option<Input<P>> {
         let hosted = self.machines.get_mut(&machine)?;
-        let seat = hosted.seat;
+        let instance = hosted.instance;
         match effect {
             Effect::Send { to, message, .. } => self.links.send(to, machine, message),
             Effect::SendDatagram { to, message, .. } => self.links.send_datagram(to, machine, &message),
@@ -64,7 +64,7 @@ impl<P: Protocol> Driver<P> {
             }
             Effect::Emit { event, .. } => {
                 if guard::<P, _>(&hosted.name, || hosted.host.event(&event)).is_none() {
-                    self.broken.push(seat);
+                    self.broken.push(instance);
                 }
                 hosted.tell(event);
             }
@@ -72,20 +72,20 @@ impl<P: Protocol> Driver<P> {
             Effect::Truncate { id, from } => self.write(machine, id, [Write::Truncate { from }]),
             Effect::Compact { id, upto } => self.write(machine, id, [Write::Compact { upto }]),
             Effect::Log(LogWork::Load { request, from, to, max_bytes }) => {
-                let feed = self.feed.clone();
+                let inputs = self.inputs.clone();
                 self.store.log().read(machine, from, to, max_bytes, move |result| {
-                    feed.push(Arrival::Loaded { seat, request, result });
+                    inputs.push(DriverInput::Loaded { instance, request, result });
                 });
             }
-            Effect::Log(LogWork::Apply { entries }) => self.applying.push_back((seat, entries)),
+            Effect::Log(LogWork::Apply { entries }) => self.applying.push_back((instance, entries)),
             Effect::Log(LogWork::TakeSnapshot { meta }) => {
                 // Of the state after the last `Apply`.
                 let (own, others): (VecDeque<_>, _) =
-                    mem::take(&mut self.applying).into_iter().partition(|(whose, _)| *whose == seat);
+                    mem::take(&mut self.applying).into_iter().partition(|(whose, _)| *whose == instance);
                 self.applying = others;
                 let mut own = own.into_iter().map(|(_, entries)| entries).collect();
-                let applied = self.catch_up(seat, &mut own, usize::MAX);
-                if !self.broken.contains(&seat) {
+                let applied = self.catch_up(instance, &mut own, usize::MAX);
+                if !self.broken.contains(&instance) {
                     self.take_snapshot(machine, meta);
                 }
                 return applied;
@@ -97,13 +97,13 @@ impl<P: Protocol> Driver<P> {
             Effect::Log(LogWork::DropSnapshot { from }) => {
                 self.store.snapshots().drop_received(machine, from)
             }
-            Effect::Keys(work) => return self.work_on_keys(seat, work),
+            Effect::Keys(work) => return self.work_on_keys(instance, work),
             Effect::Watch { peers } => {
                 if !peers.is_empty() {
                     hosted.core.shrink();
                 }
                 for peer in self.watches.set(machine, peers) {
-                    self.feed.push(Arrival::Silent { peer });
+                    self.inputs.push(DriverInput::Silent { peer });
                 }
             }
         }
@@ -132,7 +132,7 @@ impl<P: Protocol> Driver<P> {
             "the machine cannot go on and has stopped"
         );
         guard::<P, _>(&hosted.name, || hosted.host.failed());
-        self.writes.withdraw(hosted.seat);
+        self.writes.withdraw(hosted.instance);
         self.step(now, machine, Input::WriteFailed);
         if let Some(hosted) = self.machines.get_mut(&machine) {
             // Whoever got no answer from the machine learns that the outcome is unknown.
@@ -146,7 +146,7 @@ impl<P: Protocol> Driver<P> {
             Err(error) => {
                 tracing::error!(protocol = P::NAME, ?machine, error, "a record cannot be encoded");
                 if let Some(hosted) = self.machines.get(&machine) {
-                    self.broken.push(hosted.seat);
+                    self.broken.push(hosted.instance);
                 }
             }
         }
@@ -154,7 +154,7 @@ impl<P: Protocol> Driver<P> {
 
     fn write(&mut self, machine: MachineId, id: WriteId, writes: impl IntoIterator<Item = Write>) {
         if let Some(hosted) = self.machines.get(&machine) {
-            self.writes.add(hosted.seat, id, writes);
+            self.writes.add(hosted.instance, id, writes);
         }
     }
 }

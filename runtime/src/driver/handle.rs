@@ -1,4 +1,4 @@
-//! How the rest of the node speaks to a driver, from any thread.
+//! The handle through which any thread of the node reaches a driver.
 //!
 //! A future that is dropped takes nothing back: what was asked takes effect or not, and the answer goes nowhere.
 
@@ -14,19 +14,21 @@ use tokio::sync::{broadcast, oneshot};
 
 use crate::address::MachineId;
 use crate::driver::create_error::CreateError;
-use crate::driver::feed::{Answer, Arrival, Creation, Feed, Refused, Unanswered, Uncreated};
+use crate::driver::disk::recovery::recover;
 use crate::driver::host::Host;
-use crate::driver::recovery::recover;
-use crate::driver::thaw::ThawFault;
+use crate::driver::input_queue::{
+    CommandReplier, Creation, DriverInput, InputQueue, InputRefusal, Unanswered, Uncreated,
+};
+use crate::driver::snapshot::thaw::ThawFault;
 use crate::storage::{RecoverError, SnapshotFault, SnapshotReader, Store, WriteFault};
 
 /// A driver, as its users hold it; clones reach the same one. Small, for there are several for each machine.
 pub struct DriverHandle<P: Protocol> {
-    inner: Arc<Inner<P>>,
+    inner: Arc<DriverInner<P>>,
 }
 
-struct Inner<P: Protocol> {
-    feed: Arc<Feed<P>>,
+struct DriverInner<P: Protocol> {
+    inputs: Arc<InputQueue<P>>,
     store: Store,
     /// The machines whose records were handed over: asked again, the store would say that there are none.
     claimed: Mutex<BTreeSet<MachineId>>,
@@ -61,8 +63,8 @@ impl CommandError {
 }
 
 impl<P: Protocol> DriverHandle<P> {
-    pub(crate) fn new(feed: Arc<Feed<P>>, store: Store) -> Self {
-        Self { inner: Arc::new(Inner { feed, store, claimed: Mutex::default() }) }
+    pub(crate) fn new(inputs: Arc<InputQueue<P>>, store: Store) -> Self {
+        Self { inner: Arc::new(DriverInner { inputs, store, claimed: Mutex::default() }) }
     }
 
     /// Hosts a machine, once in the life of a process: recovers it from log and snapshot, and lets `host` be what its entries take effect on. `host` is called
@@ -92,8 +94,8 @@ impl<P: Protocol> DriverHandle<P> {
         let (done, created) = oneshot::channel();
         let creation = Creation { machine, name, config, recovered, host: Box::new(host), done };
         self.inner
-            .feed
-            .push_user(0, Arrival::Create(Box::new(creation)))
+            .inputs
+            .push_user(0, DriverInput::Create(Box::new(creation)))
             .map_err(|_| CreateError::Stopped)?;
         match created.await {
             Ok(Ok(())) => Ok(machine),
@@ -119,10 +121,10 @@ impl<P: Protocol> DriverHandle<P> {
         // Counted with what it takes besides its payload, so that a flood of empty commands is bounded too.
         const OVERHEAD: usize = 256;
         let (sender, reply) = oneshot::channel();
-        let arrival = Arrival::Command { machine, command, answer: Answer(sender) };
-        self.inner.feed.push_user(OVERHEAD + bytes, arrival).map_err(|refused| match refused {
-            Refused::Full => CommandError::Busy,
-            Refused::Closed => CommandError::Stopped,
+        let arrival = DriverInput::Command { machine, command, answer: CommandReplier(sender) };
+        self.inner.inputs.push_user(OVERHEAD + bytes, arrival).map_err(|refused| match refused {
+            InputRefusal::Full => CommandError::Busy,
+            InputRefusal::Closed => CommandError::Stopped,
         })?;
         match reply.await {
             Ok(Ok(reply)) => Ok(reply),
@@ -145,7 +147,7 @@ impl<P: Protocol> DriverHandle<P> {
         // A driver that has stopped hosts nothing, which whoever asks the machine is told.
         let (done, _) = oneshot::channel();
         let recovered = Recovered::default();
-        self.inner.feed.push(Arrival::Create(Box::new(Creation {
+        self.inner.inputs.push(DriverInput::Create(Box::new(Creation {
             machine,
             name,
             config,
@@ -158,19 +160,19 @@ impl<P: Protocol> DriverHandle<P> {
 
     /// Begins a machine again with other settings, unless it has written something. The disk must have had nothing of it at its creation.
     pub(crate) fn reconfigure(&self, machine: MachineId, config: P::Config) {
-        self.inner.feed.push(Arrival::Reconfigure { machine, config: Box::new(config) });
+        self.inner.inputs.push(DriverInput::Reconfigure { machine, config: Box::new(config) });
     }
 
     /// Gives a machine a command whose reply nobody wants to hear. For commands of which there are few.
     pub(crate) fn tell(&self, machine: MachineId, command: P::Command) {
         let (sender, _) = oneshot::channel();
-        self.inner.feed.push(Arrival::Command { machine, command, answer: Answer(sender) });
+        self.inner.inputs.push(DriverInput::Command { machine, command, answer: CommandReplier(sender) });
     }
 
     /// The events of a machine from here on; `None` when it is not hosted. Who lags behind by more than 1,024 events misses some and is told.
     pub async fn events(&self, machine: MachineId) -> Option<broadcast::Receiver<P::Event>> {
         let (observer, events) = oneshot::channel();
-        self.inner.feed.push_user(0, Arrival::Observe { machine, observer }).ok()?;
+        self.inner.inputs.push_user(0, DriverInput::Observe { machine, observer }).ok()?;
         events.await.ok().flatten()
     }
 
@@ -191,7 +193,7 @@ impl<P: Protocol> DriverHandle<P> {
     pub async fn remove(&self, machine: MachineId) -> bool {
         let (done, removed) = oneshot::channel();
         // However much waits: whoever removes its records relies on it.
-        self.inner.feed.push(Arrival::Remove { machine, done });
+        self.inner.inputs.push(DriverInput::Remove { machine, done });
         removed.await.unwrap_or(false)
     }
 
@@ -230,7 +232,7 @@ impl<P: Protocol> DriverHandle<P> {
     /// Accepts nothing any more, lets the writes under way become durable, says what waited for them, and stops.
     pub async fn shutdown(&self) {
         let (done, stopped) = oneshot::channel();
-        if self.inner.feed.push_user(0, Arrival::Shutdown { done }).is_ok() {
+        if self.inner.inputs.push_user(0, DriverInput::Shutdown { done }).is_ok() {
             // An error says that the driver has gone, which is what was asked for.
             let _ = stopped.await;
         }

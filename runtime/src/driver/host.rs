@@ -1,4 +1,4 @@
-//! What a machine's entries take effect on: an application behind an object-safe trait.
+//! The object-safe trait of the application to which a machine's entries are applied.
 //!
 //! Lives on the driver's thread, so it need not be `Send`. Not for protocols without an application; they take [`PlainHost`].
 
@@ -6,8 +6,8 @@ use bytes::Bytes;
 use synod_protocols::log::Entries;
 use synod_protocols::{LogIndex, LogTime, Protocol};
 
-use crate::driver::frozen::Frozen;
-use crate::driver::thaw::{Thaw, Thawed};
+use crate::driver::snapshot::frozen::Frozen;
+use crate::driver::snapshot::thaw::{Thaw, Thawed};
 
 /// The application side of one machine. By default there is none: entries have no effect, snapshots are empty.
 pub trait Host<P: Protocol>: 'static {

@@ -1,4 +1,4 @@
-//! How machines come to their driver and leave it.
+//! Adds machines to a driver and removes them.
 //!
 //! A machine that leaves keeps its records on the disk.
 
@@ -12,14 +12,14 @@ use synod_protocols::{Input, Protocol, Recovered, Timestamp};
 use tokio::sync::oneshot;
 
 use crate::address::MachineId;
-use crate::driver::feed::{Arrival, Creation, Uncreated};
-use crate::driver::guard::guard;
 use crate::driver::host::Host;
-use crate::driver::installation::Installation;
-use crate::driver::machines::{Coming, Hosted};
-use crate::driver::seat::Seat;
+use crate::driver::input_queue::{Creation, DriverInput, Uncreated};
+use crate::driver::machine_instance::MachineInstance;
+use crate::driver::machines::{Hosted, StartingMachine};
+use crate::driver::panic_guard::guard;
+use crate::driver::snapshot::installation::Installation;
+use crate::driver::snapshot::thaw::{ThawFault, Thawed};
 use crate::driver::state::Driver;
-use crate::driver::thaw::{ThawFault, Thawed};
 use crate::env::spawn_boxed;
 
 impl<P: Protocol> Driver<P> {
@@ -45,14 +45,14 @@ impl<P: Protocol> Driver<P> {
             let _ = done.send(Err(Uncreated::Panicked));
             return;
         };
-        let coming = Coming { name, config, recovered, host, done };
+        let coming = StartingMachine { name, config, recovered, host, done };
         let Some(thaw) = thaw else { return self.admit(now, machine, coming) };
-        let (feed, snapshots) = (Arc::clone(&self.feed), self.store.snapshots().clone());
+        let (inputs, snapshots) = (Arc::clone(&self.inputs), self.store.snapshots().clone());
         self.coming.insert(machine, coming);
         // Its records were handed over: it could not begin once more in the life of the process.
         spawn_boxed(async move {
             let result = Installation { snapshots, machine, received: None, thaw }.carry_out().await;
-            feed.push(Arrival::Thawed { machine, result });
+            inputs.push(DriverInput::Thawed { machine, result });
         });
     }
 
@@ -76,11 +76,11 @@ impl<P: Protocol> Driver<P> {
     }
 
     /// Hosts a machine whose application is ready, and tells it what it has missed.
-    fn admit(&mut self, now: Timestamp, machine: MachineId, coming: Coming<P>) {
+    fn admit(&mut self, now: Timestamp, machine: MachineId, coming: StartingMachine<P>) {
         if !self.stopping.is_empty() {
             return coming.refuse(Uncreated::Stopped);
         }
-        let Coming { name, config, recovered, host, done } = coming;
+        let StartingMachine { name, config, recovered, host, done } = coming;
         self.revive(machine, name, config, recovered, host);
         self.newcomers.push_back(done);
         self.tell_surroundings(now, machine);
@@ -111,7 +111,7 @@ impl<P: Protocol> Driver<P> {
     /// Ends the hosting of a machine, and says so once nothing of it can come to the log any more: its records may then be removed.
     pub(crate) fn dismiss(&mut self, machine: MachineId, done: oneshot::Sender<bool>) {
         let hosted = self.machines.get(&machine);
-        let is_writing = hosted.is_some_and(|hosted| self.writes.is_writing(hosted.seat));
+        let is_writing = hosted.is_some_and(|hosted| self.writes.is_writing(hosted.instance));
         let removed = self.remove(machine);
         if is_writing || !self.leaving.is_empty() {
             self.leaving.push((done, removed));
@@ -125,9 +125,9 @@ impl<P: Protocol> Driver<P> {
     pub(crate) fn remove(&mut self, machine: MachineId) -> bool {
         self.deadlines.set(machine, None);
         self.watches.set(machine, BTreeSet::new());
-        let coming = self.coming.remove(&machine).map(Coming::end).is_some();
+        let coming = self.coming.remove(&machine).map(StartingMachine::end).is_some();
         let Some(hosted) = self.machines.remove(&machine) else { return coming };
-        self.writes.forget(hosted.seat);
+        self.writes.forget(hosted.instance);
         hosted.end();
         true
     }
@@ -144,7 +144,7 @@ impl<P: Protocol> Driver<P> {
     pub(crate) fn farewell(&mut self, waiting: Vec<oneshot::Sender<()>>) {
         self.store.snapshots().leave();
         std::mem::take(&mut self.machines).into_values().for_each(|hosted| hosted.end());
-        std::mem::take(&mut self.coming).into_values().for_each(Coming::end);
+        std::mem::take(&mut self.coming).into_values().for_each(StartingMachine::end);
         for done in waiting {
             // Who asked may have lost interest.
             let _ = done.send(());
@@ -160,11 +160,11 @@ impl<P: Protocol> Driver<P> {
         host: Box<dyn Host<P>>,
     ) {
         let seed = Prng::fork(self.seed, machine.0).next_u64();
-        self.last_stay += 1;
-        let seat = Seat { machine, stay: self.last_stay };
+        self.last_generation += 1;
+        let instance = MachineInstance { machine, generation: self.last_generation };
         let value = P::restore(config, seed, recovered);
         self.deadlines.set(machine, value.next_deadline());
-        let mut hosted = Hosted::new(seat, name, value, host);
+        let mut hosted = Hosted::new(instance, name, value, host);
         if let Some(left) = self.store.snapshots().left(machine) {
             hosted.transfers().resume(left);
         }

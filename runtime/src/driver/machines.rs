@@ -9,21 +9,21 @@ use synod_protocols::log::SnapshotMeta;
 use synod_protocols::{NodeId, Protocol, Recovered, WriteId};
 use tokio::sync::{broadcast, oneshot};
 
-use crate::driver::feed::{Answer, Uncreated};
-use crate::driver::frozen::Frozen;
-use crate::driver::guard::guard;
 use crate::driver::host::Host;
-use crate::driver::seat::Seat;
-use crate::driver::shipment::Transfers;
+use crate::driver::input_queue::{CommandReplier, Uncreated};
+use crate::driver::machine_instance::MachineInstance;
+use crate::driver::panic_guard::guard;
+use crate::driver::snapshot::frozen::Frozen;
+use crate::driver::snapshot::transfer::Transfers;
 
 /// How many events an observer may lag behind before it misses some.
 const EVENTS_HELD: usize = 1024;
 
 /// One machine at its driver.
 pub(crate) struct Hosted<P: Protocol> {
-    pub(crate) seat: Seat,
+    pub(crate) instance: MachineInstance,
     pub(crate) name: Arc<str>,
-    pub(crate) core: Interpreter<P, Answer<P>>,
+    pub(crate) core: Interpreter<P, CommandReplier<P>>,
     pub(crate) host: Box<dyn Host<P>>,
     /// To observers, once there was one: its room is worth many idle machines.
     events: Option<broadcast::Sender<P::Event>>,
@@ -34,9 +34,9 @@ pub(crate) struct Hosted<P: Protocol> {
 }
 
 impl<P: Protocol> Hosted<P> {
-    pub(crate) fn new(seat: Seat, name: Arc<str>, machine: P, host: Box<dyn Host<P>>) -> Self {
+    pub(crate) fn new(instance: MachineInstance, name: Arc<str>, machine: P, host: Box<dyn Host<P>>) -> Self {
         Self {
-            seat,
+            instance,
             name,
             core: Interpreter::new(machine),
             host,
@@ -80,7 +80,7 @@ impl<P: Protocol> Hosted<P> {
 }
 
 /// A machine that is about to be hosted.
-pub(crate) struct Coming<P: Protocol> {
+pub(crate) struct StartingMachine<P: Protocol> {
     pub(crate) name: Arc<str>,
     pub(crate) config: P::Config,
     pub(crate) recovered: Recovered<P::Record>,
@@ -88,7 +88,7 @@ pub(crate) struct Coming<P: Protocol> {
     pub(crate) done: oneshot::Sender<Result<(), Uncreated>>,
 }
 
-impl<P: Protocol> Coming<P> {
+impl<P: Protocol> StartingMachine<P> {
     /// Lets go of the machine's application, and says why it is not hosted.
     pub(crate) fn refuse(self, uncreated: Uncreated) {
         let Self { name, host, done, .. } = self;

@@ -1,4 +1,4 @@
-//! What drivers count, by protocol.
+//! The metrics of drivers, by protocol.
 //!
 //! Registered once per node; every driver gets the handles of its own protocol.
 
@@ -49,10 +49,10 @@ impl DriverMeters {
     }
 
     /// The handles of one protocol.
-    pub(crate) fn of(&self, protocol: &'static str) -> Meters {
+    pub(crate) fn of(&self, protocol: &'static str) -> ProtocolMeters {
         let labels: Labels = vec![("protocol", protocol.to_owned())];
         let counter = |family: &CounterFamily| family.get_or_create(&labels).clone();
-        Meters {
+        ProtocolMeters {
             protocol,
             turns: counter(&self.turns),
             steps: counter(&self.steps),
@@ -78,7 +78,7 @@ impl fmt::Debug for DriverMeters {
 
 /// The metrics of one protocol.
 #[derive(Clone)]
-pub(crate) struct Meters {
+pub(crate) struct ProtocolMeters {
     protocol: &'static str,
     pub(crate) turns: Counter,
     pub(crate) steps: Counter,
@@ -94,7 +94,7 @@ pub(crate) struct Meters {
     pub(crate) records_per_write: Histogram,
 }
 
-impl Meters {
+impl ProtocolMeters {
     /// Counts what was not handed on.
     pub(crate) fn dropped(&self, reason: &'static str) {
         self.dropped

@@ -10,17 +10,17 @@ use synod_protocols::{Outbox, Protocol, Timestamp};
 
 use crate::cluster::{Courier, Spoken};
 use crate::driver::deadlines::Deadlines;
-use crate::driver::feed::{Arrival, Feed, FeedLimits};
+use crate::driver::disk::key_writes::KeyWrites;
+use crate::driver::disk::log_writes::LogWrites;
+use crate::driver::disk::space::DiskSpace;
 use crate::driver::handle::DriverHandle;
-use crate::driver::inbox::FeedInbox;
-use crate::driver::key_writes::KeyWrites;
-use crate::driver::links::Links;
+use crate::driver::input_queue::{DriverInput, InputLimits, InputQueue};
 use crate::driver::meters::DriverMeters;
-use crate::driver::persist::Writes;
-use crate::driver::room::Room;
+use crate::driver::network::inbox::DriverInbox;
+use crate::driver::network::links::DriverLinks;
+use crate::driver::network::peer_watches::{Vigil, Watches};
+use crate::driver::snapshot::throttle::Throttle;
 use crate::driver::state::Driver;
-use crate::driver::throttle::Throttle;
-use crate::driver::vigil::{Vigil, Watches};
 use crate::env::{Clock, Spawner};
 use crate::storage::{Keys, Store};
 
@@ -73,38 +73,39 @@ impl<P: Protocol> Driver<P> {
         let Context { seed, clock, spawner, place, courier, store, keys, meters, .. } = context;
         let Context { limits, throttle, vigil, .. } = context;
         let meters = meters.of(P::NAME);
-        let feed = Feed::new(FeedLimits { user_bytes: limits.user_bytes, peer_bytes: limits.peer_bytes });
-        let handle = DriverHandle::new(Arc::clone(&feed), store.clone());
-        let inbox = FeedInbox { feed: Arc::clone(&feed), meters: meters.clone() };
+        let inputs =
+            InputQueue::new(InputLimits { user_bytes: limits.user_bytes, peer_bytes: limits.peer_bytes });
+        let handle = DriverHandle::new(Arc::clone(&inputs), store.clone());
+        let inbox = DriverInbox { inputs: Arc::clone(&inputs), meters: meters.clone() };
         courier.subscribe(Spoken::of::<P>(), Arc::new(inbox));
-        let space = Arc::clone(&feed);
-        store.log().on_space(move |available| space.push(Arrival::Space(available)));
+        let space = Arc::clone(&inputs);
+        store.log().on_space(move |available| space.push(DriverInput::Space(available)));
         if let Some(vigil) = &vigil {
-            let silences = Arc::clone(&feed);
-            vigil.subscribe(Box::new(move |peer| silences.push(Arrival::Silent { peer })));
+            let silences = Arc::clone(&inputs);
+            vigil.subscribe(Box::new(move |peer| silences.push(DriverInput::Silent { peer })));
         }
         let start = move || {
-            let links = Links::new(courier, meters.clone());
+            let links = DriverLinks::new(courier, meters.clone());
             let driver = Self {
                 seed,
                 clock,
                 store,
                 meters,
-                feed,
+                inputs,
                 machines: BTreeMap::new(),
                 coming: BTreeMap::new(),
                 newcomers: VecDeque::new(),
                 links,
-                writes: Writes::default(),
+                writes: LogWrites::default(),
                 keys: KeyWrites::new(keys),
                 deadlines: Deadlines::default(),
                 outbox: Outbox::default(),
                 applying: VecDeque::new(),
                 broken: Vec::new(),
                 deadline: Rc::new(Cell::new(Timestamp::NEVER)),
-                last_stay: 0,
+                last_generation: 0,
                 throttle,
-                room: Room::new(),
+                room: DiskSpace::new(),
                 watches: Watches::new(vigil),
                 leaving: Vec::new(),
                 stopping: Vec::new(),

@@ -11,16 +11,16 @@ use tokio::sync::oneshot;
 
 use crate::address::MachineId;
 use crate::driver::deadlines::Deadlines;
-use crate::driver::feed::{Feed, Uncreated};
-use crate::driver::key_writes::KeyWrites;
-use crate::driver::links::Links;
-use crate::driver::machines::{Coming, Hosted};
-use crate::driver::meters::Meters;
-use crate::driver::persist::Writes;
-use crate::driver::room::Room;
-use crate::driver::seat::Seat;
-use crate::driver::throttle::Throttle;
-use crate::driver::vigil::Watches;
+use crate::driver::disk::key_writes::KeyWrites;
+use crate::driver::disk::log_writes::LogWrites;
+use crate::driver::disk::space::DiskSpace;
+use crate::driver::input_queue::{InputQueue, Uncreated};
+use crate::driver::machine_instance::MachineInstance;
+use crate::driver::machines::{Hosted, StartingMachine};
+use crate::driver::meters::ProtocolMeters;
+use crate::driver::network::links::DriverLinks;
+use crate::driver::network::peer_watches::Watches;
+use crate::driver::snapshot::throttle::Throttle;
 use crate::env::Clock;
 use crate::storage::Store;
 
@@ -29,31 +29,31 @@ pub struct Driver<P: Protocol> {
     pub(crate) seed: u64,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) store: Store,
-    pub(crate) meters: Meters,
-    pub(crate) feed: Arc<Feed<P>>,
+    pub(crate) meters: ProtocolMeters,
+    pub(crate) inputs: Arc<InputQueue<P>>,
     /// Boxed, so that thousands of them take no more than they need.
     pub(crate) machines: BTreeMap<MachineId, Box<Hosted<P>>>,
     /// Machines whose snapshots are being read; they are hosted when that is done.
-    pub(crate) coming: BTreeMap<MachineId, Coming<P>>,
+    pub(crate) coming: BTreeMap<MachineId, StartingMachine<P>>,
     /// Who waits to hear that their machine is hosted.
     pub(crate) newcomers: VecDeque<oneshot::Sender<Result<(), Uncreated>>>,
-    pub(crate) links: Links<P>,
-    pub(crate) writes: Writes,
+    pub(crate) links: DriverLinks<P>,
+    pub(crate) writes: LogWrites,
     pub(crate) keys: KeyWrites,
     pub(crate) deadlines: Deadlines,
     /// Where the machine that has its turn puts what it wants done; empty between two turns.
     pub(crate) outbox: Outbox<P>,
     /// Entries that are to take effect before the turn ends, or in the next ones if their answers are long.
-    pub(crate) applying: VecDeque<(Seat, Entries)>,
+    pub(crate) applying: VecDeque<(MachineInstance, Entries)>,
     /// Machines that cannot go on; they fail before the turn ends.
-    pub(crate) broken: Vec<Seat>,
+    pub(crate) broken: Vec<MachineInstance>,
     /// Read by the wakes after each turn.
     pub(crate) deadline: Rc<Cell<Timestamp>>,
-    pub(crate) last_stay: u64,
+    pub(crate) last_generation: u64,
     /// How fast snapshots are sent.
     pub(crate) throttle: Throttle,
     /// Whether entries may be written.
-    pub(crate) room: Room,
+    pub(crate) room: DiskSpace,
     /// Of whose silence machines want to hear.
     pub(crate) watches: Watches,
     /// Who waits for machines to be gone, of which records may still be on their way to the log, and whether they were hosted.

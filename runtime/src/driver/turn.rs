@@ -9,9 +9,9 @@ use synod_protocols::{Input, LogIndex, NodeId, Protocol, RequestId, SessionId, T
 use tokio::task::yield_now;
 
 use crate::address::MachineId;
-use crate::driver::feed::{Arrival, Unanswered};
-use crate::driver::frame;
-use crate::driver::seat::Seat;
+use crate::driver::input_queue::{DriverInput, Unanswered};
+use crate::driver::machine_instance::MachineInstance;
+use crate::driver::network::frame;
 use crate::driver::state::Driver;
 use crate::driver::wakes::{Wake, Wakes};
 use crate::storage::{ReadFault, StoreFailure, Write, WriteFault};
@@ -24,7 +24,7 @@ impl<P: Protocol> Actor for Driver<P> {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Context<Self>) {
-        context.add_stream(Wakes::new(self.feed.clone(), self.clock.clone(), self.deadline.clone()));
+        context.add_stream(Wakes::new(self.inputs.clone(), self.clock.clone(), self.deadline.clone()));
     }
 }
 
@@ -40,10 +40,10 @@ impl<P: Protocol> StreamHandler<Wake> for Driver<P> {
 impl<P: Protocol> Drop for Driver<P> {
     /// Also when the whole place goes down: nobody waits for an answer that will not come.
     fn drop(&mut self) {
-        for arrival in self.feed.close() {
+        for arrival in self.inputs.close() {
             match arrival {
-                Arrival::Command { answer, .. } => answer.give(Err(Unanswered::Stopped)),
-                Arrival::Shutdown { done } => self.stopping.push(done),
+                DriverInput::Command { answer, .. } => answer.give(Err(Unanswered::Stopped)),
+                DriverInput::Shutdown { done } => self.stopping.push(done),
                 _ => {}
             }
         }
@@ -60,7 +60,7 @@ impl<P: Protocol> Driver<P> {
     fn turn(&mut self) {
         // Taken before the clock is read: what arrives is never stamped with a time before it came, however long this thread is
         // held up here, or a lease would end early.
-        let arrivals = self.feed.take();
+        let arrivals = self.inputs.take();
         let now = self.clock.now();
         self.meters.turns.inc();
         for arrival in arrivals {
@@ -98,71 +98,71 @@ impl<P: Protocol> Driver<P> {
         self.begin_key_write(now);
     }
 
-    fn arrive(&mut self, now: Timestamp, arrival: Arrival<P>) {
+    fn arrive(&mut self, now: Timestamp, arrival: DriverInput<P>) {
         match arrival {
-            Arrival::Frame { from, session, body } => self.frame(now, from, session, body),
-            Arrival::Bulk { from, session, header, stream } => self.bulk(from, session, header, stream),
-            Arrival::Reachable { peer, session } => {
+            DriverInput::Frame { from, session, body } => self.frame(now, from, session, body),
+            DriverInput::Bulk { from, session, header, stream } => self.bulk(from, session, header, stream),
+            DriverInput::Reachable { peer, session } => {
                 self.links.reachable(peer, session);
                 self.step_all(now, &Input::Reachable { peer, session });
             }
-            Arrival::Unreachable { peer, session } => {
+            DriverInput::Unreachable { peer, session } => {
                 if self.links.unreachable(peer, session) {
                     self.step_all(now, &Input::Unreachable { peer });
                 }
             }
-            Arrival::Silent { peer } => {
+            DriverInput::Silent { peer } => {
                 for machine in self.watches.silent(peer) {
                     self.step(now, machine, Input::Suspected { peer });
                 }
             }
-            Arrival::Command { machine, command, answer } => self.command(now, machine, command, answer),
-            Arrival::Create(creation) => self.create(now, *creation),
-            Arrival::Reconfigure { machine, config } => self.reconfigure(now, machine, *config),
-            Arrival::Thawed { machine, result } => self.thawed(now, machine, result),
-            Arrival::Remove { machine, done } => self.dismiss(machine, done),
-            Arrival::Observe { machine, observer } => {
+            DriverInput::Command { machine, command, answer } => self.command(now, machine, command, answer),
+            DriverInput::Create(creation) => self.create(now, *creation),
+            DriverInput::Reconfigure { machine, config } => self.reconfigure(now, machine, *config),
+            DriverInput::Thawed { machine, result } => self.thawed(now, machine, result),
+            DriverInput::Remove { machine, done } => self.dismiss(machine, done),
+            DriverInput::Observe { machine, observer } => {
                 let _ = observer.send(self.machines.get_mut(&machine).map(|hosted| hosted.observe()));
             }
-            Arrival::Written(result) => self.written(now, result),
-            Arrival::Space(available) => {
+            DriverInput::Written(result) => self.written(now, result),
+            DriverInput::Space(available) => {
                 if available {
                     self.writes.retry();
                 }
                 let changed = self.room.log_says(now, available);
                 self.tell_space(now, changed);
             }
-            Arrival::Loaded { seat, request, result } => self.loaded(now, seat, request, result),
-            Arrival::Kept(result) => self.kept(now, result),
-            Arrival::Fetched { seat, request, result } if self.is_seated(seat) => {
-                self.fetched(now, seat, request, result);
+            DriverInput::Loaded { instance, request, result } => self.loaded(now, instance, request, result),
+            DriverInput::Kept(result) => self.kept(now, result),
+            DriverInput::Fetched { instance, request, result } if self.is_current(instance) => {
+                self.fetched(now, instance, request, result);
             }
-            Arrival::SnapshotTaken { seat, result } if self.is_seated(seat) => {
-                self.snapshot_taken(now, seat.machine, result);
+            DriverInput::SnapshotTaken { instance, result } if self.is_current(instance) => {
+                self.snapshot_taken(now, instance.machine, result);
             }
-            Arrival::SnapshotSent { seat, to, index, delivered } if self.is_seated(seat) => {
-                self.step(now, seat.machine, Input::SnapshotSent { to, index, delivered });
+            DriverInput::SnapshotSent { instance, to, index, delivered } if self.is_current(instance) => {
+                self.step(now, instance.machine, Input::SnapshotSent { to, index, delivered });
             }
-            Arrival::SnapshotReceived { seat, from, message, meta } if self.is_seated(seat) => {
+            DriverInput::SnapshotReceived { instance, from, message, meta } if self.is_current(instance) => {
                 self.step(
                     now,
-                    seat.machine,
+                    instance.machine,
                     Input::SnapshotReceived { from, message: Box::new(message), meta },
                 );
-                if let Some(hosted) = self.machines.get_mut(&seat.machine) {
+                if let Some(hosted) = self.machines.get_mut(&instance.machine) {
                     hosted.transfers().decided(from);
                 }
             }
-            Arrival::Installed { seat, result } if self.is_seated(seat) => {
-                self.installed(now, seat.machine, result)
+            DriverInput::Installed { instance, result } if self.is_current(instance) => {
+                self.installed(now, instance.machine, result)
             }
             // The machine they were meant for has left.
-            Arrival::SnapshotTaken { .. }
-            | Arrival::SnapshotSent { .. }
-            | Arrival::SnapshotReceived { .. }
-            | Arrival::Fetched { .. }
-            | Arrival::Installed { .. } => {}
-            Arrival::Shutdown { done } => self.stopping.push(done),
+            DriverInput::SnapshotTaken { .. }
+            | DriverInput::SnapshotSent { .. }
+            | DriverInput::SnapshotReceived { .. }
+            | DriverInput::Fetched { .. }
+            | DriverInput::Installed { .. } => {}
+            DriverInput::Shutdown { done } => self.stopping.push(done),
         }
     }
 
@@ -193,7 +193,7 @@ impl<P: Protocol> Driver<P> {
         now: Timestamp,
         machine: MachineId,
         command: P::Command,
-        answer: crate::driver::feed::Answer<P>,
+        answer: crate::driver::input_queue::CommandReplier<P>,
     ) {
         if !self.stopping.is_empty() {
             return answer.give(Err(Unanswered::Stopped));
@@ -219,9 +219,9 @@ impl<P: Protocol> Driver<P> {
                 let finished = self.writes.finish();
                 let changed = self.room.written(now, self.writes.is_put_off());
                 self.tell_space(now, changed);
-                for (seat, id) in finished {
-                    if self.is_seated(seat) {
-                        self.durable(now, seat.machine, id);
+                for (instance, id) in finished {
+                    if self.is_current(instance) {
+                        self.durable(now, instance.machine, id);
                     }
                 }
             }
@@ -248,9 +248,9 @@ impl<P: Protocol> Driver<P> {
         if evicted.is_empty() {
             return self.fail_all(now);
         }
-        for seat in evicted {
-            if self.is_seated(seat) {
-                self.fail(now, seat.machine);
+        for instance in evicted {
+            if self.is_current(instance) {
+                self.fail(now, instance.machine);
             }
         }
     }
@@ -295,11 +295,11 @@ impl<P: Protocol> Driver<P> {
     fn loaded(
         &mut self,
         now: Timestamp,
-        seat: Seat,
+        instance: MachineInstance,
         request: RequestId,
         result: Result<Vec<(LogIndex, Bytes)>, ReadFault>,
     ) {
-        if !self.is_seated(seat) {
+        if !self.is_current(instance) {
             return;
         }
         let decoded = result.map_err(|fault| fault.to_string()).and_then(|entries| {
@@ -308,11 +308,11 @@ impl<P: Protocol> Driver<P> {
             entries.into_iter().map(record).collect::<Result<Vec<P::Record>, String>>()
         });
         match decoded {
-            Ok(records) => self.step(now, seat.machine, Input::Loaded { request, records }),
+            Ok(records) => self.step(now, instance.machine, Input::Loaded { request, records }),
             Err(error) => {
                 // What was durable and cannot be read is lost: the machine must not go on as if it had it.
-                tracing::error!(protocol = P::NAME, machine = ?seat.machine, error, "entries cannot be read back");
-                self.fail(now, seat.machine);
+                tracing::error!(protocol = P::NAME, machine = ?instance.machine, error, "entries cannot be read back");
+                self.fail(now, instance.machine);
             }
         }
     }
@@ -330,9 +330,9 @@ impl<P: Protocol> Driver<P> {
     }
 
     fn fail_broken(&mut self, now: Timestamp) {
-        for seat in std::mem::take(&mut self.broken) {
-            if self.is_seated(seat) {
-                self.fail(now, seat.machine);
+        for instance in std::mem::take(&mut self.broken) {
+            if self.is_current(instance) {
+                self.fail(now, instance.machine);
             }
         }
     }
@@ -346,8 +346,8 @@ impl<P: Protocol> Driver<P> {
         self.meters.writes.inc();
         self.meters.records.inc_by(self.writes.records() as u64);
         self.meters.records_per_write.observe(self.writes.records() as f64);
-        let (log, feed) = (self.store.log().clone(), self.feed.clone());
-        let write = move || log.write(batch, move |result| feed.push(Arrival::Written(result)));
+        let (log, inputs) = (self.store.log().clone(), self.inputs.clone());
+        let write = move || log.write(batch, move |result| inputs.push(DriverInput::Written(result)));
         if !sent {
             return write();
         }
@@ -393,7 +393,7 @@ impl<P: Protocol> Driver<P> {
         }
     }
 
-    pub(crate) fn is_seated(&self, seat: Seat) -> bool {
-        self.machines.get(&seat.machine).is_some_and(|hosted| hosted.seat == seat)
+    pub(crate) fn is_current(&self, instance: MachineInstance) -> bool {
+        self.machines.get(&instance.machine).is_some_and(|hosted| hosted.instance == instance)
     }
 }

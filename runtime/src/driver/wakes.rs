@@ -1,4 +1,4 @@
-//! When a driver takes a turn: something has arrived, or the earliest deadline has passed.
+//! Wakes a driver for a turn when an input arrives or the earliest deadline passes.
 //!
 //! The driver's one timer lives here; it is armed again only when it has to ring earlier or has rung.
 
@@ -13,7 +13,7 @@ use futures_util::Stream;
 use synod_protocols::{Protocol, Timestamp};
 use tokio::time::{Instant, Sleep};
 
-use crate::driver::feed::Feed;
+use crate::driver::input_queue::InputQueue;
 use crate::env::Clock;
 
 /// It is time for a turn.
@@ -22,7 +22,7 @@ pub(crate) struct Wake;
 
 /// The stream of wakes of one driver; does not end.
 pub(crate) struct Wakes<P: Protocol> {
-    feed: Arc<Feed<P>>,
+    inputs: Arc<InputQueue<P>>,
     clock: Arc<dyn Clock>,
     /// The earliest deadline, as the driver left it after its last turn.
     deadline: Rc<Cell<Timestamp>>,
@@ -31,9 +31,13 @@ pub(crate) struct Wakes<P: Protocol> {
 }
 
 impl<P: Protocol> Wakes<P> {
-    pub(crate) fn new(feed: Arc<Feed<P>>, clock: Arc<dyn Clock>, deadline: Rc<Cell<Timestamp>>) -> Self {
+    pub(crate) fn new(
+        inputs: Arc<InputQueue<P>>,
+        clock: Arc<dyn Clock>,
+        deadline: Rc<Cell<Timestamp>>,
+    ) -> Self {
         let timer = Box::pin(tokio::time::sleep(Duration::ZERO));
-        Self { feed, clock, deadline, armed: Timestamp::ZERO, timer }
+        Self { inputs, clock, deadline, armed: Timestamp::ZERO, timer }
     }
 }
 
@@ -41,7 +45,7 @@ impl<P: Protocol> Stream for Wakes<P> {
     type Item = Wake;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Wake>> {
-        if self.feed.poll(context.waker()) {
+        if self.inputs.poll(context.waker()) {
             return Poll::Ready(Some(Wake));
         }
         loop {

@@ -1,4 +1,4 @@
-//! From frames to feeds: one push per target and batch, and messages sent back that no feed takes.
+//! From frames to mailboxes: one push per target and batch, and messages sent back that no mailbox takes.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,27 +7,27 @@ use bytes::Bytes;
 use synod_protocols::Timestamp;
 use synod_transport::Peer;
 
-use crate::actor::{Closing, Core, Fed, Feed, Word};
+use crate::actor::{AccountClosing, Core, Mailbox, PushedFrames, WindowUpdate};
 use crate::cluster::Session;
 use crate::error::{AskError, Cause};
-use crate::wire::{Grant, Head, Load, Row, split_number};
+use crate::wire::{FrameRow, Grant, Head, Load, split_number};
 
 /// The messages of one batch by target, in the order in which the targets were first met.
 #[derive(Default)]
-pub(super) struct Sorted {
-    groups: Vec<(u64, Vec<Row>)>,
+pub(super) struct ByTarget {
+    groups: Vec<(u64, Vec<FrameRow>)>,
     positions: HashMap<u64, usize>,
     last: usize,
 }
 
-impl Sorted {
+impl ByTarget {
     /// Adds a tell or an ask.
     pub(super) fn add(&mut self, target: u64, frame: Bytes) {
-        self.add_row(target, Row::One(frame));
+        self.add_row(target, FrameRow::One(frame));
     }
 
     /// Adds tells and asks for one actor.
-    pub(super) fn add_row(&mut self, target: u64, row: Row) {
+    pub(super) fn add_row(&mut self, target: u64, row: FrameRow) {
         if self.groups.get(self.last).is_none_or(|(known, _)| *known != target) {
             self.last = *self.positions.entry(target).or_insert(self.groups.len());
             if self.last == self.groups.len() {
@@ -42,27 +42,33 @@ impl Sorted {
         self.positions.contains_key(&target)
     }
 
-    /// Puts every message into its target's feed, or sends it back.
+    /// Puts every message into its target's mailbox, or sends it back.
     pub(super) fn deliver(self, core: &Core, session: &Arc<Session>) {
         let received = core.now();
         for (target, rows) in self.groups {
             match core.registry.find(target) {
-                Ok(feed) => feed_with(core, session, &feed, received, rows),
+                Ok(mailbox) => push_with(core, session, &mailbox, received, rows),
                 Err(cause) => {
-                    refuse_all(core, session, target, rows.into_iter().flat_map(Row::frames), cause)
+                    refuse_all(core, session, target, rows.into_iter().flat_map(FrameRow::frames), cause)
                 }
             }
         }
     }
 }
 
-fn feed_with(core: &Core, session: &Arc<Session>, feed: &Feed, received: Timestamp, mut rows: Vec<Row>) {
-    if !feed.is_open_to(session.peer()) {
-        let frames = rows.into_iter().flat_map(Row::frames);
+fn push_with(
+    core: &Core,
+    session: &Arc<Session>,
+    mailbox: &Mailbox,
+    received: Timestamp,
+    mut rows: Vec<FrameRow>,
+) {
+    if !mailbox.is_open_to(session.peer()) {
+        let frames = rows.into_iter().flat_map(FrameRow::frames);
         let (allowed, denied): (Vec<_>, Vec<_>) =
-            frames.partition(|frame| is_for(session.peer(), feed, frame));
-        rows = allowed.into_iter().map(Row::One).collect();
-        refuse_all(core, session, feed.actor, denied, Cause::Denied);
+            frames.partition(|frame| is_for(session.peer(), mailbox, frame));
+        rows = allowed.into_iter().map(FrameRow::One).collect();
+        refuse_all(core, session, mailbox.actor, denied, Cause::Denied);
     }
     let count: u32 = rows.iter().map(|row| row.load().messages).sum();
     if count == 0 {
@@ -70,39 +76,39 @@ fn feed_with(core: &Core, session: &Arc<Session>, feed: &Feed, received: Timesta
     }
     // Counted before, so that what is handled at once was counted.
     core.counters.waiting.inc_by(i64::from(count));
-    let Fed { opened, refused } = feed.push_rows(session, received, rows);
+    let PushedFrames { opened, refused } = mailbox.push_rows(session, received, rows);
     if opened {
         core.counters.accounts.inc();
-        for idle in session.owing.enter(feed.actor).into_iter().flatten() {
+        for idle in session.open_accounts.enter(mailbox.actor).into_iter().flatten() {
             forget(core, session, idle);
         }
     }
     if let Some((refused, cause)) = refused {
         core.counters.waiting.dec_by(refused.len() as i64);
-        refuse_all(core, session, feed.actor, refused, cause);
+        refuse_all(core, session, mailbox.actor, refused, cause);
     }
 }
 
 /// There are many accounts of this link: one that lies idle is closed.
 fn forget(core: &Core, session: &Arc<Session>, actor: u64) {
-    let Ok(feed) = core.registry.find(actor) else { return };
-    match feed.forget(session) {
-        Closing::Nothing => {}
-        Closing::Busy => session.owing.enter_again(actor),
-        Closing::Closed(word) => {
+    let Ok(mailbox) = core.registry.find(actor) else { return };
+    match mailbox.forget(session) {
+        AccountClosing::Nothing => {}
+        AccountClosing::Busy => session.open_accounts.enter_again(actor),
+        AccountClosing::Closed(update) => {
             core.counters.accounts.dec();
-            core.grant(actor, word);
+            core.grant(actor, update);
         }
     }
 }
 
-fn is_for(peer: &Peer, feed: &Feed, frame: &[u8]) -> bool {
+fn is_for(peer: &Peer, mailbox: &Mailbox, frame: &[u8]) -> bool {
     let Ok((Head::Tell(call) | Head::Ask(_, call), _)) = Head::peek(frame) else { return false };
     let (interface, _) = split_number(call.message);
-    feed.offer.interfaces.iter().any(|offered| offered.number == interface && offered.is_for(peer))
+    mailbox.offer.interfaces.iter().any(|offered| offered.number == interface && offered.is_for(peer))
 }
 
-/// Sends messages for one actor back that no feed took, and with them the room in its window.
+/// Sends messages for one actor back that no mailbox took, and with them the room in its window.
 pub(super) fn refuse_all(
     core: &Core,
     session: &Arc<Session>,
@@ -117,5 +123,5 @@ pub(super) fn refuse_all(
         core.refuse(session, &head, &frame, AskError::not_executed(cause));
     }
     let grant = if cause == Cause::Stopped { Grant::Gone } else { Grant::Same };
-    core.grant(target, Word { session: session.clone(), spent, grant });
+    core.grant(target, WindowUpdate { session: session.clone(), spent, grant });
 }

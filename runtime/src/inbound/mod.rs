@@ -1,14 +1,14 @@
-//! What arrives over the links of a node, on its way to the actors and protocols that it is for.
+//! Passes what arrives over a node's links to its actors and protocols.
 //!
 //! Stands above both: the links ([`crate::cluster`]) and the actors know nothing of it. An actor system starts here.
 
 mod delivery;
-mod heard;
-mod news;
-mod pieces;
+mod demultiplexer;
+mod frame_groups;
+mod large_messages;
+mod log_throttle;
 mod start;
 mod sweeper;
-mod switchboard;
-mod unpacking;
+mod tracked_stream;
 
 pub use start::SystemError;

@@ -1,12 +1,12 @@
-//! Starts an actor system: opens its network, lets the switchboard hear it, keeps links to its peers.
+//! Starts an actor system: opens its network, lets the demultiplexer hear it, keeps links to its peers.
 
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
 use synod_transport::Transport;
 
+use super::demultiplexer::Demultiplexer;
 use super::sweeper::sweep;
-use super::switchboard::Switchboard;
 use crate::actor::{ActorSystem, Core, Settings};
 use crate::cluster::Origin;
 use crate::env::{Env, NetworkError, Open};
@@ -44,7 +44,7 @@ impl ActorSystem {
             incarnation: core.settings.incarnation,
             bind: core.settings.bind,
             seed: core.settings.env.seed,
-            receiver: Arc::new(Switchboard::new(Arc::downgrade(&core))),
+            receiver: Arc::new(Demultiplexer::new(Arc::downgrade(&core))),
         };
         let transport = open(&core.settings.env, request)?;
         core.settings.metrics.show(&transport);

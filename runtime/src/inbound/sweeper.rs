@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use super::unpacking::give_up;
+use super::large_messages::give_up;
 use crate::actor::Core;
 
 /// How much later than its deadline a request may fail: all that are due within it fail together.
-const COARSE: Duration = Duration::from_millis(4);
+const RESOLUTION: Duration = Duration::from_millis(4);
 
 /// Runs for as long as the actor system is there.
 pub(crate) async fn sweep(core: Weak<Core>) {
@@ -24,15 +24,15 @@ pub(crate) async fn sweep(core: Weak<Core>) {
             }
             give_up(&strong, session, now);
         }
-        strong.patience.expire(now);
+        strong.ask_deadlines.expire(now);
         let silence = strong.settings.limits.bulk_patience;
         let due = links.iter().flat_map(|session| [session.pending.due(), session.arrivals.due(silence)]);
-        let due = due.flatten().chain(strong.patience.due()).min();
+        let due = due.flatten().chain(strong.ask_deadlines.due()).min();
         drop((links, strong));
         match due {
             None => sooner.notified().await,
             // Whether the time has come or an earlier deadline, the next round looks at all of them.
-            Some(due) => drop(timeout(due.since(now) + COARSE, sooner.notified()).await),
+            Some(due) => drop(timeout(due.since(now) + RESOLUTION, sooner.notified()).await),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What a node is told at its start, complete and possible, and what can be wrong with it.
+//! The complete, validated configuration of a node, and its errors.
 //!
 //! Builds nothing and reads nothing: `file` parses it.
 

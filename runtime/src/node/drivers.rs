@@ -14,7 +14,7 @@ use crate::actor::ActorSystem;
 use crate::address::{ProtocolId, node_id};
 use crate::driver::{Context, CreateError, Driver, DriverHandle, DriverMeters, Limits, Throttle, Vigil};
 use crate::node::config::RaftConfig;
-use crate::node::pairs::Pairs;
+use crate::node::liveness::NodeLiveness;
 use crate::storage::{
     DamagedLog, Disk, Keys, KeysOptions, Log, LogOptions, OpenError, OpenKeys, OpenStore, SetAside, SimDisk,
     Store, StoreFailure, WriteFault,
@@ -35,12 +35,12 @@ pub(crate) struct Drivers {
     /// How soon the silence of a peer is to be noticed: as soon as by the groups that rely on it.
     pace: RaftConfig,
     throttle: Throttle,
-    pairs: OnceLock<Arc<Pairs>>,
-    running: Mutex<BTreeMap<ProtocolId, Arc<dyn Running>>>,
+    pairs: OnceLock<Arc<NodeLiveness>>,
+    running: Mutex<BTreeMap<ProtocolId, Arc<dyn AnyDriver>>>,
 }
 
 /// A node's disk, with the store that was opened on it.
-pub(crate) struct Opened {
+pub(crate) struct OpenedDisk {
     pub(crate) store: Store,
     pub(crate) disk: Arc<dyn Disk>,
     /// What is done about damage.
@@ -61,12 +61,12 @@ pub enum KeysError {
 }
 
 /// A driver without its type.
-trait Running: Any + Send + Sync {
+trait AnyDriver: Any + Send + Sync {
     fn as_any(&self) -> &dyn Any;
     fn shutdown(&self) -> BoxFuture<'static, ()>;
 }
 
-impl<P: Protocol> Running for DriverHandle<P> {
+impl<P: Protocol> AnyDriver for DriverHandle<P> {
     fn as_any(&self) -> &dyn Any {
         self
     }
@@ -79,8 +79,8 @@ impl<P: Protocol> Running for DriverHandle<P> {
 
 impl Drivers {
     /// No drivers yet, for machines that keep their records in `store`.
-    pub(crate) fn new(opened: Opened, metrics: &Metrics, pace: RaftConfig) -> Self {
-        let Opened { store, disk, damaged, set_aside } = opened;
+    pub(crate) fn new(opened: OpenedDisk, metrics: &Metrics, pace: RaftConfig) -> Self {
+        let OpenedDisk { store, disk, damaged, set_aside } = opened;
         let meters = DriverMeters::new(metrics);
         let throttle = Throttle::new(pace.snapshot_rate);
         Self {
@@ -121,7 +121,7 @@ impl Drivers {
             metrics: metrics.clone(),
         };
         let (store, _) = Store::opened(request).await.map_err(|_ended| CreateError::Stopped)?;
-        Ok(Self::new(Opened { store, disk, damaged, set_aside: Vec::new() }, metrics, pace))
+        Ok(Self::new(OpenedDisk { store, disk, damaged, set_aside: Vec::new() }, metrics, pace))
     }
 
     /// The driver of a protocol, begun if this is the first time it is asked for.
@@ -133,19 +133,19 @@ impl Drivers {
     }
 
     /// What watches the nodes of peers: begun with the first driver, so that a node answers its peers as soon as it has machines.
-    fn pairs(&self, system: &ActorSystem) -> Arc<Pairs> {
+    fn pairs(&self, system: &ActorSystem) -> Arc<NodeLiveness> {
         let begin = || {
             let RaftConfig { election_timeout: timeout, heartbeat, .. } = self.pace;
             // Half as often as a leader where there is time for three beats: links repeat what is lost, and each beat wakes two nodes that may
             // have nothing else to do.
             let interval = (2 * heartbeat).min(timeout / 3).max(heartbeat);
             let config = Config { id: node_id(system.name()), interval, timeout };
-            Arc::new(Pairs::start(self.start::<Liveness>(system, None), config, system.courier()))
+            Arc::new(NodeLiveness::start(self.start::<Liveness>(system, None), config, system.courier()))
         };
         self.pairs.get_or_init(begin).clone()
     }
 
-    fn start<P: Protocol>(&self, system: &ActorSystem, vigil: Option<Arc<Pairs>>) -> DriverHandle<P> {
+    fn start<P: Protocol>(&self, system: &ActorSystem, vigil: Option<Arc<NodeLiveness>>) -> DriverHandle<P> {
         let id = ProtocolId::of(P::NAME);
         let mut running = self.running.lock();
         let driver = running.entry(id).or_insert_with(|| {

@@ -1,4 +1,4 @@
-//! Why a node that runs cannot go on.
+//! The failure of a running node.
 
 use std::path::PathBuf;
 

@@ -12,7 +12,6 @@ use serde::de::IgnoredAny;
 use synod_transport::{PeerName, check_endpoint};
 use toml::de::{DeTable, Deserializer};
 
-use crate::node::complaint::{Complaint, flaw, told};
 use crate::node::config::{
     BackupAccess, ConfigError, HttpConfig, KvConfig, LinkConfig, NodeConfig, Override, RaftConfig, TlsConfig,
 };
@@ -20,6 +19,7 @@ use crate::node::founders::Founders;
 use crate::node::overrides::{APP, check_section, from_environment, is_in_section, put, set};
 use crate::node::profile::Profile;
 use crate::node::redis::Redis;
+use crate::node::value_errors::{ValueErrors, flaw, told};
 use crate::storage::DamagedLog;
 
 impl NodeConfig {
@@ -53,7 +53,7 @@ impl NodeConfig {
     /// file.
     #[must_use]
     pub fn refusal(path: &Path, overrides: &[Override], key: &str, reason: &str) -> ConfigError {
-        let refusal = Complaint { origin: &path.display().to_string() }.about(key, reason);
+        let refusal = ValueErrors { origin: &path.display().to_string() }.about(key, reason);
         refusal.of_its_origin(&with_environment(overrides, &[]).unwrap_or_default())
     }
 
@@ -89,7 +89,7 @@ impl NodeConfig {
             syntax(direct.unwrap_or(error))
         })?;
         let checked = match flaw("", &toml::Value::Table(table)) {
-            Some((key, reason)) => Err(Complaint { origin }.about(&key, reason)),
+            Some((key, reason)) => Err(ValueErrors { origin }.about(&key, reason)),
             None => file.check(origin, base),
         };
         checked.map_err(|error| error.of_its_origin(overrides))
@@ -157,13 +157,13 @@ struct FileConfig {
     #[serde(default)]
     link: LinkConfig,
     #[serde(default)]
-    kv: Kv,
+    kv: KvSection,
     #[serde(default)]
-    join: Lot,
+    join: OneOrMany,
     #[serde(default)]
     zone: String,
     #[serde(default)]
-    roles: Lot,
+    roles: OneOrMany,
     #[serde(default, rename = "app")]
     _app: IgnoredAny,
 }
@@ -171,18 +171,18 @@ struct FileConfig {
 /// Texts, or one alone.
 #[derive(Deserialize)]
 #[serde(untagged, expecting = "expected a text, or a list of texts")]
-enum Lot {
+enum OneOrMany {
     One(String),
     Several(Vec<String>),
 }
 
-impl Default for Lot {
+impl Default for OneOrMany {
     fn default() -> Self {
         Self::Several(Vec::new())
     }
 }
 
-impl Lot {
+impl OneOrMany {
     fn texts(self) -> Vec<String> {
         match self {
             Self::One(text) => vec![text],
@@ -192,8 +192,8 @@ impl Lot {
 }
 
 #[derive(Deserialize, Default)]
-#[serde(deny_unknown_fields, default)]
-struct Kv {
+#[serde(deny_unknown_fields, default, expecting = "struct Kv")]
+struct KvSection {
     clients: bool,
 }
 
@@ -261,20 +261,19 @@ struct Tls {
 
 impl FileConfig {
     fn check(self, origin: &str, base: &Path) -> Result<NodeConfig, ConfigError> {
-        let complaint = Complaint { origin };
-        complaint.name("cluster", &self.cluster)?;
-        let node = complaint.name("node", &self.node)?;
-        let peers = check_peers(self.peers, &node, &complaint)?;
+        let errors = ValueErrors { origin };
+        errors.name("cluster", &self.cluster)?;
+        let node = errors.name("node", &self.node)?;
+        let peers = check_peers(self.peers, &node, &errors)?;
         let join = self.join.texts();
         for endpoint in &join {
-            check_endpoint(endpoint).map_err(|error| complaint.about("join", error.to_string()))?;
+            check_endpoint(endpoint).map_err(|error| errors.about("join", error.to_string()))?;
         }
         if let Some(endpoint) = &self.listen.advertise {
-            check_endpoint(endpoint)
-                .map_err(|error| complaint.about("listen.advertise", error.to_string()))?;
+            check_endpoint(endpoint).map_err(|error| errors.about("listen.advertise", error.to_string()))?;
         }
         if let Some(address) = &self.listen.app {
-            complaint.address("listen.app", address)?;
+            errors.address("listen.app", address)?;
         }
         let profile = Profile {
             endpoint: self.listen.advertise,
@@ -282,7 +281,7 @@ impl FileConfig {
             roles: self.roles.texts(),
             ..Profile::default()
         };
-        profile.check().map_err(|reason| complaint.about("roles", reason))?;
+        profile.check().map_err(|reason| errors.about("roles", reason))?;
         let mut everybody: Vec<PeerName> = peers.keys().chain([&node]).cloned().collect();
         if !join.is_empty() {
             // The node that answers tells their addresses.
@@ -291,27 +290,25 @@ impl FileConfig {
         }
         let redis = match &self.listen.redis {
             Some(text) => {
-                let address = complaint.address("listen.redis", text)?;
-                Some(self.redis.check(address, self.http.tokens.as_deref(), base, &complaint)?)
+                let address = errors.address("listen.redis", text)?;
+                Some(self.redis.check(address, self.http.tokens.as_deref(), base, &errors)?)
             }
             None => None,
         };
         Ok(NodeConfig {
             redis,
-            quic: complaint.address("listen.quic", &self.listen.quic)?,
+            quic: errors.address("listen.quic", &self.listen.quic)?,
             http: match &self.listen.http {
-                Some(text) => {
-                    Some(self.http.check(complaint.address("listen.http", text)?, base, &complaint)?)
-                }
+                Some(text) => Some(self.http.check(errors.address("listen.http", text)?, base, &errors)?),
                 None => None,
             },
             founders: Founders::new(&self.members.voters, &self.members.witnesses, &everybody)
-                .map_err(|(list, reason)| complaint.about(&format!("members.{list}"), reason))?,
+                .map_err(|(list, reason)| errors.about(&format!("members.{list}"), reason))?,
             peers,
             join,
             profile,
-            raft: self.raft.check(&complaint)?,
-            link: self.link.check(&complaint)?,
+            raft: self.raft.check(&errors)?,
+            link: self.link.check(&errors)?,
             kv: KvConfig { clients: self.kv.clients },
             tls: TlsConfig {
                 authority: base.join(self.tls.authority),
@@ -332,13 +329,13 @@ impl Http {
         self,
         address: SocketAddr,
         base: &Path,
-        complaint: &Complaint<'_>,
+        errors: &ValueErrors<'_>,
     ) -> Result<HttpConfig, ConfigError> {
         let tls = match (self.certificate, self.key) {
             (Some(certificate), Some(key)) => Some((base.join(certificate), base.join(key))),
             (None, None) => None,
-            (Some(_), None) => return Err(complaint.about("http.key", "is missing beside http.certificate")),
-            (None, Some(_)) => return Err(complaint.about("http.certificate", "is missing beside http.key")),
+            (Some(_), None) => return Err(errors.about("http.key", "is missing beside http.certificate")),
+            (None, Some(_)) => return Err(errors.about("http.certificate", "is missing beside http.key")),
         };
         Ok(HttpConfig {
             address,
@@ -346,32 +343,32 @@ impl Http {
             tls,
             max_body: self.max_body_bytes,
             connections_max: self.connections_max,
-            peers: check_endpoints("http.peers", self.peers, complaint)?,
-            backup: access("http.backup", &self.backup, complaint)?,
-            members: access("http.members", &self.members, complaint)?,
+            peers: check_endpoints("http.peers", self.peers, errors)?,
+            backup: access("http.backup", &self.backup, errors)?,
+            members: access("http.members", &self.members, errors)?,
             tokens: self.tokens.map(|file| base.join(file)),
             client_authority: self.client_authority.map(|file| base.join(file)),
         })
     }
 }
 
-fn access(key: &str, text: &str, complaint: &Complaint<'_>) -> Result<BackupAccess, ConfigError> {
+fn access(key: &str, text: &str, errors: &ValueErrors<'_>) -> Result<BackupAccess, ConfigError> {
     match text {
         "nobody" => Ok(BackupAccess::Nobody),
         "loopback" => Ok(BackupAccess::Loopback),
         "anybody" => Ok(BackupAccess::Anybody),
-        other => Err(complaint.about(key, format!("{other:?} is none of nobody, loopback and anybody"))),
+        other => Err(errors.about(key, format!("{other:?} is none of nobody, loopback and anybody"))),
     }
 }
 
 fn check_peers(
     peers: BTreeMap<String, String>,
     node: &PeerName,
-    complaint: &Complaint<'_>,
+    errors: &ValueErrors<'_>,
 ) -> Result<BTreeMap<PeerName, String>, ConfigError> {
-    let peers = check_endpoints("peers", peers, complaint)?;
+    let peers = check_endpoints("peers", peers, errors)?;
     if peers.contains_key(node) {
-        return Err(complaint.about(&format!("peers.{node}"), "is this very node"));
+        return Err(errors.about(&format!("peers.{node}"), "is this very node"));
     }
     Ok(peers)
 }
@@ -379,16 +376,16 @@ fn check_peers(
 fn check_endpoints(
     table: &str,
     endpoints: BTreeMap<String, String>,
-    complaint: &Complaint<'_>,
+    errors: &ValueErrors<'_>,
 ) -> Result<BTreeMap<PeerName, String>, ConfigError> {
     let mut checked = BTreeMap::new();
     for (peer, endpoint) in endpoints {
         let key = format!("{table}.{peer}");
-        let peer = complaint.name(&key, &peer)?;
+        let peer = errors.name(&key, &peer)?;
         // Where HTTP is served may be a URL.
         let scheme = ["https://", "http://"].iter().find_map(|scheme| endpoint.strip_prefix(scheme));
         let bare = scheme.filter(|_| table == "http.peers").unwrap_or(&endpoint);
-        check_endpoint(bare).map_err(|error| complaint.about(&key, error.to_string()))?;
+        check_endpoint(bare).map_err(|error| errors.about(&key, error.to_string()))?;
         checked.insert(peer, endpoint);
     }
     Ok(checked)

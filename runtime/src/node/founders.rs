@@ -1,4 +1,4 @@
-//! Who founds the group of the replicated map that a node of the command line serves.
+//! The founders of the replicated map that `synod node` serves.
 //!
 //! Not who its members are later, which the group itself decides.
 

@@ -11,14 +11,14 @@ use crate::node::health::Problem;
 use crate::telemetry::{Gauge, GaugeFamily, Metrics};
 
 /// The gauges of one node.
-pub(super) struct Gauges {
+pub(super) struct NodeGauges {
     peers: GaugeFamily,
     problems: GaugeFamily,
     free: Gauge,
     size: Gauge,
 }
 
-impl Gauges {
+impl NodeGauges {
     pub(super) fn new(metrics: &Metrics) -> Self {
         Self {
             peers: metrics.gauges("synod_peer_linked", "Whether a connection is up, by peer"),

@@ -24,7 +24,7 @@ use crate::env::Env;
 use crate::node::config::RaftConfig;
 use crate::node::drivers::Drivers;
 use crate::node::error::NodeFailure;
-use crate::node::gauges::Gauges;
+use crate::node::gauges::NodeGauges;
 use crate::node::health::Problem;
 use crate::node::service::{Service, Services};
 use crate::telemetry::Metrics;
@@ -32,17 +32,17 @@ use crate::telemetry::Metrics;
 /// One node of the cluster. Clones are the same node.
 #[derive(Clone)]
 pub struct Node {
-    inner: Arc<Inner>,
+    inner: Arc<NodeInner>,
 }
 
-struct Inner {
+struct NodeInner {
     system: ActorSystem,
     drivers: Option<Drivers>,
     /// Without a directory: the drivers of protocols that keep nothing, once there is one.
     memory: OnceCell<Drivers>,
     raft: RaftConfig,
     directory: PathBuf,
-    gauges: Gauges,
+    gauges: NodeGauges,
     services: Services,
     started: Timestamp,
     attached: Arc<Attached>,
@@ -50,13 +50,13 @@ struct Inner {
 
 /// The node as its actors find it. The node lives until it is shut down, whoever holds it, and no longer: its threads end then.
 #[derive(Default)]
-struct Attached(Mutex<Option<Arc<Inner>>>);
+struct Attached(Mutex<Option<Arc<NodeInner>>>);
 
 /// Stays at one of the node's places: when that ends and nobody has shut the node down, as in a simulated process that is killed,
 /// the node ends too.
-struct Keeper(Weak<Attached>);
+struct NodeEndGuard(Weak<Attached>);
 
-impl Drop for Keeper {
+impl Drop for NodeEndGuard {
     fn drop(&mut self) {
         if let Some(attached) = self.0.upgrade() {
             attached.set(None);
@@ -65,7 +65,7 @@ impl Drop for Keeper {
 }
 
 impl Attached {
-    fn set(&self, inner: Option<Arc<Inner>>) {
+    fn set(&self, inner: Option<Arc<NodeInner>>) {
         let before = std::mem::replace(&mut *self.0.lock(), inner);
         // Not under the lock: it may be the last one.
         if let Some(before) = before {
@@ -84,15 +84,16 @@ impl Node {
         let started = system.env().clock.now();
         let attached = Arc::<Attached>::default();
         system.attach(&attached);
-        let gauges = Gauges::new(system.metrics());
+        let gauges = NodeGauges::new(system.metrics());
         let (memory, services) = (OnceCell::new(), Services::default());
-        let inner = Inner { system, drivers, memory, raft, directory, gauges, services, started, attached };
+        let inner =
+            NodeInner { system, drivers, memory, raft, directory, gauges, services, started, attached };
         let inner = Arc::new(inner);
         let measured = Arc::downgrade(&inner);
         inner.system.metrics().source(move || {
             let measured = measured.clone();
             Box::pin(async move {
-                if let Some(Inner { gauges, system, drivers, directory, services, .. }) =
+                if let Some(NodeInner { gauges, system, drivers, directory, services, .. }) =
                     measured.upgrade().as_deref()
                 {
                     gauges.count(&services.problems().await);
@@ -101,10 +102,10 @@ impl Node {
             })
         });
         inner.attached.set(Some(inner.clone()));
-        let keeper = Keeper(Arc::downgrade(&inner.attached));
+        let guard = NodeEndGuard(Arc::downgrade(&inner.attached));
         let stay = move || {
             actix_rt::spawn(async move {
-                let _keeper = keeper;
+                let _guard = guard;
                 std::future::pending::<()>().await;
             });
         };
@@ -159,13 +160,13 @@ impl Node {
     /// As [`Node::lookup`], waiting for the actor to come to life and its node to be reached.
     ///
     /// # Errors
-    /// What the last attempt said when `patience` ran out. [`LookupError::WrongInterface`] and [`LookupError::Denied`] at once.
+    /// What the last attempt said when `wait_max` ran out. [`LookupError::WrongInterface`] and [`LookupError::Denied`] at once.
     pub async fn wait_for<I: Interface>(
         &self,
         name: &str,
-        patience: Duration,
+        wait_max: Duration,
     ) -> Result<ActorRef<I>, LookupError> {
-        let until = tokio::time::Instant::now() + patience;
+        let until = tokio::time::Instant::now() + wait_max;
         loop {
             match self.lookup(name).await {
                 Err(LookupError::NotFound(_) | LookupError::Unreachable { .. })

@@ -2,7 +2,6 @@
 //!
 //! What a node does stands in the services it runs ([`crate::services`]).
 
-mod complaint;
 mod config;
 mod drivers;
 mod error;
@@ -11,20 +10,21 @@ mod founders;
 mod gauges;
 mod handle;
 mod health;
-mod kind;
+mod key_type;
+mod liveness;
 mod machine;
 mod overrides;
-mod pairs;
-mod possible;
 mod profile;
 mod redis;
 mod section;
 mod service;
+mod validation;
+mod value_errors;
 
 pub use drivers::KeysError;
-pub(crate) use drivers::{Drivers, Opened};
+pub(crate) use drivers::{Drivers, OpenedDisk};
 #[cfg(feature = "sim")]
-pub(crate) use pairs::NAME as PAIRS;
+pub(crate) use liveness::NAME as PAIRS;
 
 pub use crate::services::ServiceError;
 pub use crate::services::groups::{GROUP_KEYS, GroupError, Groups, Listed};

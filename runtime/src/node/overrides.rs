@@ -1,13 +1,13 @@
-//! What the environment and the command line change of a node's configuration file.
+//! Overrides of a node's configuration file, from the environment and the command line.
 //!
 //! By key, before anything is checked; what a value may be is the file's to say, and how its text is read that of `kind`.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 
-use crate::node::complaint::Complaint;
 use crate::node::config::{ConfigError, Override};
-use crate::node::kind::Kind;
+use crate::node::key_type::KeyType;
+use crate::node::value_errors::ValueErrors;
 
 /// Every key there is, but for those that name peers.
 pub(super) const KEYS: [&str; 59] = [
@@ -85,7 +85,7 @@ pub(super) fn check_section(name: &str) -> Result<(), ConfigError> {
     let is_word = name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());
     if name.is_empty() || !is_word || name == APP || is_built_in(name) {
         let rule = "cannot name the section of a feature: use a-z and 0-9, and no name that the node uses";
-        return Err(Complaint { origin: "the program" }.about(name, rule));
+        return Err(ValueErrors { origin: "the program" }.about(name, rule));
     }
     Ok(())
 }
@@ -170,11 +170,11 @@ pub(super) fn set(
         });
     }
     let wrong = |reason| ConfigError::Value { origin: origin(), key: change.key.clone(), reason };
-    let kind = Kind::of(&fits);
+    let kind = KeyType::of(&fits);
     let value = kind.read(&change.value).map_err(wrong)?;
     fits(&value).map_err(|reason| match kind {
-        Kind::Number => wrong(format!("{:?} is out of range", change.value)),
-        Kind::Switch | Kind::List | Kind::Lot | Kind::Map | Kind::Text => {
+        KeyType::Number => wrong(format!("{:?} is out of range", change.value)),
+        KeyType::Switch | KeyType::List | KeyType::Lot | KeyType::Map | KeyType::Text => {
             wrong(format!("{:?}: {reason}", change.value))
         }
     })?;

@@ -1,4 +1,4 @@
-//! What a node tells the other members of itself.
+//! The profile that a node announces to the other members.
 
 /// What a node tells the other members of itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
-use crate::node::complaint::Complaint;
 use crate::node::config::{ConfigError, RedisConfig};
+use crate::node::value_errors::ValueErrors;
 
 /// `[redis]` as it stands in the file.
 #[derive(Deserialize)]
@@ -50,24 +50,24 @@ impl Redis {
         address: SocketAddr,
         tokens: Option<&Path>,
         base: &Path,
-        complaint: &Complaint<'_>,
+        errors: &ValueErrors<'_>,
     ) -> Result<RedisConfig, ConfigError> {
-        let caches = self.caches(complaint)?;
+        let caches = self.caches(errors)?;
         let tls = match (self.certificate, self.key) {
             (Some(certificate), Some(key)) => Some((base.join(certificate), base.join(key))),
             (None, None) => None,
             (Some(_), None) => {
-                return Err(complaint.about("redis.key", "is missing beside redis.certificate"));
+                return Err(errors.about("redis.key", "is missing beside redis.certificate"));
             }
             (None, Some(_)) => {
-                return Err(complaint.about("redis.certificate", "is missing beside redis.key"));
+                return Err(errors.about("redis.certificate", "is missing beside redis.key"));
             }
         };
         for group in &self.groups {
-            complaint.name("redis.groups", group)?;
+            errors.name("redis.groups", group)?;
         }
         if self.connections_max == 0 {
-            return Err(complaint.about("redis.connections_max", "has to be at least 1"));
+            return Err(errors.about("redis.connections_max", "has to be at least 1"));
         }
         Ok(RedisConfig {
             address,
@@ -81,17 +81,17 @@ impl Redis {
         })
     }
 
-    fn caches(&self, complaint: &Complaint<'_>) -> Result<BTreeMap<usize, String>, ConfigError> {
+    fn caches(&self, errors: &ValueErrors<'_>) -> Result<BTreeMap<usize, String>, ConfigError> {
         if !(1 << 20..=256 << 30).contains(&self.cache_bytes) {
-            return Err(complaint.about("redis.cache_bytes", "has to be between 1 MiB and 256 GiB"));
+            return Err(errors.about("redis.cache_bytes", "has to be between 1 MiB and 256 GiB"));
         }
-        let (mut caches, wrong) = (BTreeMap::new(), |reason: String| complaint.about("redis.caches", reason));
+        let (mut caches, wrong) = (BTreeMap::new(), |reason: String| errors.about("redis.caches", reason));
         for (number, name) in &self.caches {
             let number: usize = number
                 .parse::<u8>()
                 .map_err(|_| wrong(format!("{number:?} is no database number from 0 to 255")))?
                 .into();
-            complaint.name("redis.caches", name)?;
+            errors.name("redis.caches", name)?;
             if (1..=self.groups.len()).contains(&number) {
                 return Err(wrong(format!("database {number} is one of redis.groups")));
             }

@@ -6,10 +6,10 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
 
-use crate::node::complaint::{Complaint, told};
 use crate::node::config::{ConfigError, NodeConfig, Override};
 use crate::node::file::with_environment;
 use crate::node::overrides::{is_built_in, put};
+use crate::node::value_errors::{ValueErrors, told};
 
 impl NodeConfig {
     /// Reads one section of a file into its own type, with overrides as in [`NodeConfig::from_file`]. A missing section is empty.
@@ -41,12 +41,12 @@ impl NodeConfig {
     ) -> Result<T, ConfigError> {
         let mut file: Table = toml::from_str(text)
             .map_err(|error| ConfigError::Syntax { origin: origin.into(), reason: told(text, &error) })?;
-        let complaint = Complaint { origin };
+        let errors = ValueErrors { origin };
         let is_inside = |change: &&Override| change.key.split_once('.').is_some_and(|(it, _)| it == name);
         for change in overrides.iter().filter(is_inside) {
             let text = change.value.trim();
             put(&mut file, &change.key, text.parse().unwrap_or_else(|_| Value::from(text)))
-                .map_err(|part| Complaint { origin: &change.origin }.about(&part, "is not a table"))?;
+                .map_err(|part| ValueErrors { origin: &change.origin }.about(&part, "is not a table"))?;
         }
         // The key that was last changed to a text, and why it was refused before.
         let mut retried: Option<(String, String)> = None;
@@ -57,13 +57,13 @@ impl NodeConfig {
                 Err(error) => refused(name, &error),
             };
             if let Some((key, reason)) = retried.filter(|(before, _)| *before == key) {
-                return Err(complaint.about(&key, reason).of_its_origin(overrides));
+                return Err(errors.about(&key, reason).of_its_origin(overrides));
             }
             let Some(change) = overrides.iter().rev().find(|change| change.key == key) else {
-                return Err(complaint.about(&key, reason).of_its_origin(overrides));
+                return Err(errors.about(&key, reason).of_its_origin(overrides));
             };
             put(&mut file, &key, Value::from(change.value.trim()))
-                .map_err(|part| complaint.about(&part, "is not a table"))?;
+                .map_err(|part| errors.about(&part, "is not a table"))?;
             retried = Some((key, reason));
         }
     }

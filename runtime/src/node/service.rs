@@ -1,4 +1,4 @@
-//! What a node runs beside its actors, as the node holds it: a list of services whose kinds it does not know.
+//! The trait of the services that a node runs beside its actors, and the node's list of them.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};

@@ -33,7 +33,7 @@ const CALM_MAX: Duration = Duration::from_secs(2);
 /// `T` is what the start function returns. Methods that take a name panic if no node has it.
 pub struct SimCluster<T = Node> {
     simulation: Simulation,
-    shared: Rc<Shared<T>>,
+    shared: Rc<SimClusterInner<T>>,
 }
 
 /// The environment of one start of a simulated node.
@@ -46,7 +46,7 @@ pub struct Boot {
 
 type StartFunction<T> = Rc<dyn Fn(Boot) -> LocalBoxFuture<'static, Result<T, String>>>;
 
-struct Shared<T> {
+struct SimClusterInner<T> {
     start: StartFunction<T>,
     state: watch::Sender<State<T>>,
     rng: RefCell<Prng>,
@@ -82,7 +82,7 @@ impl<T: Clone + 'static> SimCluster<T> {
         simulate(seed, names, |simulation| async move {
             let state = State { started: BTreeMap::new(), paused: BTreeSet::new(), failure: None };
             let (state, rng) = (watch::Sender::new(state), RefCell::new(Prng::fork(seed, 3)));
-            let cluster = Self { simulation, shared: Rc::new(Shared { start, state, rng }) };
+            let cluster = Self { simulation, shared: Rc::new(SimClusterInner { start, state, rng }) };
             names.iter().for_each(|name| cluster.restart(name));
             tokio::select! {
                 biased;

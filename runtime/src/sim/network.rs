@@ -1,6 +1,6 @@
 //! The network between simulated nodes: one of the transport's two that need no socket, under one weather.
 //!
-//! Decides nothing itself: what happens to what it carries is [`Weather`]'s, links are the transport's.
+//! Decides nothing itself: what happens to what it carries is [`NetworkFaults`]'s, links are the transport's.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -14,9 +14,9 @@ use synod_transport::{Config, Peer, PeerName, StartError, Transport};
 
 use crate::address::node_id;
 use crate::env::{Network, NetworkError, Open};
-use crate::sim::spawner::Entrance;
+use crate::sim::network_faults::NetworkFaults;
+use crate::sim::spawner::SpawnSender;
 use crate::sim::trace::Trace;
-use crate::sim::weather::Weather;
 
 /// What carries the messages of simulated nodes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,39 +30,39 @@ pub enum Medium {
 
 /// The network of one simulation; clones are the same one.
 #[derive(Clone)]
-pub(crate) enum Hub {
+pub(crate) enum NetworkBackend {
     Memory(memory::Network),
     Quic(simulated::Network),
 }
 
 /// What the network asks about all that it is to carry.
-struct Route {
-    weather: Weather,
+struct FaultRouter {
+    weather: NetworkFaults,
     trace: Trace,
     ids: BTreeMap<PeerName, NodeId>,
 }
 
 /// One node's way into the simulated network.
 pub(crate) struct SimNetwork {
-    hub: Hub,
-    entrance: Entrance,
+    hub: NetworkBackend,
+    entrance: SpawnSender,
     wall: Wall,
 }
 
 /// How long everything takes to and from a process outside the weather, such as a client of the simulation: it has a good line.
-const GOOD_LINE: Duration = Duration::from_micros(100);
+const CLIENT_DELAY: Duration = Duration::from_micros(100);
 
-impl Hub {
+impl NetworkBackend {
     /// A network between these nodes, and others, that suffers this weather.
     pub(crate) fn new(
         medium: Medium,
         seed: u64,
-        weather: &Weather,
+        weather: &NetworkFaults,
         trace: &Trace,
         names: &[PeerName],
     ) -> Self {
         let ids = names.iter().map(|name| (name.clone(), node_id(name))).collect();
-        let route = Route { weather: weather.clone(), trace: trace.clone(), ids };
+        let route = FaultRouter { weather: weather.clone(), trace: trace.clone(), ids };
         match medium {
             Medium::Memory => Self::Memory(memory::Network::new(route)),
             Medium::Quic => Self::Quic(simulated::Network::new(seed, route)),
@@ -94,7 +94,7 @@ impl Hub {
     }
 }
 
-impl Route {
+impl FaultRouter {
     /// The two ends, if both have weather between them.
     fn ends(&self, from: &PeerName, to: &PeerName) -> Option<(NodeId, NodeId)> {
         Some((*self.ids.get(from)?, *self.ids.get(to)?))
@@ -105,18 +105,18 @@ impl Route {
     }
 }
 
-impl memory::Conditions for Route {
+impl memory::Conditions for FaultRouter {
     fn route(&mut self, from: &PeerName, to: &PeerName, bytes: usize) -> Verdict {
         let delay = match self.ends(from, to) {
             Some((from, to)) => self.weather.batch(from, to, bytes),
-            None => Some(GOOD_LINE),
+            None => Some(CLIENT_DELAY),
         };
         self.record(from, to, bytes, 0, delay.map_or(u64::MAX, nanoseconds));
         delay.map_or(Verdict::Held, Verdict::Deliver)
     }
 }
 
-impl simulated::Conditions for Route {
+impl simulated::Conditions for FaultRouter {
     fn carry(
         &mut self,
         from: &PeerName,
@@ -131,7 +131,7 @@ impl simulated::Conditions for Route {
         };
         match self.ends(from, to) {
             Some((from, to)) => self.weather.datagram(from, to, datagram, &mut arrive),
-            None => arrive(GOOD_LINE, datagram),
+            None => arrive(CLIENT_DELAY, datagram),
         }
         self.record(from, to, datagram.len(), crc32c::crc32c(datagram), fate);
     }
@@ -143,7 +143,7 @@ fn nanoseconds(delay: Duration) -> u64 {
 
 impl SimNetwork {
     /// The way into `hub` for the process behind `entrance`, with its wall clock.
-    pub(crate) fn new(hub: Hub, entrance: Entrance, wall: Wall) -> Self {
+    pub(crate) fn new(hub: NetworkBackend, entrance: SpawnSender, wall: Wall) -> Self {
         Self { hub, entrance, wall }
     }
 }
@@ -154,13 +154,13 @@ impl Network for SimNetwork {
         let (config, incarnation) = (Config::lan(bind), incarnation.0);
         let entrance = self.entrance.clone();
         let started = match &self.hub {
-            Hub::Memory(network) => {
+            NetworkBackend::Memory(network) => {
                 let process =
                     memory::Process { peer: Peer { name, role, incarnation }, cluster, seed, config };
                 MemoryTransport::start(network, process, receiver, |task| entrance.spawn(task))
                     .map(|transport| transport as Arc<dyn Transport>)
             }
-            Hub::Quic(network) => {
+            NetworkBackend::Quic(network) => {
                 let wall = self.wall.clone();
                 let process = simulated::Process { name, role, cluster, incarnation, seed, wall, config };
                 let enter = |body: simulated::Body| {

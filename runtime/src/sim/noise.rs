@@ -1,4 +1,4 @@
-//! What a member that has lost its mind may say: frames that are ones, nearly ones or none, drawn from a seed.
+//! Generates valid, nearly valid and random frames from a seed, as a faulty member could send them.
 //!
 //! Whoever says it has a certificate of the cluster's authority, and is in no group: no lie of a voter is among it.
 

@@ -24,7 +24,7 @@ struct Switch {
 }
 
 /// Polls the local set unless the process is paused.
-struct Body {
+struct PausableTasks {
     local: LocalSet,
     switch: Rc<Switch>,
 }
@@ -36,7 +36,7 @@ impl Process {
         // Boxed, so that Tokio's code for a task is compiled once.
         local.spawn_local(main.boxed_local());
         let switch = Rc::new(Switch::default());
-        let body = Body { local, switch: switch.clone() };
+        let body = PausableTasks { local, switch: switch.clone() };
         let abort = tokio::task::spawn_local(body).abort_handle();
         Self { switch, abort }
     }
@@ -77,7 +77,7 @@ impl Drop for Process {
     }
 }
 
-impl Future for Body {
+impl Future for PausableTasks {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {

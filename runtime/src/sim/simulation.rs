@@ -20,11 +20,11 @@ use tokio::time::{Instant, sleep};
 use crate::address::{node_id, stable_hash};
 use crate::env::{Clock, Env};
 use crate::sim::clock::{MachineClock, SimClock};
-use crate::sim::network::{Hub, Medium, SimNetwork};
+use crate::sim::network::{Medium, NetworkBackend, SimNetwork};
+use crate::sim::network_faults::{Datagrams, NetworkFaults};
 use crate::sim::process::Process;
-use crate::sim::spawner::{Entrance, LocalSpawner};
+use crate::sim::spawner::{LocalSpawner, SpawnSender};
 use crate::sim::trace::{Roll, Trace};
-use crate::sim::weather::{Datagrams, Weather};
 use crate::storage::SimDisk;
 
 /// How long a program may take by its own clock, unless it says otherwise.
@@ -32,7 +32,7 @@ const LONGEST: Duration = Duration::from_secs(30 * 24 * 3600);
 /// The same where its nodes have sent so many packets: such hours take minutes, and quiet ones nothing.
 const LONGEST_BUSY: (Duration, u64) = (Duration::from_secs(4 * 3600), 500_000);
 /// How often that is looked at.
-const LOOK: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The longest virtual time of one disk job.
 const LONGEST_DISK_JOB: Duration = Duration::from_millis(2);
@@ -40,14 +40,14 @@ const LONGEST_DISK_JOB: Duration = Duration::from_millis(2);
 /// A simulated cluster; clones are the same one.
 #[derive(Clone)]
 pub struct Simulation {
-    inner: Rc<Inner>,
+    inner: Rc<SimulationInner>,
 }
 
-struct Inner {
+struct SimulationInner {
     seed: u64,
     names: Vec<PeerName>,
-    weather: Weather,
-    hub: Hub,
+    weather: NetworkFaults,
+    hub: NetworkBackend,
     trace: Trace,
     beginning: Instant,
     /// How long the program may take, if it says so.
@@ -136,7 +136,7 @@ fn run_boxed<'a>(
             ),
         }
         simulation.inner.state.borrow_mut().processes.clear();
-        let Inner { trace, .. } = &*simulation.inner;
+        let SimulationInner { trace, .. } = &*simulation.inner;
         Outcome { value: (), events: trace.events(), packets: trace.packets(), simulated: start.elapsed() }
     })
 }
@@ -148,11 +148,11 @@ impl Simulation {
             .map(|name| PeerName::new(name).expect("a simulated node has a proper name"))
             .collect();
         let trace = Trace::new(false);
-        let chance = Prng::fork(seed, 1).next_u64();
-        let weather = Weather::new(chance, &names);
-        let hub = Hub::new(medium, Prng::fork(seed, 2).next_u64(), &weather, &trace, &names);
+        let rng = Prng::fork(seed, 1).next_u64();
+        let weather = NetworkFaults::new(rng, &names);
+        let hub = NetworkBackend::new(medium, Prng::fork(seed, 2).next_u64(), &weather, &trace, &names);
         let (beginning, limit, state) = (Instant::now(), Cell::default(), RefCell::default());
-        let inner = Inner { seed, names, weather, hub, trace, beginning, limit, state };
+        let inner = SimulationInner { seed, names, weather, hub, trace, beginning, limit, state };
         Self { inner: Rc::new(inner) }
     }
 
@@ -174,7 +174,7 @@ impl Simulation {
             let is_busy = passed >= LONGEST_BUSY.0 && self.inner.trace.packets().count >= LONGEST_BUSY.1;
             let limit = self.inner.limit.get().unwrap_or(if is_busy { LONGEST_BUSY.0 } else { LONGEST });
             let Some(left) = limit.checked_sub(passed).filter(|left| !left.is_zero()) else { return passed };
-            sleep(left.min(LOOK)).await;
+            sleep(left.min(POLL_INTERVAL)).await;
         }
     }
 
@@ -213,7 +213,7 @@ impl Simulation {
         let seed = Prng::fork(self.inner.seed, label).next_u64();
         self.inner.trace.record("start", &format!("{name} {starts}"));
         let disk = state.disks.entry(name.clone()).or_default().clone();
-        let (entrance, door) = Entrance::new();
+        let (entrance, door) = SpawnSender::new();
         let clock = Arc::new(SimClock::new(state.clock(name, self.inner.beginning)));
         let watch = clock.clone();
         let env = Env {

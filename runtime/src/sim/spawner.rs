@@ -1,4 +1,4 @@
-//! Where a simulated node's work runs: on the one thread, in the node's own local set, in virtual time.
+//! Runs a simulated node's tasks in its own local set, on the one thread and in virtual time.
 //!
 //! Work goes there whoever hands it over, so that dropping the local set ends every actor, timer and job of the node at once,
 //! as `kill -9` would.
@@ -16,27 +16,27 @@ use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use crate::env::Spawner;
 use crate::storage::Worker;
 
-type Start = Box<dyn FnOnce() + Send>;
+type LocalStart = Box<dyn FnOnce() + Send>;
 
 /// The way into a node's local set from anywhere.
 #[derive(Clone)]
-pub(crate) struct Entrance {
-    starts: UnboundedSender<Start>,
+pub(crate) struct SpawnSender {
+    starts: UnboundedSender<LocalStart>,
 }
 
 /// One place for actors; disk jobs take a seeded time.
 pub(crate) struct LocalSpawner {
-    entrance: Entrance,
-    chance: Mutex<Prng>,
+    entrance: SpawnSender,
+    rng: Mutex<Prng>,
     longest_job: Duration,
 }
 
 /// Runs jobs in order, each after a seeded virtual delay.
 struct LocalWorker {
-    jobs: UnboundedSender<Start>,
+    jobs: UnboundedSender<LocalStart>,
 }
 
-impl Entrance {
+impl SpawnSender {
     /// An entrance, and the future that has to run in the local set it leads to.
     pub(crate) fn new() -> (Self, impl Future<Output = ()>) {
         let (starts, queue) = unbounded_channel();
@@ -44,7 +44,7 @@ impl Entrance {
     }
 
     /// Runs `start` in the local set; drops it when the node is dead.
-    pub(crate) fn enter(&self, start: Start) {
+    pub(crate) fn enter(&self, start: LocalStart) {
         // A dead node takes nothing: what was to start there dies with it.
         drop(self.starts.send(start));
     }
@@ -57,7 +57,7 @@ impl Entrance {
     }
 }
 
-async fn run(mut queue: UnboundedReceiver<Start>) {
+async fn run(mut queue: UnboundedReceiver<LocalStart>) {
     while let Some(start) = queue.recv().await {
         start();
     }
@@ -65,8 +65,8 @@ async fn run(mut queue: UnboundedReceiver<Start>) {
 
 impl LocalSpawner {
     /// A spawner whose disk jobs take up to `longest_job` of virtual time.
-    pub(crate) fn new(entrance: Entrance, seed: u64, longest_job: Duration) -> Self {
-        Self { entrance, chance: Mutex::new(Prng::new(seed)), longest_job }
+    pub(crate) fn new(entrance: SpawnSender, seed: u64, longest_job: Duration) -> Self {
+        Self { entrance, rng: Mutex::new(Prng::new(seed)), longest_job }
     }
 }
 
@@ -75,18 +75,18 @@ impl Spawner for LocalSpawner {
         1
     }
 
-    fn start_at(&self, _place: usize, start: Start) {
+    fn start_at(&self, _place: usize, start: LocalStart) {
         self.entrance.enter(start);
     }
 
     fn worker(&self, _name: &str) -> io::Result<Arc<dyn Worker>> {
-        let seed = self.chance.lock().next_u64();
+        let seed = self.rng.lock().next_u64();
         let longest = self.longest_job;
-        let (jobs, mut queue) = unbounded_channel::<Start>();
+        let (jobs, mut queue) = unbounded_channel::<LocalStart>();
         self.entrance.spawn(Box::pin(async move {
-            let mut chance = Prng::new(seed);
+            let mut rng = Prng::new(seed);
             while let Some(job) = queue.recv().await {
-                tokio::time::sleep(chance.duration(Duration::ZERO, longest)).await;
+                tokio::time::sleep(rng.duration(Duration::ZERO, longest)).await;
                 job();
             }
         }));
@@ -95,7 +95,7 @@ impl Spawner for LocalSpawner {
 }
 
 impl Worker for LocalWorker {
-    fn submit(&self, job: Start) {
+    fn submit(&self, job: LocalStart) {
         // A worker whose node was killed drops its jobs, as its contract says.
         drop(self.jobs.send(job));
     }

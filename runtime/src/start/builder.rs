@@ -15,7 +15,7 @@ use synod_transport::{Address, Identity, PeerName, Role, check_endpoint};
 use crate::actor::{ActorSystem, Callers, DeadLetterHook, Limits, Policy, Settings, SystemError};
 use crate::cluster::Origin;
 use crate::env::{Env, NetworkError};
-use crate::node::{Drivers, KV, LinkConfig, Node, NodeConfig, Opened, RaftConfig};
+use crate::node::{Drivers, KV, LinkConfig, Node, NodeConfig, OpenedDisk, RaftConfig};
 use crate::services::start_all;
 use crate::start::error::StartError;
 use crate::start::identity::watch_certificates;
@@ -322,7 +322,7 @@ impl NodeBuilder {
             opened.map_err(|source| StartError::Store { directory: directory.clone(), source })?;
         self.tell(&directory, &store, &report);
         let (damaged, set_aside) = (self.damaged, report.set_aside);
-        Ok(Some(Drivers::new(Opened { store, disk, damaged, set_aside }, metrics, self.raft)))
+        Ok(Some(Drivers::new(OpenedDisk { store, disk, damaged, set_aside }, metrics, self.raft)))
     }
 
     async fn origin(

@@ -1,4 +1,4 @@
-//! Why a node did not start.
+//! The error of a node's start.
 
 use std::io;
 use std::path::PathBuf;

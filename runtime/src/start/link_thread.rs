@@ -1,4 +1,4 @@
-//! Where a node's links run.
+//! The choice of the thread on which a node's links run.
 //!
 //! A choice and nothing else; `production` carries it out.
 

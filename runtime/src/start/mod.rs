@@ -8,12 +8,12 @@ mod identity;
 mod incarnation;
 mod link_thread;
 mod network;
+mod offline;
 mod origin;
 mod production;
 mod recovery;
-mod resting;
 
 pub use builder::NodeBuilder;
 pub use error::StartError;
 pub use link_thread::LinkThread;
-pub use resting::{RestingBackup, RestingFault, Restored};
+pub use offline::{RestingBackup, RestingFault, Restored};

@@ -10,7 +10,7 @@ use synod_protocols::Incarnation;
 use crate::storage::disk::Disk;
 
 /// The incarnation and its CRC-32C, little-endian.
-type Page = [u8; 12];
+type IncarnationPage = [u8; 12];
 
 fn file() -> &'static Path {
     Path::new("incarnation")
@@ -43,7 +43,7 @@ fn read(disk: &dyn Disk) -> io::Result<Option<Incarnation>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),
     };
-    let mut page: Page = [0; 12];
+    let mut page: IncarnationPage = [0; 12];
     let length = file.read_at(0, &mut page)?;
     let (bytes, checksum) = page.split_at(8);
     let is_whole = length == page.len() && crc32c::crc32c(bytes).to_le_bytes() == checksum;

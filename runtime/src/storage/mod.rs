@@ -1,4 +1,4 @@
-//! What a node keeps: a disk behind a seam, one write-ahead log shared by all machines, snapshots as files, backups.
+//! The storage of a node: a disk behind a trait, one write-ahead log for all machines, snapshot files, and backups.
 //!
 //! What a record means is the business of the machine that wrote it. [`Store`] is the whole; [`Log`] and [`Snapshots`] are its
 //! parts.

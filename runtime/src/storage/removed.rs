@@ -18,12 +18,12 @@ use crate::storage::snapshot::{SnapshotFault, Snapshots};
 
 /// The machines that were removed, or are being removed; clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Removed {
-    machines: Arc<Mutex<BTreeMap<MachineId, Stage>>>,
+pub(super) struct RemovedMachines {
+    machines: Arc<Mutex<BTreeMap<MachineId, RemovalStage>>>,
 }
 
 /// How far the removal of a machine is.
-enum Stage {
+enum RemovalStage {
     /// It may yet fail, of which these want to hear, as of its end.
     UnderWay(Vec<oneshot::Sender<()>>),
     /// The log says so.
@@ -32,14 +32,14 @@ enum Stage {
 
 /// The removal of a machine that is under way: nobody else removes it meanwhile, nor hosts it. Dropped before its end, it is taken back.
 pub(crate) struct Removal {
-    removed: Removed,
+    removed: RemovedMachines,
     machine: MachineId,
 }
 
-impl Removed {
+impl RemovedMachines {
     /// The machines of which the log says that they were removed.
     pub(super) fn open(log: &Log) -> Self {
-        let machines = Self::named(log).into_iter().map(|machine| (machine, Stage::Durable)).collect();
+        let machines = Self::named(log).into_iter().map(|machine| (machine, RemovalStage::Durable)).collect();
         // Nobody else will ask for it.
         drop(log.recover(book()));
         Self { machines: Arc::new(Mutex::new(machines)) }
@@ -78,12 +78,12 @@ impl Removed {
         loop {
             let ended = match self.machines.lock().entry(machine) {
                 Entry::Vacant(vacant) => {
-                    vacant.insert(Stage::UnderWay(Vec::new()));
+                    vacant.insert(RemovalStage::UnderWay(Vec::new()));
                     return Some(Removal { removed: self.clone(), machine });
                 }
                 Entry::Occupied(mut occupied) => match occupied.get_mut() {
-                    Stage::Durable => return None,
-                    Stage::UnderWay(waiting) => {
+                    RemovalStage::Durable => return None,
+                    RemovalStage::UnderWay(waiting) => {
                         let (waits, ended) = oneshot::channel();
                         waiting.push(waits);
                         ended
@@ -131,14 +131,14 @@ impl Removal {
     /// The log says that the machine was removed.
     fn end(self) {
         // Who waits for that is told by the end of his channel.
-        self.removed.machines.lock().insert(self.machine, Stage::Durable);
+        self.removed.machines.lock().insert(self.machine, RemovalStage::Durable);
     }
 }
 
 impl Drop for Removal {
     fn drop(&mut self) {
         let mut machines = self.removed.machines.lock();
-        if let Some(Stage::UnderWay(_)) = machines.get(&self.machine) {
+        if let Some(RemovalStage::UnderWay(_)) = machines.get(&self.machine) {
             machines.remove(&self.machine);
         }
     }

@@ -9,10 +9,10 @@ use synod_protocols::LogIndex;
 
 use crate::address::MachineId;
 use crate::storage::disk::Disk;
-use crate::storage::log::{Beside, DamagedLog, Log, LogOptions, OpenError, OpenReport, Opening, Write};
-use crate::storage::removed::{Removed, book};
+use crate::storage::log::{Beside, DamagedLog, Log, LogOpener, LogOptions, OpenError, OpenReport, Write};
+use crate::storage::removed::{RemovedMachines, book};
 use crate::storage::snapshot::{
-    SnapshotFault, Snapshots, Survey, directory, set_aside, snapshot_path, survey,
+    SnapshotFault, SnapshotSurvey, Snapshots, directory, set_aside, snapshot_path, survey,
 };
 use crate::storage::store::Store;
 use crate::storage::worker::Worker;
@@ -101,7 +101,7 @@ impl Store {
 /// Opens everything a node keeps.
 fn open(request: OpenStore) -> Result<(Store, OpenReport), OpenError> {
     let OpenStore { disk, log_worker, snapshot_worker, options, damaged, seed, metrics } = request;
-    let opening = Opening::new(Arc::clone(&disk), log_worker, options, seed, &metrics);
+    let opening = LogOpener::new(Arc::clone(&disk), log_worker, options, seed, &metrics);
     opening.claim()?;
     refuse_half(&*disk)?;
     let mut found = survey(&*disk).map_err(open_error)?;
@@ -135,7 +135,7 @@ fn refuse_half(disk: &dyn Disk) -> Result<(), OpenError> {
     Ok(())
 }
 
-fn open_or_replace(opening: &Opening, found: &Survey) -> Result<(Log, OpenReport), OpenError> {
+fn open_or_replace(opening: &LogOpener, found: &SnapshotSurvey) -> Result<(Log, OpenReport), OpenError> {
     let reason = match opening.open() {
         Ok((log, report)) => match unreached(&log, found) {
             None => return Ok((log, report)),
@@ -151,10 +151,10 @@ fn open_or_replace(opening: &Opening, found: &Survey) -> Result<(Log, OpenReport
 }
 
 /// Which snapshot the log relies on and does not find whole, in words.
-fn unreached(log: &Log, found: &Survey) -> Option<String> {
+fn unreached(log: &Log, found: &SnapshotSurvey) -> Option<String> {
     let compacted: BTreeMap<MachineId, LogIndex> = log.compacted();
     // The last word of a machine that was removed may have come after its records were forgotten, and its snapshot.
-    let removed = Removed::named(log);
+    let removed = RemovedMachines::named(log);
     let mut living = compacted.into_iter().filter(|(machine, _)| !removed.contains(machine));
     living.find_map(|(machine, compacted)| {
         let covered = found.whole.get(&machine).map_or(LogIndex::ZERO, |meta| meta.index);

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use crate::address::MachineId;
 use crate::storage::log::{Log, LogFailure, ReadFault, RecoveredLog, Write, WriteFault};
-use crate::storage::removed::{Removal, Removed};
+use crate::storage::removed::{Removal, RemovedMachines};
 use crate::storage::snapshot::{Snapshots, snapshot_path};
 
 /// Everything a node keeps; clones share it.
@@ -18,7 +18,7 @@ use crate::storage::snapshot::{Snapshots, snapshot_path};
 pub struct Store {
     log: Log,
     snapshots: Snapshots,
-    removed: Removed,
+    removed: RemovedMachines,
     /// The first replica or driver that could not go on although the log does.
     lost: Arc<watch::Sender<Option<StoreFailure>>>,
 }
@@ -103,7 +103,7 @@ pub enum RecoverError {
 
 impl Store {
     pub(super) fn new(log: Log, snapshots: Snapshots) -> Self {
-        let removed = Removed::open(&log);
+        let removed = RemovedMachines::open(&log);
         Self { log, snapshots, removed, lost: Arc::default() }
     }
 
@@ -242,7 +242,7 @@ impl Store {
     }
 
     /// What a crash has left of removed machines.
-    pub(super) fn removed(&self) -> &Removed {
+    pub(super) fn removed(&self) -> &RemovedMachines {
         &self.removed
     }
 

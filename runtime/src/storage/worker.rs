@@ -1,4 +1,4 @@
-//! Where disk work runs: one job after another, beside the arbiters.
+//! The trait that runs disk jobs in order, off the arbiters.
 //!
 //! Not a thread pool: the order of jobs is the order in which they were submitted. In production a thread, in simulation a
 //! local task that lets virtual time pass before each job.

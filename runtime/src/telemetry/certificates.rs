@@ -1,4 +1,4 @@
-//! When the certificates end by which a node lives: the time that is left as a metric, and warnings in its log.
+//! Reports the expiry of a node's certificates, as a metric and as warnings in its log.
 //!
 //! Judges nobody: that is done when a connection begins.
 
@@ -38,11 +38,11 @@ pub(super) type Wall = Arc<dyn Fn() -> Duration + Send + Sync>;
 #[derive(Clone)]
 pub struct Certificates {
     wall: Wall,
-    held: Arc<Mutex<Vec<Held>>>,
+    held: Arc<Mutex<Vec<HeldCertificate>>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Held {
+struct HeldCertificate {
     usage: Usage,
     serial: String,
     /// In seconds since the Unix epoch.
@@ -84,9 +84,9 @@ impl Certificates {
     fn replace<'a>(&self, usage: Usage, certificates: impl IntoIterator<Item = &'a Certificate>) {
         let hold = |certificate: &Certificate| {
             let end = certificate.not_after.duration_since(UNIX_EPOCH).unwrap_or_default();
-            Held { usage, serial: certificate.serial.clone(), end: seconds(end) }
+            HeldCertificate { usage, serial: certificate.serial.clone(), end: seconds(end) }
         };
-        let new: Vec<Held> = certificates.into_iter().map(hold).collect();
+        let new: Vec<HeldCertificate> = certificates.into_iter().map(hold).collect();
         self.warn_of(&new);
         let mut held = self.held.lock();
         held.retain(|held| held.usage != usage);
@@ -98,7 +98,7 @@ impl Certificates {
         self.warn_of(&self.held());
     }
 
-    fn warn_of(&self, held: &[Held]) {
+    fn warn_of(&self, held: &[HeldCertificate]) {
         for certificate in held {
             if let Some(warning) = certificate.warning(self.now()) {
                 tracing::warn!(serial = certificate.serial, "{warning}");
@@ -106,7 +106,7 @@ impl Certificates {
         }
     }
 
-    fn held(&self) -> Vec<Held> {
+    fn held(&self) -> Vec<HeldCertificate> {
         self.held.lock().clone()
     }
 
@@ -119,7 +119,7 @@ fn seconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_secs()).unwrap_or(i64::MAX)
 }
 
-impl Held {
+impl HeldCertificate {
     /// What operators have to see to, if the end is near.
     fn warning(&self, now: i64) -> Option<String> {
         let left = self.end - now;
@@ -171,7 +171,7 @@ impl Collector for Certificates {
         let help = "Time until a certificate expires; below zero when it has";
         let mut left =
             encoder.encode_descriptor("synod_certificate_left_seconds", help, None, MetricType::Gauge)?;
-        for Held { usage, serial, end } in self.held() {
+        for HeldCertificate { usage, serial, end } in self.held() {
             let labels = [("purpose", usage.word()), ("serial", serial.as_str())];
             ConstGauge::new(end - self.now()).encode(left.encode_family(&labels)?)?;
         }
@@ -195,7 +195,7 @@ mod tests {
     #[test]
     fn the_end_of_a_certificate_is_told_a_month_before() {
         let warning = |purpose, left| {
-            Held { usage: Usage::Purpose(purpose), serial: "1".into(), end: 1_000 * DAY + left }
+            HeldCertificate { usage: Usage::Purpose(purpose), serial: "1".into(), end: 1_000 * DAY + left }
                 .warning(1_000 * DAY)
         };
         assert_eq!(warning(Purpose::Node, 30 * DAY + 1), None);

@@ -31,11 +31,11 @@ pub struct Metrics {
     registry: Arc<Mutex<Registry>>,
     certificates: Arc<OnceLock<Certificates>>,
     /// What has to be asked for before it can be printed.
-    sources: Arc<Mutex<Vec<Source>>>,
+    sources: Arc<Mutex<Vec<GaugeSource>>>,
 }
 
 /// Brings some gauges up to date.
-type Source = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
+type GaugeSource = Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 impl Metrics {
     /// A new counter. Register each name once and keep the handle.

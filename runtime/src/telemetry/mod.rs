@@ -1,4 +1,4 @@
-//! What a node tells its operators: a registry of metrics in the Prometheus text format.
+//! A node's registry of metrics, in the Prometheus text format.
 //!
 //! A value of the node, never a global; spans and events go through `tracing`.
 

@@ -1,4 +1,4 @@
-//! What a transport counts, read when somebody asks for it.
+//! The metrics of a transport, read on demand.
 //!
 //! Holds no transport alive: a node that has gone has nothing to say.
 

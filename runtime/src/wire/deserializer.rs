@@ -16,8 +16,8 @@ use serde::de::{
 
 use super::tokens::{EMPTY_ARRAY, NIL, SHORT_BYTES, Scalar, Token, Tokens};
 
-/// Reads one value that [`super::scan`] has checked.
-pub(super) struct ValueReader<'de> {
+/// Reads one value that [`crate::wire::encoding::scan`] has checked.
+pub(crate) struct ValueReader<'de> {
     tokens: Tokens<'de>,
     /// One more than the bytes of memory that the value may still take. Zero once a part has exceeded them.
     budget: usize,
@@ -48,13 +48,13 @@ struct VariantReader<'r, 'de> {
 
 impl<'de> ValueReader<'de> {
     #[inline]
-    pub(super) const fn new(bytes: &'de [u8], budget: usize) -> Self {
+    pub(crate) const fn new(bytes: &'de [u8], budget: usize) -> Self {
         Self { tokens: Tokens::new(bytes), budget: budget.saturating_add(1) }
     }
 
     /// Whether a part was refused because it takes too much memory.
     #[inline]
-    pub(super) const fn is_over_budget(&self) -> bool {
+    pub(crate) const fn is_over_budget(&self) -> bool {
         self.budget == 0
     }
 

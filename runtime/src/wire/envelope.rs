@@ -74,7 +74,7 @@ pub enum Head {
         /// Whom it was for.
         target: u64,
     },
-    /// What an actor's feed has let go of the messages of this link, which makes room for as much; sent once half of the window is.
+    /// What an actor's mailbox has let go of the messages of this link, which makes room for as much; sent once half of the window is.
     Credit {
         /// The actor.
         target: u64,
@@ -85,14 +85,14 @@ pub enum Head {
     },
 }
 
-/// What the word about an actor's feed says of the window: how much may be on the way to it and wait in it.
+/// What the word about an actor's mailbox says of the window: how much may be on the way to it and wait in it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Grant {
     /// As before.
     Same,
     /// This much.
     Window(Load),
-    /// As the manifest says: the feed's side has forgotten this link and begins anew.
+    /// As the manifest says: the mailbox's side has forgotten this link and begins anew.
     Initial,
     /// Nothing: the actor has stopped.
     Gone,

@@ -38,16 +38,16 @@ impl EnvelopeError {
 }
 
 /// Set in the kind when a byte of flags follows.
-pub(super) const FLAGGED: u8 = 0x80;
+pub(crate) const FLAGGED: u8 = 0x80;
 
 /// Begins a header whose first field is a number.
-pub(super) fn numbered(kind: u8, flags: u8, number: u64, out: &mut BytesMut) {
+pub(crate) fn numbered(kind: u8, flags: u8, number: u64, out: &mut BytesMut) {
     begin(kind, flags, out);
     put_number(out, number);
 }
 
 /// Begins a header.
-pub(super) fn begin(kind: u8, flags: u8, out: &mut BytesMut) {
+pub(crate) fn begin(kind: u8, flags: u8, out: &mut BytesMut) {
     match flags {
         0 => out.put_u8(kind),
         flags => out.put_slice(&[kind | FLAGGED, flags]),
@@ -55,13 +55,13 @@ pub(super) fn begin(kind: u8, flags: u8, out: &mut BytesMut) {
 }
 
 /// Appends a message's number, the lowest bits of its position first: most interfaces are small, and few are served.
-pub(super) fn put_message(message: u32, out: &mut BytesMut) {
+pub(crate) fn put_message(message: u32, out: &mut BytesMut) {
     let (interface, position) = (message >> 16, message & 0xFFFF);
     put_number(out, u64::from(position >> 4 << 20 | interface << 4 | position & 0xF));
 }
 
 /// Appends an actor's slot, and its generation if it is not the first.
-pub(super) fn put_target(target: u64, out: &mut BytesMut) {
+pub(crate) fn put_target(target: u64, out: &mut BytesMut) {
     let (slot, generation) = (target >> 32, target & 0xFFFF_FFFF);
     if generation == 1 {
         put_number(out, slot << 1);
@@ -72,7 +72,7 @@ pub(super) fn put_target(target: u64, out: &mut BytesMut) {
 }
 
 /// Appends a number, seven bits a byte, the lowest first; the highest bit says that another byte follows.
-pub(super) fn put_number(out: &mut BytesMut, mut number: u64) {
+pub(crate) fn put_number(out: &mut BytesMut, mut number: u64) {
     while number >= 0x80 {
         out.put_u8(number as u8 | 0x80);
         number >>= 7;
@@ -81,20 +81,20 @@ pub(super) fn put_number(out: &mut BytesMut, mut number: u64) {
 }
 
 /// Appends an amount of messages and bytes.
-pub(super) fn put_load(load: Load, out: &mut BytesMut) {
+pub(crate) fn put_load(load: Load, out: &mut BytesMut) {
     put_number(out, u64::from(load.messages));
     put_number(out, u64::from(load.blocks));
 }
 
 /// What is left of a header.
-pub(super) struct Fields<'a>(pub(super) &'a [u8]);
+pub(crate) struct Fields<'a>(pub(crate) &'a [u8]);
 
 impl Fields<'_> {
-    pub(super) fn byte(&mut self) -> Result<u8, EnvelopeError> {
+    pub(crate) fn byte(&mut self) -> Result<u8, EnvelopeError> {
         self.0.try_get_u8().map_err(|_| EnvelopeError::Truncated)
     }
 
-    pub(super) fn number(&mut self) -> Result<u64, EnvelopeError> {
+    pub(crate) fn number(&mut self) -> Result<u64, EnvelopeError> {
         let mut number = 0;
         for shift in (0..u64::BITS).step_by(7) {
             let byte = self.byte()?;
@@ -111,16 +111,16 @@ impl Fields<'_> {
         Err(EnvelopeError::Number)
     }
 
-    pub(super) fn word(&mut self) -> Result<u32, EnvelopeError> {
+    pub(crate) fn word(&mut self) -> Result<u32, EnvelopeError> {
         u32::try_from(self.number()?).map_err(|_| EnvelopeError::Number)
     }
 
-    pub(super) fn message(&mut self) -> Result<u32, EnvelopeError> {
+    pub(crate) fn message(&mut self) -> Result<u32, EnvelopeError> {
         let number = self.word()?;
         Ok((number >> 4 & 0xFFFF) << 16 | number >> 20 << 4 | number & 0xF)
     }
 
-    pub(super) fn target(&mut self) -> Result<u64, EnvelopeError> {
+    pub(crate) fn target(&mut self) -> Result<u64, EnvelopeError> {
         let number = self.number()?;
         let slot = u32::try_from(number >> 1).map_err(|_| EnvelopeError::Number)?;
         let generation = match number & 1 {
@@ -132,20 +132,20 @@ impl Fields<'_> {
         Ok(u64::from(slot) << 32 | u64::from(generation))
     }
 
-    pub(super) fn long(&mut self) -> Result<u64, EnvelopeError> {
+    pub(crate) fn long(&mut self) -> Result<u64, EnvelopeError> {
         self.0.try_get_u64_le().map_err(|_| EnvelopeError::Truncated)
     }
 
-    pub(super) fn trace(&mut self) -> Result<(u128, u64), EnvelopeError> {
+    pub(crate) fn trace(&mut self) -> Result<(u128, u64), EnvelopeError> {
         let trace = self.0.try_get_u128_le().map_err(|_| EnvelopeError::Truncated)?;
         Ok((trace, self.long()?))
     }
 
-    pub(super) fn load(&mut self) -> Result<Load, EnvelopeError> {
+    pub(crate) fn load(&mut self) -> Result<Load, EnvelopeError> {
         Ok(Load { messages: self.word()?, blocks: self.word()? })
     }
 
-    pub(super) fn error(&mut self) -> Result<AskError, EnvelopeError> {
+    pub(crate) fn error(&mut self) -> Result<AskError, EnvelopeError> {
         let cause = Cause::from_code(self.byte()?);
         Ok(AskError { cause, outcome: outcome_of(self.byte()?) })
     }

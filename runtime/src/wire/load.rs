@@ -1,4 +1,4 @@
-//! What a window counts: messages, and blocks of their bytes. Both ends of a link count the same frame alike.
+//! The unit of a window: messages, and blocks of their bytes. Both ends of a link count the same frame alike.
 
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 

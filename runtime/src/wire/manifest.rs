@@ -1,11 +1,11 @@
-//! What a node tells another about an interface it serves: the messages, their numbers and their shapes.
+//! The manifest of an interface that a node serves: its messages, their numbers and their shapes.
 //!
 //! Knows no links: it compares two descriptions and says which messages both know, and in which form they may travel.
 
 use serde::{Deserialize, Serialize};
 
+use super::fingerprint::schema::{Schema, Shape, Wire, WireId};
 use super::form::Form;
-use super::schema::{Schema, Shape, Wire, WireId};
 
 /// The largest manifest that is read, in bytes.
 pub const MANIFEST_BYTES_MAX: usize = 256 << 10;
@@ -16,7 +16,7 @@ pub(crate) const PROTOCOL: &str = "protocol/";
 /// Stands beside what a protocol's machines say, in the manifests of nodes that read options which hold nothing, and take datagrams.
 const HOLLOW: &str = "synod.hollow";
 
-/// How many bytes may be on the way to one actor before the first word of its feed.
+/// How many bytes may be on the way to one actor before the first word of its mailbox.
 pub(crate) const INITIAL_BYTES: usize = 16 << 20;
 
 /// One message of an interface, as this node knows it.
@@ -46,7 +46,7 @@ pub struct Manifest {
     pub number: u16,
     /// Its messages; the position is the message's number within the interface.
     pub messages: Vec<Described>,
-    /// How many messages may be on the way to one actor and wait there before the first word of its feed. Without it, as many as one
+    /// How many messages may be on the way to one actor and wait there before the first word of its mailbox. Without it, as many as one
     /// likes.
     #[serde(default)]
     pub window: Option<u32>,
@@ -143,8 +143,8 @@ pub const fn split_number(number: u32) -> (u16, u16) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::codec::decode;
     use super::*;
+    use crate::wire::encoding::codec::decode;
 
     fn message(id: &'static str, fingerprint: u64, compact: bool) -> MessageShape {
         MessageShape { id, shape: Shape { fingerprint, compact } }
@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn layout_is_the_one_of_the_wire_page() {
         let manifest = Manifest::of("kv", 3, &[message("a", 5, true)], 100);
-        let bytes = super::super::codec::encode_body(&manifest);
+        let bytes = crate::wire::encoding::codec::encode_body(&manifest);
         assert_eq!(&bytes[..], b"\x94\xA2kv\x03\x91\x93\xA1a\x05\xC3\x64");
         let before: Manifest = decode(b"\x93\xA2kv\x03\x91\x93\xA1a\x05\xC3", 100).unwrap();
         assert_eq!(before, Manifest { window: None, ..manifest }, "one of nodes that grant no credit");

@@ -1,46 +1,37 @@
-//! What travels between actors of different nodes: values as MessagePack in one of two forms, and the header before them.
+//! The format of messages between nodes: a header, and a value as MessagePack in one of two forms.
 //!
 //! Knows nothing of actors. Compact arrays are for peers with the same schema, named maps for all others; who has which is
 //! told by manifests.
 
-mod codec;
-mod codec_error;
-mod decoder;
 mod deserializer;
+mod encoding;
 mod envelope;
-mod exact;
 mod fields;
+mod fingerprint;
 mod form;
-mod gather;
-mod hollow;
+mod frame_row;
 mod load;
 mod manifest;
-mod row;
-mod scan;
-mod schema;
-mod shapes;
 pub mod slice;
 mod tokens;
-mod trace;
-mod unknown;
 
-pub use codec::{decode, encode};
-pub(crate) use codec::{encode_body, encode_framed, encode_within, gather};
-pub(crate) use codec_error::Unwritten;
-pub use codec_error::{DecodeError, EncodeError};
-pub(crate) use decoder::Decoder;
+pub use encoding::codec::{decode, encode};
+pub(crate) use encoding::codec::{encode_body, encode_framed, encode_within, gather};
+pub(crate) use encoding::codec_error::Unwritten;
+pub use encoding::codec_error::{DecodeError, EncodeError};
+pub(crate) use encoding::decoder::Decoder;
+pub(crate) use encoding::gather::{FIELD_BYTES_MIN, Gathered};
+pub use encoding::scan::DEPTH_LIMIT;
+pub(crate) use encoding::scan::{check_nesting, has_hollow};
+pub(crate) use encoding::unknown_fields::{unknown_in, unknown_name};
 pub use envelope::{Call, Grant, Head, Reserved};
 pub use fields::EnvelopeError;
+pub use fingerprint::schema::{Schema, Shape, Wire, WireId, is_first};
+pub use fingerprint::trace::traced;
 pub use form::Form;
-pub(crate) use gather::{FIELD_BYTES_MIN, Gathered};
+pub(crate) use frame_row::{FrameRow, FrameRows, SharedSlice};
 pub use load::Load;
 pub use manifest::{
     Agreed, Described, MANIFEST_BYTES_MAX, Manifest, MessageShape, message_number, split_number,
 };
 pub(crate) use manifest::{INITIAL_BYTES, PROTOCOL};
-pub(crate) use row::{Part, Row, Rows};
-pub use scan::DEPTH_LIMIT;
-pub(crate) use scan::{check_nesting, has_hollow};
-pub use schema::{Schema, Shape, Wire, WireId, is_first};
-pub use trace::traced;
-pub(crate) use unknown::{unknown_in, unknown_name};

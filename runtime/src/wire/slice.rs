@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::de::{Error, Visitor};
 use serde::{Deserializer, Serializer};
 
-use super::gather::FIELD_BYTES_MIN;
+use super::encoding::gather::FIELD_BYTES_MIN;
 use crate::scope::{DecodeGuard, slice_of_frame};
 
 /// Writes the bytes.

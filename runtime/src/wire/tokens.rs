@@ -4,17 +4,17 @@
 
 use serde::de::{Error, Visitor};
 
-use super::scan::{DEPTH_LIMIT, HOLLOW};
+use super::encoding::scan::{DEPTH_LIMIT, HOLLOW};
 
-pub(super) const NIL: u8 = 0xC0;
-pub(super) const EMPTY_ARRAY: u8 = 0x90;
-pub(super) const SHORT_BYTES: u8 = 0xC4;
+pub(crate) const NIL: u8 = 0xC0;
+pub(crate) const EMPTY_ARRAY: u8 = 0x90;
+pub(crate) const SHORT_BYTES: u8 = 0xC4;
 /// The marker that MessagePack does not use. It also stands for the end of the input.
 const UNUSED: u8 = 0xC1;
 
 /// A value without parts, or the beginning of a value whose parts are the next tokens.
 #[derive(Clone, Copy)]
-pub(super) enum Token<'a> {
+pub(crate) enum Token<'a> {
     Scalar(Scalar),
     Text(&'a str),
     /// A byte field, or a text that is not UTF-8.
@@ -29,7 +29,7 @@ pub(super) enum Token<'a> {
 
 /// Nil, a boolean, or a number in the width in which it was written.
 #[derive(Clone, Copy)]
-pub(super) enum Scalar {
+pub(crate) enum Scalar {
     Nil,
     Bool(bool),
     U8(u8),
@@ -44,8 +44,8 @@ pub(super) enum Scalar {
     F64(f64),
 }
 
-/// The rest of the input. Each read takes a whole token, so nesting stays within what [`super::scan`] has checked.
-pub(super) struct Tokens<'a> {
+/// The rest of the input. Each read takes a whole token, so nesting stays within what [`crate::wire::encoding::scan`] has checked.
+pub(crate) struct Tokens<'a> {
     rest: &'a [u8],
     expansion: Option<Expansion<'a>>,
 }
@@ -64,7 +64,7 @@ enum Expansion<'a> {
 
 impl Scalar {
     #[inline]
-    pub(super) fn visit<'de, V: Visitor<'de>, E: Error>(self, visitor: V) -> Result<V::Value, E> {
+    pub(crate) fn visit<'de, V: Visitor<'de>, E: Error>(self, visitor: V) -> Result<V::Value, E> {
         match self {
             Self::Nil => visitor.visit_unit(),
             Self::Bool(value) => visitor.visit_bool(value),
@@ -84,13 +84,13 @@ impl Scalar {
 
 impl<'a> Tokens<'a> {
     #[inline]
-    pub(super) const fn new(bytes: &'a [u8]) -> Self {
+    pub(crate) const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes, expansion: None }
     }
 
     /// The first byte of the next token.
     #[inline]
-    pub(super) fn marker(&self) -> u8 {
+    pub(crate) fn marker(&self) -> u8 {
         match self.expansion {
             None => self.rest.first().copied().unwrap_or(UNUSED),
             Some(Expansion::Elements(..)) => 0xCC,
@@ -104,7 +104,7 @@ impl<'a> Tokens<'a> {
 
     /// Takes the next token. Gives `None` at the end of the input.
     #[inline(always)]
-    pub(super) fn take(&mut self) -> Option<Token<'a>> {
+    pub(crate) fn take(&mut self) -> Option<Token<'a>> {
         if let Some(expansion) = self.expansion {
             return Some(self.expand(expansion));
         }
@@ -116,7 +116,7 @@ impl<'a> Tokens<'a> {
 
     /// Takes the next token if it is a scalar in the input. This is the fast path for numbers.
     #[inline(always)]
-    pub(super) fn take_scalar(&mut self) -> Option<Scalar> {
+    pub(crate) fn take_scalar(&mut self) -> Option<Scalar> {
         let mut ahead = Self::new(self.rest);
         let [marker] = ahead.array().filter(|_| self.expansion.is_none())?;
         let scalar = ahead.scalar_after(marker)?;
@@ -126,7 +126,7 @@ impl<'a> Tokens<'a> {
 
     /// Takes the next token if it begins an array of at most 15 elements, and gives their number. This is the fast path for structs.
     #[inline]
-    pub(super) fn take_short_array(&mut self) -> Option<u32> {
+    pub(crate) fn take_short_array(&mut self) -> Option<u32> {
         let (None, [marker @ 0x90..=0x9F, rest @ ..]) = (&self.expansion, self.rest) else { return None };
         self.rest = rest;
         Some(u32::from(marker & 0x0F))
@@ -134,7 +134,7 @@ impl<'a> Tokens<'a> {
 
     /// Takes the next token if it is a text of at most 31 bytes. This is the fast path for names.
     #[inline]
-    pub(super) fn take_short_text(&mut self) -> Option<&'a str> {
+    pub(crate) fn take_short_text(&mut self) -> Option<&'a str> {
         let (None, [marker @ 0xA0..=0xBF, rest @ ..]) = (&self.expansion, self.rest) else { return None };
         let (bytes, rest) = rest.split_at_checked(usize::from(marker & 0x1F))?;
         let text = str::from_utf8(bytes).ok()?;
@@ -144,7 +144,7 @@ impl<'a> Tokens<'a> {
 
     /// Takes the outermost `Some` of an option that holds nothing, if one comes next.
     #[inline]
-    pub(super) fn take_some(&mut self) -> bool {
+    pub(crate) fn take_some(&mut self) -> bool {
         let levels = match (self.expansion, self.rest.strip_prefix(&HOLLOW)) {
             (Some(Expansion::Options(levels @ 1..)), _) => levels,
             (None, Some([levels @ 1..=u8::MAX, rest @ ..])) if usize::from(*levels) <= DEPTH_LIMIT => {
@@ -158,14 +158,14 @@ impl<'a> Tokens<'a> {
     }
 
     /// Makes each of these bytes a token, and gives the beginning of their array.
-    pub(super) fn expand_bytes(&mut self, bytes: &'a [u8]) -> Token<'a> {
+    pub(crate) fn expand_bytes(&mut self, bytes: &'a [u8]) -> Token<'a> {
         self.expansion = bytes.split_first().map(|(&first, rest)| Expansion::Elements(first, rest));
         Token::Array(bytes.len() as u32)
     }
 
     /// Drops what is left of an expanded value. Gives whether anything was left.
     #[inline]
-    pub(super) fn end_expansion(&mut self) -> bool {
+    pub(crate) fn end_expansion(&mut self) -> bool {
         let was_expanded = self.expansion.is_some();
         self.expansion = None;
         was_expanded

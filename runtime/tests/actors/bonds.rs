@@ -9,7 +9,7 @@ use synod::protocols::Incarnation;
 use synod::transport::CloseReason;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::actors::subjects::*;
+use crate::actors::test_actors::*;
 use crate::actors::world::{World, linked, name, run};
 
 const fn millis(count: u64) -> Duration {
@@ -22,12 +22,12 @@ type Heard = Arc<Mutex<Vec<BondEnded>>>;
 /// Hears of the ends of those to which it is bound.
 #[derive(Remote)]
 #[remote(Diary)]
-struct Heir {
+struct BondListener {
     heard: Heard,
     scope: Scope,
 }
 
-impl Actor for Heir {
+impl Actor for BondListener {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Self::Context) {
@@ -35,7 +35,7 @@ impl Actor for Heir {
     }
 }
 
-impl Handler<BondEnded> for Heir {
+impl Handler<BondEnded> for BondListener {
     type Result = ();
 
     fn handle(&mut self, ended: BondEnded, _: &mut Context<Self>) {
@@ -43,7 +43,7 @@ impl Handler<BondEnded> for Heir {
     }
 }
 
-impl Handler<Note> for Heir {
+impl Handler<Note> for BondListener {
     type Result = ();
 
     fn handle(&mut self, _: Note, _: &mut Context<Self>) {
@@ -51,7 +51,7 @@ impl Handler<Note> for Heir {
     }
 }
 
-impl Handler<Noted> for Heir {
+impl Handler<Noted> for BondListener {
     type Result = Vec<u64>;
 
     fn handle(&mut self, _: Noted, _: &mut Context<Self>) -> Vec<u64> {
@@ -61,12 +61,12 @@ impl Handler<Noted> for Heir {
 
 async fn heir(system: &ActorSystem, heard: &Heard) -> ActorRef<Diary> {
     let heard = heard.clone();
-    let factory = move |scope: &Scope| Heir { heard: heard.clone(), scope: scope.clone() };
+    let factory = move |scope: &Scope| BondListener { heard: heard.clone(), scope: scope.clone() };
     system.spawn_anonymous(factory).await.unwrap().reference()
 }
 
 async fn clerk(system: &ActorSystem) -> ActorRef<Desk> {
-    system.spawn_anonymous(Clerk::default).await.unwrap().reference()
+    system.spawn_anonymous(TestActor::default).await.unwrap().reference()
 }
 
 /// Two members that let each other bind their actors.

@@ -24,9 +24,9 @@ pub(crate) enum Heard {
 
 /// Takes down what it hears, without the sessions.
 #[derive(Clone, Default)]
-pub(crate) struct Ear(Arc<Mutex<Vec<Heard>>>);
+pub(crate) struct RecordingInbox(Arc<Mutex<Vec<Heard>>>);
 
-impl Ear {
+impl RecordingInbox {
     fn note(&self, heard: Heard) {
         self.0.lock().unwrap().push(heard);
     }
@@ -36,7 +36,7 @@ impl Ear {
     }
 }
 
-impl Inbox for Ear {
+impl Inbox for RecordingInbox {
     fn frame(&self, from: NodeId, _session: SessionId, body: Bytes) {
         self.note(Heard::Frame(from, body));
     }
@@ -81,7 +81,7 @@ fn frames_and_streams_reach_the_inbox_of_their_protocol() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        let (raft, paxos) = (Ear::default(), Ear::default());
+        let (raft, paxos) = (RecordingInbox::default(), RecordingInbox::default());
         b.courier().subscribe(spoken("raft"), Arc::new(raft.clone()));
         b.courier().subscribe(spoken("paxos"), Arc::new(paxos.clone()));
         let from = node_id(a.name());
@@ -111,7 +111,7 @@ fn a_datagram_reaches_the_inbox_and_goes_over_a_lane_where_it_is_too_large() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        let ear = Ear::default();
+        let ear = RecordingInbox::default();
         b.courier().subscribe(spoken("raft"), Arc::new(ear.clone()));
         know_each_other(&a, &b).await;
         ear.take();
@@ -153,7 +153,7 @@ fn a_restart_is_a_link_down_and_another_up() {
     run(async {
         let world = World::new();
         let (a, _b) = world.pair().await;
-        let ear = Ear::default();
+        let ear = RecordingInbox::default();
         a.courier().subscribe(spoken("raft"), Arc::new(ear.clone()));
         world.network.kill(&name("b"));
         let mut settings = world.settings("b", &["a"]);
@@ -174,7 +174,7 @@ fn a_client_reaches_no_protocol() {
     run(async {
         let world = World::new();
         let b = world.node("b", &[]);
-        let ear = Ear::default();
+        let ear = RecordingInbox::default();
         b.courier().subscribe(spoken("raft"), Arc::new(ear.clone()));
         let client = world.client("shopper", &["b"]);
         linked(&client, 1).await;
@@ -200,7 +200,7 @@ fn form(courier: &Arc<dyn Courier>, to: &str, protocol: &str) -> Form {
 pub(crate) async fn know_each_other(one: &ActorSystem, other: &ActorSystem) {
     for node in [one, other] {
         let protocol = Spoken { name: "last", shape: traced::<u64>() };
-        node.courier().subscribe(protocol, Arc::new(Ear::default()));
+        node.courier().subscribe(protocol, Arc::new(RecordingInbox::default()));
     }
     for (from, to) in [(one, other), (other, one)] {
         while form(&from.courier(), to.name().as_str(), "last") != Form::Compact {
@@ -216,7 +216,7 @@ fn only_nodes_that_speak_a_protocol_alike_leave_the_names_out() {
         let (a, b) = world.pair().await;
         let speak = |node: &ActorSystem, shape| {
             let protocol = Spoken { name: "raft", shape };
-            node.courier().subscribe(protocol, Arc::new(Ear::default()));
+            node.courier().subscribe(protocol, Arc::new(RecordingInbox::default()));
         };
         speak(&a, traced::<(u64, u8)>());
         assert_eq!(form(&a.courier(), "b", "raft"), Form::Named, "the peer has not said how it speaks");
@@ -246,7 +246,7 @@ fn what_neither_side_can_trace_travels_by_names() {
         let (a, b) = world.pair().await;
         for node in [&a, &b] {
             let protocol = Spoken { name: "raft", shape: traced::<std::num::NonZeroU8>() };
-            node.courier().subscribe(protocol, Arc::new(Ear::default()));
+            node.courier().subscribe(protocol, Arc::new(RecordingInbox::default()));
         }
         know_each_other(&a, &b).await;
         assert_eq!(form(&a.courier(), "b", "raft"), Form::Named);

@@ -9,7 +9,7 @@ use synod::prelude::*;
 use synod::protocols::{Incarnation, Timestamp};
 use tokio::time::{Instant, timeout};
 
-use crate::actors::subjects::*;
+use crate::actors::test_actors::*;
 use crate::actors::world::{World, linked, name, run};
 
 const fn not_executed(cause: Cause) -> AskError {
@@ -35,7 +35,7 @@ fn the_dead_the_unknown_and_the_stale_fail_at_once() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         clerk.ask(Halt).await.unwrap();
         let (error, took) = timed(&clerk).await;
@@ -57,7 +57,7 @@ fn a_stopping_remote_actor_gives_back_what_waits() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let (halt, told, asked) =
             tokio::join!(clerk.ask(Halt).into_future(), clerk.tell(Note(1)), clerk.ask(Noted).into_future());
@@ -77,7 +77,7 @@ fn a_remote_panic_is_told_and_costs_nobody_else() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let (boom, told, added) =
             tokio::join!(clerk.ask(Boom).into_future(), clerk.tell(Note(8)), clerk.ask(Add(2)).into_future());
@@ -104,7 +104,7 @@ fn asks_in_flight_fail_when_the_link_dies() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let hour = Duration::from_secs(3600);
         let slow = clerk.ask(Later { millis: 3_600_000 }).deadline(hour).into_future();
@@ -130,7 +130,7 @@ fn an_orderly_shutdown_fails_what_is_in_flight_at_once() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let began = Instant::now();
         let slow = clerk.ask(Later { millis: 3_600_000 }).deadline(Duration::from_secs(3600)).into_future();
@@ -150,7 +150,7 @@ fn a_reference_to_the_process_before_a_restart_is_stale() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         clerk.ask(Add(2)).await.unwrap().unwrap();
         world.network.kill(&name("b"));
@@ -158,7 +158,7 @@ fn a_reference_to_the_process_before_a_restart_is_stale() {
         settings.incarnation = Incarnation(2);
         let heir = ActorSystem::start(settings).unwrap();
         linked(&heir, 1).await;
-        heir.spawn("clerk", Clerk::default).await.unwrap();
+        heir.spawn("clerk", TestActor::default).await.unwrap();
         let (error, took) = timed(&clerk).await;
         assert_eq!(error, not_executed(Cause::StaleIncarnation));
         assert!(took <= AT_ONCE);
@@ -173,7 +173,7 @@ fn a_deadline_passes_and_the_handler_is_spared_what_is_late() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         clerk.ask(Block { millis: 500 }).await.unwrap();
         let began = Instant::now();
@@ -190,7 +190,7 @@ fn a_request_that_has_waited_for_room_leaves_with_what_is_left_of_its_time() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         clerk.try_tell(Block { millis: 1_000 }).unwrap();
         // When that is over, so many are handled that the peer makes room, and then it is busy again.
@@ -287,7 +287,7 @@ fn nobody_waits_for_a_handler_that_forgets_its_asker() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let began = Instant::now();
         let slow =
@@ -303,7 +303,7 @@ fn a_request_that_was_given_up_is_not_begun() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let here: ActorRef<Desk> = b.lookup("clerk").await.unwrap();
         let patience = Duration::from_millis(10);

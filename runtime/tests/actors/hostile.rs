@@ -1,4 +1,4 @@
-//! What a member that lost its mind can send: each frame is counted, none is obeyed, nobody panics.
+//! Frames of a faulty member: each is counted, none is obeyed, and nothing panics.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use synod::transport::{
 };
 use synod::wire::{Call, Head};
 
-use crate::actors::subjects::*;
+use crate::actors::test_actors::*;
 use crate::actors::world::{World, address, name, run};
 
 /// A peer that speaks frames and nothing above them.
@@ -113,7 +113,7 @@ fn frames_that_are_none_are_counted_and_passed_over() {
     run(async {
         let world = World::new();
         let b = world.node("b", &[]);
-        let clerk: ActorRef<Desk> = b.spawn("clerk", Clerk::default).await.unwrap().reference();
+        let clerk: ActorRef<Desk> = b.spawn("clerk", TestActor::default).await.unwrap().reference();
         let (raw, _transport) = Raw::connect(&world, "b").await;
         let malformed: [&[u8]; 8] = [
             &[1],
@@ -141,7 +141,7 @@ fn requests_for_nobody_of_nothing_are_refused_with_the_cause() {
     run(async {
         let world = World::new();
         let b = world.node("b", &[]);
-        let spawned = b.spawn("clerk", Clerk::default).await.unwrap();
+        let spawned = b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = spawned.reference();
         let mut bytes = bytes::BytesMut::new();
         synod::wire::encode(&clerk, synod::wire::Form::Compact, &mut bytes).unwrap();
@@ -204,7 +204,7 @@ fn large_messages_that_are_none_keep_nobody_waiting() {
     run(async {
         let world = World::new();
         let b = world.node("b", &[]);
-        let clerk: ActorRef<Desk> = b.spawn("clerk", Clerk::default).await.unwrap().reference();
+        let clerk: ActorRef<Desk> = b.spawn("clerk", TestActor::default).await.unwrap().reference();
         let mut bytes = bytes::BytesMut::new();
         synod::wire::encode(&clerk, synod::wire::Form::Compact, &mut bytes).unwrap();
         let (_, _, target): (String, u64, u64) = synod::wire::decode(&bytes, 100).unwrap();

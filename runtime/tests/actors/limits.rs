@@ -1,4 +1,4 @@
-//! What one peer may make a node keep: each limit is reached, refused with its cause, counted, and free again afterwards.
+//! The limits on what one peer makes a node keep: each is reached, refused with its cause, counted, and free again afterwards.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use synod::wire::{Call, Described, Form, Head, Manifest, encode};
 use tokio::time::sleep;
 
 use crate::actors::hostile::{Raw, counted};
-use crate::actors::subjects::*;
+use crate::actors::test_actors::*;
 use crate::actors::world::{World, linked, run};
 
 /// A node with these limits and a clerk.
@@ -19,7 +19,7 @@ async fn node(world: &World, limits: Limits) -> (ActorSystem, ActorRef<Desk>) {
     let mut settings = world.settings("b", &[]);
     settings.limits = limits;
     let b = ActorSystem::start(settings).unwrap();
-    let clerk = b.spawn("clerk", Clerk::default).await.unwrap().reference();
+    let clerk = b.spawn("clerk", TestActor::default).await.unwrap().reference();
     (b, clerk)
 }
 
@@ -85,7 +85,7 @@ fn watches_are_bounded_for_each_peer() {
         assert!(b.stop(&clerk));
         sleep(Duration::from_millis(10)).await;
         assert_eq!(denied(&raw), 6, "the three that were entered are told of the end");
-        let clerk = b.spawn("next", Clerk::default).await.unwrap().reference();
+        let clerk = b.spawn("next", TestActor::default).await.unwrap().reference();
         raw.send_head(&Head::Watch(8), &body(&target(&clerk)));
         sleep(Duration::from_millis(10)).await;
         assert_eq!((denied(&raw), reached(&b, "watches")), (6, 3), "the told ones have made room");
@@ -193,7 +193,7 @@ fn a_large_message_that_is_not_as_long_as_it_claims_is_refused() {
 #[test]
 fn answers_that_a_peer_does_not_read_are_bounded_in_bytes() {
     run(async {
-        let (weather, network) = crate::actors::breaks::held_network();
+        let (weather, network) = crate::actors::broken_links::held_network();
         let world = World { network, letters: Arc::default() };
         let limits = Limits { peer_answer_bytes_max: 2 << 20, ..Limits::default() };
         let (b, _) = node(&world, limits).await;

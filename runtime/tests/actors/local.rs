@@ -12,19 +12,19 @@ use synod::prelude::*;
 use synod::transport::{Address, CloseReason, Link, Metrics, PeerName, Transport};
 use tokio::sync::mpsc::unbounded_channel;
 
-use crate::actors::subjects::*;
+use crate::actors::test_actors::*;
 use crate::actors::world::{World, env, run};
 
 /// A transport that nobody may use.
-struct Untouchable;
+struct UnusedTransport;
 
-impl Network for Untouchable {
+impl Network for UnusedTransport {
     fn open(&self, _request: Open) -> Result<Arc<dyn Transport>, NetworkError> {
         Ok(Arc::new(Self))
     }
 }
 
-impl Transport for Untouchable {
+impl Transport for UnusedTransport {
     fn local_address(&self) -> SocketAddr {
         panic!("a local message asked for the network")
     }
@@ -56,9 +56,9 @@ impl Transport for Untouchable {
 
 async fn alone() -> (ActorSystem, ActorRef<Desk>) {
     let mut settings = World::new().settings("a", &[]);
-    settings.env = env(Arc::new(Untouchable));
+    settings.env = env(Arc::new(UnusedTransport));
     let system = ActorSystem::start(settings).expect("starts");
-    let clerk = system.spawn("clerk", Clerk::default).await.expect("lives").reference();
+    let clerk = system.spawn("clerk", TestActor::default).await.expect("lives").reference();
     (system, clerk)
 }
 
@@ -125,7 +125,7 @@ fn timers_fire_under_a_flood() {
     run(async {
         let (system, _) = alone().await;
         let (ticks, mut ticked) = unbounded_channel();
-        let flooded = move || Clerk { ticks: Some(ticks.clone()), ..Clerk::default() };
+        let flooded = move || TestActor { ticks: Some(ticks.clone()), ..TestActor::default() };
         let clerk: ActorRef<Diary> = system.spawn_anonymous(flooded).await.unwrap().reference();
         let flood = actix_rt::spawn(async move {
             let mut sent = 0_u64;
@@ -166,7 +166,7 @@ fn an_ask_times_out_and_what_was_not_begun_is_not_done() {
 fn names_are_unique_and_free_again_after_the_stop() {
     run(async {
         let (system, clerk) = alone().await;
-        let again = system.spawn("clerk", Clerk::default).await.err();
+        let again = system.spawn("clerk", TestActor::default).await.err();
         assert_eq!(again, Some(SpawnError::NameTaken("clerk".into())));
         assert!(system.stop(&clerk));
         assert_eq!(system.watch(&clerk).await.reason, Reason::Stopped);
@@ -174,7 +174,7 @@ fn names_are_unique_and_free_again_after_the_stop() {
         let stopped = AskError { cause: Cause::Stopped, outcome: Outcome::NotExecuted };
         assert_eq!(clerk.ask(Noted).await, Err(stopped));
         assert!(!system.stop(&clerk));
-        let heir: ActorRef<Desk> = system.spawn("clerk", Clerk::default).await.unwrap().reference();
+        let heir: ActorRef<Desk> = system.spawn("clerk", TestActor::default).await.unwrap().reference();
         assert_ne!(heir, clerk);
         assert_eq!(clerk.ask(Noted).await, Err(stopped), "the heir does not inherit references");
         assert_eq!(heir.ask(Noted).await, Ok(vec![]));
@@ -185,10 +185,10 @@ fn names_are_unique_and_free_again_after_the_stop() {
 fn a_factory_that_panics_leaves_nothing() {
     run(async {
         let (system, _) = alone().await;
-        let broken = |_: &Scope| -> Clerk { panic!("no clerk today") };
+        let broken = |_: &Scope| -> TestActor { panic!("no clerk today") };
         let error = system.spawn("broken", broken).await.err();
         assert_eq!(error, Some(SpawnError::Panicked("no clerk today".into())));
-        assert!(system.spawn("broken", Clerk::default).await.is_ok());
+        assert!(system.spawn("broken", TestActor::default).await.is_ok());
     });
 }
 
@@ -197,14 +197,14 @@ fn many_come_to_life_in_their_order() {
     const MANY: u64 = 2_500;
     run(async {
         let (system, clerk) = alone().await;
-        let factory = |number| move || Clerk { noted: vec![number], ..Clerk::default() };
+        let factory = |number| move || TestActor { noted: vec![number], ..TestActor::default() };
         let clerks = system.spawn_all((0..MANY).map(factory)).await.unwrap();
         assert_eq!(clerks.len() as u64, MANY);
         for number in [0, 1, 1_023, 1_024, MANY - 1] {
             let diary: ActorRef<Diary> = clerks[number as usize].reference();
             assert_eq!(diary.ask(Noted).await, Ok(vec![number]));
         }
-        assert!(system.spawn_all(std::iter::empty::<fn() -> Clerk>()).await.unwrap().is_empty());
+        assert!(system.spawn_all(std::iter::empty::<fn() -> TestActor>()).await.unwrap().is_empty());
         assert_eq!(clerk.ask(Noted).await, Ok(vec![]));
     });
 }
@@ -215,15 +215,16 @@ fn of_many_of_which_one_does_not_come_to_life_nothing_is_left() {
         let world = World::new();
         let system = world.node("a", &[]);
         let before = living(&system);
-        let factory =
-            |number: u64| move || if number == 1_500 { panic!("no clerk today") } else { Clerk::default() };
+        let factory = |number: u64| {
+            move || if number == 1_500 { panic!("no clerk today") } else { TestActor::default() }
+        };
         let error = system.spawn_all((0..5_000).map(factory)).await.err();
         assert_eq!(error, Some(SpawnError::Panicked("no clerk today".into())));
         for _ in 0..100 {
             tokio::task::yield_now().await;
         }
         assert_eq!(living(&system), before);
-        let mut given_up = Box::pin(system.spawn_all((0..5_000).map(|_| Clerk::default)));
+        let mut given_up = Box::pin(system.spawn_all((0..5_000).map(|_| TestActor::default)));
         assert!(given_up.as_mut().now_or_never().is_none());
         tokio::task::yield_now().await;
         assert_ne!(living(&system), before);
@@ -250,7 +251,7 @@ fn a_scope_gives_an_actor_its_own_reference_and_what_was_attached() {
         let (found, mut finds) = unbounded_channel();
         let curious = move |scope: &Scope| {
             found.send((scope.own::<Diary>(), scope.attached::<u64>(), scope.attached::<i8>())).unwrap();
-            Clerk::default()
+            TestActor::default()
         };
         let spawned = system.spawn_anonymous(curious).await.unwrap();
         let (own, attached, other) = finds.recv().await.unwrap();

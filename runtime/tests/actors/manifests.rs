@@ -2,7 +2,7 @@
 
 use synod::prelude::*;
 
-use crate::actors::subjects::*;
+use crate::actors::test_actors::*;
 use crate::actors::world::{World, run};
 
 /// The interface as old nodes know it.
@@ -135,7 +135,7 @@ fn an_interface_the_peer_does_not_serve_is_unsupported() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        let own: ActorRef<Desk> = a.spawn("clerk", Clerk::default).await.unwrap().reference();
+        let own: ActorRef<Desk> = a.spawn("clerk", TestActor::default).await.unwrap().reference();
         let mut bytes = bytes::BytesMut::new();
         synod::wire::encode(&own, synod::wire::Form::Compact, &mut bytes).unwrap();
         let wrong: ActorRef<new::Shop> = b.bind(&synod::wire::decode(&bytes, 100).unwrap());

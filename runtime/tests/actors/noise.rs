@@ -13,7 +13,7 @@ use synod::wire::{Form, decode, encode};
 use tokio::time::sleep;
 
 use crate::actors::hostile::counted;
-use crate::actors::subjects::*;
+use crate::actors::test_actors::*;
 use crate::actors::world::{World, address, linked, name, run};
 
 async fn connect(world: &World, to: &str) -> (Arc<Deaf>, Arc<MemoryTransport>) {
@@ -34,7 +34,7 @@ async fn rage(seed: u64) -> (u64, u64) {
     let mut prng = Prng::new(seed);
     let world = World::new();
     let b = world.node("b", &[]);
-    let clerk: ActorRef<Desk> = b.spawn("clerk", Clerk::default).await.unwrap().reference();
+    let clerk: ActorRef<Desk> = b.spawn("clerk", TestActor::default).await.unwrap().reference();
     let mut bytes = BytesMut::new();
     encode(&clerk, Form::Compact, &mut bytes).unwrap();
     let (_, _, target): (String, u64, u64) = decode(&bytes, 100).unwrap();

@@ -7,7 +7,7 @@ use synod::prelude::*;
 use tokio::time::sleep;
 
 use crate::actors::hostile::counted;
-use crate::actors::subjects::*;
+use crate::actors::test_actors::*;
 use crate::actors::world::{World, linked, run};
 
 /// A node on which `Desk` is for the member a alone, and `Diary`, which the clerk opens to clients, for members and the client x.
@@ -18,7 +18,7 @@ async fn guarded(world: &World) -> (ActorSystem, ActorRef<Desk>) {
     policy.set("test.diary", Callers::nobody().all_members().clients(["x"]));
     settings.policy = policy;
     let b = ActorSystem::start(settings).unwrap();
-    let clerk = b.spawn("clerk", Clerk::default).await.unwrap().reference();
+    let clerk = b.spawn("clerk", TestActor::default).await.unwrap().reference();
     (b, clerk)
 }
 
@@ -67,11 +67,11 @@ fn members_that_are_not_named_cannot_bind_their_actors_to_those_of_a_node() {
         settings.policy.set("synod.bond", Callers::nobody().members(["a"]));
         let b = ActorSystem::start(settings).unwrap();
         b.open_bonds().await.unwrap();
-        let clerk: ActorRef<Desk> = b.spawn("clerk", Clerk::default).await.unwrap().reference();
+        let clerk: ActorRef<Desk> = b.spawn("clerk", TestActor::default).await.unwrap().reference();
         for (own, may) in [("a", true), ("c", false)] {
             let system = world.node(own, &["b"]);
             linked(&system, 1).await;
-            let here: ActorRef<Desk> = system.spawn("here", Clerk::default).await.unwrap().reference();
+            let here: ActorRef<Desk> = system.spawn("here", TestActor::default).await.unwrap().reference();
             let bound = system.bond(&here, &system.bind(&clerk), CutOff::End).await;
             let denied = BondError::Unreachable(LookupError::Denied("synod/bonds/b".into()));
             assert_eq!(bound, if may { Ok(()) } else { Err(denied) });

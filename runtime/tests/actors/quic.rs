@@ -14,9 +14,9 @@ use synod::transport::quic::QuicTransport;
 use synod::transport::{Address, Authority, Config, Identity, Role, Transport, Validity};
 use tokio::time::Instant;
 
-use crate::actors::courier::{Ear, Heard, know_each_other, send_datagram, spoken};
+use crate::actors::courier::{Heard, RecordingInbox, know_each_other, send_datagram, spoken};
 use crate::actors::hostile::counted;
-use crate::actors::subjects::*;
+use crate::actors::test_actors::*;
 use crate::actors::world::{World, env, linked, name};
 
 /// A network of real sockets.
@@ -101,9 +101,9 @@ fn requests_for_which_there_is_room_share_one_timer() {
     run(async {
         let world = World::new();
         let (a, b) = pair(&world).await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let far: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
-        let near: ActorRef<Desk> = a.spawn_anonymous(Clerk::default).await.unwrap().reference();
+        let near: ActorRef<Desk> = a.spawn_anonymous(TestActor::default).await.unwrap().reference();
         let (tell, told) = tokio::sync::oneshot::channel();
         std::thread::spawn(move || {
             // No timer can be made on this thread: it panics.
@@ -191,7 +191,7 @@ fn asks_tells_large_ones_and_references_over_quic() {
     run(async {
         let world = World::new();
         let (a, b) = pair(&world).await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         assert_eq!(clerk.ask(Add(2)).await, Ok(Ok(2)));
         for round in 0..20_u64 {
@@ -204,7 +204,7 @@ fn asks_tells_large_ones_and_references_over_quic() {
         assert_eq!(clerk.ask(LaterSum { millis: 1 }).await, Ok(42));
         let large: Bytes = (0..3_000_000_u32).map(|n| (n % 251) as u8).collect();
         assert_eq!(clerk.ask(Echo { bytes: large.clone() }).await, Ok(large));
-        let own: ActorRef<Diary> = a.spawn_anonymous(Clerk::default).await.unwrap().reference();
+        let own: ActorRef<Diary> = a.spawn_anonymous(TestActor::default).await.unwrap().reference();
         let watched = a.clone();
         let mine = own.clone();
         let watch = actix_rt::spawn(async move { watched.watch(&mine).await });
@@ -224,7 +224,7 @@ fn datagrams_of_protocols_arrive_over_quic() {
     run(async {
         let world = World::new();
         let (a, b) = pair(&world).await;
-        let ear = Ear::default();
+        let ear = RecordingInbox::default();
         b.courier().subscribe(spoken("raft"), Arc::new(ear.clone()));
         know_each_other(&a, &b).await;
         // Larger ones than every path carries, and than any does.
@@ -251,7 +251,7 @@ fn an_answer_does_not_wait_for_the_handler_after_it() {
         let (a, b) = pair(&world).await;
         let gate = Arc::new(Barrier::new(2));
         let theirs = gate.clone();
-        let gated = move || Clerk { gate: Some(theirs.clone()), ..Clerk::default() };
+        let gated = move || TestActor { gate: Some(theirs.clone()), ..TestActor::default() };
         b.spawn("clerk", gated).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         clerk.ask(Noted).await.unwrap();
@@ -282,7 +282,7 @@ fn the_authority_is_rolled_while_actors_talk_and_every_message_arrives_once() {
         let b = node(&old, &world, "b", Vec::new());
         let a = node(&old, &world, "a", vec![address_of(&b)]);
         linked(&a, 1).await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let mut sent = 0;
         for (issuer, trusted) in [(&old, vec![&old, &new]), (&new, vec![&old, &new]), (&new, vec![&new])] {
@@ -328,7 +328,7 @@ fn failures_over_quic_are_told_before_any_deadline() {
     run(async {
         let world = World::new();
         let (a, b) = pair(&world).await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let hour = Duration::from_secs(3600);
         assert_eq!(clerk.ask(Boom).deadline(hour).await.unwrap_err().cause, Cause::Panicked);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use synod::actor::LookupError;
 use synod::prelude::*;
 
-use crate::actors::subjects::*;
+use crate::actors::test_actors::*;
 use crate::actors::world::{World, linked, run};
 
 #[test]
@@ -13,7 +13,7 @@ fn asks_are_answered_by_values_results_and_futures() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         assert_eq!(clerk.node(), b.name());
         assert_eq!(clerk.ask(Add(2)).await, Ok(Ok(2)));
@@ -34,7 +34,7 @@ fn tells_of_one_node_to_one_actor_arrive_in_order() {
         let (a, b) = world.pair().await;
         let mut clerks = Vec::new();
         for name in ["one", "two", "three"] {
-            b.spawn(name, Clerk::default).await.unwrap();
+            b.spawn(name, TestActor::default).await.unwrap();
             clerks.push(a.lookup::<Desk>(name).await.unwrap());
         }
         for number in 0..90 {
@@ -53,9 +53,9 @@ fn a_reference_travels_and_works_where_it_arrives() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
-        let own: ActorRef<Diary> = a.spawn_anonymous(Clerk::default).await.unwrap().reference();
+        let own: ActorRef<Diary> = a.spawn_anonymous(TestActor::default).await.unwrap().reference();
         let back = clerk.ask(Introduce { to: own.clone(), number: 9 }).await.unwrap();
         assert_eq!(back, own, "there and back it is the same");
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -68,7 +68,7 @@ fn what_exceeds_a_frame_goes_in_bulk_both_ways() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let large: Bytes = (0..3_000_000_u32).map(|n| (n % 251) as u8).collect();
         for bytes in [large.slice(..5), large.slice(..5_000), large.clone()] {
@@ -92,7 +92,7 @@ fn the_receiver_bounds_large_messages_too() {
         let b = ActorSystem::start(settings).unwrap();
         let a = world.node("a", &["b"]);
         linked(&a, 1).await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let refused = clerk.ask(Echo { bytes: vec![0; 3_000_000].into() }).await.unwrap_err();
         // The receiver stops reading in the middle: whether its refusal or the broken stream comes first is open.
@@ -108,7 +108,7 @@ fn lookup_asks_all_peers_and_says_who_was_silent() {
         let (b, _c) = (world.node("b", &[]), world.node("c", &[]));
         let a = world.node("a", &["a", "b", "c"]);
         linked(&a, 2).await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         assert!(a.lookup::<Desk>("clerk").await.is_ok());
         let began = tokio::time::Instant::now();
         assert_eq!(a.lookup::<Desk>("nobody").await, Err(LookupError::NotFound("nobody".into())));
@@ -133,7 +133,7 @@ fn a_lookup_right_after_the_start_waits_for_the_link() {
     run(async {
         let world = World::new();
         let b = world.node("b", &[]);
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let a = world.node("a", &["b"]);
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         assert_eq!(clerk.ask(Noted).await, Ok(vec![]));
@@ -145,7 +145,7 @@ fn an_interface_that_is_served_later_is_announced_or_asked_for() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        let own = b.spawn_anonymous(Clerk::default).await.unwrap().reference::<Desk>();
+        let own = b.spawn_anonymous(TestActor::default).await.unwrap().reference::<Desk>();
         let mut bytes = bytes::BytesMut::new();
         synod::wire::encode(&own, synod::wire::Form::Compact, &mut bytes).unwrap();
         let clerk = a.bind(&synod::wire::decode::<ActorRef<Desk>>(&bytes, 100).unwrap());
@@ -162,7 +162,7 @@ fn clients_call_what_is_for_clients_and_nothing_else() {
     run(async {
         let world = World::new();
         let b = world.node("b", &[]);
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let client = world.client("shopper", &["b"]);
         let diary: ActorRef<Diary> = client.lookup("clerk").await.unwrap();
         diary.tell(Note(5)).await.unwrap();
@@ -179,9 +179,9 @@ fn clients_call_what_is_for_clients_and_nothing_else() {
         desk.tell(Note(6)).await.unwrap();
         assert_eq!(diary.ask(Noted).await, Ok(vec![5]));
         assert_eq!(world.letters().pop().unwrap().error, denied, "the denied tell came back");
-        let named = client.spawn("clerk", Clerk::default).await.err();
+        let named = client.spawn("clerk", TestActor::default).await.err();
         assert_eq!(named, Some(SpawnError::NamedOnClient));
-        let own: ActorRef<Desk> = client.spawn_anonymous(Clerk::default).await.unwrap().reference();
+        let own: ActorRef<Desk> = client.spawn_anonymous(TestActor::default).await.unwrap().reference();
         assert_eq!(own.ask(Add(2)).await, Ok(Ok(2)));
     });
 }

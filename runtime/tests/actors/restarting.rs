@@ -1,4 +1,4 @@
-//! When an actor comes back: after waits that grow, differ and begin anew; with what waited meanwhile; and when it does not.
+//! Restarts of actors: waits that grow, differ and reset, messages that waited meanwhile, and the end of restarts.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -8,7 +8,7 @@ use synod::prelude::*;
 use tokio::sync::{Mutex as Port, OwnedMutexGuard};
 use tokio::time::{Instant, sleep};
 
-use crate::actors::subjects::*;
+use crate::actors::test_actors::*;
 use crate::actors::world::{World, run};
 
 const PANICKED: AskError = AskError { cause: Cause::Panicked, outcome: Outcome::Unknown };
@@ -31,7 +31,7 @@ struct Quit(u32);
 interface!(Frail = "test.frail" { Note, Noted, Block, Boom, Halt, Quit });
 
 /// When actors were made.
-type Births = Arc<Mutex<Vec<Instant>>>;
+type StartTimes = Arc<Mutex<Vec<Instant>>>;
 
 /// An actor under one policy.
 macro_rules! frail {
@@ -44,7 +44,7 @@ macro_rules! frail {
         }
 
         impl $name {
-            fn new(births: &Births) -> impl FnMut(&Scope) -> Self + Send + 'static {
+            fn new(births: &StartTimes) -> impl FnMut(&Scope) -> Self + Send + 'static {
                 let births = births.clone();
                 move |scope| {
                     births.lock().unwrap().push(Instant::now());
@@ -87,7 +87,7 @@ async fn absences(seed: u64, calm: &[u64]) -> Vec<Duration> {
     let mut settings = World::new().settings("a", &[]);
     settings.env.seed = seed;
     let system = ActorSystem::start(settings).unwrap();
-    let births = Births::default();
+    let births = StartTimes::default();
     let frail: ActorRef<Frail> = system.spawn("frail", Growing::new(&births)).await.unwrap().reference();
     let mut absences = Vec::new();
     for calm in calm {
@@ -125,7 +125,7 @@ fn what_comes_meanwhile_waits_in_order_and_in_bounds() {
         let world = World::new();
         let system = world.node("a", &[]);
         let frail: ActorRef<Frail> =
-            system.spawn("frail", Resting::new(&Births::default())).await.unwrap().reference();
+            system.spawn("frail", Resting::new(&StartTimes::default())).await.unwrap().reference();
         let began = Instant::now();
         frail.tell(Note(0)).await.unwrap();
         frail.tell(Boom).await.unwrap();
@@ -150,7 +150,7 @@ fn an_ask_that_gives_up_meanwhile_is_not_executed_later() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("frail", Resting::new(&Births::default())).await.unwrap();
+        b.spawn("frail", Resting::new(&StartTimes::default())).await.unwrap();
         let near: ActorRef<Frail> = b.lookup("frail").await.unwrap();
         let far: ActorRef<Frail> = a.lookup("frail").await.unwrap();
         assert_eq!(far.ask(Boom).await, Err(PANICKED));
@@ -169,7 +169,7 @@ fn an_ask_that_gives_up_meanwhile_is_not_executed_later() {
 fn who_rests_can_be_stopped_and_gives_back_its_queue() {
     run(async {
         let system = World::new().node("a", &[]);
-        let births = Births::default();
+        let births = StartTimes::default();
         for kill in [false, true] {
             let frail: ActorRef<Frail> =
                 system.spawn_anonymous(Resting::new(&births)).await.unwrap().reference();
@@ -193,7 +193,7 @@ fn who_rests_can_be_stopped_and_gives_back_its_queue() {
 fn waits_do_not_stretch_the_window() {
     run(async {
         let system = World::new().node("a", &[]);
-        let births = Births::default();
+        let births = StartTimes::default();
         let frail: ActorRef<Frail> = system.spawn_anonymous(Resting::new(&births)).await.unwrap().reference();
         for _ in 0..2 {
             assert_eq!(frail.ask(Boom).await, Err(PANICKED));
@@ -210,7 +210,7 @@ fn a_kill_does_not_wait_for_what_the_actor_waits_for() {
     run(async {
         let system = World::new().node("a", &[]);
         let frail: ActorRef<Frail> =
-            system.spawn_anonymous(Mortal::new(&Births::default())).await.unwrap().reference();
+            system.spawn_anonymous(Mortal::new(&StartTimes::default())).await.unwrap().reference();
         frail.ask(Block { millis: 3_600_000 }).await.unwrap();
         sleep(millis(10)).await;
         let began = Instant::now();
@@ -230,7 +230,7 @@ fn a_kill_does_not_wait_for_what_the_actor_waits_for() {
 fn who_is_always_started_again_ends_on_request_only() {
     run(async {
         let system = World::new().node("a", &[]);
-        let births = Births::default();
+        let births = StartTimes::default();
         let frail: ActorRef<Frail> =
             system.spawn_anonymous(Tireless::new(&births)).await.unwrap().reference();
         frail.ask(Halt).await.unwrap();
@@ -248,7 +248,7 @@ fn who_is_always_started_again_ends_on_request_only() {
 fn who_is_never_started_again_ends_at_its_first_panic() {
     run(async {
         let system = World::new().node("a", &[]);
-        let births = Births::default();
+        let births = StartTimes::default();
         let frail: ActorRef<Frail> = system.spawn_anonymous(Mortal::new(&births)).await.unwrap().reference();
         let (end, boom) = tokio::join!(system.watch(&frail), frail.ask(Boom).into_future());
         assert_eq!((end.reason, boom), (Reason::Panicked, Err(PANICKED)));
@@ -261,7 +261,7 @@ fn the_number_that_an_actor_gives_is_told_here_and_elsewhere() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("frail", Mortal::new(&Births::default())).await.unwrap();
+        b.spawn("frail", Mortal::new(&StartTimes::default())).await.unwrap();
         let near: ActorRef<Frail> = b.lookup("frail").await.unwrap();
         let far: ActorRef<Frail> = a.lookup("frail").await.unwrap();
         let quit = async {

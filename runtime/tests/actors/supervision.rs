@@ -7,7 +7,7 @@ use std::time::Duration;
 use synod::actor::DeadLetterHook;
 use synod::prelude::*;
 
-use crate::actors::subjects::*;
+use crate::actors::test_actors::*;
 use crate::actors::world::{World, run};
 
 const PANICKED: AskError = AskError { cause: Cause::Panicked, outcome: Outcome::Unknown };
@@ -18,7 +18,7 @@ fn a_panic_keeps_the_queue_and_the_reference() {
     run(async {
         let world = World::new();
         let system = world.node("a", &[]);
-        let clerk: ActorRef<Desk> = system.spawn("clerk", Clerk::default).await.unwrap().reference();
+        let clerk: ActorRef<Desk> = system.spawn("clerk", TestActor::default).await.unwrap().reference();
         clerk.tell(Note(1)).await.unwrap();
         let (boom, noted, added) = tokio::join!(
             clerk.ask(Boom).into_future(),
@@ -37,7 +37,7 @@ fn a_panicking_tell_comes_back_once() {
     run(async {
         let world = World::new();
         let system = world.node("a", &[]);
-        let clerk: ActorRef<Desk> = system.spawn("clerk", Clerk::default).await.unwrap().reference();
+        let clerk: ActorRef<Desk> = system.spawn("clerk", TestActor::default).await.unwrap().reference();
         clerk.tell(Boom).await.unwrap();
         clerk.ask(Noted).await.unwrap();
         let letters = world.letters();
@@ -51,7 +51,7 @@ fn too_many_panics_end_the_actor_and_give_back_its_queue() {
     run(async {
         let world = World::new();
         let system = world.node("a", &[]);
-        let clerk: ActorRef<Desk> = system.spawn("clerk", Clerk::default).await.unwrap().reference();
+        let clerk: ActorRef<Desk> = system.spawn("clerk", TestActor::default).await.unwrap().reference();
         for _ in 0..3 {
             assert_eq!(clerk.ask(Boom).await, Err(PANICKED));
         }
@@ -72,7 +72,7 @@ fn too_many_panics_end_the_actor_and_give_back_its_queue() {
 fn panics_far_enough_apart_are_forgiven() {
     run(async {
         let system = World::new().node("a", &[]);
-        let clerk: ActorRef<Desk> = system.spawn("clerk", Clerk::default).await.unwrap().reference();
+        let clerk: ActorRef<Desk> = system.spawn("clerk", TestActor::default).await.unwrap().reference();
         for _ in 0..10 {
             assert_eq!(clerk.ask(Boom).await, Err(PANICKED));
             tokio::time::sleep(Duration::from_secs(4)).await;
@@ -86,7 +86,7 @@ fn a_stop_gives_back_what_waited() {
     run(async {
         let world = World::new();
         let system = world.node("a", &[]);
-        let clerk: ActorRef<Desk> = system.spawn("clerk", Clerk::default).await.unwrap().reference();
+        let clerk: ActorRef<Desk> = system.spawn("clerk", TestActor::default).await.unwrap().reference();
         let (halt, after) = tokio::join!(clerk.ask(Halt).into_future(), clerk.ask(Noted).into_future());
         assert_eq!((halt, after), (Ok(()), Err(STOPPED)));
     });
@@ -183,7 +183,7 @@ fn an_actor_that_is_killed_handles_nothing_more_also_if_it_refuses_to_stop() {
 
 /// Where an actor panics on its way out.
 #[derive(Clone, Copy, PartialEq)]
-enum Stumble {
+enum PanicPoint {
     Stopping,
     Stopped,
     /// It refuses to stop, and panics at the next message.
@@ -192,8 +192,8 @@ enum Stumble {
 
 #[derive(Remote)]
 #[remote(Diary)]
-struct Clumsy {
-    stumble: Stumble,
+struct PanicsWhileStopping {
+    stumble: PanicPoint,
     stops: Arc<AtomicU64>,
 }
 
@@ -201,13 +201,13 @@ struct Clumsy {
 #[rtype(result = "()")]
 struct Blow;
 
-impl Actor for Clumsy {
+impl Actor for PanicsWhileStopping {
     type Context = Context<Self>;
 
     fn stopping(&mut self, ctx: &mut Self::Context) -> Running {
         let before = self.stops.fetch_add(1, Ordering::Relaxed);
-        assert!(self.stumble != Stumble::Stopping, "on purpose");
-        if self.stumble == Stumble::Refused && before == 0 {
+        assert!(self.stumble != PanicPoint::Stopping, "on purpose");
+        if self.stumble == PanicPoint::Refused && before == 0 {
             ctx.address().do_send(Blow);
             return Running::Continue;
         }
@@ -215,11 +215,11 @@ impl Actor for Clumsy {
     }
 
     fn stopped(&mut self, _: &mut Self::Context) {
-        assert!(self.stumble != Stumble::Stopped, "on purpose");
+        assert!(self.stumble != PanicPoint::Stopped, "on purpose");
     }
 }
 
-impl Handler<Blow> for Clumsy {
+impl Handler<Blow> for PanicsWhileStopping {
     type Result = ();
 
     fn handle(&mut self, _: Blow, _: &mut Context<Self>) {
@@ -227,13 +227,13 @@ impl Handler<Blow> for Clumsy {
     }
 }
 
-impl Handler<Note> for Clumsy {
+impl Handler<Note> for PanicsWhileStopping {
     type Result = ();
 
     fn handle(&mut self, _: Note, _: &mut Context<Self>) {}
 }
 
-impl Handler<Noted> for Clumsy {
+impl Handler<Noted> for PanicsWhileStopping {
     type Result = Vec<u64>;
 
     fn handle(&mut self, _: Noted, _: &mut Context<Self>) -> Vec<u64> {
@@ -245,19 +245,19 @@ impl Handler<Noted> for Clumsy {
 fn who_was_asked_to_stop_is_no_more_also_if_it_panics_on_its_way_out() {
     run(async {
         let system = World::new().node("a", &[]);
-        for stumble in [Stumble::Stopping, Stumble::Stopped, Stumble::Refused] {
+        for stumble in [PanicPoint::Stopping, PanicPoint::Stopped, PanicPoint::Refused] {
             let stops = Arc::new(AtomicU64::new(0));
             let count = stops.clone();
-            let make = move || Clumsy { stumble, stops: count.clone() };
+            let make = move || PanicsWhileStopping { stumble, stops: count.clone() };
             let clumsy: ActorRef<Diary> = system.spawn("clumsy", make).await.unwrap().reference();
             assert!(system.stop(&clumsy));
-            if stumble == Stumble::Refused {
+            if stumble == PanicPoint::Refused {
                 assert_eq!(clumsy.ask(Noted).await, Ok(vec![]), "it goes on, as one that panicked");
                 assert!(system.stop(&clumsy));
             }
             let end = tokio::time::timeout(Duration::from_secs(1), system.watch(&clumsy)).await;
             assert_eq!(end.map(|end| end.reason), Ok(Reason::Stopped));
-            let expected = if stumble == Stumble::Refused { 2 } else { 1 };
+            let expected = if stumble == PanicPoint::Refused { 2 } else { 1 };
             assert_eq!(stops.load(Ordering::Relaxed), expected, "it is told once each time");
         }
     });
@@ -302,9 +302,9 @@ impl Handler<Note> for Shelved {
 /// Has one child.
 #[derive(Remote)]
 #[remote(Diary)]
-struct Guardian(Scope);
+struct Parent(Scope);
 
-impl Actor for Guardian {
+impl Actor for Parent {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Self::Context) {
@@ -314,13 +314,13 @@ impl Actor for Guardian {
     }
 }
 
-impl Handler<Note> for Guardian {
+impl Handler<Note> for Parent {
     type Result = ();
 
     fn handle(&mut self, _: Note, _: &mut Context<Self>) {}
 }
 
-impl Handler<Noted> for Guardian {
+impl Handler<Noted> for Parent {
     type Result = Vec<u64>;
 
     fn handle(&mut self, _: Noted, _: &mut Context<Self>) -> Vec<u64> {
@@ -342,7 +342,7 @@ fn a_panic_over_what_is_given_back_keeps_no_end_from_being_told() {
         let system = ActorSystem::start(settings).unwrap();
         for round in 1..=2 {
             let guardian: ActorRef<Diary> =
-                system.spawn("guardian", |scope: &Scope| Guardian(scope.clone())).await.unwrap().reference();
+                system.spawn("guardian", |scope: &Scope| Parent(scope.clone())).await.unwrap().reference();
             guardian.ask(Noted).await.unwrap();
             let shelf: ActorRef<Shelf> = system.lookup("shelf").await.unwrap();
             shelf.try_tell(Brittle).unwrap();

@@ -7,8 +7,8 @@ use synod::prelude::*;
 use synod::protocols::Incarnation;
 use tokio::time::Instant;
 
-use crate::actors::breaks::held_network;
-use crate::actors::subjects::*;
+use crate::actors::broken_links::held_network;
+use crate::actors::test_actors::*;
 use crate::actors::world::{World, address, linked, name, run};
 
 #[test]
@@ -16,7 +16,7 @@ fn a_remote_stop_is_told() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        let spawned = b.spawn("clerk", Clerk::default).await.unwrap();
+        let spawned = b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let stop = async {
             tokio::time::sleep(Duration::from_secs(60)).await;
@@ -35,8 +35,8 @@ fn whom_a_watcher_was_told_to_be_down_is_not_talked_with_until_it_starts_again()
         let (weather, network) = held_network();
         let world = World { network, letters: Arc::default() };
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
-        a.spawn("host", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
+        a.spawn("host", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let host: ActorRef<Desk> = b.lookup("host").await.unwrap();
         let gone = actix_rt::spawn({
@@ -73,7 +73,7 @@ fn whom_a_watcher_was_told_to_be_down_is_not_talked_with_until_it_starts_again()
         let heir = ActorSystem::start(settings).unwrap();
         linked(&heir, 1).await;
         assert_eq!(a.quarantined(), []);
-        heir.spawn("clerk", Clerk::default).await.unwrap();
+        heir.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         assert_eq!(clerk.ask(Add(2)).await, Ok(Ok(2)));
         let host: ActorRef<Desk> = heir.lookup("host").await.unwrap();
@@ -92,7 +92,7 @@ fn a_node_that_dials_only_once_it_is_watched_is_no_stranger() {
     run(async {
         let world = World::new();
         let (a, b) = (world.node("a", &[]), world.node("b", &[]));
-        let spawned = b.spawn("clerk", Clerk::default).await.unwrap();
+        let spawned = b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.bind(&spawned.reference());
         let late = async {
             tokio::time::sleep(Duration::from_millis(500)).await;
@@ -111,7 +111,7 @@ fn whom_a_watcher_was_told_to_be_down_before_there_was_a_link_is_not_talked_with
     run(async {
         let world = World::new();
         let (a, b) = (world.node("a", &[]), world.node("b", &[]));
-        let clerk: ActorRef<Desk> = b.spawn("clerk", Clerk::default).await.unwrap().reference();
+        let clerk: ActorRef<Desk> = b.spawn("clerk", TestActor::default).await.unwrap().reference();
         let there = a.bind(&clerk);
         assert_eq!(a.watch(&there).await.reason, Reason::NodeDown);
         a.connect(address("b"));
@@ -127,7 +127,7 @@ fn whom_nobody_watched_is_talked_with_after_a_long_cut() {
         let (weather, network) = held_network();
         let world = World { network, letters: Arc::default() };
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         weather.cut(true);
         tokio::time::sleep(Duration::from_secs(20)).await;
@@ -143,7 +143,7 @@ fn remote_panics_that_end_the_actor_are_told() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let booms = async {
             for _ in 0..4 {
@@ -160,7 +160,7 @@ fn watching_the_dead_and_the_unknown_is_answered_at_once() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         clerk.ask(Halt).await.unwrap();
         let began = Instant::now();
@@ -179,7 +179,7 @@ fn the_death_of_a_node_is_told_after_its_silence() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let kill = async {
             tokio::time::sleep(Duration::from_secs(10)).await;
@@ -197,7 +197,7 @@ fn a_restart_of_the_node_is_told_when_it_comes_back() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let restart = async {
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -220,7 +220,7 @@ fn an_orderly_shutdown_ends_its_actors() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        b.spawn("clerk", Clerk::default).await.unwrap();
+        b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let shutdown = async {
             tokio::time::sleep(Duration::from_millis(10)).await;
@@ -238,7 +238,7 @@ fn a_watch_survives_a_broken_link() {
     run(async {
         let world = World::new();
         let (a, b) = world.pair().await;
-        let spawned = b.spawn("clerk", Clerk::default).await.unwrap();
+        let spawned = b.spawn("clerk", TestActor::default).await.unwrap();
         let clerk: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
         let trouble = async {
             tokio::time::sleep(Duration::from_millis(10)).await;

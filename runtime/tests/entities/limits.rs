@@ -9,7 +9,7 @@ use synod::prelude::*;
 use synod::services::entities::{Entity, Kinds, Live, Receive};
 use tokio::time::sleep;
 
-use crate::entities::world::{PATIENCE, World, run_with};
+use crate::entities::world::{TIMEOUT, World, run_with};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Store {
@@ -98,7 +98,7 @@ fn run<F: Future<Output = ()>>(entry_bytes_max: usize, test: impl FnOnce(World) 
 }
 
 async fn ask(world: &World, id: &str, message: Do) -> Result<u64, Cause> {
-    let answer = world.entity::<Stores>("writer", "store", id).ask(message).deadline(PATIENCE).await;
+    let answer = world.entity::<Stores>("writer", "store", id).ask(message).deadline(TIMEOUT).await;
     answer.inspect_err(|error| assert_eq!(error.outcome, Outcome::NotExecuted)).map_err(|error| error.cause)
 }
 
@@ -182,9 +182,9 @@ fn an_operator_sees_a_send_that_keeps_failing_and_drops_it_for_good() {
         let [first, second] = &failed.sends[..] else { panic!("{failed:?}") };
         assert_eq!((&*first.entity, &*first.cause, failed.silent.len()), ("stroe/one", "unsupported", 0));
         for is_there in [true, false] {
-            assert_eq!(world.entities().drop_send(first.shard, first.number, PATIENCE).await, Ok(is_there));
+            assert_eq!(world.entities().drop_send(first.shard, first.number, TIMEOUT).await, Ok(is_there));
         }
-        assert_eq!(world.entities().drop_send(u32::MAX, 1, PATIENCE).await, Ok(false));
+        assert_eq!(world.entities().drop_send(u32::MAX, 1, TIMEOUT).await, Ok(false));
         world.restart(None).await;
         ask(&world, "one", Do::Events(1)).await.unwrap();
         sleep(Duration::from_secs(2)).await;

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use crate::entities::ledger::Note;
 use crate::entities::sweep::trouble;
 use crate::entities::tape::{Play, Step, Tape, Tapes, kinds};
-use crate::entities::world::{PATIENCE, SHARDS, World, id_in, run_with};
+use crate::entities::world::{SHARDS, TIMEOUT, World, id_in, run_with};
 use crate::seeds::seeds_or;
 
 /// What the clients of one run share. Each kind of client has a tape in each shard.
@@ -43,7 +43,7 @@ impl Run {
 
     /// A tape when all is calm, with its notes in the order of their numbers.
     async fn play(&self, name: &str, shard: u32) -> Tape {
-        let tape = self.tape("writer", name, shard).ask(Play).deadline(PATIENCE).await.expect("all is calm");
+        let tape = self.tape("writer", name, shard).ask(Play).deadline(TIMEOUT).await.expect("all is calm");
         let wrong = tape.notes.windows(2).find(|pair| pair[0].number >= pair[1].number);
         self.check(wrong.is_none(), || format!("{name} {shard} has {wrong:?}: twice or out of order"));
         tape
@@ -56,7 +56,7 @@ async fn ask_in_bursts(run: Run, shard: u32, mut rng: Prng) -> usize {
     while run.goes_on(&mut rng, 12).await {
         let burst = numbers.by_ref().take(2 + rng.below(4) as usize).map(|number| {
             let step = rng.pick(&[Step::Add, Step::Offer, Step::Offer, Step::Risk]).expect("there are some");
-            let ask = tape.ask(step(Note { writer: 0, number })).deadline(PATIENCE);
+            let ask = tape.ask(step(Note { writer: 0, number })).deadline(TIMEOUT);
             async move { (number, ask.await) }
         });
         answers.extend(join_all(burst.collect::<Vec<_>>()).await);
@@ -84,12 +84,12 @@ async fn tell_after_ask(run: Run, shard: u32, mut rng: Prng) -> usize {
         if !run.goes_on(&mut rng, 400).await {
             break;
         }
-        if near.ask(Step::Add(note)).deadline(PATIENCE).await.is_ok() {
+        if near.ask(Step::Add(note)).deadline(TIMEOUT).await.is_ok() {
             let until = Instant::now() + Duration::from_secs(4);
             far.tell(Step::Confirm(note)).await.expect("there is room");
             sleep(Duration::from_millis(600)).await;
             // The answer to a later message shows that the tell was handled before its deadline.
-            if far.ask(Play).deadline(PATIENCE).await.is_ok() && Instant::now() < until {
+            if far.ask(Play).deadline(TIMEOUT).await.is_ok() && Instant::now() < until {
                 told.push(note);
             }
         }
@@ -113,9 +113,9 @@ async fn send(run: Run, shard: u32, mut rng: Prng) -> usize {
         }
         let pass = Step::Pass(id_in("tape", "receiver", next), std::mem::take(&mut steps));
         // The sender's tape says what it has sent.
-        let _ = tape.ask(pass).deadline(PATIENCE).await;
+        let _ = tape.ask(pass).deadline(TIMEOUT).await;
     }
-    sleep(PATIENCE).await;
+    sleep(TIMEOUT).await;
     let passed = run.play("sender", shard).await.passed;
     let notes: BTreeSet<Note> = run.play("receiver", next).await.notes.into_iter().collect();
     let lost = passed.iter().find(|note| !notes.contains(note));
@@ -131,9 +131,9 @@ async fn remind(run: Run, shard: u32, mut rng: Prng) -> usize {
         let step =
             if rng.chance(0.3) { Step::Disarm } else { Step::Arm(Note { writer: 0, number }, rng.below(60)) };
         // The tape knows which reminder is to come.
-        let _ = tape.ask(step).deadline(PATIENCE).await;
+        let _ = tape.ask(step).deadline(TIMEOUT).await;
     }
-    sleep(PATIENCE).await;
+    sleep(TIMEOUT).await;
     let Tape { armed, strays, rung, .. } = run.play("alarm", shard).await;
     run.check(armed.is_none(), || format!("alarm {shard} still waits for {armed:?}"));
     run.check(strays.is_empty(), || format!("alarm {shard} got the cancelled reminders {strays:?}"));
@@ -173,7 +173,7 @@ fn a_send_that_fails_for_long_takes_effect_once_when_it_can() {
     run_with(kinds(), 8 << 20, 1, |world| async move {
         let run = Run { world, is_over: Rc::default(), breaches: Rc::default() };
         let (sender, receiver) = (run.tape("writer", "sender", 0), run.tape("writer", "receiver", 1));
-        let pass = |steps| sender.ask(Step::Pass(id_in("tape", "receiver", 1), steps)).deadline(PATIENCE);
+        let pass = |steps| sender.ask(Step::Pass(id_in("tape", "receiver", 1), steps)).deadline(TIMEOUT);
         let note = |number| Note { writer: 0, number };
         pass(vec![Step::Poison]).await.unwrap();
         for first in (0..6_000).step_by(500) {
@@ -184,8 +184,8 @@ fn a_send_that_fails_for_long_takes_effect_once_when_it_can() {
         let receipts: u64 = run.world.gauge("a", "synod_entity_receipts");
         assert!((1..2_000).contains(&receipts), "{receipts}");
         run.world.restart(None).await;
-        receiver.ask(Step::Confirm(note(0))).deadline(PATIENCE).await.unwrap();
-        sleep(PATIENCE).await;
+        receiver.ask(Step::Confirm(note(0))).deadline(TIMEOUT).await.unwrap();
+        sleep(TIMEOUT).await;
         let tape = run.play("receiver", 1).await;
         assert_eq!((tape.notes.len(), tape.strays.len()), (6_000, 1));
     });

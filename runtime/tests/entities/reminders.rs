@@ -1,4 +1,4 @@
-//! When reminders come, and what else a handler reads from `Live`.
+//! The timing of reminders, and the other values that a handler reads from `Live`.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -8,7 +8,7 @@ use synod::services::entities::{Entity, Kinds, Live, Receive};
 use tokio::time::sleep;
 
 use crate::entities::tape::fail;
-use crate::entities::world::{NAMES, PATIENCE, World, run_with};
+use crate::entities::world::{NAMES, TIMEOUT, World, run_with};
 
 struct Hold(Duration);
 
@@ -67,7 +67,7 @@ fn run<F: Future<Output = ()>>(test: impl FnOnce(World) -> F) {
 }
 
 async fn ask(world: &World, id: &str, message: Do) -> Vec<u64> {
-    world.entity::<Alarms>("writer", "alarm", id).ask(message).deadline(PATIENCE).await.unwrap()
+    world.entity::<Alarms>("writer", "alarm", id).ask(message).deadline(TIMEOUT).await.unwrap()
 }
 
 /// Writes so much that every replica takes a snapshot.
@@ -115,7 +115,7 @@ fn a_reminder_that_is_due_and_fails_can_be_cancelled() {
         for (id, message, _) in &cases {
             ask(&world, id, message.clone()).await;
         }
-        sleep(PATIENCE).await;
+        sleep(TIMEOUT).await;
         for (id, _, events) in cases {
             assert_eq!(ask(&world, id, Do::Look).await.len(), events, "{id}");
         }
@@ -126,7 +126,7 @@ fn a_reminder_that_is_due_and_fails_can_be_cancelled() {
 #[test]
 fn a_message_that_needs_missing_settings_fails() {
     run_with(Kinds::default().with::<Alarm, Alarms>("alarm"), 8 << 20, 1, |world| async move {
-        let answer = world.entity::<Alarms>("a", "alarm", "one").ask(Do::Look).deadline(PATIENCE).await;
+        let answer = world.entity::<Alarms>("a", "alarm", "one").ask(Do::Look).deadline(TIMEOUT).await;
         assert_eq!(answer, Err(AskError::not_executed(Cause::Panicked)));
     });
 }

@@ -13,8 +13,8 @@ use synod::protocols::sim::{FaultKind, NetworkConfig, Tally};
 use tokio::time::{Instant, sleep};
 
 use crate::entities::ledger::{Add, Count, List, Note};
-use crate::entities::world::{HOSTS, NAMES, PATIENCE, SHARDS, World, named, run, run_cluster};
-use crate::ground::{Disturbance, disturb};
+use crate::entities::world::{HOSTS, NAMES, SHARDS, TIMEOUT, World, named, run, run_cluster};
+use crate::setup::{Disturbance, disturb};
 
 const IDS: [&str; 3] = ["one", "two", "three"];
 const WRITERS: u32 = 6;
@@ -62,7 +62,7 @@ async fn write(
         if chance.chance(0.3) {
             let least =
                 told.borrow().places.iter().filter(|((at, _), _)| *at == id).map(|(_, place)| *place).max();
-            if let Ok(count) = ledger.ask(Count).deadline(PATIENCE).await {
+            if let Ok(count) = ledger.ask(Count).deadline(TIMEOUT).await {
                 let mut told = told.borrow_mut();
                 told.reads += 1;
                 if Some(count) < least {
@@ -71,7 +71,7 @@ async fn write(
                 }
             }
         }
-        let answer = ledger.ask(Add(note)).deadline(PATIENCE).await;
+        let answer = ledger.ask(Add(note)).deadline(TIMEOUT).await;
         let mut told = told.borrow_mut();
         told.longest = told.longest.max(begun.elapsed());
         match answer {
@@ -146,7 +146,7 @@ async fn trouble_among(world: &World, seed: u64, names: &[&str], mut before: imp
 /// Compares what was told with what is kept.
 async fn judge(world: &World, told: &mut Told) {
     for id in IDS {
-        let notes = world.ledger("writer", id).ask(List).deadline(PATIENCE).await;
+        let notes = world.ledger("writer", id).ask(List).deadline(TIMEOUT).await;
         let Ok(notes) = notes else {
             told.breaches.push(format!("{id} cannot be read when all is calm: {notes:?}"));
             continue;

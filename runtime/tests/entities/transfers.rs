@@ -12,7 +12,7 @@ use synod::services::entities::{Entity, Live, Receive};
 use tokio::time::sleep;
 
 use crate::entities::sweep::{seeds, trouble, trouble_while_shards_move};
-use crate::entities::world::{NAMES, PATIENCE, World, run, run_cluster};
+use crate::entities::world::{NAMES, TIMEOUT, World, run, run_cluster};
 
 const PURSES: [&str; 4] = ["ann", "bob", "cid", "dot"];
 
@@ -118,7 +118,7 @@ async fn pay(world: World, seed: u64, payer: usize, pace: Duration, is_over: Rc<
 async fn open(world: &World) -> BTreeMap<&'static str, Purse> {
     let mut purses = BTreeMap::new();
     for id in PURSES {
-        let purse = world.entity::<Purses>("writer", "purse", id).ask(Open).deadline(PATIENCE).await;
+        let purse = world.entity::<Purses>("writer", "purse", id).ask(Open).deadline(TIMEOUT).await;
         purses.insert(id, purse.expect("all is calm"));
     }
     purses
@@ -154,7 +154,7 @@ fn each_coin_arrives_once_and_in_order_and_each_reminder_too() {
                 payer.await.expect("no payer panics");
             }
             // Longer than a reminder and a message may take.
-            sleep(PATIENCE).await;
+            sleep(TIMEOUT).await;
             open(&world).await
         };
         let purses = if moves { run_cluster(&NAMES, seed, story) } else { run(seed, story) };

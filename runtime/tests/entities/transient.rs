@@ -8,7 +8,7 @@ use synod::prelude::*;
 use synod::services::transient::TransientOptions;
 use tokio::time::sleep;
 
-use crate::entities::world::{NAMES, PATIENCE, World, run_cluster};
+use crate::entities::world::{NAMES, TIMEOUT, World, run_cluster};
 
 const IDLE: Duration = Duration::from_secs(60);
 /// The step at which a session handles nothing for four seconds.
@@ -60,7 +60,7 @@ fn session(world: &World, through: &str, id: u32) -> ActorRef<Sessions> {
 }
 
 async fn step_all(world: &World, through: &str, number: u32) -> Vec<(String, u32)> {
-    let asks = (0..40).map(|id| session(world, through, id).ask(Step(number)).deadline(PATIENCE));
+    let asks = (0..40).map(|id| session(world, through, id).ask(Step(number)).deadline(TIMEOUT));
     futures_util::future::try_join_all(asks).await.unwrap()
 }
 
@@ -80,7 +80,7 @@ fn all_nodes_reach_the_same_actor_and_only_those_of_a_dead_node_start_anew() {
         for (before, after) in before.iter().zip(step_all(&world, "a", 3).await) {
             assert_eq!(after.1, if before.0 == "b" { 0 } else { 3 });
         }
-        sleep(IDLE + PATIENCE).await;
+        sleep(IDLE + TIMEOUT).await;
         assert!(step_all(&world, "a", 0).await.iter().all(|(_, count)| *count == 0));
     });
 }
@@ -115,6 +115,6 @@ fn an_entity_with_a_full_mailbox_delays_no_other_and_gets_its_messages_in_order(
             slow.tell(Step(number)).await.unwrap();
         }
         assert_eq!(other.ask(Step(1)).deadline(Duration::from_secs(2)).await.map(|(_, count)| count), Ok(1));
-        assert_eq!(slow.ask(Step(3_000)).deadline(PATIENCE).await.unwrap().1, 3_000);
+        assert_eq!(slow.ask(Step(3_000)).deadline(TIMEOUT).await.unwrap().1, 3_000);
     });
 }

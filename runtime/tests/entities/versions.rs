@@ -4,7 +4,7 @@ use serde::de::DeserializeOwned;
 use synod::prelude::*;
 use synod::services::entities::{Entity, Kinds, Live, Receive};
 
-use crate::entities::world::{PATIENCE, World, run_with};
+use crate::entities::world::{TIMEOUT, World, run_with};
 
 /// A part of the state, and also the event that is added to it.
 trait Profile: Clone + Default + Serialize + DeserializeOwned + Send + 'static {
@@ -82,7 +82,7 @@ fn kinds<P: Profile>() -> Kinds {
 }
 
 async fn visit(world: &World, id: &str, visits: u32) -> Result<(u32, u32), AskError> {
-    world.entity::<Accounts>("writer", "account", id).ask(Visit(visits)).deadline(PATIENCE).await
+    world.entity::<Accounts>("writer", "account", id).ask(Visit(visits)).deadline(TIMEOUT).await
 }
 
 #[test]

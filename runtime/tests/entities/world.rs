@@ -20,7 +20,7 @@ use tokio::time::sleep;
 
 use crate::entities::ledger::{Ledger, Ledgers};
 use crate::entities::transfers::{Purse, Purses};
-use crate::ground::{PORT, among};
+use crate::setup::{PORT, among};
 
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
 pub(crate) const ALL: [&str; 4] = ["a", "b", "c", "writer"];
@@ -28,7 +28,7 @@ pub(crate) const HOSTS: [&str; 5] = ["a", "b", "c", "d", "e"];
 pub(crate) const SHARDS: u32 = 4;
 pub(crate) const AWAKE_MAX: usize = 120;
 /// How long a message may take when nothing fails any more.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(20);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Clone)]
 pub(crate) struct World {

@@ -51,7 +51,7 @@ impl Effort {
 
 /// What came of it.
 #[derive(Default)]
-pub(crate) struct Account {
+pub(crate) struct Report {
     name: &'static str,
     corpus: usize,
     runs: u64,
@@ -64,12 +64,12 @@ pub(crate) struct Account {
 
 /// Runs a target; panics with the input's place when something does not hold.
 #[expect(clippy::disallowed_methods, reason = "the time that a person gave it")]
-pub(crate) fn fuzz(target: &Target, effort: &Effort) -> Account {
+pub(crate) fn fuzz(target: &Target, effort: &Effort) -> Report {
     if effort.update {
         complete(target);
     }
     let mut pool = inputs(target);
-    let mut account = Account { name: target.name, corpus: pool.len(), ..Account::default() };
+    let mut account = Report { name: target.name, corpus: pool.len(), ..Report::default() };
     let mut seen = BTreeSet::new();
     for input in &pool {
         seen.insert(account.run(target, input));
@@ -108,10 +108,10 @@ fn draw(target: &Target, pool: &[Vec<u8>], prng: &mut Prng) -> Vec<u8> {
 }
 
 /// What an input did, as far as can be seen from outside: the beginning of the reader's words, or how much was taken, and the memory.
-type Trail = (String, u32);
+type Signature = (String, u32);
 
-impl Account {
-    fn run(&mut self, target: &Target, input: &[u8]) -> Trail {
+impl Report {
+    fn run(&mut self, target: &Target, input: &[u8]) -> Signature {
         let region = Region::new(ALLOCATOR);
         let result = catch_unwind(AssertUnwindSafe(|| (target.run)(input)));
         let allocated = region.change().bytes_allocated;
@@ -141,7 +141,7 @@ impl Account {
     }
 }
 
-impl fmt::Display for Account {
+impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { name, corpus, runs, taken, kept, most: (most, length), time } = self;
         write!(

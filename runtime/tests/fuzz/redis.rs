@@ -1,4 +1,4 @@
-//! What a Redis client sends, also before it has proved itself. The first byte of an input says into how large pieces the rest is cut on the way.
+//! The bytes of a Redis client, also before it authenticates. The first byte of an input gives the size of the pieces in which the rest arrives.
 
 use bytes::BytesMut;
 

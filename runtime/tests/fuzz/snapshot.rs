@@ -9,7 +9,7 @@ use synod::protocols::prng::Prng;
 use synod::protocols::{LogIndex, LogTime, NodeId, Term};
 use synod::storage::{DamagedLog, SimDisk, SnapshotFault, Store};
 
-use crate::storehouse::{at_once, open};
+use crate::memory_store::{at_once, open};
 use crate::target::{Target, Verdict};
 
 /// A receiver holds one piece at a time; an accepted snapshot is installed, read whole and sent on.

@@ -1,4 +1,4 @@
-//! What is fuzzed: a reader, what has to hold of it, and the bytes to begin with.
+//! A fuzz target: a reader, its invariants, and its first inputs.
 
 use synod::protocols::prng::Prng;
 

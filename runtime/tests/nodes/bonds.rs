@@ -13,7 +13,7 @@ use synod::protocols::prng::Prng;
 use synod::protocols::sim::{FaultKind, NetworkConfig, Tally};
 use tokio::time::{sleep, timeout};
 
-use crate::ground::start;
+use crate::setup::start;
 
 const NAMES: [&str; 2] = ["a", "b"];
 /// After this long without a cut everything is known: idle timeouts, the reconnect window, and connecting again.
@@ -34,13 +34,13 @@ type Told = Arc<Mutex<Vec<Terminated>>>;
 
 #[derive(Remote)]
 #[remote(Bound, restarts = synod::actor::Restarts::never())]
-struct Twin {
+struct BondedActor {
     scope: Scope,
     /// Where it notes what it hears; who does not listen ends with the other.
     told: Option<Told>,
 }
 
-impl Actor for Twin {
+impl Actor for BondedActor {
     type Context = Context<Self>;
 
     fn started(&mut self, ctx: &mut Self::Context) {
@@ -50,7 +50,7 @@ impl Actor for Twin {
     }
 }
 
-impl Handler<BondEnded> for Twin {
+impl Handler<BondEnded> for BondedActor {
     type Result = ();
 
     fn handle(&mut self, ended: BondEnded, _: &mut Context<Self>) {
@@ -59,7 +59,7 @@ impl Handler<BondEnded> for Twin {
     }
 }
 
-impl Handler<Fall> for Twin {
+impl Handler<Fall> for BondedActor {
     type Result = ();
 
     fn handle(&mut self, fall: Fall, ctx: &mut Context<Self>) {
@@ -82,7 +82,8 @@ type Processes = Rc<RefCell<Vec<Option<Process>>>>;
 async fn live(simulation: Simulation, processes: Processes, own: usize, env: Env) {
     let node = start(&simulation, &simulation.names()[own], env).await;
     let told = Told::default();
-    let twin = |told: Option<Told>| move |scope: &Scope| Twin { scope: scope.clone(), told: told.clone() };
+    let twin =
+        |told: Option<Told>| move |scope: &Scope| BondedActor { scope: scope.clone(), told: told.clone() };
     let mute = node.spawn(format!("mute/{}", NAMES[own]), twin(None)).await.expect("spawned").reference();
     let heir = node.spawn(format!("heir/{}", NAMES[own]), twin(Some(told.clone()))).await.expect("spawned");
     let process = Process { node, mute, heir: heir.reference(), told };
@@ -104,7 +105,7 @@ async fn begin(simulation: &Simulation, processes: &Processes, own: usize) -> Pr
 
 /// What became of the two, and what was heard.
 #[derive(Clone, Debug, PartialEq)]
-struct Came {
+struct BondOutcome {
     fell: u64,
     bound: Result<(), BondError>,
     listens: bool,
@@ -113,7 +114,7 @@ struct Came {
 }
 
 /// Binds one twin of each node, and lets one fall in some way while the network is bad.
-fn round(seed: u64, cut_off: CutOff) -> (synod::sim::Outcome<Came>, Tally) {
+fn round(seed: u64, cut_off: CutOff) -> (synod::sim::Outcome<BondOutcome>, Tally) {
     let tally = Rc::new(RefCell::new(Tally::default()));
     let faults = tally.clone();
     let run = simulate(seed, &NAMES, |simulation| async move {
@@ -164,7 +165,7 @@ fn round(seed: u64, cut_off: CutOff) -> (synod::sim::Outcome<Came>, Tally) {
         };
         let ends = [end(&a, 0).await, end(&b, 1).await];
         let heard = b.told.lock().expect("no panic").iter().map(|end| end.reason).collect();
-        Came { fell, bound, listens, ends, heard }
+        BondOutcome { fell, bound, listens, ends, heard }
     });
     let tally = tally.borrow().clone();
     (run, tally)

@@ -21,7 +21,7 @@ use synod::services::members::Cluster;
 use synod::sim::{Medium, simulate_on};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::ground::{self, Disturbance, disturb};
+use crate::setup::{self, Disturbance, disturb};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 const FOUNDERS: usize = 3;
@@ -55,7 +55,7 @@ impl World {
     async fn start(&self, number: usize) {
         let env = self.simulation.boot(&self.name(number));
         let env = Env { disk: env.disk.filter(|_| number < FOUNDERS), ..env };
-        let node = ground::start(&self.simulation, &self.name(number), env).await;
+        let node = setup::start(&self.simulation, &self.name(number), env).await;
         match number {
             0..FOUNDERS => Cluster::found(&node, &NAMES[..FOUNDERS]).await.unwrap(),
             _ => Cluster::join(&node).await.unwrap(),

@@ -17,9 +17,9 @@ use synod::storage::LogOptions;
 use synod::transport::PeerName;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::ground::{Disturbance, PORT, disturb};
+use crate::setup::{Disturbance, PORT, disturb};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A node that knows nobody.
 pub(super) fn bare(name: &PeerName, env: Env) -> NodeBuilder {
@@ -52,7 +52,7 @@ pub(super) async fn join(
 ) -> (Node, Cluster) {
     let builder = bare(name, env).join([simulation.endpoint(member, PORT)]);
     let node = builder.start().await.expect("it starts");
-    let cluster = timeout(PATIENCE, Cluster::join(&node)).await.expect("a member answers").expect("it joins");
+    let cluster = timeout(TIMEOUT, Cluster::join(&node)).await.expect("a member answers").expect("it joins");
     (node, cluster)
 }
 
@@ -62,7 +62,7 @@ pub(super) async fn sees(cluster: &Cluster, names: &[PeerName], state: MemberSta
         names.iter().all(|name| view.members.get(name).is_some_and(|member| member.state == state))
     };
     let mut views = cluster.views();
-    let seen = timeout(PATIENCE, views.wait_for(|view| is_so(view))).await;
+    let seen = timeout(TIMEOUT, views.wait_for(|view| is_so(view))).await;
     assert!(seen.is_ok(), "{names:?} are not {state:?}: {:#?}", cluster.view());
 }
 
@@ -156,7 +156,7 @@ fn a_node_that_is_drained_gives_its_vote_away_and_leaves() {
         let running = clusters[0].1.remove("b").await;
         assert!(running.is_err(), "it runs");
         clusters[0].1.drain("b").await.expect("it runs");
-        timeout(PATIENCE, clusters[1].1.left()).await.expect("it has left");
+        timeout(TIMEOUT, clusters[1].1.left()).await.expect("it has left");
         for (_, cluster) in &clusters {
             sees(cluster, &names[1..2], MemberState::Removed).await;
         }
@@ -187,7 +187,7 @@ fn the_registers_of_a_cluster_outlive_its_founders() {
         stores[4].put("k", "v").await.expect("the founders are there");
         for (node, cluster) in clusters.drain(..2) {
             cluster.drain(node.name().as_str()).await.expect("others are there");
-            timeout(PATIENCE, cluster.left()).await.expect("it has left");
+            timeout(TIMEOUT, cluster.left()).await.expect("it has left");
             node.shutdown(Duration::from_secs(1)).await;
         }
         let read = stores[4].get("k").await.expect("others keep the registers now");
@@ -203,7 +203,7 @@ fn the_registers_of_a_cluster_outlive_its_founders() {
                 sleep(Duration::from_millis(500)).await;
             }
         };
-        timeout(PATIENCE, kept_by_voters).await.expect("the voters keep them in the end");
+        timeout(TIMEOUT, kept_by_voters).await.expect("the voters keep them in the end");
     });
 }
 
@@ -242,7 +242,7 @@ fn a_node_that_keeps_nothing_is_a_member_and_writes_the_map_also_after_its_holde
         sees(&cluster, names, MemberState::Up).await;
         for (node, cluster) in clusters.drain(..2) {
             cluster.drain(node.name().as_str()).await.expect("others are there");
-            timeout(PATIENCE, cluster.left()).await.expect("it has left");
+            timeout(TIMEOUT, cluster.left()).await.expect("it has left");
             node.shutdown(Duration::from_secs(1)).await;
         }
         cluster.map().put(Put::new("k", "v"), Call::default()).await.expect("others hold the map now");
@@ -252,7 +252,7 @@ fn a_node_that_keeps_nothing_is_a_member_and_writes_the_map_also_after_its_holde
 
 /// What the nodes of one run were told.
 #[derive(Default)]
-struct Book {
+struct History {
     /// By number.
     views: RefCell<BTreeMap<u64, View>>,
     /// The last one of each process.
@@ -265,7 +265,7 @@ struct Book {
     breaches: RefCell<Vec<String>>,
 }
 
-impl Book {
+impl History {
     fn note(&self, name: &PeerName, view: &View) {
         let mut views = self.views.borrow_mut();
         let known = views.entry(view.number).or_insert_with(|| {
@@ -313,7 +313,7 @@ impl Book {
 }
 
 /// The life of one node, until it is killed. The first three are the founders.
-fn live(simulation: &Simulation, book: &Rc<Book>, name: &PeerName) {
+fn live(simulation: &Simulation, book: &Rc<History>, name: &PeerName) {
     book.seen.borrow_mut().remove(name);
     let (inside, book, own) = (simulation.clone(), book.clone(), name.clone());
     simulation.start(name, move |env| async move {
@@ -338,7 +338,8 @@ fn live(simulation: &Simulation, book: &Rc<Book>, name: &PeerName) {
 fn storm(medium: Medium, seed: u64, rounds: usize) -> (usize, Duration) {
     let names = ["a", "b", "c", "d", "e", "f", "g"];
     let run = simulate_on(medium, seed, &names, |simulation| async move {
-        let (names, book, mut chance) = (simulation.names(), Rc::<Book>::default(), Prng::fork(seed, 0xC1));
+        let (names, book, mut chance) =
+            (simulation.names(), Rc::<History>::default(), Prng::fork(seed, 0xC1));
         names.iter().for_each(|name| live(&simulation, &book, name));
         let back = async |limit: Duration| {
             let begun = Instant::now();
@@ -348,7 +349,7 @@ fn storm(medium: Medium, seed: u64, rounds: usize) -> (usize, Duration) {
             }
             begun.elapsed()
         };
-        back(PATIENCE).await;
+        back(TIMEOUT).await;
         let mut longest = Duration::ZERO;
         for _ in 0..rounds {
             let victims: BTreeSet<PeerName> =

@@ -13,7 +13,7 @@ use synod::sim::{Simulation, simulate};
 use synod::storage::Worker;
 use tokio::time::{Instant, sleep};
 
-use crate::ground::start;
+use crate::setup::start;
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 

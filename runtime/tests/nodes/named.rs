@@ -8,7 +8,7 @@ use synod::Node;
 use synod::prelude::*;
 use tokio::time::{Instant, sleep};
 
-use crate::ground::start;
+use crate::setup::start;
 
 /// Asks for the porter's node, which is told after so many milliseconds.
 #[derive(Clone, Message, Wire, Serialize, Deserialize)]
@@ -22,16 +22,16 @@ interface!(Lodge = "test.lodge" { Whose });
 
 #[derive(Remote)]
 #[remote(Lodge)]
-struct Porter {
+struct NamedActor {
     node: String,
     asked: Arc<AtomicU64>,
 }
 
-impl Actor for Porter {
+impl Actor for NamedActor {
     type Context = Context<Self>;
 }
 
-impl Handler<Whose> for Porter {
+impl Handler<Whose> for NamedActor {
     type Result = ResponseFuture<String>;
 
     fn handle(&mut self, whose: Whose, _: &mut Context<Self>) -> ResponseFuture<String> {
@@ -45,13 +45,13 @@ impl Handler<Whose> for Porter {
 }
 
 /// A node without a porter, and two with one; how often the porters were asked, by the number of their node.
-struct Lodges {
+struct Fixture {
     simulation: Simulation,
     client: Node,
     asked: [Arc<AtomicU64>; 2],
 }
 
-impl Lodges {
+impl Fixture {
     const NAMES: [&str; 3] = ["client", "porter-0", "porter-1"];
 
     async fn new(simulation: Simulation) -> Self {
@@ -72,7 +72,7 @@ impl Lodges {
         let name = &self.simulation.names()[number + 1];
         let node = start(&self.simulation, name, self.simulation.boot(name)).await;
         let (asked, name) = (self.asked[number].clone(), name.to_string());
-        let porter = move || Porter { node: name.clone(), asked: asked.clone() };
+        let porter = move || NamedActor { node: name.clone(), asked: asked.clone() };
         node.spawn("porter", porter).await.expect("the name is free");
     }
 
@@ -86,10 +86,10 @@ impl Lodges {
     }
 }
 
-fn run<F: Future<Output = ()>>(test: impl Fn(Lodges) -> F) {
+fn run<F: Future<Output = ()>>(test: impl Fn(Fixture) -> F) {
     for seed in 0..10 {
-        synod::sim::simulate(seed, &Lodges::NAMES, |simulation| async {
-            test(Lodges::new(simulation).await).await
+        synod::sim::simulate(seed, &Fixture::NAMES, |simulation| async {
+            test(Fixture::new(simulation).await).await
         });
     }
 }
@@ -133,7 +133,7 @@ fn what_may_have_been_executed_is_not_repeated_unless_that_is_safe() {
 fn what_reached_nobody_waits_for_one_who_has_the_name() {
     run(|lodges| async move {
         let porter = lodges.client.named::<Lodge>("porter");
-        for name in &Lodges::NAMES[1..] {
+        for name in &Fixture::NAMES[1..] {
             lodges.kill(name);
         }
         // Until that is noticed an ask may be on its way to one of them.

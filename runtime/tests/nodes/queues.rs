@@ -20,7 +20,7 @@ use synod::sim::{Medium, Simulation, simulate, simulate_on};
 use synod::transport::PeerName;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::ground::{Disturbance, disturb, start};
+use crate::setup::{Disturbance, disturb, start};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 const UNDER_FAULTS: Duration = Duration::from_secs(45);
@@ -47,7 +47,7 @@ struct Receiver {
 
 /// What happened, told by senders and handlers.
 #[derive(Default)]
-struct Book {
+struct History {
     over: Cell<bool>,
     next: Cell<u64>,
     accepted: RefCell<BTreeMap<Place, u64>>,
@@ -85,7 +85,7 @@ impl Plan {
 }
 
 /// A process: the first one sends, the others take.
-async fn live(simulation: Simulation, book: Rc<Book>, plan: Plan, name: PeerName, env: Env) {
+async fn live(simulation: Simulation, book: Rc<History>, plan: Plan, name: PeerName, env: Env) {
     let node = start(&simulation, &name, env).await;
     let incarnation = node.system().incarnation();
     let chance = Prng::fork(simulation.seed(), incarnation ^ node.id().0);
@@ -97,7 +97,7 @@ async fn live(simulation: Simulation, book: Rc<Book>, plan: Plan, name: PeerName
     }
 }
 
-async fn send(book: &Book, plan: Plan, node: &Node, mut chance: Prng) {
+async fn send(book: &History, plan: Plan, node: &Node, mut chance: Prng) {
     let sender = node.reliable_sender::<Purchase>(QUEUE, plan.sender()).await.expect("opened once");
     book.streams.borrow_mut().insert(sender.stream());
     while !book.over.get() {
@@ -123,7 +123,7 @@ async fn send(book: &Book, plan: Plan, node: &Node, mut chance: Prng) {
     std::future::pending::<()>().await;
 }
 
-async fn take(seed: u64, book: &Rc<Book>, plan: Plan, node: &Node, mut chance: Prng) {
+async fn take(seed: u64, book: &Rc<History>, plan: Plan, node: &Node, mut chance: Prng) {
     let own = Rc::<RefCell<Receiver>>::default();
     let mut receiver = node.reliable_receiver::<Purchase>(QUEUE, plan.receiver()).await.expect("opened once");
     loop {
@@ -170,7 +170,7 @@ async fn take(seed: u64, book: &Rc<Book>, plan: Plan, node: &Node, mut chance: P
     }
 }
 
-async fn strike(simulation: &Simulation, book: &Rc<Book>, plan: Plan) {
+async fn strike(simulation: &Simulation, book: &Rc<History>, plan: Plan) {
     let mut chance = Prng::fork(simulation.seed(), 0xFA);
     let until = Instant::now() + UNDER_FAULTS;
     while Instant::now() < until {
@@ -195,7 +195,7 @@ async fn strike(simulation: &Simulation, book: &Rc<Book>, plan: Plan) {
     }
 }
 
-fn begin(simulation: &Simulation, book: &Rc<Book>, plan: Plan, name: &PeerName) {
+fn begin(simulation: &Simulation, book: &Rc<History>, plan: Plan, name: &PeerName) {
     let (inside, book, own) = (simulation.clone(), book.clone(), name.clone());
     simulation.start(name, move |env| live(inside, book, plan, own, env));
 }
@@ -205,7 +205,7 @@ type Delivering = (usize, u64, u64);
 
 fn deliver(seed: u64, medium: Medium, plan: Plan) -> (Delivering, Tally) {
     let run = simulate_on(medium, seed, &NAMES, |simulation| async move {
-        let book = Rc::<Book>::default();
+        let book = Rc::<History>::default();
         for name in simulation.names() {
             begin(&simulation, &book, plan, name);
         }
@@ -272,7 +272,7 @@ fn the_same_seed_is_the_same_delivery() {
 }
 
 /// An actor that panics at every third message when it first sees it.
-struct Clerk {
+struct PanickingActor {
     done: Arc<Mutex<Vec<u64>>>,
     panics: Arc<AtomicU64>,
 }
@@ -287,7 +287,7 @@ interface!(Clerks = "test.clerks" { Idle });
 #[derive(Remote)]
 #[remote(Clerks, restart(1000, "1s"))]
 struct Supervised {
-    clerk: Clerk,
+    clerk: PanickingActor,
 }
 
 impl Actor for Supervised {
@@ -319,7 +319,8 @@ fn an_actor_that_panics_at_a_message_is_handed_it_again_in_its_turn() {
         let node = start(&simulation, &name, simulation.boot(&name)).await;
         let (done, panics) = (Arc::<Mutex<Vec<u64>>>::default(), Arc::<AtomicU64>::default());
         let (told, struck) = (done.clone(), panics.clone());
-        let make = move || Supervised { clerk: Clerk { done: told.clone(), panics: struck.clone() } };
+        let make =
+            move || Supervised { clerk: PanickingActor { done: told.clone(), panics: struck.clone() } };
         let clerk = node.spawn("clerk", make).await.expect("spawned");
         let receiver = node.reliable_receiver(QUEUE, ReceiverOptions::one_at_a_time()).await.expect("opened");
         receiver.hand_to(clerk.address().clone().recipient());
@@ -490,7 +491,7 @@ fn an_actor_that_has_ended_makes_room_for_another_receiver_though_nothing_comes(
     simulate(6, &["a"], |simulation| async move {
         let name = simulation.names()[0].clone();
         let node = start(&simulation, &name, simulation.boot(&name)).await;
-        let make = || Supervised { clerk: Clerk { done: Arc::default(), panics: Arc::default() } };
+        let make = || Supervised { clerk: PanickingActor { done: Arc::default(), panics: Arc::default() } };
         let clerk = node.spawn("clerk", make).await.expect("spawned");
         let receive =
             async || node.reliable_receiver::<Purchase>(QUEUE, ReceiverOptions::one_at_a_time()).await;

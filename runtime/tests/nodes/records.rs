@@ -12,7 +12,7 @@ use synod::prelude::*;
 use synod::protocols::delivery::{self, Delivery};
 use synod::protocols::raft::{self, Raft};
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Lets a peer answer before it replies to a command with the length of its payload.
 #[derive(Clone, Debug)]
@@ -91,14 +91,13 @@ async fn echo(a: &Node, b: &Node) -> Machine<Echo<NoRecord>> {
     let asked = async {
         // The first ones may be lost: the link, and what each node speaks, have to be known.
         loop {
-            let reply =
-                actix::clock::timeout(PATIENCE / 100, near.command(Bytes::from_static(b"four"))).await;
+            let reply = actix::clock::timeout(TIMEOUT / 100, near.command(Bytes::from_static(b"four"))).await;
             if let Ok(reply) = reply {
                 return reply;
             }
         }
     };
-    assert_eq!(actix::clock::timeout(PATIENCE, asked).await.expect("the other node answers"), Ok(4));
+    assert_eq!(actix::clock::timeout(TIMEOUT, asked).await.expect("the other node answers"), Ok(4));
     near
 }
 
@@ -114,8 +113,8 @@ fn nodes_without_a_directory_host_protocols_without_records_and_no_others() {
         let refused = a.host::<Echo<Kept>>("kept", b.id(), || Box::new(PlainHost)).await;
         assert!(matches!(refused, Err(ServiceError::NoDirectory)));
         assert!(matches!(a.kv("kv", ["a"]).await, Err(ServiceError::NoDirectory)));
-        a.shutdown(PATIENCE).await;
-        b.shutdown(PATIENCE).await;
+        a.shutdown(TIMEOUT).await;
+        b.shutdown(TIMEOUT).await;
     });
 }
 

@@ -10,7 +10,7 @@ use synod::transport::PeerName;
 use tokio::time::{Instant, sleep};
 
 use super::cluster::found;
-use crate::ground::start;
+use crate::setup::start;
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
 

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::cluster::{found, sees};
-use crate::ground::start;
+use crate::setup::start;
 
 #[derive(Clone, Message, Wire, Serialize, Deserialize)]
 #[rtype(result = "u64")]

@@ -19,7 +19,7 @@ use synod::transport::PeerName;
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
-use crate::ground::{builder, foul, start};
+use crate::setup::{builder, foul, start};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 const SETTLED: Duration = Duration::from_secs(1);
@@ -191,12 +191,12 @@ fn the_largest_publication_reaches_everybody_and_a_larger_one_only_its_own_node(
 
 /// Uses its own topic wherever it is copied and dropped.
 #[derive(Serialize, Deserialize)]
-struct Meddler {
+struct ReentrantMessage {
     #[serde(skip)]
-    topic: Option<Topic<Meddler>>,
+    topic: Option<Topic<ReentrantMessage>>,
 }
 
-impl Meddler {
+impl ReentrantMessage {
     fn meddle(&self) {
         if let Some(topic) = &self.topic {
             topic.publish(Self { topic: None }).expect("published");
@@ -205,14 +205,14 @@ impl Meddler {
     }
 }
 
-impl Clone for Meddler {
+impl Clone for ReentrantMessage {
     fn clone(&self) -> Self {
         self.meddle();
         Self { topic: self.topic.clone() }
     }
 }
 
-impl Drop for Meddler {
+impl Drop for ReentrantMessage {
     fn drop(&mut self) {
         self.meddle();
     }
@@ -222,10 +222,10 @@ impl Drop for Meddler {
 fn the_own_code_of_a_message_may_use_its_topic() {
     simulate(8, &["a"], |simulation| async move {
         let node = start_all(&simulation).await.remove(0);
-        let topic = node.topic::<Meddler>("news").expect("a proper name");
+        let topic = node.topic::<ReentrantMessage>("news").expect("a proper name");
         let (mut first, _full) = (topic.listen(room(100)), topic.listen(room(1)));
         for _ in 0..2 {
-            topic.publish(Meddler { topic: Some(topic.clone()) }).expect("published");
+            topic.publish(ReentrantMessage { topic: Some(topic.clone()) }).expect("published");
         }
         for _ in 0..2 {
             assert!(first.next().await.is_some_and(|heard| heard.topic.is_some()));

@@ -7,7 +7,7 @@ use synod::prelude::*;
 use synod::protocols::LogIndex;
 use synod::sim::simulate;
 
-use crate::ground::start;
+use crate::setup::start;
 
 /// A change of one field, as many programs write it: leave it, empty it, or set it.
 type Change = Option<Option<String>>;

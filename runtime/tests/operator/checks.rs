@@ -1,4 +1,4 @@
-//! What must hold of a cluster that is well, and of one that lacks nodes or disks.
+//! The invariants of a cluster that is well, and of one that lacks nodes or disks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

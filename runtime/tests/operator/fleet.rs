@@ -20,8 +20,8 @@ use synod::transport::PeerName;
 use tokio::time::{Instant, sleep};
 
 use crate::entities::ledger::{Ledger, Ledgers};
-use crate::ground::PORT;
 use crate::operator::clients::History;
+use crate::setup::PORT;
 
 pub(super) type Name = &'static str;
 

@@ -1,4 +1,4 @@
-//! What an operator does to a cluster that is well, by the manual's steps and with the usual mistakes. Each step mends what it broke.
+//! An operator's actions on a healthy cluster, by the manual's steps and with the usual mistakes. Each step mends what it broke.
 
 use std::time::Duration;
 

@@ -22,13 +22,13 @@ interface!(Counter = "test.clerk" { Number });
 
 #[derive(Remote)]
 #[remote(Counter, clients)]
-struct Clerk(u64);
+struct NumberedActor(u64);
 
-impl Actor for Clerk {
+impl Actor for NumberedActor {
     type Context = Context<Self>;
 }
 
-impl Handler<Number> for Clerk {
+impl Handler<Number> for NumberedActor {
     type Result = u64;
 
     fn handle(&mut self, _: Number, _: &mut Context<Self>) -> u64 {
@@ -36,10 +36,10 @@ impl Handler<Number> for Clerk {
     }
 }
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
-async fn clerk(node: &Node, number: u64) -> (Spawned<Clerk>, ActorRef<Counter>) {
-    let spawned = node.system().spawn_anonymous(move || Clerk(number)).await.expect("there is room");
+async fn clerk(node: &Node, number: u64) -> (Spawned<NumberedActor>, ActorRef<Counter>) {
+    let spawned = node.system().spawn_anonymous(move || NumberedActor(number)).await.expect("there is room");
     let reference = spawned.reference();
     (spawned, reference)
 }
@@ -48,7 +48,7 @@ async fn numbers(group: &NamedActors<Counter>, choices: impl Iterator<Item = Cho
     let mut numbers = Vec::new();
     for choice in choices {
         // Boxed as `Send`, which programs rely on.
-        numbers.push(group.ask(choice, Number, PATIENCE).boxed().await.expect("there is one"));
+        numbers.push(group.ask(choice, Number, TIMEOUT).boxed().await.expect("there is one"));
     }
     numbers
 }
@@ -92,7 +92,7 @@ fn workers_of_the_same_node_come_first_and_then_the_least_busy() {
         }
         let pool = world.node("b").names().expect("there is a cluster").group::<Resizing>("resize").await;
         let pool = pool.expect("the map answers");
-        let ask = || pool.ask(Choice::Idle, Resize, PATIENCE);
+        let ask = || pool.ask(Choice::Idle, Resize, TIMEOUT);
         assert_eq!(ask().await.as_deref(), Ok("b"));
         let both = futures_util::future::join(ask(), ask()).await;
         assert_eq!(both, (Ok("b".to_owned()), Ok("b".to_owned())), "each of them has one");
@@ -173,7 +173,7 @@ fn a_client_follows_a_name_to_another_node() {
 }
 
 /// A group with two members on each node.
-async fn workers(world: &World) -> (Vec<(Spawned<Clerk>, ActorRef<Counter>)>, NamedActors<Counter>) {
+async fn workers(world: &World) -> (Vec<(Spawned<NumberedActor>, ActorRef<Counter>)>, NamedActors<Counter>) {
     let mut all = Vec::new();
     for number in 0..6 {
         let node = world.node(NAMES[number as usize % 3]);
@@ -210,7 +210,7 @@ fn members_of_a_group_are_chosen_in_turn_by_chance_and_by_key() {
         let (gone, reference) = all.remove(4);
         assert!(world.node("b").leave_group("workers", &reference));
         let changed =
-            timeout(PATIENCE, group.changes().next()).await.expect("it is told").expect("it goes on");
+            timeout(TIMEOUT, group.changes().next()).await.expect("it is told").expect("it goes on");
         assert_eq!(changed.len(), 5);
         let after = numbers(&group, by_key()).await;
         let moved = |(before, after): &(&u64, &u64)| before != after;

@@ -17,7 +17,7 @@ use synod::sim::simulate;
 use synod::storage::LogOptions;
 use tokio::time::sleep;
 
-use crate::ground::{Disturbance, PORT, among, disturb};
+use crate::setup::{Disturbance, PORT, among, disturb};
 
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
 /// A client beside them.

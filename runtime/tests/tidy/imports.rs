@@ -1,4 +1,4 @@
-//! Which file of a crate imports which: by `use`, by a path in the code, or by a path or name inside a macro.
+//! Finds the imports between the files of a crate: by `use`, by a path in the code, or by a path or name inside a macro.
 //!
 //! An import is followed through re-exports to the file that defines the name. Test code imports what it likes.
 
@@ -8,9 +8,9 @@ use proc_macro2::TokenTree;
 use syn::spanned::Spanned;
 use syn::visit::{self, Visit};
 
-use crate::house::{Member, is_for_tests};
 use crate::modules::{ModuleId, Modules, flatten};
 use crate::tokens::{self, Path};
+use crate::workspace::{Member, is_for_tests};
 
 /// One file importing another, at the first line where it does.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -144,10 +144,10 @@ fn attributes(item: &syn::Item) -> &[syn::Attribute] {
 }
 
 #[cfg(test)]
-mod proof {
+mod tests {
     use super::*;
-    use crate::house::House;
     use crate::tree::Tree;
+    use crate::workspace::Workspace;
 
     /// The imports of a crate `a`, as `from -> to`, with the folders left out.
     fn imports(sources: &[(&str, &str)]) -> Vec<String> {
@@ -157,11 +157,11 @@ mod proof {
             ("a/Cargo.toml", "[package]\nname = \"a\""),
         ];
         files.extend(paths.iter().zip(sources).map(|(path, (_, text))| (path.as_str(), *text)));
-        let (house, mut found) = House::enter(&Tree::of(&files));
-        let modules = Modules::of(&house.members[0], &mut found);
+        let (workspace, mut found) = Workspace::parse(&Tree::of(&files));
+        let modules = Modules::of(&workspace.members[0], &mut found);
         assert!(found.is_empty(), "{found:?}");
         let short = |path: &str| path.trim_start_matches("a/src/").to_string();
-        let mut edges = edges(&house.members[0], &modules);
+        let mut edges = edges(&workspace.members[0], &modules);
         edges.sort_by(|a, b| (&a.from, a.line).cmp(&(&b.from, b.line)));
         edges.iter().map(|e| format!("{}:{} -> {}", short(&e.from), e.line, short(&e.to))).collect()
     }

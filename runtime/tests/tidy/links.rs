@@ -1,15 +1,15 @@
 //! Every relative link of a Markdown page leads to a file or folder, and to a heading if it names one.
 
-use crate::house::Breach;
 use crate::tree::Tree;
+use crate::workspace::Violation;
 
-/// Judges the links of all pages.
-pub(crate) fn judge(tree: &Tree, found: &mut Vec<Breach>) {
+/// Checks the links of all pages.
+pub(crate) fn check(tree: &Tree, found: &mut Vec<Violation>) {
     for (path, text) in tree.files.iter().filter(|(path, _)| path.ends_with(".md")) {
         for (line, prose) in prose(text) {
             let links = prose.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
             for link in links.filter(|link| !link.contains("://") && !leads_somewhere(tree, path, link)) {
-                found.push(Breach::new(path, line, "link", format!("{link} leads nowhere")));
+                found.push(Violation::new(path, line, "link", format!("{link} leads nowhere")));
             }
         }
     }
@@ -52,7 +52,7 @@ fn anchor_of(line: &str) -> Option<String> {
 }
 
 #[cfg(test)]
-mod proof {
+mod tests {
     use super::*;
 
     #[test]
@@ -69,13 +69,13 @@ mod proof {
             ("b.md#comment", 1),
             ("../../docs/b.md", 1),
         ];
-        for (link, breaches) in cases {
+        for (link, violations) in cases {
             let mut found = Vec::new();
-            judge(
+            check(
                 &Tree::of(&[("docs/a.md", &format!("# Top\n[x]({link})")), ("docs/b.md", other)]),
                 &mut found,
             );
-            assert_eq!(found.len(), breaches, "{link}");
+            assert_eq!(found.len(), violations, "{link}");
         }
     }
 }

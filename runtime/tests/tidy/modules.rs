@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use syn::visit::{self, Visit};
 
-use crate::house::{Breach, Member, is_for_tests};
+use crate::workspace::{Member, Violation, is_for_tests};
 
 /// A module by its place in [`Modules::all`].
 pub(crate) type ModuleId = usize;
@@ -41,28 +41,28 @@ pub(crate) struct Modules {
 }
 
 impl Modules {
-    /// Follows the `mod` lines of a crate from its roots. A source no `mod` line leads to is a breach.
-    pub(crate) fn of(member: &Member, found: &mut Vec<Breach>) -> Modules {
+    /// Follows the `mod` lines of a crate from its roots. A source no `mod` line leads to is a violation.
+    pub(crate) fn of(member: &Member, found: &mut Vec<Violation>) -> Modules {
         let files: BTreeMap<&str, &syn::File> =
             member.sources.iter().map(|source| (source.path.as_str(), &source.file)).collect();
         let mut modules = Modules::default();
         for path in files.keys().filter(|path| is_root(&member.folder, path)) {
-            modules.plant(&files, path);
+            modules.add_root(&files, path);
         }
         let reached: BTreeSet<&str> = modules.all.iter().map(|module| module.file.as_str()).collect();
         for path in files.keys().filter(|path| !reached.contains(*path)) {
-            found.push(Breach::new(path, 1, "orphan", "no mod line leads to this file"));
+            found.push(Violation::new(path, 1, "orphan", "no mod line leads to this file"));
         }
         modules
     }
 
-    fn plant(&mut self, files: &BTreeMap<&str, &syn::File>, path: &str) {
+    fn add_root(&mut self, files: &BTreeMap<&str, &syn::File>, path: &str) {
         let root = self.all.len();
         self.all.push(Module { file: path.to_string(), ..Module::default() });
         let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder).to_string();
-        let mut planter = Planter { modules: self, files, root, at: root, folder };
+        let mut builder = TreeBuilder { modules: self, files, root, at: root, folder };
         for item in &files[path].items {
-            planter.visit_item(item);
+            builder.visit_item(item);
         }
     }
 
@@ -118,7 +118,7 @@ impl Modules {
             || module.imports.contains_key(name)
     }
 
-    /// What `name` means in a module; a name asked for twice on one way is a circle of re-exports and means nothing.
+    /// What `name` means in a module; a name asked for twice on one way is a cycle of re-exports and means nothing.
     fn named(&self, module: ModuleId, name: &str, asked: &mut Asked) -> BTreeSet<Target> {
         if !asked.insert((module, name.to_string())) {
             return BTreeSet::new();
@@ -154,7 +154,7 @@ fn is_root(folder: &str, path: &str) -> bool {
 }
 
 /// Fills in one module after the other.
-struct Planter<'a> {
+struct TreeBuilder<'a> {
     modules: &'a mut Modules,
     files: &'a BTreeMap<&'a str, &'a syn::File>,
     root: ModuleId,
@@ -163,7 +163,7 @@ struct Planter<'a> {
     folder: String,
 }
 
-impl Planter<'_> {
+impl TreeBuilder<'_> {
     fn define(&mut self, name: &syn::Ident) {
         let file = self.modules.all[self.at].file.clone();
         self.modules.all[self.at].items.insert(name.to_string(), file);
@@ -190,7 +190,7 @@ impl Planter<'_> {
     }
 }
 
-impl<'ast> Visit<'ast> for Planter<'_> {
+impl<'ast> Visit<'ast> for TreeBuilder<'_> {
     fn visit_item_mod(&mut self, item: &'ast syn::ItemMod) {
         let file = match &item.content {
             Some(_) => self.modules.all[self.at].file.clone(),
@@ -323,10 +323,10 @@ fn descend(tree: &syn::UseTree, prefix: &[String], leaves: &mut Vec<Import>) {
 }
 
 #[cfg(test)]
-mod proof {
+mod tests {
     use super::*;
-    use crate::house::House;
     use crate::tree::Tree;
+    use crate::workspace::Workspace;
 
     #[test]
     fn a_file_without_a_mod_line_is_an_orphan() {
@@ -340,8 +340,8 @@ mod proof {
             ("a/src/inner/lost.rs", "//! Lost."),
             ("a/src/bin/tool.rs", "//! Tool."),
         ]);
-        let (house, mut found) = House::enter(&tree);
-        Modules::of(&house.members[0], &mut found);
+        let (workspace, mut found) = Workspace::parse(&tree);
+        Modules::of(&workspace.members[0], &mut found);
         let lines: Vec<String> = found.iter().map(ToString::to_string).collect();
         assert_eq!(lines, ["a/src/inner/lost.rs:1: orphan: no mod line leads to this file"]);
     }

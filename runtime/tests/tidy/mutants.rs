@@ -1,7 +1,7 @@
 //! A mutant takes a rule out of the code as it is: a patch that no longer fits tests nothing.
 
-use crate::house::Breach;
 use crate::tree::Tree;
+use crate::workspace::Violation;
 
 const RULE: &str = "mutants fit";
 const FOLDERS: [&str; 2] = ["protocols/tests/mutants/", "runtime/tests/mutants/"];
@@ -13,18 +13,18 @@ struct Hunk<'a> {
     before: Vec<&'a str>,
 }
 
-pub(crate) fn judge(tree: &Tree, found: &mut Vec<Breach>) {
+pub(crate) fn check(tree: &Tree, found: &mut Vec<Violation>) {
     let is_mutant =
         |path: &&String| path.ends_with(".patch") && FOLDERS.iter().any(|folder| path.starts_with(folder));
     for path in tree.files.keys().filter(is_mutant) {
         let hunks = hunks(&tree.files[path]);
         if hunks.is_empty() {
-            found.push(Breach::new(path, 1, RULE, "it changes nothing"));
+            found.push(Violation::new(path, 1, RULE, "it changes nothing"));
         }
         for Hunk { file, line, before } in hunks {
             let text: Vec<&str> = tree.files.get(file).map(|text| text.lines().collect()).unwrap_or_default();
             if !text.windows(before.len()).any(|lines| lines == before) {
-                found.push(Breach::new(path, line, RULE, format!("{file} reads otherwise")));
+                found.push(Violation::new(path, line, RULE, format!("{file} reads otherwise")));
             }
         }
     }
@@ -52,22 +52,22 @@ fn hunks(patch: &str) -> Vec<Hunk<'_>> {
 mod tests {
     use super::*;
 
-    fn judged(patch: &str) -> Vec<String> {
+    fn checked(patch: &str) -> Vec<String> {
         let code = "fn f() {\n    rule();\n\n    rest();\n}\n";
         let tree = Tree::of(&[("protocols/tests/mutants/m.patch", patch), ("protocols/src/f.rs", code)]);
         let mut found = Vec::new();
-        judge(&tree, &mut found);
-        found.iter().map(|breach| breach.what.clone()).collect()
+        check(&tree, &mut found);
+        found.iter().map(|violation| violation.what.clone()).collect()
     }
 
     #[test]
     fn a_patch_has_to_find_its_lines() {
         let head = "rule: f keeps it\nby: tests\n--- a/protocols/src/f.rs\n+++ b/protocols/src/f.rs\n@@ -1,4 +1,3 @@\n";
-        assert_eq!(judged(&format!("{head} fn f() {{\n-    rule();\n \n     rest();\n")), [""; 0]);
+        assert_eq!(checked(&format!("{head} fn f() {{\n-    rule();\n \n     rest();\n")), [""; 0]);
         assert_eq!(
-            judged(&format!("{head} fn f() {{\n-    other();\n \n     rest();\n")),
+            checked(&format!("{head} fn f() {{\n-    other();\n \n     rest();\n")),
             ["protocols/src/f.rs reads otherwise"]
         );
-        assert_eq!(judged("rule: none\nby: tests\n"), ["it changes nothing"]);
+        assert_eq!(checked("rule: none\nby: tests\n"), ["it changes nothing"]);
     }
 }

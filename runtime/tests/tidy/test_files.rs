@@ -2,11 +2,12 @@
 
 use toml::Value;
 
-use crate::house::{Breach, House};
 use crate::tree::Tree;
+use crate::workspace::{Violation, Workspace};
 
-pub(crate) fn judge(tree: &Tree, house: &House, found: &mut Vec<Breach>) {
-    for member in house.members.iter().filter(|member| member.manifest_text.contains("autotests = false")) {
+pub(crate) fn check(tree: &Tree, workspace: &Workspace, found: &mut Vec<Violation>) {
+    for member in workspace.members.iter().filter(|member| member.manifest_text.contains("autotests = false"))
+    {
         let folder = format!("{}/tests/", member.folder);
         let main = tree.files.get(&format!("{folder}main.rs")).map_or("", String::as_str);
         let binaries = member.manifest.get("test").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
@@ -17,7 +18,7 @@ pub(crate) fn judge(tree: &Tree, house: &House, found: &mut Vec<Breach>) {
             let is_module = main.lines().any(|line| line == format!("mod {name};"));
             let is_binary = binaries.iter().any(|it| it.get("name").and_then(Value::as_str) == Some(name));
             if name != "main" && !name.contains('/') && !is_module && !is_binary {
-                found.push(Breach::new(
+                found.push(Violation::new(
                     path,
                     1,
                     "test-file",
@@ -29,7 +30,7 @@ pub(crate) fn judge(tree: &Tree, house: &House, found: &mut Vec<Breach>) {
 }
 
 #[cfg(test)]
-mod proof {
+mod tests {
     use super::*;
 
     #[test]
@@ -44,8 +45,8 @@ mod proof {
             ("a/tests/apart.rs", ""),
             ("a/tests/forgotten.rs", ""),
         ]);
-        let (house, mut found) = House::enter(&tree);
-        judge(&tree, &house, &mut found);
+        let (workspace, mut found) = Workspace::parse(&tree);
+        check(&tree, &workspace, &mut found);
         let lines: Vec<String> = found.iter().map(ToString::to_string).collect();
         assert_eq!(lines, ["a/tests/forgotten.rs:1: test-file: add `mod forgotten;` to a/tests/main.rs"]);
     }

@@ -1,4 +1,4 @@
-//! What stands in a token stream, whatever the syntax around it: macros are read like code, comments and strings are not.
+//! Finds the paths and identifiers in a token stream, whatever the syntax around them: macros are read like code, comments and strings are not.
 
 use proc_macro2::{Delimiter, Spacing, TokenStream, TokenTree};
 

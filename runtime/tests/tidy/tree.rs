@@ -1,4 +1,4 @@
-//! A tree of files: what stands in the workspace, or what a proof made up.
+//! A tree of files: those of the workspace, or those that a test made up.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,7 +21,7 @@ impl Tree {
         Ok(tree)
     }
 
-    /// A tree made up for a proof.
+    /// A tree made up for a test.
     pub(crate) fn of(files: &[(&str, &str)]) -> Tree {
         Tree { files: files.iter().map(|(path, text)| (path.to_string(), text.to_string())).collect() }
     }

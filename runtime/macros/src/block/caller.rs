@@ -5,11 +5,11 @@ use quote::{format_ident, quote};
 use syn::{Ident, LitStr};
 
 use crate::block::method::{Field, Method, last_segment};
-use crate::block::options::{Options, Target};
+use crate::block::options::{BlockOptions, Target};
 use crate::root::root;
 
 /// The items for the block of the type or trait `owner`.
-pub(super) fn items(owner: &Ident, options: &Options, methods: &[Method]) -> syn::Result<TokenStream> {
+pub(super) fn items(owner: &Ident, options: &BlockOptions, methods: &[Method]) -> syn::Result<TokenStream> {
     let (synod, name) = (root(), options.name()?);
     let (api, client) = (format_ident!("{owner}Api"), format_ident!("{owner}Ref"));
     let messages = methods.iter().map(|method| message(owner, name, options, method));
@@ -55,7 +55,7 @@ pub(super) fn items(owner: &Ident, options: &Options, methods: &[Method]) -> syn
     })
 }
 
-fn message(owner: &Ident, name: &LitStr, options: &Options, method: &Method) -> TokenStream {
+fn message(owner: &Ident, name: &LitStr, options: &BlockOptions, method: &Method) -> TokenStream {
     let Method { ident, visibility, answer, .. } = method;
     let (synod, message, derives) = (root(), method.message(owner), &options.derives);
     let id = method.id.as_ref().map_or_else(|| format!("{}.{}", name.value(), method.title()), LitStr::value);

@@ -10,7 +10,7 @@ use syn::{
 use crate::block::caller;
 use crate::block::host::{Host, is_hook};
 use crate::block::method::Method;
-use crate::block::options::{Options, Target};
+use crate::block::options::{BlockOptions, Target};
 use crate::root::root;
 
 pub(crate) fn expand(target: Target, options: TokenStream, item: TokenStream) -> TokenStream {
@@ -22,7 +22,7 @@ pub(super) fn try_expand(
     options: TokenStream,
     item: TokenStream,
 ) -> syn::Result<TokenStream> {
-    let options = Options::parse(target, options)?;
+    let options = BlockOptions::parse(target, options)?;
     match syn::parse2(item)? {
         Item::Impl(block) => implementation(&options, block),
         Item::Trait(block) => declaration(&options, block),
@@ -30,7 +30,7 @@ pub(super) fn try_expand(
     }
 }
 
-fn implementation(options: &Options, mut block: ItemImpl) -> syn::Result<TokenStream> {
+fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<TokenStream> {
     refuse_generics(&block.generics)?;
     let ty = plain_name(&block.self_ty)?;
     let declaration = block.trait_.as_ref().map(|(_, path, _)| path.clone());
@@ -82,7 +82,7 @@ fn implementation(options: &Options, mut block: ItemImpl) -> syn::Result<TokenSt
     Ok(quote!(#block #for_callers #handlers))
 }
 
-fn declaration(options: &Options, mut block: ItemTrait) -> syn::Result<TokenStream> {
+fn declaration(options: &BlockOptions, mut block: ItemTrait) -> syn::Result<TokenStream> {
     refuse_generics(&block.generics)?;
     if let Some(option) = options.hosting.first() {
         return Err(Error::new_spanned(option, "move this to the attribute of the `impl` block"));

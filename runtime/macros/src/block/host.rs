@@ -5,7 +5,7 @@ use quote::{format_ident, quote};
 use syn::{Error, FnArg, Ident, ImplItemFn, Path, parse_quote};
 
 use crate::block::method::{Method, Parameter};
-use crate::block::options::{Options, Target};
+use crate::block::options::{BlockOptions, Target};
 use crate::remote;
 use crate::root::root;
 
@@ -14,7 +14,7 @@ pub(super) struct Host<'a> {
     pub(super) ty: &'a Ident,
     /// The trait that declares the interface, if the block implements one.
     pub(super) declaration: Option<&'a Path>,
-    pub(super) options: &'a Options,
+    pub(super) options: &'a BlockOptions,
     pub(super) methods: &'a [Method],
     /// The methods of the block that belong to `Entity` or `Actor`.
     pub(super) hooks: &'a [ImplItemFn],

@@ -12,7 +12,7 @@ pub(crate) enum Target {
     Actor,
 }
 
-pub(super) struct Options {
+pub(super) struct BlockOptions {
     pub(super) target: Target,
     /// The kind of an entity, or the name of an actor's interface.
     name: Option<LitStr>,
@@ -23,7 +23,7 @@ pub(super) struct Options {
     pub(super) hosting: Vec<Meta>,
 }
 
-impl Options {
+impl BlockOptions {
     pub(super) fn parse(target: Target, tokens: TokenStream) -> syn::Result<Self> {
         let parser = |input: ParseStream<'_>| {
             let name: Option<LitStr> = input.parse()?;

@@ -1,4 +1,4 @@
-//! When a write reaches the backing store, and the settings of write-behind.
+//! The write modes of a backed cache, and the settings of write-behind.
 
 use std::time::Duration;
 

@@ -12,7 +12,8 @@ use tokio::time::{Instant, sleep};
 use super::toy::{Command, Message, Reply, ToyConfig};
 use super::world::{JOB, Node, repaired, run, store};
 use crate::address::MachineId;
-use crate::driver::{CommandError, CreateError, Limits, PlainHost, frame};
+use crate::driver::network::frame;
+use crate::driver::{CommandError, CreateError, Limits, PlainHost};
 use crate::storage::{RecoverError, SimDisk};
 use crate::wire::Form;
 

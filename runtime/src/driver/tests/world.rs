@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use super::toy::{Message, Toy, ToyConfig};
 use crate::address::{MachineId, ProtocolId};
 use crate::cluster::{Courier, Inbox, Spoken};
-use crate::driver::frame;
+use crate::driver::network::frame;
 use crate::driver::{
     Context, Driver, DriverHandle, DriverMeters, Effected, Frozen, Host, Limits, Thaw, Thawed, Throttle,
 };

@@ -12,7 +12,7 @@ use synod_protocols::shard::{MessageId, shard_of};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::actor::{ActorSystem, EntityLetter};
+use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::address::stable_hash;
 use crate::error::AskError;
 use crate::services::entities::compass::Compass;
@@ -55,7 +55,7 @@ impl Courier {
     pub(super) fn take(&mut self, number: u64, posted: Posted) -> Answer {
         self.last = number;
         let (answered, answer) = oneshot::channel();
-        let letter = EntityLetter {
+        let letter = EntityEnvelope {
             entity: posted.to.into(),
             message: posted.message,
             id: "",

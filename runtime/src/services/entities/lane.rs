@@ -11,7 +11,7 @@ use synod_protocols::Outcome;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::actor::{ActorSystem, EntityLetter};
+use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::error::{AskError, Cause};
 use crate::services::entities::compass::Compass;
 use crate::services::entities::parcel::{Answered, Marks, call_bytes, put_call, take_answer};
@@ -63,7 +63,7 @@ struct State {
 
 /// A letter on its way.
 struct Queued {
-    letter: EntityLetter,
+    letter: EntityEnvelope,
     number: u64,
     is_again: bool,
     /// Whether it may have taken effect.
@@ -102,7 +102,7 @@ impl Lane {
     }
 
     /// Takes a letter; says whether a task has to be started that calls [`Lane::run`].
-    pub(super) fn push(&self, letter: EntityLetter) -> Result<bool, EntityLetter> {
+    pub(super) fn push(&self, letter: EntityEnvelope) -> Result<bool, EntityEnvelope> {
         let state = self.state.lock();
         if state.waiting.len() >= WAITING_MAX.0 || state.bytes >= WAITING_MAX.1 {
             return Err(letter);
@@ -113,7 +113,7 @@ impl Lane {
     }
 
     /// The same for a letter with a number of its own, which may have been sent before.
-    pub(super) fn push_numbered(&self, letter: EntityLetter, number: u64) -> bool {
+    pub(super) fn push_numbered(&self, letter: EntityEnvelope, number: u64) -> bool {
         let queued = Queued { letter, number, is_again: true, is_doubtful: false, failures: 0 };
         self.queue(self.state.lock(), queued)
     }
@@ -156,7 +156,7 @@ impl Lane {
     }
 
     /// Takes a letter out if it rests.
-    pub(super) fn take_resting(&self, number: u64) -> Option<EntityLetter> {
+    pub(super) fn take_resting(&self, number: u64) -> Option<EntityEnvelope> {
         let resting = &mut self.state.lock().resting;
         let at = resting.iter().position(|it| it.queued.number == number)?;
         Some(resting.remove(at).queued.letter)
@@ -168,7 +168,7 @@ impl Lane {
             let (bundle, late) = self.next();
             for queued in late {
                 let outcome = if queued.is_doubtful { Outcome::Unknown } else { Outcome::NotExecuted };
-                system.finish_letter(queued.letter, Err(AskError { cause: Cause::Timeout, outcome }));
+                system.finish_envelope(queued.letter, Err(AskError { cause: Cause::Timeout, outcome }));
             }
             if bundle.letters.is_empty() {
                 let more = timeout(IDLE, self.more.notified()).await;
@@ -314,7 +314,7 @@ impl Lane {
         let mut back = Vec::new();
         for mut queued in letters {
             match take_answer(&mut answers) {
-                Some(Answered::Good(answer)) => system.finish_letter(queued.letter, Ok(answer)),
+                Some(Answered::Good(answer)) => system.finish_envelope(queued.letter, Ok(answer)),
                 Some(Answered::Bad(error)) => self.fail(system, queued, error),
                 Some(Answered::Away) => back.push(queued),
                 Some(Answered::Doubt) | None => {
@@ -329,7 +329,7 @@ impl Lane {
     /// A letter could not be handled. One that has to arrive is sent again later.
     fn fail(&self, system: &ActorSystem, mut queued: Queued, error: AskError) {
         if !self.keeps || error.outcome == Outcome::Unknown {
-            return system.finish_letter(queued.letter, Err(error));
+            return system.finish_envelope(queued.letter, Err(error));
         }
         let (node, entity) = (system.name(), &*queued.letter.entity);
         queued.failures = queued.failures.saturating_add(1);

@@ -10,7 +10,7 @@ use synod_protocols::prng::Prng;
 use synod_protocols::shard::{MessageId, Placement, RECEIPTS_KEPT, ShardHost, shard_of};
 use tokio::time::{Instant, timeout};
 
-use crate::actor::{ActorRef, ActorSystem, EntityLetter, Interface, Postman};
+use crate::actor::{ActorRef, ActorSystem, EntityEnvelope, EntityRouter, Interface};
 use crate::node::{Node, Service};
 use crate::services::entities::availability::monitor;
 use crate::services::entities::compass::Compass;
@@ -182,8 +182,8 @@ impl Node {
         let lanes = (0..places.shards).map(|_| Lane::default()).collect();
         let seed = system.env().seed ^ self.id().0;
         let entities = Arc::new(Entities { system: system.clone(), lanes, places, seed, following });
-        let postman: Weak<dyn Postman> = Arc::downgrade(&(entities.clone() as Arc<dyn Postman>));
-        if system.core.post_office.set(postman).is_err() {
+        let postman: Weak<dyn EntityRouter> = Arc::downgrade(&(entities.clone() as Arc<dyn EntityRouter>));
+        if system.core.entity_router.set(postman).is_err() {
             return Err(ServiceError::Settings(TWICE.to_owned()));
         }
         system.core.run(0, async move { task.await.map(drop).unwrap_or_default() });
@@ -206,13 +206,13 @@ impl Cluster {
     /// The entities that this node hosts or reaches.
     #[must_use]
     pub fn entities(&self) -> Option<Arc<Entities>> {
-        let postman: Arc<dyn Any + Send + Sync> = self.system().core.post_office.get()?.upgrade()?;
+        let postman: Arc<dyn Any + Send + Sync> = self.system().core.entity_router.get()?.upgrade()?;
         postman.downcast().ok()
     }
 }
 
-impl Postman for Entities {
-    fn accept(&self, mut letter: EntityLetter) -> Result<(), EntityLetter> {
+impl EntityRouter for Entities {
+    fn accept(&self, mut letter: EntityEnvelope) -> Result<(), EntityEnvelope> {
         // Later nobody could tell whether it took effect.
         letter.until = letter.until.min(Instant::now() + RECEIPTS_KEPT / 2);
         let shard = shard_of(letter.entity.as_bytes(), self.lanes.len() as u32);

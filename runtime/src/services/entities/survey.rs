@@ -7,7 +7,7 @@ use futures_util::{StreamExt, stream};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use crate::actor::{EntityLetter, Postman, number_of};
+use crate::actor::{EntityEnvelope, EntityRouter, number_of};
 use crate::error::{AskError, Cause};
 use crate::services::entities::compass::status_on;
 use crate::services::entities::entity::{is_kind, name_of};
@@ -42,7 +42,7 @@ impl Entities {
         }
         let until = Instant::now() + limit;
         let (sender, answer) = oneshot::channel();
-        let letter = EntityLetter {
+        let letter = EntityEnvelope {
             entity: name_of(kind, id).ok_or(AskError::not_executed(Cause::TooLarge))?.into(),
             message: number_of(message),
             id: "",

@@ -63,7 +63,7 @@ impl Cluster {
         profile: Profile,
     ) -> Result<Self, ServiceError> {
         let system = node.system();
-        if system.core.post_office.get().is_some() {
+        if system.core.entity_router.get().is_some() {
             let rule = "call Cluster::found or Cluster::join before host_entities and reach_entities";
             return Err(ServiceError::Settings(rule.to_owned()));
         }

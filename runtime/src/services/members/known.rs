@@ -232,7 +232,7 @@ impl Known {
         let texts = |names: BTreeSet<PeerName>| names.iter().map(ToString::to_string).collect();
         let unreachable = self.unreachable().into_iter();
         let seen_at =
-            PeerName::new(asker).and_then(|asker| self.system.core.links.whereabouts(node_id(&asker))?.1);
+            PeerName::new(asker).and_then(|asker| self.system.core.links.location_of(node_id(&asker))?.1);
         Bulletin {
             number: view.number,
             members: view.members.iter().map(|(name, member)| (name.to_string(), member.clone())).collect(),

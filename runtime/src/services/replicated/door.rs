@@ -14,7 +14,7 @@ use synod_macros::{Wire, interface};
 use synod_protocols::{LogIndex, NodeId, Outcome};
 use synod_transport::{PeerName, Role};
 
-use crate::actor::whereabouts::seek;
+use crate::actor::discovery::node_search::seek;
 use crate::actor::{ActorRef, ActorSystem};
 use crate::address::{node_id, stable_hash};
 use crate::error::{AskError, Cause};
@@ -168,7 +168,7 @@ impl Forward for Doors {
     }
 
     fn reaches(&self, node: NodeId) -> bool {
-        let seen = self.system.core.links.whereabouts(node);
+        let seen = self.system.core.links.location_of(node);
         node == node_id(self.system.name()) || seen.is_some_and(|(.., is_linked)| is_linked)
     }
 

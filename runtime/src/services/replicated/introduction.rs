@@ -9,7 +9,7 @@ use std::time::Duration;
 use synod_protocols::NodeId;
 use tokio::time::{Instant, sleep};
 
-use crate::actor::whereabouts::{seek, whereabouts};
+use crate::actor::discovery::node_search::{location_of, seek};
 use crate::actor::{ActorSystem, Core};
 use crate::address::node_id;
 use crate::cluster::Session;
@@ -31,7 +31,7 @@ pub(super) async fn introduce(
 ) -> Result<(), Unfit> {
     let (core, me, until) = (&system.core, node_id(system.name()), Instant::now() + PATIENCE);
     for &newcomer in newcomers.iter().filter(|&&newcomer| newcomer != me) {
-        while core.links.whereabouts(newcomer).is_none() {
+        while core.links.location_of(newcomer).is_none() {
             if Instant::now() >= until {
                 return Err(Unfit::Stranger { name: newcomer.to_string(), asked: system.name().to_string() });
             }
@@ -57,7 +57,7 @@ pub(super) async fn introduce(
 /// Whether there is a link between two nodes, as one of them says. Each looks for the other when it is asked for one that it does not know.
 async fn has_met(core: &Core, member: &Arc<Session>, newcomer: &Arc<Session>) -> bool {
     let (there, back) =
-        tokio::join!(whereabouts(core, member, newcomer.node()), whereabouts(core, newcomer, member.node()));
+        tokio::join!(location_of(core, member, newcomer.node()), location_of(core, newcomer, member.node()));
     // An earlier version does not say whom it knows.
     [there, back].into_iter().any(|said| said.is_none_or(|seen| seen.is_some_and(|seen| seen.is_linked)))
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use crate::actor::{Reason, Scope, Terminated, Watcher};
+use crate::actor::{ActorWatcher, Reason, Scope, Terminated};
 use crate::services::locks::Ownership;
 
 /// A living actor, whatever its type.
@@ -19,7 +19,8 @@ impl Instance {
     pub(super) fn new(scope: Scope) -> Self {
         let (watcher, ended) = oneshot::channel();
         // If the actor has ended already, the watcher is dropped, and `ended` completes.
-        let _ = scope.system.core.registry.watch(scope.feed.actor, Watcher::Local(watcher), usize::MAX);
+        let _ =
+            scope.system.core.registry.watch(scope.mailbox.actor, ActorWatcher::Local(watcher), usize::MAX);
         Self { scope, ended: Some(ended) }
     }
 
@@ -36,7 +37,7 @@ impl Instance {
     ///
     /// A handler that does not return is not interrupted.
     pub(super) async fn end(mut self, ownership: &Ownership, patience: Duration, last: Duration) {
-        self.scope.feed.stop(Reason::Stopped);
+        self.scope.mailbox.stop(Reason::Stopped);
         let lost = async {
             ownership.lost().await;
             // After a suspend that time is over, and the next instance may run.
@@ -51,7 +52,7 @@ impl Instance {
             () = sleep(patience) => {}
             () = lost => {}
         }
-        self.scope.feed.kill(Reason::Killed);
+        self.scope.mailbox.kill(Reason::Killed);
         self.ended().await;
     }
 }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout_at};
 
-use crate::actor::{ActorRef, ActorSystem, EntityLetter, Postman, TRANSIENT};
+use crate::actor::{ActorRef, ActorSystem, EntityEnvelope, EntityRouter, TRANSIENT};
 use crate::address::stable_hash;
 use crate::error::{AskError, Cause, outcome_of};
 use crate::node::{Node, Service};
@@ -34,19 +34,20 @@ pub(crate) struct Router {
 }
 
 struct KindRoute {
-    letters: mpsc::UnboundedSender<(EntityLetter, OwnedSemaphorePermit)>,
+    letters: mpsc::UnboundedSender<(EntityEnvelope, OwnedSemaphorePermit)>,
     room: Arc<Semaphore>,
 }
 
 impl Router {
     pub(crate) fn start(system: &ActorSystem) -> Arc<Self> {
         let router = Arc::new(Self { system: system.clone(), routes: Mutex::default() });
-        system.core.transient_post.get_or_init(|| Arc::downgrade(&router) as Weak<dyn Postman>);
+        system.core.transient_router.get_or_init(|| Arc::downgrade(&router) as Weak<dyn EntityRouter>);
         router
     }
 
     fn open(&self, kind: &str) -> KindRoute {
-        let ((letters, mut queue), group) = (mpsc::unbounded_channel::<(EntityLetter, _)>(), group_of(kind));
+        let ((letters, mut queue), group) =
+            (mpsc::unbounded_channel::<(EntityEnvelope, _)>(), group_of(kind));
         let (system, mut known) = (self.system.clone(), None);
         self.system.core.run(stable_hash(kind.as_bytes()) as usize, async move {
             while let Some((letter, room)) = queue.recv().await {
@@ -55,7 +56,7 @@ impl Router {
                 }
                 match &known {
                     Some(hosts) => send(&system, hosts, letter, room).await,
-                    None => system.finish_letter(letter, Err(AskError::not_executed(Cause::Unreachable))),
+                    None => system.finish_envelope(letter, Err(AskError::not_executed(Cause::Unreachable))),
                 }
             }
         });
@@ -69,8 +70,8 @@ impl Service for Router {
     }
 }
 
-impl Postman for Router {
-    fn accept(&self, letter: EntityLetter) -> Result<(), EntityLetter> {
+impl EntityRouter for Router {
+    fn accept(&self, letter: EntityEnvelope) -> Result<(), EntityEnvelope> {
         let (kind, mut routes) = (parts(&letter).0, self.routes.lock());
         if !routes.contains_key(kind) && routes.len() < KINDS_MAX {
             routes.insert(kind.to_owned(), self.open(kind));
@@ -92,7 +93,7 @@ async fn find(system: &ActorSystem, group: &str) -> Option<Arc<Mutex<Hosts>>> {
 async fn send(
     system: &ActorSystem,
     hosts: &Arc<Mutex<Hosts>>,
-    letter: EntityLetter,
+    letter: EntityEnvelope,
     room: OwnedSemaphorePermit,
 ) {
     let (system, hosts, is_ask) = (system.clone(), hosts.clone(), letter.answer.is_some());
@@ -107,7 +108,7 @@ async fn send(
                 Err(AskError { cause: Cause::from_code(cause), outcome: outcome_of(outcome) })
             }
         });
-        system.finish_letter(letter, answer);
+        system.finish_envelope(letter, answer);
         drop(room);
     });
     if !is_ask {
@@ -117,7 +118,7 @@ async fn send(
     }
 }
 
-async fn attempt(lobby: ActorRef<LobbyApi>, letter: &EntityLetter) -> Result<Visited, AskError> {
+async fn attempt(lobby: ActorRef<LobbyApi>, letter: &EntityEnvelope) -> Result<Visited, AskError> {
     let left =
         letter.until.checked_duration_since(Instant::now()).ok_or(AskError::not_executed(Cause::Timeout))?;
     let patience_ms = letter.answer.as_ref().map(|_| left.as_millis() as u64);
@@ -134,6 +135,6 @@ async fn attempt(lobby: ActorRef<LobbyApi>, letter: &EntityLetter) -> Result<Vis
 }
 
 /// Kind and id.
-fn parts(letter: &EntityLetter) -> (&str, &str) {
+fn parts(letter: &EntityEnvelope) -> (&str, &str) {
     letter.entity.trim_start_matches(TRANSIENT).split_once('/').unwrap_or_default()
 }

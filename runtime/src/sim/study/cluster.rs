@@ -10,7 +10,7 @@ use crate::env::Env;
 use crate::node::Node;
 use crate::services::kv::Kv;
 use crate::sim::simulation::Simulation;
-use crate::sim::study::ledger::Ledger;
+use crate::sim::study::history::ClientHistory;
 use crate::storage::LogOptions;
 
 /// Where every simulated node listens.
@@ -20,17 +20,17 @@ pub(crate) const GROUP: &str = "study";
 
 /// The cluster under study, as its clients and its faults see it.
 #[derive(Clone)]
-pub(crate) struct Cluster {
+pub(crate) struct StudyCluster {
     pub(crate) simulation: Simulation,
     /// The map's handle on each node that runs.
     pub(crate) handles: Rc<RefCell<BTreeMap<PeerName, Kv>>>,
-    pub(crate) ledger: Rc<RefCell<Ledger>>,
+    pub(crate) history: Rc<RefCell<ClientHistory>>,
 }
 
-impl Cluster {
+impl StudyCluster {
     /// A cluster of which no node runs.
     pub(crate) fn new(simulation: Simulation) -> Self {
-        Self { simulation, handles: Rc::default(), ledger: Rc::default() }
+        Self { simulation, handles: Rc::default(), history: Rc::default() }
     }
 
     /// Starts a node that keeps the map, with what its disk holds.
@@ -39,7 +39,7 @@ impl Cluster {
         self.simulation.start(name, move |env| async move {
             match cluster.serve(&own, env).await {
                 Ok(()) => {}
-                Err(error) => cluster.ledger.borrow_mut().complain(format!("{own} did not start: {error}")),
+                Err(error) => cluster.history.borrow_mut().complain(format!("{own} did not start: {error}")),
             }
         });
     }

@@ -7,9 +7,9 @@
 mod clients;
 mod cluster;
 mod faults;
-mod judge;
-mod ledger;
-mod liar;
+mod faulty_member;
+mod final_checks;
+mod history;
 mod options;
 mod run;
 

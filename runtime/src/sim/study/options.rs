@@ -1,4 +1,4 @@
-//! How large a study is. The faults are drawn from the seed, not chosen here.
+//! The size of a study. Its faults are drawn from the seed.
 
 use std::time::Duration;
 

@@ -7,10 +7,10 @@ use synod_protocols::sim::{NetworkConfig, Tally};
 
 use crate::sim::simulation::simulate_on;
 use crate::sim::study::clients::client;
-use crate::sim::study::cluster::Cluster;
+use crate::sim::study::cluster::StudyCluster;
 use crate::sim::study::faults::strike;
-use crate::sim::study::judge::judge;
-use crate::sim::study::liar::let_loose;
+use crate::sim::study::faulty_member::start_faulty_member;
+use crate::sim::study::final_checks::check_final_state;
 use crate::sim::study::options::Options;
 use crate::sim::trace::Roll;
 
@@ -47,30 +47,30 @@ pub fn study(seed: u64, options: &Options) -> Studied {
     let outcome = simulate_on(options.medium, seed, &names, |simulation| async {
         // What comes after the faults takes minutes.
         simulation.limit(options.duration + Duration::from_secs(3600));
-        let cluster = Cluster::new(simulation);
+        let cluster = StudyCluster::new(simulation);
         let failure = play(&cluster, options).await.err();
-        (failure, cluster.simulation.faults(), cluster.ledger.take())
+        (failure, cluster.simulation.faults(), cluster.history.take())
     });
-    let (failure, faults, ledger) = outcome.value;
+    let (failure, faults, history) = outcome.value;
     Studied {
         seed,
         events: outcome.events,
         packets: outcome.packets,
         simulated: outcome.simulated,
-        ok: ledger.ok,
-        refused: ledger.refused,
-        unknown: ledger.unknown,
+        ok: history.ok,
+        refused: history.refused,
+        unknown: history.unknown,
         faults,
-        lies: ledger.lies,
+        lies: history.lies,
         failure,
     }
 }
 
-async fn play(cluster: &Cluster, options: &Options) -> Result<(), String> {
+async fn play(cluster: &StudyCluster, options: &Options) -> Result<(), String> {
     for name in cluster.simulation.names() {
         cluster.start(name);
     }
-    let_loose(cluster);
+    start_faulty_member(cluster);
     let clients: Vec<_> = (0..options.clients)
         .map(|number| tokio::task::spawn_local(client(cluster.clone(), number, options.duration)))
         .collect();
@@ -85,7 +85,7 @@ async fn play(cluster: &Cluster, options: &Options) -> Result<(), String> {
     for client in clients {
         client.await.map_err(|panic| panic.to_string())??;
     }
-    judge(cluster).await
+    check_final_state(cluster).await
 }
 
 impl fmt::Display for Studied {

@@ -1,4 +1,4 @@
-//! Why a file is no backup that can be used.
+//! The errors of writing and reading a backup.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! What a backup says of itself before its state.
+//! The header of a backup file.
 //!
 //! Magic, version `u32`, length `u32`, checksum `u32` (CRC-32C of what follows, seeded with the length), then a named MessagePack
 //! map of that length; all numbers little-endian. Fields are added with `#[serde(default)]`, never removed.

@@ -7,17 +7,17 @@ use bytes::Bytes;
 
 use crate::storage::backup::fault::BackupFault;
 use crate::storage::backup::header::{self, BackupHeader, PREFIX, Prefix, PrefixFault};
-use crate::storage::snapshot::{Chain, FRAME_HEADER, FormatFault, Frame, PROLOGUE};
+use crate::storage::snapshot::{Chain, FRAME_HEADER, FormatFault, PROLOGUE, SnapshotFrame};
 
 /// Gives the state piece by piece, each verified. What was given counts only when the end has been reached: a file can be cut.
 pub struct BackupReader<R> {
-    source: Source<R>,
+    source: BackupSource<R>,
     header: BackupHeader,
     chain: Chain,
     whole: bool,
 }
 
-struct Source<R> {
+struct BackupSource<R> {
     reader: R,
     path: PathBuf,
     offset: u64,
@@ -29,7 +29,7 @@ impl<R: Read> BackupReader<R> {
     /// # Errors
     /// [`BackupFault`] when it cannot be read, or is not that of a backup this program can read.
     pub fn open(reader: R, path: &Path) -> Result<Self, BackupFault> {
-        let mut source = Source { reader, path: path.to_owned(), offset: 0 };
+        let mut source = BackupSource { reader, path: path.to_owned(), offset: 0 };
         let foreign = || BackupFault::Foreign { path: path.to_owned() };
         let start = match source.array::<PREFIX>() {
             // What is shorter than any backup may be anything.
@@ -68,8 +68,8 @@ impl<R: Read> BackupReader<R> {
         let announced = self.chain.frame_header(announced).map_err(BackupFault::format(&path))?;
         let bytes = self.source.bytes(announced.length)?;
         match self.chain.frame(announced, bytes.into()).map_err(BackupFault::format(&path))? {
-            Frame::Chunk(chunk) => Ok(Some(chunk)),
-            Frame::Manifest(manifest) => {
+            SnapshotFrame::Chunk(chunk) => Ok(Some(chunk)),
+            SnapshotFrame::Manifest(manifest) => {
                 if !self.header.describes(manifest.machine, &manifest.meta) {
                     return Err(BackupFault::damaged(&path, "its state is not the one its header speaks of"));
                 }
@@ -90,7 +90,7 @@ impl<R: Read> BackupReader<R> {
     }
 }
 
-impl<R: Read> Source<R> {
+impl<R: Read> BackupSource<R> {
     fn array<const N: usize>(&mut self) -> Result<[u8; N], BackupFault> {
         let bytes = self.bytes(N)?;
         Ok(bytes.try_into().expect("as many bytes as were asked for"))

@@ -1,4 +1,4 @@
-//! Whatever happens to a backup on its way is noticed.
+//! Tests that any damage to a backup is detected.
 
 use std::io::Write;
 use std::path::Path;

@@ -8,7 +8,7 @@ use synod_protocols::log::SnapshotMeta;
 use crate::storage::backup::fault::BackupFault;
 use crate::storage::backup::header::BackupHeader;
 use crate::storage::disk::Disk;
-use crate::storage::snapshot::Writer;
+use crate::storage::snapshot::SnapshotWriter;
 
 /// Writes a backup of the state that `frozen` writes out, durably, to a file of the disk that must not be relied on before this
 /// has returned; gives its length.
@@ -27,7 +27,7 @@ pub fn write_backup(
         file.set_length(0)?;
         let beginning = header.encode();
         file.write_at(0, &beginning)?;
-        let mut writer = Writer::begin_at(&*file, beginning.len() as u64, header.machine, &meta)?;
+        let mut writer = SnapshotWriter::begin_at(&*file, beginning.len() as u64, header.machine, &meta)?;
         frozen(&mut writer)?;
         let length = writer.finish(meta)?;
         file.sync()?;

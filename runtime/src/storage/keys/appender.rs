@@ -11,10 +11,10 @@ use synod_protocols::StoreId;
 use crate::address::MachineId;
 use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::keys::counters::KeysCounters;
-use crate::storage::keys::moved::Moved;
+use crate::storage::keys::maintenance::moved::Moved;
+use crate::storage::keys::memory::view::KeysView;
 use crate::storage::keys::options::KeysOptions;
-use crate::storage::keys::record::{Deed, KeyRecord, MARK_BYTES, RecordPlace, SegmentSeal};
-use crate::storage::keys::view::View;
+use crate::storage::keys::record::{KeyRecord, MARK_BYTES, RecordAction, RecordPlace, SegmentSeal};
 use crate::storage::keys::watermark::{Flush, Watermark};
 
 /// Records are written as soon as so many bytes of them wait.
@@ -23,42 +23,42 @@ const BUFFER_BYTES: usize = 1 << 20;
 const BUFFER_KEPT: usize = 64 << 10;
 
 /// What appends to the store.
-pub(super) struct Appender {
-    pub(super) disk: Arc<dyn Disk>,
-    pub(super) options: KeysOptions,
-    pub(super) counters: KeysCounters,
-    pub(super) store: StoreId,
+pub(crate) struct Appender {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) options: KeysOptions,
+    pub(crate) counters: KeysCounters,
+    pub(crate) store: StoreId,
     /// The newest segment; none before the first write.
-    pub(super) newest: Option<Newest>,
+    pub(crate) newest: Option<Newest>,
     /// Records that are appended and not written: those that end at the newest segment's end.
-    pub(super) buffer: Vec<u8>,
+    pub(crate) buffer: Vec<u8>,
     /// How many bytes were appended so far.
-    pub(super) appended: u64,
+    pub(crate) appended: u64,
     /// Records that cleaning has appended again since the last sync.
-    pub(super) moved: Vec<Moved>,
+    pub(crate) moved: Vec<Moved>,
     /// Whether there was less space than wanted when some was last reserved.
-    pub(super) short_of_space: bool,
+    pub(crate) short_of_space: bool,
 }
 
 /// The segment that grows.
-pub(super) struct Newest {
-    pub(super) number: u32,
-    pub(super) file: Arc<dyn DiskFile>,
+pub(crate) struct Newest {
+    pub(crate) number: u32,
+    pub(crate) file: Arc<dyn DiskFile>,
     /// Where its first record is.
-    pub(super) start: u64,
+    pub(crate) start: u64,
     /// Where the next record goes.
-    pub(super) end: u64,
+    pub(crate) end: u64,
     /// Up to where the file has room.
-    pub(super) reserved: u64,
+    pub(crate) reserved: u64,
     /// Up to where everything is durable.
-    pub(super) durable: u64,
+    pub(crate) durable: u64,
     /// Up to where a mark says so.
-    pub(super) said: u64,
+    pub(crate) said: u64,
 }
 
 /// What is appended. Each kind leaves the room of those behind it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(crate) enum AppendKind {
     Values,
     Deletions,
     /// What cleaning appends again.
@@ -67,7 +67,7 @@ pub(super) enum Purpose {
 
 impl Appender {
     /// Appends a record for which there is room, and gives its place.
-    pub(super) fn append(&mut self, record: &KeyRecord<'_>) -> io::Result<RecordPlace> {
+    pub(crate) fn append(&mut self, record: &KeyRecord<'_>) -> io::Result<RecordPlace> {
         let newest = self.newest.as_mut().expect("room was made in a segment");
         let place = RecordPlace { segment: newest.number, offset: offset(newest.end) };
         record.encode(SegmentSeal::new(self.store, place.segment), place.offset, &mut self.buffer);
@@ -81,22 +81,28 @@ impl Appender {
     }
 
     /// Appends a mark if there is something durable of which none speaks, and room; false otherwise.
-    pub(super) fn mark(&mut self) -> io::Result<bool> {
+    pub(crate) fn mark(&mut self) -> io::Result<bool> {
         let end = self.newest.as_ref().map_or(0, |newest| newest.end + MARK_BYTES as u64);
-        let upto = end + self.kept(Purpose::Values, end);
+        let upto = end + self.kept(AppendKind::Values, end);
         let Some(newest) = &mut self.newest else { return Ok(false) };
         let wanted = newest.durable > newest.said && upto <= newest.reserved;
         if wanted {
             newest.said = newest.durable;
             let value = offset(newest.durable).to_le_bytes();
             let machine = MachineId(0);
-            self.append(&KeyRecord { deed: Deed::Mark, closes: true, machine, key: &[], value: &value })?;
+            self.append(&KeyRecord {
+                action: RecordAction::Mark,
+                closes: true,
+                machine,
+                key: &[],
+                value: &value,
+            })?;
         }
         Ok(wanted)
     }
 
     /// Notes outside the segments what is durable. A failure leaves the earlier watermark or none, and both are true.
-    pub(super) fn write_watermark(&self, flush: Flush) {
+    pub(crate) fn write_watermark(&self, flush: Flush) {
         let Some(newest) = &self.newest else { return };
         let end = RecordPlace { segment: newest.number, offset: offset(newest.durable) };
         if let Err(error) = (Watermark { store: self.store, end }).write(&*self.disk, flush) {
@@ -105,7 +111,7 @@ impl Appender {
     }
 
     /// Writes what is appended, with one write.
-    pub(super) fn flush(&mut self) -> io::Result<()> {
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
         if let Some(newest) = &self.newest
             && !self.buffer.is_empty()
         {
@@ -118,7 +124,7 @@ impl Appender {
     }
 
     /// Makes everything appended durable, and lets the index lead to what was moved.
-    pub(super) fn sync(&mut self, view: &Mutex<View>) -> io::Result<()> {
+    pub(crate) fn sync(&mut self, view: &Mutex<KeysView>) -> io::Result<()> {
         self.flush()?;
         if let Some(newest) = &mut self.newest
             && newest.durable < newest.end
@@ -136,6 +142,6 @@ impl Appender {
 }
 
 /// An offset in a segment, which is shorter than 4 GiB.
-pub(super) fn offset(end: u64) -> u32 {
+pub(crate) fn offset(end: u64) -> u32 {
     u32::try_from(end).expect("room is made below 4 GiB")
 }

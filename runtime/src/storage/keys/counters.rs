@@ -1,22 +1,22 @@
-//! What the keyed store counts.
+//! The metrics of the keyed store.
 
 use crate::telemetry::{Counter, Gauge, Metrics};
 
 /// The store's metrics.
 #[derive(Clone)]
-pub(super) struct KeysCounters {
-    pub(super) syncs: Counter,
-    pub(super) bytes: Counter,
-    pub(super) segments: Gauge,
-    pub(super) reclaimed: Counter,
-    pub(super) torn_bytes: Counter,
-    pub(super) corruptions: Counter,
-    pub(super) refusals: Counter,
-    pub(super) failures: Counter,
+pub(crate) struct KeysCounters {
+    pub(crate) syncs: Counter,
+    pub(crate) bytes: Counter,
+    pub(crate) segments: Gauge,
+    pub(crate) reclaimed: Counter,
+    pub(crate) torn_bytes: Counter,
+    pub(crate) corruptions: Counter,
+    pub(crate) refusals: Counter,
+    pub(crate) failures: Counter,
 }
 
 impl KeysCounters {
-    pub(super) fn new(metrics: &Metrics) -> Self {
+    pub(crate) fn new(metrics: &Metrics) -> Self {
         Self {
             syncs: metrics.counter("synod_keys_syncs", "Syncs of segments of the keyed store"),
             bytes: metrics.counter(

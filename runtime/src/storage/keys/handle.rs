@@ -9,14 +9,14 @@ use synod_protocols::StoreId;
 
 use crate::address::MachineId;
 use crate::storage::disk::DiskFile;
+use crate::storage::keys::memory::pending::Awaited;
+use crate::storage::keys::memory::tree::ValuePlace;
 use crate::storage::keys::options::{Change, KeysReport, OpenKeys};
-use crate::storage::keys::pending::Awaited;
-use crate::storage::keys::record::{Deed, KeyRecord, RECORD_HEADER, SegmentSeal};
+use crate::storage::keys::record::{KeyRecord, RECORD_HEADER, RecordAction, SegmentSeal};
 use crate::storage::keys::repair::open_or_replace;
 use crate::storage::keys::segment::{directory, segment_path};
 use crate::storage::keys::shared::SharedKeys;
 use crate::storage::keys::submission::Work;
-use crate::storage::keys::tree::ValuePlace;
 use crate::storage::log::{LogFailure, OpenError, ReadFault, WriteFault};
 
 /// Records by key, apart for each machine; clones share it. Nothing here blocks but [`Keys::open`].
@@ -188,8 +188,9 @@ fn load(
         Err(source) => return Err(ReadFault::Io { path, offset, source }),
     }
     let seal = SegmentSeal::new(store, place.segment);
-    let is_whole = KeyRecord::decode(&bytes, seal, place.offset)
-        .is_some_and(|record| (record.deed, record.machine, record.key) == (Deed::Put, machine, key));
+    let is_whole = KeyRecord::decode(&bytes, seal, place.offset).is_some_and(|record| {
+        (record.action, record.machine, record.key) == (RecordAction::Put, machine, key)
+    });
     if !is_whole {
         return Err(ReadFault::Damaged { path, offset });
     }

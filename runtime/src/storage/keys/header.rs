@@ -1,4 +1,4 @@
-//! What a segment says of itself, and of the segments that were in use when it was begun.
+//! The header of a segment, which also lists the segments that were in use when it was begun.
 //!
 //! Magic, version `u32`, checksum `u32`, store `u64`, number `u32`, how many segments are in use `u32`, then the number `u32` and the length
 //! `u32` of each; all little-endian. The newest header and the retirements behind it say which files belong to the store.
@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 use synod_protocols::StoreId;
 
 /// The newest format this program reads, and the one it writes.
-pub(super) const VERSION: u32 = 1;
+pub(crate) const VERSION: u32 = 1;
 /// The size of a header without the segments that it names.
-pub(super) const HEADER_BASE: usize = 32;
+pub(crate) const HEADER_BASE: usize = 32;
 
 const MAGIC: &[u8; 8] = b"synodkey";
 /// The size of what is said of one segment.
@@ -18,22 +18,22 @@ const EACH: usize = 8;
 
 /// A segment's header.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct KeysHeader {
-    pub(super) store: StoreId,
-    pub(super) number: u32,
+pub(crate) struct KeysHeader {
+    pub(crate) store: StoreId,
+    pub(crate) number: u32,
     /// The earlier segments in use, with their lengths.
-    pub(super) others: BTreeMap<u32, u32>,
+    pub(crate) others: BTreeMap<u32, u32>,
 }
 
 /// Why a header is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Refused {
+pub(crate) enum KeysHeaderFault {
     Garbage,
     Version(u32),
 }
 
 impl KeysHeader {
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(HEADER_BASE + EACH * self.others.len());
         out.extend_from_slice(MAGIC);
         out.extend_from_slice(&VERSION.to_le_bytes());
@@ -49,26 +49,26 @@ impl KeysHeader {
     }
 
     /// How long the header is that begins with these bytes.
-    pub(super) fn length(base: &[u8]) -> Result<u64, Refused> {
+    pub(crate) fn length(base: &[u8]) -> Result<u64, KeysHeaderFault> {
         if base.len() < HEADER_BASE || !base.starts_with(MAGIC) {
-            return Err(Refused::Garbage);
+            return Err(KeysHeaderFault::Garbage);
         }
         match u32_at(base, 8) {
             VERSION => Ok(HEADER_BASE as u64 + EACH as u64 * u64::from(u32_at(base, 28))),
-            0 => Err(Refused::Garbage),
-            later => Err(Refused::Version(later)),
+            0 => Err(KeysHeaderFault::Garbage),
+            later => Err(KeysHeaderFault::Version(later)),
         }
     }
 
     /// The header that `bytes` are.
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, Refused> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, KeysHeaderFault> {
         if Self::length(bytes)? != bytes.len() as u64 {
-            return Err(Refused::Garbage);
+            return Err(KeysHeaderFault::Garbage);
         }
         let mut unsigned = bytes.to_vec();
         unsigned[12..16].fill(0);
         if crc32c::crc32c(&unsigned) != u32_at(bytes, 12) {
-            return Err(Refused::Garbage);
+            return Err(KeysHeaderFault::Garbage);
         }
         let store = u64::from_le_bytes(bytes[16..24].try_into().expect("eight bytes"));
         let others = bytes[HEADER_BASE..].chunks(EACH).map(|each| (u32_at(each, 0), u32_at(each, 4)));
@@ -101,8 +101,8 @@ mod tests {
         }
         let mut later = bytes.clone();
         later[8] = 9;
-        assert_eq!(KeysHeader::decode(&later), Err(Refused::Version(9)));
-        assert_eq!(KeysHeader::decode(&bytes[..40]), Err(Refused::Garbage));
-        assert_eq!(KeysHeader::decode(b""), Err(Refused::Garbage));
+        assert_eq!(KeysHeader::decode(&later), Err(KeysHeaderFault::Version(9)));
+        assert_eq!(KeysHeader::decode(&bytes[..40]), Err(KeysHeaderFault::Garbage));
+        assert_eq!(KeysHeader::decode(b""), Err(KeysHeaderFault::Garbage));
     }
 }

@@ -8,28 +8,21 @@
 //! skip the values. Rosenblum and Ousterhout, "The Design and Implementation of a Log-Structured File System" (SOSP 1991) §3: cleaning.
 
 mod appender;
-mod catalog;
-mod chores;
-mod clean;
 mod counters;
 mod handle;
 mod header;
-mod index;
-mod moved;
+mod maintenance;
+mod memory;
 mod open;
 mod options;
-mod pending;
-mod progress;
 mod record;
 mod repair;
-mod room;
 mod segment;
 mod shared;
+mod space;
 mod submission;
 #[cfg(test)]
 mod tests;
-mod tree;
-mod view;
 mod walk;
 mod watermark;
 

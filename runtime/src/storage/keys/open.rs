@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::storage::disk::{Disk, DiskFile};
-use crate::storage::keys::catalog::{CATALOG_VERSION, entries, read_catalog};
-use crate::storage::keys::header::{HEADER_BASE, KeysHeader, Refused, VERSION};
-use crate::storage::keys::index::{KeyIndex, Trace};
+use crate::storage::keys::header::{HEADER_BASE, KeysHeader, KeysHeaderFault, VERSION};
+use crate::storage::keys::maintenance::catalog::{CATALOG_VERSION, entries, read_catalog};
+use crate::storage::keys::memory::index::{KeyIndex, RecordSummary};
 use crate::storage::keys::options::KeysReport;
-use crate::storage::keys::record::{Deed, MARK_BYTES, SegmentSeal, greatest_mark};
+use crate::storage::keys::record::{MARK_BYTES, RecordAction, SegmentSeal, greatest_mark};
 use crate::storage::keys::segment::{
     KeysSegment, catalog_number, catalog_path, directory, segment_number, segment_path,
 };
@@ -22,32 +22,32 @@ use crate::storage::keys::watermark::{WATERMARK, Watermark};
 use crate::storage::log::OpenError;
 
 /// What was found of a store.
-pub(super) struct FoundKeys {
-    pub(super) index: KeyIndex,
-    pub(super) newest: Tail,
+pub(crate) struct FoundKeys {
+    pub(crate) index: KeyIndex,
+    pub(crate) newest: Tail,
     /// Files that do not belong to the store any more.
-    pub(super) left: Vec<PathBuf>,
-    pub(super) report: KeysReport,
+    pub(crate) left: Vec<PathBuf>,
+    pub(crate) report: KeysReport,
 }
 
 /// The newest segment.
-pub(super) struct Tail {
-    pub(super) header: KeysHeader,
-    pub(super) file: Arc<dyn DiskFile>,
+pub(crate) struct Tail {
+    pub(crate) header: KeysHeader,
+    pub(crate) file: Arc<dyn DiskFile>,
     /// Where its first record is.
-    pub(super) start: u64,
+    pub(crate) start: u64,
     /// Where the last whole write ends.
-    pub(super) end: u64,
+    pub(crate) end: u64,
     /// Up to where a mark says that it is durable.
-    pub(super) proven: u64,
+    pub(crate) proven: u64,
     /// Up to where there is anything but zeros.
-    pub(super) used: u64,
+    pub(crate) used: u64,
     /// Segments that are not needed any more.
     retired: BTreeSet<u32>,
 }
 
 /// Reads a store; none when there is none.
-pub(super) fn find(disk: &dyn Disk) -> Result<Option<FoundKeys>, OpenError> {
+pub(crate) fn find(disk: &dyn Disk) -> Result<Option<FoundKeys>, OpenError> {
     let names = disk.list(directory()).map_err(|source| io_error("list", directory(), source))?;
     let newest = names.iter().filter_map(|name| segment_number(name)).max();
     let newest = newest.map(|number| read_tail(disk, number)).transpose()?;
@@ -134,7 +134,7 @@ fn replay(
     index.segments.insert(number, KeysSegment::new(file, start as u32));
     let mut walk = SegmentWalk::new(file, SegmentSeal::new(header.store, number), number, (start, end));
     while let Some((record, place)) = walk.next().map_err(|error| unreadable(number, error))? {
-        index.apply(&Trace::of(&record, place));
+        index.apply(&RecordSummary::of(&record, place));
     }
     if walk.offset() == end { Ok(()) } else { Err(corrupt(number, walk.offset(), "the record is damaged")) }
 }
@@ -148,10 +148,10 @@ fn read_tail(disk: &dyn Disk, number: u32) -> Result<Tail, OpenError> {
     let mut walk = SegmentWalk::new(&file, seal, number, (start, length));
     let (mut end, mut proven, mut retired) = (start, start, BTreeSet::new());
     while let Some((record, _)) = walk.next().map_err(failed)? {
-        match record.deed {
-            Deed::Mark => proven = proven.max(u64::from(record.number())),
-            Deed::Retire => drop(retired.insert(record.number())),
-            Deed::Put | Deed::Delete | Deed::Remove => {}
+        match record.action {
+            RecordAction::Mark => proven = proven.max(u64::from(record.number())),
+            RecordAction::Retire => drop(retired.insert(record.number())),
+            RecordAction::Put | RecordAction::Delete | RecordAction::Remove => {}
         }
         if record.closes {
             end = walk.offset();
@@ -194,8 +194,8 @@ fn read_header(disk: &dyn Disk, number: u32) -> Result<(KeysHeader, Arc<dyn Disk
         _ => io_error("open", path(), source),
     })?;
     let refused = |refused| match refused {
-        Refused::Garbage => corrupt(number, 0, "this is not the header of a segment"),
-        Refused::Version(found) => OpenError::Version { path: path(), found, known: VERSION },
+        KeysHeaderFault::Garbage => corrupt(number, 0, "this is not the header of a segment"),
+        KeysHeaderFault::Version(found) => OpenError::Version { path: path(), found, known: VERSION },
     };
     let read = |length: u64| {
         let mut bytes = vec![0; length as usize];
@@ -205,7 +205,7 @@ fn read_header(disk: &dyn Disk, number: u32) -> Result<(KeysHeader, Arc<dyn Disk
     };
     let length = KeysHeader::length(&read(HEADER_BASE as u64)?).map_err(refused)?;
     if length > file.length().map_err(|source| io_error("measure", path(), source))? {
-        return Err(refused(Refused::Garbage));
+        return Err(refused(KeysHeaderFault::Garbage));
     }
     let header = KeysHeader::decode(&read(length)?).map_err(refused)?;
     if header.number != number {
@@ -227,6 +227,6 @@ fn corrupt(segment: u32, offset: u64, reason: impl Into<String>) -> OpenError {
 }
 
 /// An operation on a file that the disk refused.
-pub(super) fn io_error(operation: &'static str, path: impl AsRef<Path>, source: io::Error) -> OpenError {
+pub(crate) fn io_error(operation: &'static str, path: impl AsRef<Path>, source: io::Error) -> OpenError {
     OpenError::Io { operation, path: path.as_ref().into(), source }
 }

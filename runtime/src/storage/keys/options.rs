@@ -1,4 +1,4 @@
-//! What the keyed store is opened with, what is written to it, and its limits.
+//! The options, changes and limits of the keyed store.
 //!
 //! No behaviour beyond defaults.
 
@@ -57,7 +57,7 @@ impl KeysOptions {
     }
 
     /// The options with a segment size that is possible.
-    pub(super) fn clamped(&self) -> Self {
+    pub(crate) fn clamped(&self) -> Self {
         Self { segment_bytes: self.segment_bytes.clamp(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX) }
     }
 }

@@ -10,18 +10,18 @@ use crate::address::MachineId;
 use crate::storage::keys::options::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 
 /// The size of a record without key and value.
-pub(super) const RECORD_HEADER: usize = 20;
+pub(crate) const RECORD_HEADER: usize = 20;
 /// The size of a mark.
-pub(super) const MARK_BYTES: usize = RECORD_HEADER + 4;
+pub(crate) const MARK_BYTES: usize = RECORD_HEADER + 4;
 
 /// What a record does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Deed {
+pub(crate) enum RecordAction {
     /// Gives a key its value.
     Put = 1,
     /// Deletes a key: a tombstone. Its value is empty, or the place before which it deletes.
     Delete = 2,
-    /// Deletes all keys of a machine; as [`Deed::Delete`].
+    /// Deletes all keys of a machine; as [`RecordAction::Delete`].
     Remove = 3,
     /// Says up to which offset of its segment everything is durable.
     Mark = 4,
@@ -31,28 +31,28 @@ pub(super) enum Deed {
 
 /// Where a record stands. Places are ordered as the records were written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct RecordPlace {
-    pub(super) segment: u32,
-    pub(super) offset: u32,
+pub(crate) struct RecordPlace {
+    pub(crate) segment: u32,
+    pub(crate) offset: u32,
 }
 
 /// A record in its parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct KeyRecord<'a> {
-    pub(super) deed: Deed,
+pub(crate) struct KeyRecord<'a> {
+    pub(crate) action: RecordAction,
     /// Whether it is the last one of its write. A write counts whole or not at all.
-    pub(super) closes: bool,
-    pub(super) machine: MachineId,
-    pub(super) key: &'a [u8],
-    pub(super) value: &'a [u8],
+    pub(crate) closes: bool,
+    pub(crate) machine: MachineId,
+    pub(crate) key: &'a [u8],
+    pub(crate) value: &'a [u8],
 }
 
 /// Binds checksums to one segment of one store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct SegmentSeal(u32);
+pub(crate) struct SegmentSeal(u32);
 
 impl SegmentSeal {
-    pub(super) fn new(store: StoreId, segment: u32) -> Self {
+    pub(crate) fn new(store: StoreId, segment: u32) -> Self {
         Self(crc32c::crc32c_append(crc32c::crc32c(&store.0.to_le_bytes()), &segment.to_le_bytes()))
     }
 
@@ -62,11 +62,11 @@ impl SegmentSeal {
 }
 
 impl RecordPlace {
-    pub(super) fn to_bytes(self) -> [u8; 8] {
+    pub(crate) fn to_bytes(self) -> [u8; 8] {
         (u64::from(self.segment) << 32 | u64::from(self.offset)).to_le_bytes()
     }
 
-    pub(super) fn of_bytes(bytes: [u8; 8]) -> Self {
+    pub(crate) fn of_bytes(bytes: [u8; 8]) -> Self {
         let number = u64::from_le_bytes(bytes);
         Self { segment: (number >> 32) as u32, offset: number as u32 }
     }
@@ -74,19 +74,19 @@ impl RecordPlace {
 
 impl<'a> KeyRecord<'a> {
     /// The space of a record.
-    pub(super) fn size(key: usize, value: usize) -> u64 {
+    pub(crate) fn size(key: usize, value: usize) -> u64 {
         (RECORD_HEADER + key + value) as u64
     }
 
     /// Appends the record to `out`, to be written at `offset`.
-    pub(super) fn encode(&self, seal: SegmentSeal, offset: u32, out: &mut Vec<u8>) {
+    pub(crate) fn encode(&self, seal: SegmentSeal, offset: u32, out: &mut Vec<u8>) {
         let start = out.len();
         out.extend_from_slice(&[0; 4]);
         let value = u32::try_from(self.value.len()).expect("the value's length was checked");
         let key = u16::try_from(self.key.len()).expect("the key's length was checked");
         out.extend_from_slice(&value.to_le_bytes());
         out.extend_from_slice(&key.to_le_bytes());
-        out.extend_from_slice(&[self.deed as u8, u8::from(self.closes)]);
+        out.extend_from_slice(&[self.action as u8, u8::from(self.closes)]);
         out.extend_from_slice(&self.machine.0.to_le_bytes());
         out.extend_from_slice(self.key);
         out.extend_from_slice(self.value);
@@ -95,14 +95,15 @@ impl<'a> KeyRecord<'a> {
     }
 
     /// How long the record is whose header this is, if it can be one.
-    pub(super) fn length(header: &[u8; RECORD_HEADER]) -> Option<usize> {
+    pub(crate) fn length(header: &[u8; RECORD_HEADER]) -> Option<usize> {
         let (value, key) = lengths(header);
-        let possible = Deed::of(header[10]).is_some() && key <= KEY_BYTES_MAX && value <= VALUE_BYTES_MAX;
+        let possible =
+            RecordAction::of(header[10]).is_some() && key <= KEY_BYTES_MAX && value <= VALUE_BYTES_MAX;
         possible.then_some(RECORD_HEADER + key + value)
     }
 
     /// The record that `bytes` are, if they verify.
-    pub(super) fn decode(bytes: &'a [u8], seal: SegmentSeal, offset: u32) -> Option<Self> {
+    pub(crate) fn decode(bytes: &'a [u8], seal: SegmentSeal, offset: u32) -> Option<Self> {
         let (header, rest) = bytes.split_first_chunk::<RECORD_HEADER>()?;
         let (checksum, covered) = bytes.split_first_chunk()?;
         if Self::length(header)? != bytes.len()
@@ -112,27 +113,30 @@ impl<'a> KeyRecord<'a> {
         }
         let (key, value) = rest.split_at(lengths(header).1);
         let machine = u64::from_le_bytes(*header.last_chunk().expect("the header ends with eight bytes"));
-        let deed = Deed::of(header[10])?;
-        Some(Self { deed, closes: header[11] == 1, machine: MachineId(machine), key, value })
+        let action = RecordAction::of(header[10])?;
+        Some(Self { action, closes: header[11] == 1, machine: MachineId(machine), key, value })
     }
 
     /// Before which place a tombstone at `place` deletes. A copy of one says so, for what was written since stays.
-    pub(super) fn deletes_before(&self, place: RecordPlace) -> RecordPlace {
-        match self.deed {
-            Deed::Delete | Deed::Remove => self.value.try_into().map_or(place, RecordPlace::of_bytes),
-            Deed::Put | Deed::Mark | Deed::Retire => place,
+    pub(crate) fn deletes_before(&self, place: RecordPlace) -> RecordPlace {
+        match self.action {
+            RecordAction::Delete | RecordAction::Remove => {
+                self.value.try_into().map_or(place, RecordPlace::of_bytes)
+            }
+            RecordAction::Put | RecordAction::Mark | RecordAction::Retire => place,
         }
     }
 
     /// The number that a mark or a retirement says.
-    pub(super) fn number(&self) -> u32 {
+    pub(crate) fn number(&self) -> u32 {
         self.value.try_into().map_or(0, u32::from_le_bytes)
     }
 }
 
 /// The greatest durable offset of which a mark in `bytes` speaks, wherever it stands; `offset` is where `bytes` begin.
-pub(super) fn greatest_mark(bytes: &[u8], seal: SegmentSeal, offset: u32) -> Option<u32> {
-    let marks = bytes.windows(MARK_BYTES).enumerate().filter(|(_, window)| window[10] == Deed::Mark as u8);
+pub(crate) fn greatest_mark(bytes: &[u8], seal: SegmentSeal, offset: u32) -> Option<u32> {
+    let marks =
+        bytes.windows(MARK_BYTES).enumerate().filter(|(_, window)| window[10] == RecordAction::Mark as u8);
     let found = marks.filter_map(|(at, window)| KeyRecord::decode(window, seal, offset + at as u32));
     found.map(|mark| mark.number()).max()
 }
@@ -142,8 +146,8 @@ fn lengths(header: &[u8; RECORD_HEADER]) -> (usize, usize) {
     (value as usize, usize::from(u16::from_le_bytes([header[8], header[9]])))
 }
 
-impl Deed {
-    pub(super) fn of(byte: u8) -> Option<Self> {
+impl RecordAction {
+    pub(crate) fn of(byte: u8) -> Option<Self> {
         Some(match byte {
             1 => Self::Put,
             2 => Self::Delete,
@@ -162,8 +166,13 @@ mod tests {
     const SEAL: SegmentSeal = SegmentSeal(7);
 
     fn sample() -> (KeyRecord<'static>, Vec<u8>) {
-        let record =
-            KeyRecord { deed: Deed::Put, closes: true, machine: MachineId(9), key: b"key", value: b"value" };
+        let record = KeyRecord {
+            action: RecordAction::Put,
+            closes: true,
+            machine: MachineId(9),
+            key: b"key",
+            value: b"value",
+        };
         let mut bytes = Vec::new();
         record.encode(SEAL, 100, &mut bytes);
         (record, bytes)
@@ -197,8 +206,13 @@ mod tests {
         let mut bytes = vec![4; 77];
         for durable in [900_u32, 300] {
             let value = durable.to_le_bytes();
-            let mark =
-                KeyRecord { deed: Deed::Mark, closes: true, machine: MachineId(0), key: &[], value: &value };
+            let mark = KeyRecord {
+                action: RecordAction::Mark,
+                closes: true,
+                machine: MachineId(0),
+                key: &[],
+                value: &value,
+            };
             let offset = 1000 + bytes.len() as u32;
             mark.encode(SEAL, offset, &mut bytes);
             bytes.extend_from_slice(&[0; 31]);
@@ -212,8 +226,13 @@ mod tests {
         let (here, first) =
             (RecordPlace { segment: 9, offset: 1 }, RecordPlace { segment: 3, offset: 1 << 31 });
         let value = first.to_bytes();
-        let mut tombstone =
-            KeyRecord { deed: Deed::Delete, closes: true, machine: MachineId(1), key: b"k", value: &value };
+        let mut tombstone = KeyRecord {
+            action: RecordAction::Delete,
+            closes: true,
+            machine: MachineId(1),
+            key: b"k",
+            value: &value,
+        };
         assert_eq!(tombstone.deletes_before(here), first);
         tombstone.value = &[];
         assert_eq!(tombstone.deletes_before(here), here);

@@ -14,15 +14,17 @@ use synod_protocols::prng::Prng;
 use crate::storage::disk::Disk;
 use crate::storage::keys::appender::{Appender, Newest};
 use crate::storage::keys::counters::KeysCounters;
+use crate::storage::keys::memory::view::KeysView;
 use crate::storage::keys::open::{FoundKeys, Tail, find, io_error};
 use crate::storage::keys::options::{KeysReport, OpenKeys};
 use crate::storage::keys::segment::directory;
-use crate::storage::keys::view::View;
 use crate::storage::keys::walk::CHUNK;
 use crate::storage::log::{DamagedLog, OpenError, SetAside};
 
 /// Opens the store of a disk. One that is damaged is replaced, if the request says so.
-pub(super) fn open_or_replace(request: &OpenKeys) -> Result<(Appender, Mutex<View>, KeysReport), OpenError> {
+pub(crate) fn open_or_replace(
+    request: &OpenKeys,
+) -> Result<(Appender, Mutex<KeysView>, KeysReport), OpenError> {
     let disk = &*request.disk;
     let counters = KeysCounters::new(&request.metrics);
     let aside = set_aside(disk)?;
@@ -49,7 +51,7 @@ pub(super) fn open_or_replace(request: &OpenKeys) -> Result<(Appender, Mutex<Vie
         moved: Vec::new(),
         short_of_space: false,
     };
-    let (view, mut report) = (Mutex::new(View::default()), KeysReport::default());
+    let (view, mut report) = (Mutex::new(KeysView::default()), KeysReport::default());
     let failed = |source| io_error("make durable what was found in", directory(), source);
     if let Some(found) = found {
         appender.store = found.newest.header.store;
@@ -65,7 +67,7 @@ pub(super) fn open_or_replace(request: &OpenKeys) -> Result<(Appender, Mutex<Vie
 
 /// Continues the newest segment. What is not proven to be durable is written again: if a sync failed before the process ended, the system holds
 /// it in its cache and takes it for written.
-fn take_up(appender: &mut Appender, found: FoundKeys, view: &Mutex<View>) -> io::Result<KeysReport> {
+fn take_up(appender: &mut Appender, found: FoundKeys, view: &Mutex<KeysView>) -> io::Result<KeysReport> {
     let Tail { header, file, start, end, proven, .. } = found.newest;
     // Always, and not only what looks torn: an earlier opening may have cut it in the cache alone.
     file.set_length(end)?;

@@ -1,4 +1,4 @@
-//! What the handles of a store share, and the jobs they submit.
+//! The state that the handles of a store share, and the jobs that they submit.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -9,35 +9,35 @@ use parking_lot::Mutex;
 use synod_protocols::StoreId;
 use tokio::sync::watch;
 
-use crate::storage::keys::appender::{Appender, Purpose};
-use crate::storage::keys::chores::Chores;
-use crate::storage::keys::index::{Trace, sort_out};
+use crate::storage::keys::appender::{AppendKind, Appender};
+use crate::storage::keys::maintenance::scheduler::KeysMaintenance;
+use crate::storage::keys::memory::index::{RecordSummary, sort_out};
+use crate::storage::keys::memory::view::KeysView;
 use crate::storage::keys::options::Change;
-use crate::storage::keys::record::{Deed, KeyRecord, RecordPlace};
+use crate::storage::keys::record::{KeyRecord, RecordAction, RecordPlace};
 use crate::storage::keys::segment::{directory, segment_path};
-use crate::storage::keys::submission::{Answer, Submission, Work};
-use crate::storage::keys::view::View;
+use crate::storage::keys::submission::{Submission, Work, WriteCallback};
 use crate::storage::keys::watermark::Flush;
 use crate::storage::log::{LogFailure, WriteFault};
 use crate::storage::worker::Worker;
 
 /// The insides of a store. Where two of the locks are held, they were taken in the order in which they stand here.
-pub(super) struct SharedKeys {
-    pub(super) store: StoreId,
+pub(crate) struct SharedKeys {
+    pub(crate) store: StoreId,
     writer: Arc<dyn Worker>,
-    pub(super) reader: Arc<dyn Worker>,
+    pub(crate) reader: Arc<dyn Worker>,
     /// Locked by jobs of the writer only, hence never waited for.
     appender: Mutex<Appender>,
-    chores: Mutex<Chores>,
-    queue: Mutex<Queue>,
+    maintenance: Mutex<KeysMaintenance>,
+    queue: Mutex<SubmissionQueue>,
     /// Never locked while the disk works.
-    pub(super) view: Mutex<View>,
+    pub(crate) view: Mutex<KeysView>,
     /// What ended the store, once it has ended.
     failure: watch::Sender<Option<LogFailure>>,
 }
 
 #[derive(Default)]
-struct Queue {
+struct SubmissionQueue {
     submissions: Vec<Submission>,
     /// The number of the last submission.
     last: u64,
@@ -49,21 +49,21 @@ struct Queue {
 }
 
 /// Where the records of a submission are. A deletion that has nothing to delete has none.
-type Places = Vec<Option<RecordPlace>>;
+type RecordPlaces = Vec<Option<RecordPlace>>;
 
 impl SharedKeys {
-    pub(super) fn new(
+    pub(crate) fn new(
         writer: Arc<dyn Worker>,
         reader: Arc<dyn Worker>,
         appender: Appender,
-        view: Mutex<View>,
+        view: Mutex<KeysView>,
     ) -> Self {
         Self {
             store: appender.store,
             writer,
             reader,
             appender: Mutex::new(appender),
-            chores: Mutex::default(),
+            maintenance: Mutex::default(),
             queue: Mutex::default(),
             view,
             failure: watch::Sender::default(),
@@ -71,7 +71,7 @@ impl SharedKeys {
     }
 
     /// Queues a write, and the job that commits it unless one is queued.
-    pub(super) fn submit(self: &Arc<Self>, work: Work, answer: Answer) {
+    pub(crate) fn submit(self: &Arc<Self>, work: Work, answer: WriteCallback) {
         if let Err(fault) = work.check() {
             return answer(Err(fault));
         }
@@ -92,17 +92,17 @@ impl SharedKeys {
     }
 
     /// Whether nothing is written any more.
-    pub(super) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.queue.lock().ended
     }
 
     /// Hears what ends the store.
-    pub(super) fn failure(&self) -> watch::Receiver<Option<LogFailure>> {
+    pub(crate) fn failure(&self) -> watch::Receiver<Option<LogFailure>> {
         self.failure.subscribe()
     }
 
     /// Lets the writer run a job. One that panics is the end of the store: what it has left undone is unknown.
-    pub(super) fn run_on_writer(self: &Arc<Self>, job: impl FnOnce(&Arc<Self>) + Send + 'static) {
+    pub(crate) fn run_on_writer(self: &Arc<Self>, job: impl FnOnce(&Arc<Self>) + Send + 'static) {
         let shared = Arc::clone(self);
         self.writer.submit(Box::new(move || shared.run(job)));
     }
@@ -147,12 +147,12 @@ impl SharedKeys {
         &self,
         appender: &mut Appender,
         submissions: &VecDeque<Submission>,
-    ) -> io::Result<Vec<Option<Places>>> {
+    ) -> io::Result<Vec<Option<RecordPlaces>>> {
         appender.mark()?;
         let mut outcomes = Vec::with_capacity(submissions.len());
         for submission in submissions {
             let work = &submission.work;
-            let purpose = if work.only_deletes() { Purpose::Deletions } else { Purpose::Values };
+            let purpose = if work.only_deletes() { AppendKind::Deletions } else { AppendKind::Values };
             let needed = self.needed(work);
             if needed.contains(&true) && !appender.make_room(&self.view, work.bytes(), purpose)? {
                 appender.counters.refusals.inc();
@@ -178,7 +178,7 @@ impl SharedKeys {
     }
 
     /// Moves a submission from the changes under way to the index, or forgets it if it was refused.
-    fn settle(&self, submission: &Submission, places: Option<&Places>) {
+    fn settle(&self, submission: &Submission, places: Option<&RecordPlaces>) {
         if let (Work::Remove(machine), Some(places)) = (&submission.work, places)
             && let [Some(place)] = places[..]
         {
@@ -198,7 +198,7 @@ impl SharedKeys {
     }
 
     /// Queues a step of what is done between writes, unless one is queued.
-    pub(super) fn tend_soon(self: &Arc<Self>) {
+    pub(crate) fn tend_soon(self: &Arc<Self>) {
         let is_first = {
             let mut queue = self.queue.lock();
             !queue.ended && !mem::replace(&mut queue.tending, true)
@@ -218,7 +218,7 @@ impl SharedKeys {
             return;
         }
         let mut appender = self.appender.lock();
-        let again = self.chores.lock().tend(&mut appender, &self.view);
+        let again = self.maintenance.lock().tend(&mut appender, &self.view);
         match again {
             Ok(true) => self.tend_soon(),
             Ok(false) => {}
@@ -260,7 +260,7 @@ impl SharedKeys {
     }
 
     /// Makes everything durable and accepts nothing any more.
-    pub(super) fn close(&self) -> Result<(), WriteFault> {
+    pub(crate) fn close(&self) -> Result<(), WriteFault> {
         if mem::replace(&mut self.queue.lock().ended, true) {
             return Err(WriteFault::Failed);
         }
@@ -295,9 +295,9 @@ impl SharedKeys {
     }
 }
 
-fn append_work(appender: &mut Appender, work: &Work, needed: &[bool]) -> io::Result<Places> {
+fn append_work(appender: &mut Appender, work: &Work, needed: &[bool]) -> io::Result<RecordPlaces> {
     let last = needed.iter().rposition(|needed| *needed);
-    let mut places = Places::with_capacity(needed.len());
+    let mut places = RecordPlaces::with_capacity(needed.len());
     for (at, record) in records(work).enumerate() {
         let record = KeyRecord { closes: Some(at) == last, ..record };
         places.push(if needed[at] { Some(appender.append(&record)?) } else { None });
@@ -311,16 +311,21 @@ fn records(work: &Work) -> impl Iterator<Item = KeyRecord<'_>> {
         Work::Remove(machine) => (&[][..], Some(*machine)),
     };
     let changes = changes.iter().map(|change| {
-        let deed = if change.value.is_some() { Deed::Put } else { Deed::Delete };
+        let action = if change.value.is_some() { RecordAction::Put } else { RecordAction::Delete };
         let value = change.value.as_deref().unwrap_or_default();
-        KeyRecord { deed, closes: false, machine: change.machine, key: &change.key, value }
+        KeyRecord { action, closes: false, machine: change.machine, key: &change.key, value }
     });
-    let removed =
-        removed.map(|machine| KeyRecord { deed: Deed::Remove, closes: false, machine, key: &[], value: &[] });
+    let removed = removed.map(|machine| KeyRecord {
+        action: RecordAction::Remove,
+        closes: false,
+        machine,
+        key: &[],
+        value: &[],
+    });
     changes.chain(removed)
 }
 
-fn traces<'a>(work: &'a Work, places: &'a Places) -> impl Iterator<Item = Trace<'a>> {
+fn traces<'a>(work: &'a Work, places: &'a RecordPlaces) -> impl Iterator<Item = RecordSummary<'a>> {
     let written = records(work).zip(places);
-    written.filter_map(|(record, place)| place.map(|place| Trace::of(&record, place)))
+    written.filter_map(|(record, place)| place.map(|place| RecordSummary::of(&record, place)))
 }

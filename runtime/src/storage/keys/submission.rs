@@ -6,25 +6,25 @@ use crate::storage::keys::record::KeyRecord;
 use crate::storage::log::WriteFault;
 
 /// Hears what became of a write.
-pub(super) type Answer = Box<dyn FnOnce(Result<(), WriteFault>) + Send>;
+pub(crate) type WriteCallback = Box<dyn FnOnce(Result<(), WriteFault>) + Send>;
 
 /// What is to be done.
-pub(super) enum Work {
+pub(crate) enum Work {
     Changes(Vec<Change>),
     /// Deletes all keys of a machine.
     Remove(MachineId),
 }
 
 /// A write in the queue. It is answered even if it is dropped, as by a job that panics.
-pub(super) struct Submission {
-    pub(super) number: u64,
-    pub(super) work: Work,
-    answer: Option<Answer>,
+pub(crate) struct Submission {
+    pub(crate) number: u64,
+    pub(crate) work: Work,
+    answer: Option<WriteCallback>,
 }
 
 impl Work {
     /// The space that it takes.
-    pub(super) fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         match self {
             Self::Changes(changes) => changes.iter().map(change_bytes).sum(),
             Self::Remove(_) => KeyRecord::size(0, 0),
@@ -32,7 +32,7 @@ impl Work {
     }
 
     /// Whether it only deletes, so that it may use the room that is kept for that.
-    pub(super) fn only_deletes(&self) -> bool {
+    pub(crate) fn only_deletes(&self) -> bool {
         match self {
             Self::Changes(changes) => changes.iter().all(|change| change.value.is_none()),
             Self::Remove(_) => true,
@@ -40,7 +40,7 @@ impl Work {
     }
 
     /// Refuses what is larger than a record or a write may be.
-    pub(super) fn check(&self) -> Result<(), WriteFault> {
+    pub(crate) fn check(&self) -> Result<(), WriteFault> {
         let Self::Changes(changes) = self else { return Ok(()) };
         let values =
             changes.iter().map(|change| (change.value.as_ref().map_or(0, |it| it.len()), VALUE_BYTES_MAX));
@@ -54,11 +54,11 @@ impl Work {
 }
 
 impl Submission {
-    pub(super) fn new(number: u64, work: Work, answer: Answer) -> Self {
+    pub(crate) fn new(number: u64, work: Work, answer: WriteCallback) -> Self {
         Self { number, work, answer: Some(answer) }
     }
 
-    pub(super) fn tell(mut self, outcome: Result<(), WriteFault>) {
+    pub(crate) fn tell(mut self, outcome: Result<(), WriteFault>) {
         if let Some(answer) = self.answer.take() {
             answer(outcome);
         }

@@ -7,10 +7,10 @@ use crate::storage::disk::DiskFile;
 use crate::storage::keys::record::{KeyRecord, RECORD_HEADER, RecordPlace, SegmentSeal};
 
 /// Bytes read at a time, unless a record is longer.
-pub(super) const CHUNK: u64 = 256 << 10;
+pub(crate) const CHUNK: u64 = 256 << 10;
 
 /// A place in a segment, and the bytes around it.
-pub(super) struct SegmentWalk {
+pub(crate) struct SegmentWalk {
     file: Arc<dyn DiskFile>,
     seal: SegmentSeal,
     segment: u32,
@@ -24,7 +24,7 @@ pub(super) struct SegmentWalk {
 }
 
 impl SegmentWalk {
-    pub(super) fn new(
+    pub(crate) fn new(
         file: &Arc<dyn DiskFile>,
         seal: SegmentSeal,
         segment: u32,
@@ -35,12 +35,12 @@ impl SegmentWalk {
     }
 
     /// Where the next record begins, or where none does.
-    pub(super) fn offset(&self) -> u64 {
+    pub(crate) fn offset(&self) -> u64 {
         self.offset
     }
 
     /// The next record; none at the end, or where none verifies.
-    pub(super) fn next(&mut self) -> io::Result<Option<(KeyRecord<'_>, RecordPlace)>> {
+    pub(crate) fn next(&mut self) -> io::Result<Option<(KeyRecord<'_>, RecordPlace)>> {
         let Some(header) = self.bytes(RECORD_HEADER)? else { return Ok(None) };
         let Some(length) = KeyRecord::length(header.first_chunk().expect("as long as a header")) else {
             return Ok(None);

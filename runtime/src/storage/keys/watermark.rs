@@ -16,26 +16,26 @@ use crate::storage::keys::segment::directory;
 use crate::storage::page::read_page;
 
 /// The name of the file in the store's directory.
-pub(super) const WATERMARK: &str = "watermark";
+pub(crate) const WATERMARK: &str = "watermark";
 
 const BYTES: usize = 16;
 
 /// A position up to which a store was durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Watermark {
-    pub(super) store: StoreId,
-    pub(super) end: RecordPlace,
+pub(crate) struct Watermark {
+    pub(crate) store: StoreId,
+    pub(crate) end: RecordPlace,
 }
 
 /// Whether a new watermark has to survive a power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Flush {
+pub(crate) enum Flush {
     Now,
     Eventually,
 }
 
 impl Watermark {
-    pub(super) fn read(disk: &dyn Disk) -> Option<Self> {
+    pub(crate) fn read(disk: &dyn Disk) -> Option<Self> {
         let page = read_page(disk, &path(), BYTES).ok()??;
         let (store, end) = page.split_first_chunk()?;
         Some(Self {
@@ -45,7 +45,7 @@ impl Watermark {
     }
 
     /// Overwrites the file in place.
-    pub(super) fn write(self, disk: &dyn Disk, flush: Flush) -> io::Result<()> {
+    pub(crate) fn write(self, disk: &dyn Disk, flush: Flush) -> io::Result<()> {
         let mut page = [&self.store.0.to_le_bytes()[..], &self.end.to_bytes()].concat();
         page.extend_from_slice(&crc32c::crc32c(&page).to_le_bytes());
         let file = disk.open_at_once(&path())?;

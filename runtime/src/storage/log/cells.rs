@@ -1,16 +1,16 @@
-//! Where the cells of one machine are: few of them, by key, in one piece of memory.
+//! The positions of one machine's few cells, by key, in one allocation.
 //!
 //! A tree would take ten times the room, and there are as many of these as machines.
 
-use crate::storage::log::slot::Slot;
+use crate::storage::log::slot::RecordSlot;
 
 /// Slots by key.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Cells(Vec<(u64, Slot)>);
+pub(crate) struct Cells(Vec<(u64, RecordSlot)>);
 
 impl Cells {
     /// Puts a slot under a key; gives the one before.
-    pub(super) fn insert(&mut self, key: u64, slot: Slot) -> Option<Slot> {
+    pub(crate) fn insert(&mut self, key: u64, slot: RecordSlot) -> Option<RecordSlot> {
         match self.find(key) {
             Ok(at) => Some(std::mem::replace(&mut self.0[at].1, slot)),
             Err(at) => {
@@ -24,12 +24,12 @@ impl Cells {
     }
 
     /// The slot under a key.
-    pub(super) fn get(&self, key: u64) -> Option<Slot> {
+    pub(crate) fn get(&self, key: u64) -> Option<RecordSlot> {
         self.find(key).ok().map(|at| self.0[at].1)
     }
 
     /// Keys and slots, by key.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, Slot)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, RecordSlot)> {
         self.0.iter().copied()
     }
 
@@ -44,7 +44,7 @@ mod tests {
 
     #[test]
     fn the_last_slot_of_a_key_counts_and_keys_are_in_order() {
-        let slot = |offset| Slot::new(1, offset, 8);
+        let slot = |offset| RecordSlot::new(1, offset, 8);
         let mut cells = Cells::default();
         for key in [5, 1, 9, 3, 7, 1] {
             let before = cells.get(key);

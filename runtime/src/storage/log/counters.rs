@@ -1,27 +1,27 @@
-//! What the log counts.
+//! The metrics of the log.
 
 use crate::telemetry::{Counter, Gauge, Histogram, Metrics};
 
 /// The log's metrics.
 #[derive(Clone)]
-pub(super) struct Counters {
-    pub(super) syncs: Counter,
-    pub(super) bytes: Counter,
-    pub(super) records: Counter,
-    pub(super) records_per_commit: Histogram,
-    pub(super) torn_bytes: Counter,
-    pub(super) corruptions: Counter,
-    pub(super) repairs: Counter,
-    pub(super) set_aside: Gauge,
-    pub(super) refusals: Counter,
-    pub(super) failures: Counter,
-    pub(super) segments: Gauge,
-    pub(super) reclaimed: Counter,
-    pub(super) copied_bytes: Counter,
+pub(crate) struct LogCounters {
+    pub(crate) syncs: Counter,
+    pub(crate) bytes: Counter,
+    pub(crate) records: Counter,
+    pub(crate) records_per_commit: Histogram,
+    pub(crate) torn_bytes: Counter,
+    pub(crate) corruptions: Counter,
+    pub(crate) repairs: Counter,
+    pub(crate) set_aside: Gauge,
+    pub(crate) refusals: Counter,
+    pub(crate) failures: Counter,
+    pub(crate) segments: Gauge,
+    pub(crate) reclaimed: Counter,
+    pub(crate) copied_bytes: Counter,
 }
 
-impl Counters {
-    pub(super) fn new(metrics: &Metrics) -> Self {
+impl LogCounters {
+    pub(crate) fn new(metrics: &Metrics) -> Self {
         const BATCHES: [f64; 10] = [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 512.0, 2048.0];
         Self {
             syncs: metrics.counter("synod_log_syncs", "Syncs of log segments"),

@@ -10,71 +10,71 @@ use synod_protocols::StoreId;
 
 use crate::address::MachineId;
 use crate::storage::disk::Disk;
-use crate::storage::log::counters::Counters;
+use crate::storage::log::counters::LogCounters;
 use crate::storage::log::index::Index;
 use crate::storage::log::options::LogOptions;
-use crate::storage::log::record::{Kind, Record, SEGMENT_HEADER, Seal, SegmentHeader};
+use crate::storage::log::record::{LogRecord, LogRecordKind, SEGMENT_HEADER, Seal, SegmentHeader};
 use crate::storage::log::segment::{
     SegmentFile, Spare, directory, limit, marks_limit, segment_path, spare_path,
 };
-use crate::storage::log::slot::Slot;
+use crate::storage::log::slot::RecordSlot;
 
 /// Keep no more memory than this between commits.
 const BUFFER_KEPT: usize = 4 << 20;
 
 /// The state of an open log.
-pub(super) struct Engine {
-    pub(super) disk: Arc<dyn Disk>,
-    pub(super) options: LogOptions,
-    pub(super) counters: Counters,
-    pub(super) store: StoreId,
+pub(crate) struct Engine {
+    pub(crate) disk: Arc<dyn Disk>,
+    pub(crate) options: LogOptions,
+    pub(crate) counters: LogCounters,
+    pub(crate) store: StoreId,
     /// All segments, the oldest one in use first, the head last.
-    pub(super) segments: BTreeMap<u64, SegmentFile>,
-    pub(super) head: Head,
+    pub(crate) segments: BTreeMap<u64, SegmentFile>,
+    pub(crate) head: LogHead,
     /// Records that are appended and not written: those that end at the head.
-    pub(super) buffer: Vec<u8>,
-    pub(super) spares: VecDeque<Spare>,
-    pub(super) index: Index,
+    pub(crate) buffer: Vec<u8>,
+    pub(crate) spares: VecDeque<Spare>,
+    pub(crate) index: Index,
     /// Up to where the head's segment has been overwritten with zeros.
-    pub(super) zeroed: u64,
-    pub(super) cleaning: Cleaning,
+    pub(crate) zeroed: u64,
+    pub(crate) cleaning: CleaningProgress,
 }
 
 /// Where the next record goes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Head {
-    pub(super) segment: u64,
-    pub(super) capacity: u64,
-    pub(super) offset: u64,
+pub(crate) struct LogHead {
+    pub(crate) segment: u64,
+    pub(crate) capacity: u64,
+    pub(crate) offset: u64,
     /// The last record's sequence number.
-    pub(super) sequence: u64,
+    pub(crate) sequence: u64,
     /// The last record's checksum.
-    pub(super) checksum: u32,
+    pub(crate) checksum: u32,
     /// The last record known to be durable.
-    pub(super) durable: u64,
+    pub(crate) durable: u64,
     /// The last record but marks, unless a record says that it is durable.
-    pub(super) unsaid: u64,
+    pub(crate) unsaid: u64,
 }
 
 /// How far the cleaning of the oldest segment has come.
 #[derive(Default)]
-pub(super) struct Cleaning {
+pub(crate) struct CleaningProgress {
     /// The oldest segment in use.
-    pub(super) oldest: u64,
+    pub(crate) oldest: u64,
     /// What is still to be looked at in it; `None` before the first look.
-    pub(super) candidates: Option<Vec<(MachineId, Kind, u64, Slot)>>,
+    pub(crate) candidates: Option<Vec<(MachineId, LogRecordKind, u64, RecordSlot)>>,
 }
 
 impl Engine {
     /// Appends a record, in the next segment if need be; written by the next [`Engine::flush`].
-    pub(super) fn append(
+    pub(crate) fn append(
         &mut self,
-        kind: Kind,
+        kind: LogRecordKind,
         machine: MachineId,
         place: u64,
         body: &[u8],
     ) -> io::Result<()> {
-        if self.head.offset + Record::size(body.len() as u64) > limit(self.head.capacity) {
+        if self.head.offset + LogRecord::size(body.len() as u64) > limit(self.head.capacity) {
             self.rotate()?;
         }
         self.put(kind, machine, place, body);
@@ -82,21 +82,21 @@ impl Engine {
     }
 
     /// Appends a mark if the head's segment has room for it below `limit`; false otherwise.
-    pub(super) fn mark(&mut self, limit: u64) -> bool {
-        let fits = self.head.offset + Record::size(0) <= limit;
+    pub(crate) fn mark(&mut self, limit: u64) -> bool {
+        let fits = self.head.offset + LogRecord::size(0) <= limit;
         if fits {
-            self.put(Kind::Mark, MachineId(0), self.cleaning.oldest, &[]);
+            self.put(LogRecordKind::Mark, MachineId(0), self.cleaning.oldest, &[]);
         }
         fits
     }
 
     /// Appends a mark if there is something durable of which no record says so, and room; false otherwise.
-    pub(super) fn mark_durable(&mut self) -> bool {
+    pub(crate) fn mark_durable(&mut self) -> bool {
         self.head.unsaid > 0 && self.mark(limit(self.head.capacity))
     }
 
     /// Writes what is appended, with one write.
-    pub(super) fn flush(&mut self) -> io::Result<()> {
+    pub(crate) fn flush(&mut self) -> io::Result<()> {
         if !self.buffer.is_empty() {
             let start = self.head.offset - self.buffer.len() as u64;
             self.head_file().file.write_at(start, &self.buffer)?;
@@ -108,7 +108,7 @@ impl Engine {
     }
 
     /// Makes everything appended durable.
-    pub(super) fn sync(&mut self) -> io::Result<()> {
+    pub(crate) fn sync(&mut self) -> io::Result<()> {
         self.flush()?;
         if self.head.durable < self.head.sequence {
             self.head_file().file.sync()?;
@@ -124,7 +124,7 @@ impl Engine {
         self.flush()?;
         let spare = self.spares.pop_front().ok_or(io::ErrorKind::StorageFull)?;
         let mut end = Vec::new();
-        let record = self.next_record(Kind::End, MachineId(0), self.head.segment + 1);
+        let record = self.next_record(LogRecordKind::End, MachineId(0), self.head.segment + 1);
         let checksum = record.encode(&[], self.seal(), &mut end);
         debug_assert!(self.head.offset + end.len() as u64 <= self.head.capacity, "room is kept for the end");
         let header = SegmentHeader {
@@ -143,7 +143,7 @@ impl Engine {
         ended.file.sync()?;
         self.counters.syncs.inc_by(2);
         self.counters.bytes.inc_by(end.len() as u64 + SEGMENT_HEADER);
-        self.head = Head {
+        self.head = LogHead {
             segment: header.number,
             capacity: segment.capacity,
             offset: SEGMENT_HEADER,
@@ -159,7 +159,7 @@ impl Engine {
     }
 
     /// Overwrites what lies ahead with zeros, if it is time: the next commits then change no metadata of the file.
-    pub(super) fn write_zeros(&mut self) -> io::Result<()> {
+    pub(crate) fn write_zeros(&mut self) -> io::Result<()> {
         if self.wants_zeros() {
             let start = self.zeroed.max(self.head.offset);
             let end = self.head.capacity.min(self.head.offset + self.options.zeros_ahead);
@@ -170,17 +170,17 @@ impl Engine {
     }
 
     /// Whether it is time for [`Engine::write_zeros`].
-    pub(super) fn wants_zeros(&self) -> bool {
+    pub(crate) fn wants_zeros(&self) -> bool {
         let wanted = self.head.offset + self.options.zeros_ahead / 2;
         self.options.zeros_ahead > 0 && self.zeroed < wanted.min(self.head.capacity)
     }
 
     /// How far marks may reach that give space back.
-    pub(super) fn marks_limit(&self) -> u64 {
+    pub(crate) fn marks_limit(&self) -> u64 {
         marks_limit(self.head.capacity)
     }
 
-    pub(super) fn head_file(&self) -> &SegmentFile {
+    pub(crate) fn head_file(&self) -> &SegmentFile {
         self.segments.get(&self.head.segment).expect("the head's segment is open")
     }
 
@@ -188,18 +188,18 @@ impl Engine {
         Seal::new(self.store, self.head.segment)
     }
 
-    fn next_record(&self, kind: Kind, machine: MachineId, place: u64) -> Record {
-        let Head { sequence, durable, checksum, .. } = self.head;
-        Record { kind, machine, place, sequence: sequence + 1, durable, previous: checksum }
+    fn next_record(&self, kind: LogRecordKind, machine: MachineId, place: u64) -> LogRecord {
+        let LogHead { sequence, durable, checksum, .. } = self.head;
+        LogRecord { kind, machine, place, sequence: sequence + 1, durable, previous: checksum }
     }
 
-    fn put(&mut self, kind: Kind, machine: MachineId, place: u64, body: &[u8]) {
+    fn put(&mut self, kind: LogRecordKind, machine: MachineId, place: u64, body: &[u8]) {
         let record = self.next_record(kind, machine, place);
-        let slot = Slot::new(self.head.segment, self.head.offset, body.len());
+        let slot = RecordSlot::new(self.head.segment, self.head.offset, body.len());
         self.head.checksum = record.encode(body, self.seal(), &mut self.buffer);
         self.head.sequence = record.sequence;
         self.head.offset += slot.size();
-        if kind != Kind::Mark {
+        if kind != LogRecordKind::Mark {
             self.head.unsaid = record.sequence;
         } else if record.durable >= self.head.unsaid {
             self.head.unsaid = 0;
@@ -210,7 +210,7 @@ impl Engine {
 }
 
 /// Reserves the room of a segment.
-pub(super) fn reserve(disk: &dyn Disk, number: u64, capacity: u64) -> io::Result<Spare> {
+pub(crate) fn reserve(disk: &dyn Disk, number: u64, capacity: u64) -> io::Result<Spare> {
     let path = spare_path(number);
     // Commits wait for this one, and go on without reserved room.
     let file = disk.open_at_once(&path)?;
@@ -223,7 +223,7 @@ pub(super) fn reserve(disk: &dyn Disk, number: u64, capacity: u64) -> io::Result
 }
 
 /// Makes a segment of reserved room: header first, then the name.
-pub(super) fn begin_segment(
+pub(crate) fn begin_segment(
     disk: &dyn Disk,
     spare: Spare,
     header: &SegmentHeader,

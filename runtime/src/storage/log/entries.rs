@@ -1,30 +1,30 @@
-//! Where the entries of one machine are: sixteen bytes for each, in runs of consecutive indices.
+//! The positions of one machine's entries: sixteen bytes for each, in runs of consecutive indices.
 //!
 //! Nearly always one run. There are more of them only while a log is read whose first entries were moved behind later ones.
 
 use std::collections::VecDeque;
 
-use crate::storage::log::slot::Slot;
+use crate::storage::log::slot::RecordSlot;
 
 /// The slots of entries by index.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Entries {
+pub(crate) struct Entries {
     /// In the order of their entries; none is empty, and none follows another one without a gap.
-    runs: Vec<Run>,
+    runs: Vec<EntryRun>,
 }
 
 /// The slots of consecutive entries.
 #[derive(Clone, Debug)]
-struct Run {
+struct EntryRun {
     first: u64,
-    slots: VecDeque<Slot>,
+    slots: VecDeque<RecordSlot>,
 }
 
 impl Entries {
     /// Puts an entry in its place; gives what was there.
-    pub(super) fn insert(&mut self, index: u64, slot: Slot) -> Option<Slot> {
+    pub(crate) fn insert(&mut self, index: u64, slot: RecordSlot) -> Option<RecordSlot> {
         let at = self.runs.partition_point(|run| run.first <= index);
-        let next_to = |run: &Run| index.checked_add(1) == Some(run.first);
+        let next_to = |run: &EntryRun| index.checked_add(1) == Some(run.first);
         let before = at.checked_sub(1).map(|before| &mut self.runs[before]);
         if let Some(run) = before.filter(|run| index - run.first <= run.slots.len() as u64) {
             if let Some(place) = run.slots.get_mut((index - run.first) as usize) {
@@ -51,14 +51,14 @@ impl Entries {
                     // There are as many of these as machines.
                     self.runs.reserve_exact(1);
                 }
-                self.runs.insert(at, Run { first: index, slots: VecDeque::from([slot]) });
+                self.runs.insert(at, EntryRun { first: index, slots: VecDeque::from([slot]) });
             }
         }
         None
     }
 
     /// Takes the entries from `from` on out.
-    pub(super) fn take_from(&mut self, from: u64) -> Vec<Slot> {
+    pub(crate) fn take_from(&mut self, from: u64) -> Vec<RecordSlot> {
         let mut taken = Vec::new();
         if self.last().is_none_or(|last| last < from) {
             return taken;
@@ -75,7 +75,7 @@ impl Entries {
     }
 
     /// Takes the entries up to `upto` out.
-    pub(super) fn take_upto(&mut self, upto: u64) -> Vec<Slot> {
+    pub(crate) fn take_upto(&mut self, upto: u64) -> Vec<RecordSlot> {
         let mut taken = Vec::new();
         while let Some(run) = self.runs.first_mut().filter(|run| run.first <= upto) {
             let count = (upto - run.first).saturating_add(1).min(run.slots.len() as u64);
@@ -90,33 +90,33 @@ impl Entries {
     }
 
     /// Where an entry is.
-    pub(super) fn get(&self, index: u64) -> Option<Slot> {
+    pub(crate) fn get(&self, index: u64) -> Option<RecordSlot> {
         let run = self.run_at(index)?;
         run.slots.get(usize::try_from(index - run.first).ok()?).copied()
     }
 
     /// The first index.
-    pub(super) fn first(&self) -> Option<u64> {
+    pub(crate) fn first(&self) -> Option<u64> {
         self.runs.first().map(|run| run.first)
     }
 
     /// The last index.
-    pub(super) fn last(&self) -> Option<u64> {
-        self.runs.last().map(Run::last)
+    pub(crate) fn last(&self) -> Option<u64> {
+        self.runs.last().map(EntryRun::last)
     }
 
     /// The last index of the first run.
-    pub(super) fn last_without_gap(&self) -> Option<u64> {
-        self.runs.first().map(Run::last)
+    pub(crate) fn last_without_gap(&self) -> Option<u64> {
+        self.runs.first().map(EntryRun::last)
     }
 
     /// All entries in order.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (u64, Slot)> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, RecordSlot)> {
         self.runs.iter().flat_map(|run| numbered(run.first, run.slots.iter()))
     }
 
     /// The entries `from..=to`, in order, up to the first gap.
-    pub(super) fn range(&self, from: u64, to: u64) -> impl Iterator<Item = (u64, Slot)> {
+    pub(crate) fn range(&self, from: u64, to: u64) -> impl Iterator<Item = (u64, RecordSlot)> {
         let found = self.run_at(from).into_iter().flat_map(move |run| {
             let start = usize::try_from(from - run.first).unwrap_or(usize::MAX).min(run.slots.len());
             numbered(from, run.slots.range(start..))
@@ -125,20 +125,23 @@ impl Entries {
     }
 
     /// The last run that begins at or before an index.
-    fn run_at(&self, index: u64) -> Option<&Run> {
+    fn run_at(&self, index: u64) -> Option<&EntryRun> {
         let after = self.runs.partition_point(|run| run.first <= index);
         self.runs.get(after.checked_sub(1)?)
     }
 }
 
-impl Run {
+impl EntryRun {
     fn last(&self) -> u64 {
         self.first + (self.slots.len() as u64 - 1)
     }
 }
 
 /// Slots with their indices. A range would fail behind the greatest index, which a damaged log can name.
-fn numbered<'a>(first: u64, slots: impl Iterator<Item = &'a Slot>) -> impl Iterator<Item = (u64, Slot)> {
+fn numbered<'a>(
+    first: u64,
+    slots: impl Iterator<Item = &'a RecordSlot>,
+) -> impl Iterator<Item = (u64, RecordSlot)> {
     slots.enumerate().map(move |(at, &slot)| (first + at as u64, slot))
 }
 
@@ -153,7 +156,7 @@ mod tests {
     #[test]
     fn the_greatest_index_has_a_place() {
         let mut entries = Entries::default();
-        let slot = Slot::new(1, 64, 5);
+        let slot = RecordSlot::new(1, 64, 5);
         assert_eq!(entries.insert(u64::MAX, slot), None);
         assert_eq!(entries.last(), Some(u64::MAX));
         assert!(entries.iter().eq([(u64::MAX, slot)]));
@@ -163,21 +166,21 @@ mod tests {
         assert_eq!(entries.take_upto(u64::MAX).len(), 2);
     }
 
-    fn sorted(slots: impl IntoIterator<Item = Slot>) -> Vec<Slot> {
-        let mut slots: Vec<Slot> = slots.into_iter().collect();
+    fn sorted(slots: impl IntoIterator<Item = RecordSlot>) -> Vec<RecordSlot> {
+        let mut slots: Vec<RecordSlot> = slots.into_iter().collect();
         slots.sort_unstable();
         slots
     }
 
     #[test]
     fn it_is_a_map() {
-        assert_eq!(size_of::<Slot>(), 16);
+        assert_eq!(size_of::<RecordSlot>(), 16);
         for seed in 0..200 {
             let mut prng = Prng::new(seed);
             let (mut entries, mut model) = (Entries::default(), BTreeMap::new());
             for step in 0..200 {
                 let index = prng.between(1, 30);
-                let slot = Slot::new(seed, step * 8 + 64, 5);
+                let slot = RecordSlot::new(seed, step * 8 + 64, 5);
                 match prng.below(12) {
                     0 => {
                         let gone = model.split_off(&index);

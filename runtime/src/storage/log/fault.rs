@@ -1,4 +1,4 @@
-//! What can go wrong with the log, an enumeration per operation.
+//! The errors of the log, one enum for each operation.
 
 use std::io;
 use std::path::PathBuf;
@@ -59,7 +59,7 @@ pub enum LogFailure {
 
 /// What a job of the log met that ends it.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Trouble {
+pub(crate) enum JobFault {
     /// A write, a sync or a change of names failed.
     #[error(transparent)]
     Disk(#[from] io::Error),
@@ -96,7 +96,7 @@ pub enum ReadFault {
 
 impl ReadFault {
     /// The same, for another who has to hear of it.
-    pub(super) fn again(&self) -> Self {
+    pub(crate) fn again(&self) -> Self {
         match self {
             Self::Io { path, offset, source } => {
                 let source = io::Error::new(source.kind(), source.to_string());

@@ -8,22 +8,22 @@ use synod_protocols::{LogIndex, StoreId};
 
 use crate::address::MachineId;
 use crate::storage::log::fault::{LogFailure, ReadFault, WriteFault};
-use crate::storage::log::open::Opened;
 use crate::storage::log::options::{OpenReport, RecoveredLog, Write};
-use crate::storage::log::shared::{Batch, Shared};
+use crate::storage::log::shared::{CommitBatch, SharedLog};
+use crate::storage::log::startup::open::OpenedLog;
 use crate::storage::worker::Worker;
 
 /// A log that is open; clones share it. Nothing here blocks.
 #[derive(Clone)]
 pub struct Log {
-    shared: Arc<Shared>,
+    shared: Arc<SharedLog>,
 }
 
 impl Log {
     /// The handle of a log that was opened, and what was found.
-    pub(super) fn new(worker: Arc<dyn Worker>, mut opened: Opened) -> (Self, OpenReport) {
+    pub(crate) fn new(worker: Arc<dyn Worker>, mut opened: OpenedLog) -> (Self, OpenReport) {
         let report = std::mem::take(&mut opened.report);
-        (Self { shared: Arc::new(Shared::new(worker, opened)) }, report)
+        (Self { shared: Arc::new(SharedLog::new(worker, opened)) }, report)
     }
 
     /// How far the log says that snapshots reach, of the machines found and not handed over.
@@ -50,7 +50,7 @@ impl Log {
         batch: Vec<(MachineId, Vec<Write>)>,
         done: impl FnOnce(Result<(), WriteFault>) + Send + 'static,
     ) {
-        self.shared.queue(Batch::new(batch, false, Box::new(done)));
+        self.shared.queue(CommitBatch::new(batch, false, Box::new(done)));
     }
 
     /// As [`Log::write`], but where there is no room the batch waits for it. For what only forgets, and so makes room itself.
@@ -62,7 +62,7 @@ impl Log {
         batch: Vec<(MachineId, Vec<Write>)>,
         done: impl FnOnce(Result<(), WriteFault>) + Send + 'static,
     ) {
-        self.shared.queue(Batch::new(batch, true, Box::new(done)));
+        self.shared.queue(CommitBatch::new(batch, true, Box::new(done)));
     }
 
     /// Reads the entries `from..=to` back, at least one and no more once `max_bytes` are reached; none when the log no longer

@@ -9,34 +9,27 @@
 //! al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018): a crash and a corruption are told apart. Rosenblum
 //! and Ousterhout, "The Design and Implementation of a Log-Structured File System" (SOSP 1991) §3: cleaning by copying.
 
-mod admit;
+mod admission;
 mod cells;
 mod counters;
-mod create;
-mod elsewhere;
 mod engine;
 mod entries;
 mod fault;
 mod handle;
 mod index;
-mod open;
-mod opening;
 mod options;
-mod origin;
 mod read;
 mod reclaim;
 mod record;
-mod repair;
-mod salvage;
-mod scan;
 mod segment;
 mod shared;
 mod slot;
+mod startup;
 #[cfg(test)]
 mod tests;
 
 pub use fault::{LogFailure, OpenError, ReadFault, WriteFault};
 pub use handle::Log;
-pub(super) use opening::Opening;
 pub use options::{DamagedLog, LogOptions, OpenReport, RecoveredLog, SetAside, Write};
-pub(super) use repair::Beside;
+pub(super) use startup::opener::LogOpener;
+pub(super) use startup::repair::Beside;

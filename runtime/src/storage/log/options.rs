@@ -1,4 +1,4 @@
-//! What is written to the log, what is found in it, and how it is laid out.
+//! The writes and options of the log, and the results of opening it.
 //!
 //! No behaviour beyond defaults and sizes.
 

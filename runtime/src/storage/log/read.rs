@@ -8,9 +8,9 @@ use synod_protocols::{LogIndex, StoreId};
 use crate::address::MachineId;
 use crate::storage::log::engine::Engine;
 use crate::storage::log::fault::ReadFault;
-use crate::storage::log::record::{Found, RECORD_HEADER, Record, Seal};
+use crate::storage::log::record::{FoundRecord, LogRecord, RECORD_HEADER, Seal};
 use crate::storage::log::segment::{SegmentFile, segment_path};
-use crate::storage::log::slot::Slot;
+use crate::storage::log::slot::RecordSlot;
 
 /// How many bytes of no use are read over at most to reach the next record.
 const GAP: u64 = 4 << 10;
@@ -19,7 +19,7 @@ const RUN: u64 = 4 << 20;
 
 impl Engine {
     /// The entries `from..=to` as far as they are there and as `max_bytes` allows. Those that stand together are read together.
-    pub(super) fn read(
+    pub(crate) fn read(
         &self,
         machine: MachineId,
         from: LogIndex,
@@ -32,7 +32,7 @@ impl Engine {
             return Ok(found);
         }
         let mut bytes = 0;
-        let mut run: Vec<(u64, Slot)> = Vec::new();
+        let mut run: Vec<(u64, RecordSlot)> = Vec::new();
         for (index, slot) in indexed.entries.range(from.0, to.0) {
             if !run.is_empty() && !continues(&run, slot) {
                 self.load_run(machine, &run, &mut found)?;
@@ -52,7 +52,7 @@ impl Engine {
     fn load_run(
         &self,
         machine: MachineId,
-        run: &[(u64, Slot)],
+        run: &[(u64, RecordSlot)],
         found: &mut Vec<(LogIndex, Bytes)>,
     ) -> Result<(), ReadFault> {
         let [(_, first), .., (_, last)] = run else {
@@ -74,7 +74,7 @@ impl Engine {
     }
 
     /// The body of the record at `slot`, which is that of `place`.
-    pub(super) fn load(&self, machine: MachineId, place: u64, slot: Slot) -> Result<Bytes, ReadFault> {
+    pub(crate) fn load(&self, machine: MachineId, place: u64, slot: RecordSlot) -> Result<Bytes, ReadFault> {
         load(&self.segments, self.store, machine, place, slot).inspect_err(|fault| {
             if matches!(fault, ReadFault::Damaged { .. }) {
                 self.counters.corruptions.inc();
@@ -84,18 +84,18 @@ impl Engine {
 }
 
 /// The body of the record at `slot` of a log, which is that of `place`.
-pub(super) fn load(
+pub(crate) fn load(
     segments: &BTreeMap<u64, SegmentFile>,
     store: StoreId,
     machine: MachineId,
     place: u64,
-    slot: Slot,
+    slot: RecordSlot,
 ) -> Result<Bytes, ReadFault> {
     verify(&read_bytes(segments, slot, slot.size())?, store, machine, place, slot)
 }
 
 /// Whether a record is read together with those before it: near enough, and not for the sake of what lies between.
-fn continues(run: &[(u64, Slot)], slot: Slot) -> bool {
+fn continues(run: &[(u64, RecordSlot)], slot: RecordSlot) -> bool {
     let (Some((_, first)), Some((_, last))) = (run.first(), run.last()) else { return false };
     let end = last.offset() + last.size();
     first.segment == slot.segment
@@ -104,7 +104,11 @@ fn continues(run: &[(u64, Slot)], slot: Slot) -> bool {
         && slot.offset() + slot.size() - first.offset() <= RUN
 }
 
-fn read_bytes(segments: &BTreeMap<u64, SegmentFile>, slot: Slot, length: u64) -> Result<Bytes, ReadFault> {
+fn read_bytes(
+    segments: &BTreeMap<u64, SegmentFile>,
+    slot: RecordSlot,
+    length: u64,
+) -> Result<Bytes, ReadFault> {
     let path = || segment_path(slot.segment);
     let segment = segments.get(&slot.segment);
     let segment = segment.ok_or_else(|| ReadFault::Damaged { path: path(), offset: slot.offset() })?;
@@ -120,10 +124,10 @@ fn verify(
     store: StoreId,
     machine: MachineId,
     place: u64,
-    slot: Slot,
+    slot: RecordSlot,
 ) -> Result<Bytes, ReadFault> {
-    let found = Record::decode(bytes, Seal::new(store, slot.segment));
-    let meant = found.is_some_and(|Found { record, body, .. }| {
+    let found = LogRecord::decode(bytes, Seal::new(store, slot.segment));
+    let meant = found.is_some_and(|FoundRecord { record, body, .. }| {
         (record.machine, record.place, body.len()) == (machine, place, slot.length as usize)
     });
     if !meant {

@@ -7,7 +7,7 @@
 use std::io;
 
 use crate::storage::log::engine::Engine;
-use crate::storage::log::fault::Trouble;
+use crate::storage::log::fault::JobFault;
 use crate::storage::log::segment::{directory, limit, segment_path};
 
 /// How much is appended again before a commit gets its turn.
@@ -16,7 +16,7 @@ const SLICE: u64 = 256 << 10;
 impl Engine {
     /// Whether the oldest segment should go: it is of no use, or more than half of the log is garbage. For want of room, half a segment
     /// of garbage is enough, as long as what is of use fits into the segment that is left.
-    pub(super) fn wants_cleaning(&self) -> bool {
+    pub(crate) fn wants_cleaning(&self) -> bool {
         let oldest = self.cleaning.oldest;
         if oldest >= self.head.segment {
             return false;
@@ -41,7 +41,7 @@ impl Engine {
     }
 
     /// Does what has to be done now and then; true if there is more of it.
-    pub(super) fn tend(&mut self) -> Result<bool, Trouble> {
+    pub(crate) fn tend(&mut self) -> Result<bool, JobFault> {
         self.reserve_ahead(1)?;
         self.write_zeros()?;
         self.clean()
@@ -51,7 +51,7 @@ impl Engine {
     ///
     /// What is appended again comes before the mark that says that the segment is not needed, and that mark is durable before the
     /// segment goes. A crash in between leaves a log with the same content: a mark behind a torn record is cut with it.
-    fn clean(&mut self) -> Result<bool, Trouble> {
+    fn clean(&mut self) -> Result<bool, JobFault> {
         if !self.wants_cleaning() {
             self.cleaning.candidates = None;
             return Ok(false);

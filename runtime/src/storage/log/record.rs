@@ -13,11 +13,11 @@ use crate::address::MachineId;
 ///
 /// 1: the first one. 2: the log may say of itself that it replaces another one, which no program may overlook that lets machines
 /// vote.
-pub(super) const VERSION: u32 = 2;
+pub(crate) const VERSION: u32 = 2;
 /// The size of a segment's header.
-pub(super) const SEGMENT_HEADER: u64 = 64;
+pub(crate) const SEGMENT_HEADER: u64 = 64;
 /// The size of a record without its body.
-pub(super) const RECORD_HEADER: u64 = 48;
+pub(crate) const RECORD_HEADER: u64 = 48;
 
 const MAGIC: &[u8; 8] = b"synodlog";
 const ALIGNMENT: u64 = 8;
@@ -28,7 +28,7 @@ const ZEROS: &[u8] = &[0; 4096];
 
 /// What a record does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(crate) enum LogRecordKind {
     /// An entry; forgets those from its index on.
     Entry = 1,
     /// An entry again, so that the segment of the first copy may go; forgets nothing else.
@@ -49,61 +49,61 @@ pub(super) enum Kind {
 
 /// A record without its body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Record {
-    pub(super) kind: Kind,
-    pub(super) machine: MachineId,
-    pub(super) place: u64,
-    pub(super) sequence: u64,
-    pub(super) durable: u64,
-    pub(super) previous: u32,
+pub(crate) struct LogRecord {
+    pub(crate) kind: LogRecordKind,
+    pub(crate) machine: MachineId,
+    pub(crate) place: u64,
+    pub(crate) sequence: u64,
+    pub(crate) durable: u64,
+    pub(crate) previous: u32,
 }
 
 /// A record found in a segment.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Found<'a> {
-    pub(super) record: Record,
-    pub(super) checksum: u32,
-    pub(super) body: &'a [u8],
+pub(crate) struct FoundRecord<'a> {
+    pub(crate) record: LogRecord,
+    pub(crate) checksum: u32,
+    pub(crate) body: &'a [u8],
 }
 
 /// What a segment says of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct SegmentHeader {
-    pub(super) store: StoreId,
-    pub(super) number: u64,
-    pub(super) first_sequence: u64,
-    pub(super) durable: u64,
-    pub(super) oldest: u64,
-    pub(super) previous: u32,
+pub(crate) struct SegmentHeader {
+    pub(crate) store: StoreId,
+    pub(crate) number: u64,
+    pub(crate) first_sequence: u64,
+    pub(crate) durable: u64,
+    pub(crate) oldest: u64,
+    pub(crate) previous: u32,
     /// How long the file is in bytes, a multiple of eight, so that one that was cut is known by its length.
-    pub(super) capacity: u64,
+    pub(crate) capacity: u64,
 }
 
 /// Why a segment's header is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum HeaderFault {
+pub(crate) enum HeaderFault {
     Garbage,
     Version(u32),
 }
 
 /// Binds checksums to one segment of one log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Seal(u32);
+pub(crate) struct Seal(u32);
 
 impl Seal {
-    pub(super) fn new(store: StoreId, segment: u64) -> Self {
+    pub(crate) fn new(store: StoreId, segment: u64) -> Self {
         Self(crc32c::crc32c_append(crc32c::crc32c(&store.0.to_le_bytes()), &segment.to_le_bytes()))
     }
 }
 
-impl Record {
+impl LogRecord {
     /// The space of a record with a body of this length.
-    pub(super) fn size(body: u64) -> u64 {
+    pub(crate) fn size(body: u64) -> u64 {
         (RECORD_HEADER + body).next_multiple_of(ALIGNMENT)
     }
 
     /// Appends the record to `out` and gives its checksum.
-    pub(super) fn encode(&self, body: &[u8], seal: Seal, out: &mut Vec<u8>) -> u32 {
+    pub(crate) fn encode(&self, body: &[u8], seal: Seal, out: &mut Vec<u8>) -> u32 {
         let start = out.len();
         let length =
             u32::try_from(body.len()).expect("a record fits into a segment, which is smaller than 4 GiB");
@@ -122,9 +122,9 @@ impl Record {
     }
 
     /// The record at the beginning of `bytes`, if there is one that verifies.
-    pub(super) fn decode(bytes: &[u8], seal: Seal) -> Option<Found<'_>> {
+    pub(crate) fn decode(bytes: &[u8], seal: Seal) -> Option<FoundRecord<'_>> {
         let header: &[u8; RECORD_HEADER as usize] = bytes.first_chunk()?;
-        let kind = Kind::of(header[KIND_AT])?;
+        let kind = LogRecordKind::of(header[KIND_AT])?;
         let length = u32_at(header, 4);
         let whole = bytes.get(..Self::size(u64::from(length)) as usize)?;
         let record = Self {
@@ -140,16 +140,16 @@ impl Record {
             return None;
         }
         let body = &whole[RECORD_HEADER as usize..][..length as usize];
-        Some(Found { record, checksum, body })
+        Some(FoundRecord { record, checksum, body })
     }
 }
 
 /// The whole records in `bytes`, wherever they begin.
-pub(super) fn whole_records(mut bytes: &[u8], seal: Seal) -> impl Iterator<Item = Found<'_>> {
+pub(crate) fn whole_records(mut bytes: &[u8], seal: Seal) -> impl Iterator<Item = FoundRecord<'_>> {
     std::iter::from_fn(move || {
         while bytes.len() as u64 >= RECORD_HEADER {
-            if let Some(found) = Record::decode(bytes, seal) {
-                bytes = &bytes[Record::size(found.body.len() as u64) as usize..];
+            if let Some(found) = LogRecord::decode(bytes, seal) {
+                bytes = &bytes[LogRecord::size(found.body.len() as u64) as usize..];
                 return Some(found);
             }
             // Only zeros can stand before the kind of the next one that is there.
@@ -168,13 +168,13 @@ fn leading_zeros(bytes: &[u8]) -> usize {
 }
 
 /// Up to where the bytes are not all zeros.
-pub(super) fn used(bytes: &[u8]) -> usize {
+pub(crate) fn used(bytes: &[u8]) -> usize {
     let blocks = bytes.rchunks(ZEROS.len()).take_while(|block| **block == ZEROS[..block.len()]);
     let rest = &bytes[..bytes.len() - blocks.map(<[u8]>::len).sum::<usize>()];
     rest.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1)
 }
 
-impl Kind {
+impl LogRecordKind {
     fn of(byte: u8) -> Option<Self> {
         Some(match byte {
             1 => Self::Entry,
@@ -191,7 +191,7 @@ impl Kind {
 }
 
 impl SegmentHeader {
-    pub(super) fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(SEGMENT_HEADER as usize);
         out.extend_from_slice(MAGIC);
         out.extend_from_slice(&VERSION.to_le_bytes());
@@ -207,7 +207,7 @@ impl SegmentHeader {
         out
     }
 
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, HeaderFault> {
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, HeaderFault> {
         let header: &[u8; SEGMENT_HEADER as usize] = bytes.first_chunk().ok_or(HeaderFault::Garbage)?;
         if !header.starts_with(MAGIC) {
             return Err(HeaderFault::Garbage);
@@ -247,9 +247,9 @@ mod tests {
 
     const SEAL: Seal = Seal(7);
 
-    fn sample() -> (Record, Vec<u8>, u32) {
-        let record = Record {
-            kind: Kind::Entry,
+    fn sample() -> (LogRecord, Vec<u8>, u32) {
+        let record = LogRecord {
+            kind: LogRecordKind::Entry,
             machine: MachineId(9),
             place: 3,
             sequence: 11,
@@ -264,8 +264,8 @@ mod tests {
     #[test]
     fn a_record_comes_back() {
         let (record, bytes, checksum) = sample();
-        assert_eq!(bytes.len() as u64, Record::size(5));
-        let found = Record::decode(&bytes, SEAL).expect("it verifies");
+        assert_eq!(bytes.len() as u64, LogRecord::size(5));
+        let found = LogRecord::decode(&bytes, SEAL).expect("it verifies");
         assert_eq!((found.record, found.checksum, found.body), (record, checksum, &b"hello"[..]));
     }
 
@@ -275,28 +275,28 @@ mod tests {
         for bit in 0..bytes.len() * 8 {
             let mut flipped = bytes.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
-            assert!(Record::decode(&flipped, SEAL).is_none(), "bit {bit}");
+            assert!(LogRecord::decode(&flipped, SEAL).is_none(), "bit {bit}");
         }
         for length in 0..bytes.len() {
-            assert!(Record::decode(&bytes[..length], SEAL).is_none(), "length {length}");
+            assert!(LogRecord::decode(&bytes[..length], SEAL).is_none(), "length {length}");
         }
     }
 
     #[test]
     fn a_record_of_another_segment_does_not_verify() {
         let (_, bytes, _) = sample();
-        assert!(Record::decode(&bytes, Seal::new(StoreId(1), 1)).is_none());
+        assert!(LogRecord::decode(&bytes, Seal::new(StoreId(1), 1)).is_none());
         assert_ne!(Seal::new(StoreId(1), 1), Seal::new(StoreId(1), 2));
         assert_ne!(Seal::new(StoreId(1), 1), Seal::new(StoreId(2), 1));
     }
 
     /// What `whole_records` finds, looking at every place.
-    fn found_everywhere(bytes: &[u8]) -> Vec<Record> {
+    fn found_everywhere(bytes: &[u8]) -> Vec<LogRecord> {
         let (mut at, mut found) = (0, Vec::new());
         while at < bytes.len() {
-            let size = Record::decode(&bytes[at..], SEAL).map(|it| {
+            let size = LogRecord::decode(&bytes[at..], SEAL).map(|it| {
                 found.push(it.record);
-                Record::size(it.body.len() as u64)
+                LogRecord::size(it.body.len() as u64)
             });
             at += size.unwrap_or(ALIGNMENT) as usize;
         }
@@ -306,8 +306,8 @@ mod tests {
     #[test]
     fn a_record_is_found_wherever_it_stands_among_zeros() {
         // As many zeros at its beginning as a record can have: its checksum is zero as well.
-        let blank = Record {
-            kind: Kind::Mark,
+        let blank = LogRecord {
+            kind: LogRecordKind::Mark,
             machine: MachineId(9),
             place: 0xBD02_3E88,
             sequence: 2,

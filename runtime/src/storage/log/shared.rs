@@ -1,4 +1,4 @@
-//! What the handles of a log share, and the jobs they submit: commit, then what has to be done now and then.
+//! The state that the handles of a log share, and their jobs: commits, then maintenance.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -12,34 +12,34 @@ use tokio::sync::watch;
 
 use crate::address::MachineId;
 use crate::storage::log::engine::Engine;
-use crate::storage::log::fault::{LogFailure, ReadFault, Trouble, WriteFault};
-use crate::storage::log::open::Opened;
+use crate::storage::log::fault::{JobFault, LogFailure, ReadFault, WriteFault};
 use crate::storage::log::options::{RecoveredLog, Write};
 use crate::storage::log::segment::segment_path;
+use crate::storage::log::startup::open::OpenedLog;
 use crate::storage::worker::Worker;
 
 /// Hears what became of a batch.
-pub(super) type Done = Box<dyn FnOnce(Result<(), WriteFault>) + Send>;
+pub(crate) type CommitCallback = Box<dyn FnOnce(Result<(), WriteFault>) + Send>;
 
 /// The insides of a log.
-pub(super) struct Shared {
-    pub(super) store: StoreId,
-    pub(super) replaces: Option<StoreId>,
+pub(crate) struct SharedLog {
+    pub(crate) store: StoreId,
+    pub(crate) replaces: Option<StoreId>,
     worker: Arc<dyn Worker>,
-    pub(super) recovered: Mutex<BTreeMap<MachineId, RecoveredLog>>,
+    pub(crate) recovered: Mutex<BTreeMap<MachineId, RecoveredLog>>,
     /// Locked by jobs only, hence never waited for.
     engine: Mutex<Engine>,
-    queue: Mutex<Queue>,
+    queue: Mutex<CommitQueue>,
     space: Mutex<Space>,
     /// What ended the log, once it has ended.
     failure: watch::Sender<Option<LogFailure>>,
 }
 
 #[derive(Default)]
-struct Queue {
-    batches: Vec<Batch>,
+struct CommitQueue {
+    batches: Vec<CommitBatch>,
     /// Those that wait for room.
-    waiting: Vec<Batch>,
+    waiting: Vec<CommitBatch>,
     committing: bool,
     tending: bool,
     marking: bool,
@@ -48,16 +48,16 @@ struct Queue {
 }
 
 /// What is written together. Whoever waits for it is told even if it is dropped, as by a job that panics.
-pub(super) struct Batch {
+pub(crate) struct CommitBatch {
     writes: Vec<(MachineId, Vec<Write>)>,
     /// Whether it waits for room where there is none.
     patient: bool,
     /// Until it is told.
-    done: Option<Done>,
+    done: Option<CommitCallback>,
 }
 
-impl Batch {
-    pub(super) fn new(writes: Vec<(MachineId, Vec<Write>)>, patient: bool, done: Done) -> Self {
+impl CommitBatch {
+    pub(crate) fn new(writes: Vec<(MachineId, Vec<Write>)>, patient: bool, done: CommitCallback) -> Self {
         Self { writes, patient, done: Some(done) }
     }
 
@@ -68,7 +68,7 @@ impl Batch {
     }
 }
 
-impl Drop for Batch {
+impl Drop for CommitBatch {
     fn drop(&mut self) {
         if let Some(done) = self.done.take() {
             done(Err(WriteFault::Failed));
@@ -81,9 +81,9 @@ struct Space {
     subscribers: Vec<Box<dyn FnMut(bool) + Send>>,
 }
 
-impl Shared {
-    pub(super) fn new(worker: Arc<dyn Worker>, opened: Opened) -> Self {
-        let Opened { engine, recovered, replaces, .. } = opened;
+impl SharedLog {
+    pub(crate) fn new(worker: Arc<dyn Worker>, opened: OpenedLog) -> Self {
+        let OpenedLog { engine, recovered, replaces, .. } = opened;
         let space = Space { available: engine.has_room(), subscribers: Vec::new() };
         Self {
             store: engine.store,
@@ -98,7 +98,7 @@ impl Shared {
     }
 
     /// Queues a batch, and the job that commits it unless one is queued.
-    pub(super) fn queue(self: &Arc<Self>, batch: Batch) {
+    pub(crate) fn queue(self: &Arc<Self>, batch: CommitBatch) {
         let submit = {
             let mut queue = lock(&self.queue);
             if queue.failed {
@@ -114,7 +114,7 @@ impl Shared {
     }
 
     /// Lets the worker run a job.
-    pub(super) fn submit(self: &Arc<Self>, job: impl FnOnce(&Arc<Self>) + Send + 'static) {
+    pub(crate) fn submit(self: &Arc<Self>, job: impl FnOnce(&Arc<Self>) + Send + 'static) {
         let shared = Arc::clone(self);
         self.worker.submit(Box::new(move || shared.run(job)));
     }
@@ -123,7 +123,7 @@ impl Shared {
     fn run(self: &Arc<Self>, job: impl FnOnce(&Arc<Self>)) {
         let outcome = catch_unwind(AssertUnwindSafe(|| job(self)));
         if outcome.is_err() {
-            self.fail(&self.engine(), Trouble::Panic);
+            self.fail(&self.engine(), JobFault::Panic);
         }
         self.dismiss();
         if let Err(panic) = outcome {
@@ -141,14 +141,14 @@ impl Shared {
         }
     }
 
-    pub(super) fn subscribe(&self, mut subscriber: Box<dyn FnMut(bool) + Send>) {
+    pub(crate) fn subscribe(&self, mut subscriber: Box<dyn FnMut(bool) + Send>) {
         let mut space = lock(&self.space);
         subscriber(space.available);
         space.subscribers.push(subscriber);
     }
 
     /// Hears what ends the log.
-    pub(super) fn failure(&self) -> watch::Receiver<Option<LogFailure>> {
+    pub(crate) fn failure(&self) -> watch::Receiver<Option<LogFailure>> {
         self.failure.subscribe()
     }
 
@@ -159,7 +159,7 @@ impl Shared {
 
     /// Reads entries back. Those that cannot be read are the end of the log: they had been acknowledged, so nobody may go on as if
     /// the rest were all.
-    pub(super) fn read(
+    pub(crate) fn read(
         &self,
         machine: MachineId,
         from: LogIndex,
@@ -173,7 +173,7 @@ impl Shared {
     }
 
     /// Queues a look at what has to be done now and then, unless one is queued.
-    pub(super) fn tend_soon(self: &Arc<Self>) {
+    pub(crate) fn tend_soon(self: &Arc<Self>) {
         let submit = {
             let mut queue = lock(&self.queue);
             !queue.failed && !mem::replace(&mut queue.tending, true)
@@ -184,7 +184,7 @@ impl Shared {
     }
 
     /// Leaves a durable mark of what is durable, and the disk to whoever opens it next.
-    pub(super) fn close(self: &Arc<Self>) -> Result<(), WriteFault> {
+    pub(crate) fn close(self: &Arc<Self>) -> Result<(), WriteFault> {
         let synced = self.leave();
         self.tell_space();
         synced
@@ -225,7 +225,7 @@ impl Shared {
         self.rest();
     }
 
-    fn make_durable(&self, batches: &[Batch]) -> Vec<Result<(), WriteFault>> {
+    fn make_durable(&self, batches: &[CommitBatch]) -> Vec<Result<(), WriteFault>> {
         if lock(&self.queue).failed {
             return vec![Err(WriteFault::Failed); batches.len()];
         }
@@ -256,11 +256,11 @@ impl Shared {
 
     /// After a commit: sees to what has to be done now and then, and to the mark of a log that is idle.
     fn rest(self: &Arc<Self>) {
-        let (chores, unsaid) = {
+        let (maintenance, unsaid) = {
             let engine = self.engine();
             (engine.wants_zeros() || engine.wants_cleaning(), engine.head.unsaid > 0)
         };
-        if chores {
+        if maintenance {
             self.tend_soon();
         }
         let submit = unsaid && {
@@ -305,8 +305,8 @@ impl Shared {
             return;
         }
         let mut engine = self.engine();
-        let again = engine.tend().unwrap_or_else(|trouble| {
-            self.fail(&engine, trouble);
+        let again = engine.tend().unwrap_or_else(|job_fault| {
+            self.fail(&engine, job_fault);
             false
         });
         drop(engine);
@@ -337,16 +337,16 @@ impl Shared {
     }
 
     /// Ends the log. The first failure is the one that is told.
-    fn fail(&self, engine: &Engine, trouble: impl Into<Trouble>) -> WriteFault {
+    fn fail(&self, engine: &Engine, job_fault: impl Into<JobFault>) -> WriteFault {
         engine.counters.failures.inc();
         if !mem::replace(&mut lock(&self.queue).failed, true) {
-            self.failure.send_replace(Some(match trouble.into() {
-                Trouble::Disk(error) => {
+            self.failure.send_replace(Some(match job_fault.into() {
+                JobFault::Disk(error) => {
                     let path = segment_path(engine.head.segment);
                     LogFailure::Write { path, source: Arc::new(error) }
                 }
-                Trouble::Panic => LogFailure::Panic,
-                Trouble::Read(fault) => LogFailure::Read(Arc::new(fault)),
+                JobFault::Panic => LogFailure::Panic,
+                JobFault::Read(fault) => LogFailure::Read(Arc::new(fault)),
             }));
         }
         WriteFault::Failed

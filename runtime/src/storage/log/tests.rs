@@ -12,7 +12,7 @@ use bytes::Bytes;
 use synod_protocols::{LogIndex, Place, StoreId};
 
 use crate::address::MachineId;
-use crate::storage::log::record::{Kind, Record, SEGMENT_HEADER, Seal};
+use crate::storage::log::record::{LogRecord, LogRecordKind, SEGMENT_HEADER, Seal};
 use crate::storage::log::segment::segment_path;
 use crate::storage::log::{Log, LogFailure, LogOptions, OpenError, OpenReport, ReadFault, RecoveredLog};
 use crate::storage::log::{Write, WriteFault};
@@ -124,13 +124,13 @@ impl Node {
     }
 
     /// The records of a segment with their places.
-    fn records(&self, segment: u64) -> Vec<(u64, Record, u64)> {
+    fn records(&self, segment: u64) -> Vec<(u64, LogRecord, u64)> {
         let bytes = self.bytes(segment);
         let seal = Seal::new(self.log.store_id(), segment);
         let mut records = Vec::new();
         let mut offset = SEGMENT_HEADER;
-        while let Some(found) = Record::decode(&bytes[offset as usize..], seal) {
-            let size = Record::size(found.body.len() as u64);
+        while let Some(found) = LogRecord::decode(&bytes[offset as usize..], seal) {
+            let size = LogRecord::size(found.body.len() as u64);
             records.push((offset, found.record, size));
             offset += size;
         }

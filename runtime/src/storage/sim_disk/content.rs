@@ -8,20 +8,20 @@ use crate::storage::sim_disk::faults::DiskFaults;
 pub(super) const SECTOR: u64 = 512;
 
 #[derive(Clone, Debug)]
-enum Change {
+enum ContentChange {
     Write { offset: u64, bytes: Vec<u8> },
     Length(u64),
 }
 
 /// A file's content.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Content {
+pub(super) struct FileContent {
     durable: Vec<u8>,
     visible: Vec<u8>,
-    unsynced: Vec<Change>,
+    unsynced: Vec<ContentChange>,
 }
 
-impl Content {
+impl FileContent {
     pub(super) fn length(&self) -> u64 {
         self.visible.len() as u64
     }
@@ -35,12 +35,12 @@ impl Content {
 
     pub(super) fn write(&mut self, offset: u64, bytes: &[u8]) {
         put(&mut self.visible, offset, bytes);
-        self.unsynced.push(Change::Write { offset, bytes: bytes.to_vec() });
+        self.unsynced.push(ContentChange::Write { offset, bytes: bytes.to_vec() });
     }
 
     pub(super) fn set_length(&mut self, length: u64) {
         resize(&mut self.visible, length as usize);
-        self.unsynced.push(Change::Length(length));
+        self.unsynced.push(ContentChange::Length(length));
     }
 
     pub(super) fn flip(&mut self, offset: u64, mask: u8) -> bool {
@@ -68,12 +68,12 @@ impl Content {
     pub(super) fn crash(&mut self, prng: &mut Prng, faults: &mut DiskFaults) {
         for change in std::mem::take(&mut self.unsynced) {
             match (prng.below(3), change) {
-                (0, Change::Write { .. }) => faults.writes_lost += 1,
-                (1, Change::Write { offset, bytes }) => {
+                (0, ContentChange::Write { .. }) => faults.writes_lost += 1,
+                (1, ContentChange::Write { offset, bytes }) => {
                     faults.writes_torn += 1;
                     self.tear(prng, offset, &bytes);
                 }
-                (0, Change::Length(_)) => {}
+                (0, ContentChange::Length(_)) => {}
                 (_, change) => apply(&mut self.durable, &change),
             }
         }
@@ -93,10 +93,10 @@ impl Content {
     }
 }
 
-fn apply(bytes: &mut Vec<u8>, change: &Change) {
+fn apply(bytes: &mut Vec<u8>, change: &ContentChange) {
     match change {
-        Change::Write { offset, bytes: written } => put(bytes, *offset, written),
-        Change::Length(length) => resize(bytes, *length as usize),
+        ContentChange::Write { offset, bytes: written } => put(bytes, *offset, written),
+        ContentChange::Length(length) => resize(bytes, *length as usize),
     }
 }
 

@@ -11,9 +11,9 @@ use synod_protocols::prng::Prng;
 
 use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::log::LogOptions;
-use crate::storage::sim_disk::content::{Content, SECTOR};
+use crate::storage::sim_disk::content::{FileContent, SECTOR};
 use crate::storage::sim_disk::faults::{DiskCosts, DiskFaults};
-use crate::storage::sim_disk::names::Names;
+use crate::storage::sim_disk::names::DirectoryTree;
 
 /// A disk in memory. Clones share it and belong to the same process; what the next process gets comes from
 /// [`SimDisk::restart`] or [`SimDisk::crash`], after which this process's handles and files fail.
@@ -26,8 +26,8 @@ pub struct SimDisk {
 #[derive(Debug, Default)]
 struct State {
     process: u64,
-    names: Names,
-    files: BTreeMap<u64, Content>,
+    names: DirectoryTree,
+    files: BTreeMap<u64, FileContent>,
     last_file: u64,
     /// How many handles a file has: it lives on without a name while it has any.
     handles: BTreeMap<u64, u64>,
@@ -188,7 +188,7 @@ impl SimDisk {
                 state.last_file += 1;
                 let id = state.last_file;
                 state.names.create(path, id);
-                state.files.insert(id, Content::default());
+                state.files.insert(id, FileContent::default());
                 id
             }
             None => return Err(ErrorKind::NotFound.into()),
@@ -225,7 +225,7 @@ impl State {
     }
 
     fn make_room(&mut self, id: u64, length: u64) -> io::Result<()> {
-        let grown = length.saturating_sub(self.files.get(&id).map_or(0, Content::length));
+        let grown = length.saturating_sub(self.files.get(&id).map_or(0, FileContent::length));
         if grown > 0 && self.capacity.is_some_and(|capacity| self.used() + grown > capacity) {
             self.faults.space_refused += 1;
             return Err(ErrorKind::StorageFull.into());
@@ -242,7 +242,7 @@ impl State {
         files.retain(|id, _| names.uses(*id) || handles.contains_key(id));
     }
 
-    fn content(&mut self, id: u64) -> &mut Content {
+    fn content(&mut self, id: u64) -> &mut FileContent {
         self.files.entry(id).or_default()
     }
 }

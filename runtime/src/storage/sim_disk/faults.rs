@@ -1,4 +1,4 @@
-//! What was done to a simulated disk and what it was asked to do, in numbers.
+//! The counts of a simulated disk's faults and operations.
 
 /// Faults injected so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -14,41 +14,41 @@ const ROOT: u64 = 0;
 
 /// What a name stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Target {
+enum NameTarget {
     File(u64),
     Directory(u64),
 }
 
 /// A name in a directory.
-type Place = (u64, PathBuf);
+type DirectoryEntry = (u64, PathBuf);
 
 #[derive(Clone, Debug)]
-enum Change {
-    Put(Place, Target),
-    Rename(Place, Place),
-    Remove(Place),
+enum NameChange {
+    Put(DirectoryEntry, NameTarget),
+    Rename(DirectoryEntry, DirectoryEntry),
+    Remove(DirectoryEntry),
 }
 
 /// Which name stands for which file or directory.
 #[derive(Clone, Debug, Default)]
-struct Tree(BTreeMap<Place, Target>);
+struct Tree(BTreeMap<DirectoryEntry, NameTarget>);
 
 /// The names of a disk.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Names {
+pub(super) struct DirectoryTree {
     durable: Tree,
     visible: Tree,
     last_directory: u64,
     /// The changes of a directory in order: a journal keeps a prefix of them.
-    unsynced: BTreeMap<u64, Vec<Change>>,
+    unsynced: BTreeMap<u64, Vec<NameChange>>,
 }
 
-impl Names {
+impl DirectoryTree {
     /// The file of a name.
     pub(super) fn find(&self, path: &Path) -> Option<u64> {
         match self.visible.target(path)? {
-            Target::File(id) => Some(id),
-            Target::Directory(_) => None,
+            NameTarget::File(id) => Some(id),
+            NameTarget::Directory(_) => None,
         }
     }
 
@@ -70,10 +70,10 @@ impl Names {
         for name in directory {
             let place = (parent, PathBuf::from(name));
             parent = match self.visible.0.get(&place) {
-                Some(Target::Directory(id)) => *id,
-                Some(Target::File(_)) | None => {
+                Some(NameTarget::Directory(id)) => *id,
+                Some(NameTarget::File(_)) | None => {
                     self.last_directory += 1;
-                    self.change(parent, Change::Put(place, Target::Directory(self.last_directory)));
+                    self.change(parent, NameChange::Put(place, NameTarget::Directory(self.last_directory)));
                     self.last_directory
                 }
             };
@@ -82,7 +82,7 @@ impl Names {
 
     pub(super) fn create(&mut self, path: &Path, id: u64) {
         if let Some(place) = self.visible.place(path) {
-            self.change(place.0, Change::Put(place, Target::File(id)));
+            self.change(place.0, NameChange::Put(place, NameTarget::File(id)));
         }
     }
 
@@ -92,14 +92,14 @@ impl Names {
         let (Some(from), Some(to)) = (self.visible.place(from), self.visible.place(to)) else { return false };
         let possible = self.visible.0.contains_key(&from) && !occupied;
         if possible {
-            self.change(to.0, Change::Rename(from, to));
+            self.change(to.0, NameChange::Rename(from, to));
         }
         possible
     }
 
     pub(super) fn remove(&mut self, path: &Path) {
         if let Some(place) = self.visible.place(path) {
-            self.change(place.0, Change::Remove(place));
+            self.change(place.0, NameChange::Remove(place));
         }
     }
 
@@ -123,10 +123,10 @@ impl Names {
 
     /// Whether a name stands for the file, or will again if the changes are lost.
     pub(super) fn uses(&self, id: u64) -> bool {
-        self.visible.0.values().chain(self.durable.0.values()).any(|&used| used == Target::File(id))
+        self.visible.0.values().chain(self.durable.0.values()).any(|&used| used == NameTarget::File(id))
     }
 
-    fn change(&mut self, directory: u64, change: Change) {
+    fn change(&mut self, directory: u64, change: NameChange) {
         self.visible.apply(&change);
         self.unsynced.entry(directory).or_default().push(change);
     }
@@ -135,30 +135,30 @@ impl Names {
 impl Tree {
     fn directory(&self, path: &Path) -> Option<u64> {
         path.iter().try_fold(ROOT, |parent, name| match self.0.get(&(parent, PathBuf::from(name)))? {
-            Target::Directory(id) => Some(*id),
-            Target::File(_) => None,
+            NameTarget::Directory(id) => Some(*id),
+            NameTarget::File(_) => None,
         })
     }
 
-    fn place(&self, path: &Path) -> Option<Place> {
+    fn place(&self, path: &Path) -> Option<DirectoryEntry> {
         Some((self.directory(path.parent()?)?, PathBuf::from(path.file_name()?)))
     }
 
-    fn target(&self, path: &Path) -> Option<Target> {
+    fn target(&self, path: &Path) -> Option<NameTarget> {
         self.0.get(&self.place(path)?).copied()
     }
 
-    fn apply(&mut self, change: &Change) {
+    fn apply(&mut self, change: &NameChange) {
         match change {
-            Change::Put(place, target) => {
+            NameChange::Put(place, target) => {
                 self.0.insert(place.clone(), *target);
             }
-            Change::Rename(from, to) => {
+            NameChange::Rename(from, to) => {
                 if let Some(target) = self.0.remove(from) {
                     self.0.insert(to.clone(), target);
                 }
             }
-            Change::Remove(place) => {
+            NameChange::Remove(place) => {
                 self.0.remove(place);
             }
         }

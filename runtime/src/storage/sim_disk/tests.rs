@@ -1,4 +1,4 @@
-//! What the simulated disk promises, and what it takes away.
+//! Tests what the simulated disk keeps and loses.
 
 use std::io::ErrorKind;
 use std::path::Path;

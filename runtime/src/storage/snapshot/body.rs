@@ -1,4 +1,4 @@
-//! What is inside a snapshot, in memory, verified.
+//! The verified content of a snapshot, in memory.
 
 use std::io;
 

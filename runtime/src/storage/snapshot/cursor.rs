@@ -7,7 +7,7 @@ use bytes::Bytes;
 use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::format::{
-    Chain, FRAME_HEADER, FormatFault, Frame, FrameHeader, Manifest, PROLOGUE,
+    Chain, FRAME_HEADER, FormatFault, FrameHeader, Manifest, PROLOGUE, SnapshotFrame,
 };
 
 /// A place in a snapshot's file.
@@ -46,8 +46,8 @@ impl Cursor {
             let bytes = self.read(offset + FRAME_HEADER as u64, header.length, FormatFault::Manifest)?;
             let length = self.length()?;
             return match chain.frame(header, bytes).map_err(SnapshotFault::format(&self.path))? {
-                Frame::Manifest(manifest) if length == next => Ok(manifest),
-                Frame::Manifest(_) | Frame::Chunk(_) => {
+                SnapshotFrame::Manifest(manifest) if length == next => Ok(manifest),
+                SnapshotFrame::Manifest(_) | SnapshotFrame::Chunk(_) => {
                     Err(SnapshotFault::format(&self.path)(FormatFault::Manifest))
                 }
             };
@@ -72,7 +72,7 @@ impl Cursor {
     }
 
     /// The next frame, verified, and its bytes in the file.
-    pub(super) fn next(&mut self) -> Result<(Bytes, Frame), SnapshotFault> {
+    pub(super) fn next(&mut self) -> Result<(Bytes, SnapshotFrame), SnapshotFault> {
         let header = self.header(&self.chain, self.offset)?;
         let length = FRAME_HEADER + header.length;
         let raw = self.read(self.offset, length, FormatFault::Manifest)?;
@@ -86,8 +86,8 @@ impl Cursor {
         loop {
             let before = (self.chain.clone(), self.offset);
             match self.next() {
-                Ok((_, Frame::Chunk(_))) => {}
-                Ok((_, Frame::Manifest(_))) | Err(_) => return before,
+                Ok((_, SnapshotFrame::Chunk(_))) => {}
+                Ok((_, SnapshotFrame::Manifest(_))) | Err(_) => return before,
             }
         }
     }

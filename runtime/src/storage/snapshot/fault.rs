@@ -1,4 +1,4 @@
-//! What can go wrong with a snapshot.
+//! The errors of snapshots.
 
 use std::io;
 use std::path::{Path, PathBuf};

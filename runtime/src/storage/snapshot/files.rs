@@ -13,11 +13,11 @@ use crate::storage::disk::Disk;
 use crate::storage::log::{Log, Write};
 use crate::storage::snapshot::body::SnapshotBody;
 use crate::storage::snapshot::fault::SnapshotFault;
-use crate::storage::snapshot::format::Frame;
+use crate::storage::snapshot::format::SnapshotFrame;
+use crate::storage::snapshot::inventory::SnapshotInventory;
 use crate::storage::snapshot::partial::Partial;
 use crate::storage::snapshot::reader::SnapshotReader;
 use crate::storage::snapshot::receiver::SnapshotReceiver;
-use crate::storage::snapshot::shelf::Shelf;
 use crate::storage::worker::Worker;
 use crate::telemetry::Metrics;
 
@@ -25,7 +25,7 @@ use crate::telemetry::Metrics;
 /// unless said otherwise.
 #[derive(Clone)]
 pub struct Snapshots {
-    shelf: Arc<Shelf>,
+    inventory: Arc<SnapshotInventory>,
     log: Log,
 }
 
@@ -39,12 +39,12 @@ impl Snapshots {
         left: BTreeMap<MachineId, Partial>,
         metrics: &Metrics,
     ) -> Self {
-        Self { shelf: Arc::new(Shelf::new(disk, worker, whole, left, metrics)), log }
+        Self { inventory: Arc::new(SnapshotInventory::new(disk, worker, whole, left, metrics)), log }
     }
 
     /// All machines' newest snapshots.
     pub(in crate::storage) fn all(&self) -> Vec<(MachineId, SnapshotMeta)> {
-        self.shelf.all()
+        self.inventory.all()
     }
 
     /// Writes a snapshot of what `frozen` says; durable when `done` runs with the number of its bytes, and the older one is gone then.
@@ -58,27 +58,27 @@ impl Snapshots {
         frozen: impl FnOnce(&mut dyn io::Write) -> io::Result<()> + Send + 'static,
         done: impl FnOnce(Result<(SnapshotMeta, u64), SnapshotFault>) + Send + 'static,
     ) {
-        let shelf = Arc::clone(&self.shelf);
-        self.shelf.worker.submit(Box::new(move || {
-            done(shelf.take(machine, &meta, frozen).map(|bytes| (meta, bytes)));
+        let inventory = Arc::clone(&self.inventory);
+        self.inventory.worker.submit(Box::new(move || {
+            done(inventory.take(machine, &meta, frozen).map(|bytes| (meta, bytes)));
         }));
     }
 
     /// What the newest durable snapshot of a machine says of itself.
     #[must_use]
     pub fn newest(&self, machine: MachineId) -> Option<SnapshotMeta> {
-        self.shelf.newest(machine)
+        self.inventory.newest(machine)
     }
 
     /// Whether the last attempt to write a machine's snapshot failed because the disk is full.
     #[must_use]
     pub fn lacks_room(&self, machine: MachineId) -> bool {
-        self.shelf.lacks_room(machine)
+        self.inventory.lacks_room(machine)
     }
 
     /// Completes when another snapshot may be sent, which ends when what this gives is dropped.
     pub(crate) async fn turn(&self) -> SemaphorePermit<'_> {
-        self.shelf.turns.acquire().await.expect("nobody closes it")
+        self.inventory.turns.acquire().await.expect("nobody closes it")
     }
 
     /// Opens the newest snapshot for sending it to a peer.
@@ -86,34 +86,34 @@ impl Snapshots {
     /// # Errors
     /// There is none, or it is damaged.
     pub async fn read(&self, machine: MachineId) -> Result<SnapshotReader, SnapshotFault> {
-        SnapshotReader::open(Arc::clone(&self.shelf), machine).await
+        SnapshotReader::open(Arc::clone(&self.inventory), machine).await
     }
 
     /// Begins to receive a snapshot from a peer.
     #[must_use]
     pub fn receive(&self, machine: MachineId, from: NodeId) -> SnapshotReceiver {
-        SnapshotReceiver::new(Arc::clone(&self.shelf), machine, from)
+        SnapshotReceiver::new(Arc::clone(&self.inventory), machine, from)
     }
 
     /// What had come of a machine's snapshot when the node went down, once: its rest may come from any peer that has the same one.
     #[must_use]
     pub fn left(&self, machine: MachineId) -> Option<SnapshotReceiver> {
-        let partial = self.shelf.take_left(machine)?;
-        Some(SnapshotReceiver::resumed(Arc::clone(&self.shelf), machine, partial))
+        let partial = self.inventory.take_left(machine)?;
+        Some(SnapshotReceiver::resumed(Arc::clone(&self.inventory), machine, partial))
     }
 
     /// Removes what had come of the snapshots of those machines, blocking.
     pub(in crate::storage) fn forget_left(&self, of: impl Fn(MachineId) -> bool) {
-        for machine in self.shelf.left().into_iter().filter(|machine| of(*machine)) {
-            if let Some(partial) = self.shelf.take_left(machine) {
-                self.shelf.remove_part(&partial.path);
+        for machine in self.inventory.left().into_iter().filter(|machine| of(*machine)) {
+            if let Some(partial) = self.inventory.take_left(machine) {
+                self.inventory.remove_part(&partial.path);
             }
         }
     }
 
     /// The node goes down: what has come of snapshots stays, to be gone on with after its next start.
     pub fn leave(&self) {
-        self.shelf.end();
+        self.inventory.end();
     }
 
     /// Makes the snapshot received from `from` the machine's newest, then lets the log forget the entries up to its index: durable
@@ -129,15 +129,15 @@ impl Snapshots {
         meta: SnapshotMeta,
         done: impl FnOnce(Result<(), SnapshotFault>) + Send + 'static,
     ) {
-        let (shelf, log) = (Arc::clone(&self.shelf), self.log.clone());
+        let (inventory, log) = (Arc::clone(&self.inventory), self.log.clone());
         // The empty batch lets the machine's earlier writes become durable before the snapshot does.
         self.log.write(Vec::new(), move |earlier| {
             if earlier.is_err() {
                 return done(Err(SnapshotFault::LogFailed));
             }
-            let worker = Arc::clone(&shelf.worker);
+            let worker = Arc::clone(&inventory.worker);
             worker.submit(Box::new(move || {
-                if let Err(fault) = put_in_place(&shelf, machine, from, &meta) {
+                if let Err(fault) = put_in_place(&inventory, machine, from, &meta) {
                     return done(Err(fault));
                 }
                 let forget = vec![(machine, vec![Write::Compact { upto: meta.index }])];
@@ -157,15 +157,15 @@ impl Snapshots {
         machine: MachineId,
         done: impl FnOnce(Result<(SnapshotMeta, SnapshotBody), SnapshotFault>) + Send + 'static,
     ) {
-        let shelf = Arc::clone(&self.shelf);
-        self.shelf.worker.submit(Box::new(move || {
-            done(load(&shelf, machine).inspect_err(|fault| shelf.count(fault)));
+        let inventory = Arc::clone(&self.inventory);
+        self.inventory.worker.submit(Box::new(move || {
+            done(load(&inventory, machine).inspect_err(|fault| inventory.count(fault)));
         }));
     }
 
     /// Runs a job after everything asked for before.
     pub(crate) fn submit(&self, job: impl FnOnce() + Send + 'static) {
-        self.shelf.worker.submit(Box::new(job));
+        self.inventory.worker.submit(Box::new(job));
     }
 
     /// Removes the newest snapshot of a machine, after everything asked for before.
@@ -177,55 +177,58 @@ impl Snapshots {
         machine: MachineId,
         done: impl FnOnce(Result<(), SnapshotFault>) + Send + 'static,
     ) {
-        let shelf = Arc::clone(&self.shelf);
-        self.submit(move || done(shelf.remove(machine)));
+        let inventory = Arc::clone(&self.inventory);
+        self.submit(move || done(inventory.remove(machine)));
     }
 
     /// Removes the newest snapshot of a machine, blocking.
     pub(in crate::storage) fn remove_at_once(&self, machine: MachineId) -> Result<(), SnapshotFault> {
-        self.shelf.remove(machine)
+        self.inventory.remove(machine)
     }
 
     /// Forgets what was received from `from` and not installed.
     pub fn drop_received(&self, machine: MachineId, from: NodeId) {
-        let shelf = Arc::clone(&self.shelf);
-        self.shelf.worker.submit(Box::new(move || {
-            if let Some(received) = shelf.take_received(machine, from) {
-                shelf.remove_part(&received.path);
+        let inventory = Arc::clone(&self.inventory);
+        self.inventory.worker.submit(Box::new(move || {
+            if let Some(received) = inventory.take_received(machine, from) {
+                inventory.remove_part(&received.path);
             }
         }));
     }
 }
 
 fn put_in_place(
-    shelf: &Shelf,
+    inventory: &SnapshotInventory,
     machine: MachineId,
     from: NodeId,
     meta: &SnapshotMeta,
 ) -> Result<(), SnapshotFault> {
-    if shelf.newest(machine).as_ref() == Some(meta) {
+    if inventory.newest(machine).as_ref() == Some(meta) {
         // By an earlier attempt, which failed later.
         return Ok(());
     }
-    let received = shelf.take_received(machine, from).ok_or(SnapshotFault::Missing)?;
+    let received = inventory.take_received(machine, from).ok_or(SnapshotFault::Missing)?;
     let placed = if received.meta == *meta {
-        shelf.place(machine, &received.path, meta)
+        inventory.place(machine, &received.path, meta)
     } else {
         Err(SnapshotFault::Different)
     };
     placed.inspect_err(|fault| {
         if fault.may_pass() {
-            shelf.keep(machine, from, received);
+            inventory.keep(machine, from, received);
         } else {
-            shelf.remove_part(&received.path);
+            inventory.remove_part(&received.path);
         }
     })
 }
 
-fn load(shelf: &Shelf, machine: MachineId) -> Result<(SnapshotMeta, SnapshotBody), SnapshotFault> {
-    let (mut cursor, meta) = shelf.cursor(machine)?;
+fn load(
+    inventory: &SnapshotInventory,
+    machine: MachineId,
+) -> Result<(SnapshotMeta, SnapshotBody), SnapshotFault> {
+    let (mut cursor, meta) = inventory.cursor(machine)?;
     let mut chunks = Vec::new();
-    while let (_, Frame::Chunk(chunk)) = cursor.next()? {
+    while let (_, SnapshotFrame::Chunk(chunk)) = cursor.next()? {
         chunks.push(chunk);
     }
     Ok((meta, SnapshotBody::new(chunks)))

@@ -57,7 +57,7 @@ pub(in crate::storage) struct FrameHeader {
 
 /// A frame that verified.
 #[derive(Debug)]
-pub(in crate::storage) enum Frame {
+pub(in crate::storage) enum SnapshotFrame {
     Chunk(Bytes),
     Manifest(Manifest),
 }
@@ -142,16 +142,16 @@ impl Chain {
         &mut self,
         header: FrameHeader,
         bytes: Bytes,
-    ) -> Result<Frame, FormatFault> {
+    ) -> Result<SnapshotFrame, FormatFault> {
         if header.manifest {
-            return self.check_manifest(header, &bytes).map(Frame::Manifest);
+            return self.check_manifest(header, &bytes).map(SnapshotFrame::Manifest);
         }
         let checksum = self.chunk_checksum(&bytes);
         if bytes.len() != header.length || checksum != header.checksum {
             return Err(FormatFault::Chunk(self.chunks));
         }
         self.count(bytes.len(), checksum);
-        Ok(Frame::Chunk(bytes))
+        Ok(SnapshotFrame::Chunk(bytes))
     }
 
     /// Counts the next frame, a chunk, without its bytes; false for a manifest.

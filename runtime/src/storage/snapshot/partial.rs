@@ -1,4 +1,4 @@
-//! What had come of a peer's snapshot when the node went down: a file that holds its beginning.
+//! The file with the part of a peer's snapshot that had arrived when the node stopped.
 //!
 //! Only what verifies counts: of a file that is damaged, or that the disk has not kept whole, the chunks before the fault.
 

@@ -9,13 +9,13 @@ use tokio::sync::oneshot;
 use crate::address::MachineId;
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
-use crate::storage::snapshot::format::Frame;
-use crate::storage::snapshot::shelf::Shelf;
+use crate::storage::snapshot::format::SnapshotFrame;
+use crate::storage::snapshot::inventory::SnapshotInventory;
 
 /// Gives a snapshot piece by piece, each verified, as [`crate::storage::SnapshotReceiver`] takes them. A newer snapshot does not
 /// disturb it.
 pub struct SnapshotReader {
-    shelf: Arc<Shelf>,
+    inventory: Arc<SnapshotInventory>,
     machine: MachineId,
     meta: SnapshotMeta,
     length: u64,
@@ -25,13 +25,16 @@ pub struct SnapshotReader {
 }
 
 impl SnapshotReader {
-    pub(super) async fn open(shelf: Arc<Shelf>, machine: MachineId) -> Result<Self, SnapshotFault> {
+    pub(super) async fn open(
+        inventory: Arc<SnapshotInventory>,
+        machine: MachineId,
+    ) -> Result<Self, SnapshotFault> {
         let (sender, receiver) = oneshot::channel();
-        let opener = Arc::clone(&shelf);
+        let opener = Arc::clone(&inventory);
         // Whoever dropped the future does not want to know.
-        shelf.worker.submit(Box::new(move || drop(sender.send(open(&opener, machine)))));
+        inventory.worker.submit(Box::new(move || drop(sender.send(open(&opener, machine)))));
         let (cursor, meta, length) = receiver.await.unwrap_or(Err(SnapshotFault::Stopped))?;
-        Ok(Self { shelf, machine, meta, length, cursor: Some(cursor), begun: false })
+        Ok(Self { inventory, machine, meta, length, cursor: Some(cursor), begun: false })
     }
 
     /// What the snapshot says of itself.
@@ -59,7 +62,7 @@ impl SnapshotReader {
     pub async fn skip_to(&mut self, offset: u64) -> Result<(), SnapshotFault> {
         let mut cursor = self.cursor.take().ok_or(SnapshotFault::Different)?;
         let (sender, receiver) = oneshot::channel();
-        self.shelf.worker.submit(Box::new(move || {
+        self.inventory.worker.submit(Box::new(move || {
             // Whoever dropped the future does not want to know.
             drop(sender.send(cursor.skip_to(offset).map(|()| cursor)));
         }));
@@ -76,9 +79,9 @@ impl SnapshotReader {
         let Some(mut cursor) = self.cursor.take() else { return Ok(None) };
         let (sender, receiver) = oneshot::channel();
         let begun = std::mem::replace(&mut self.begun, true);
-        let shelf = Arc::clone(&self.shelf);
-        self.shelf.worker.submit(Box::new(move || {
-            let read = read(&mut cursor, begun).inspect_err(|fault| shelf.count(fault));
+        let inventory = Arc::clone(&self.inventory);
+        self.inventory.worker.submit(Box::new(move || {
+            let read = read(&mut cursor, begun).inspect_err(|fault| inventory.count(fault));
             // Whoever dropped the future does not want to know.
             drop(sender.send(read.map(|(piece, more)| (piece, more.then_some(cursor)))));
         }));
@@ -88,8 +91,11 @@ impl SnapshotReader {
     }
 }
 
-fn open(shelf: &Shelf, machine: MachineId) -> Result<(Cursor, SnapshotMeta, u64), SnapshotFault> {
-    let (cursor, meta) = shelf.cursor(machine)?;
+fn open(
+    inventory: &SnapshotInventory,
+    machine: MachineId,
+) -> Result<(Cursor, SnapshotMeta, u64), SnapshotFault> {
+    let (cursor, meta) = inventory.cursor(machine)?;
     let length = cursor.length()?;
     Ok((cursor, meta, length))
 }
@@ -100,5 +106,5 @@ fn read(cursor: &mut Cursor, begun: bool) -> Result<(Bytes, bool), SnapshotFault
         return Ok((cursor.prologue()?, true));
     }
     let (raw, frame) = cursor.next()?;
-    Ok((raw, matches!(frame, Frame::Chunk(_))))
+    Ok((raw, matches!(frame, SnapshotFrame::Chunk(_))))
 }

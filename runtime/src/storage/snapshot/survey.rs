@@ -15,13 +15,13 @@ use crate::address::MachineId;
 use crate::storage::disk::Disk;
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
-use crate::storage::snapshot::format::Frame;
+use crate::storage::snapshot::format::SnapshotFrame;
+use crate::storage::snapshot::inventory::{directory, machine_of, snapshot_path};
 use crate::storage::snapshot::partial::{Partial, part_of};
-use crate::storage::snapshot::shelf::{directory, machine_of, snapshot_path};
 
 /// What is in the directory of the snapshots.
 #[derive(Debug, Default)]
-pub(in crate::storage) struct Survey {
+pub(in crate::storage) struct SnapshotSurvey {
     /// What the whole ones say of themselves.
     pub(in crate::storage) whole: BTreeMap<MachineId, SnapshotMeta>,
     /// What is wrong with the others.
@@ -32,10 +32,10 @@ pub(in crate::storage) struct Survey {
 
 /// Makes the directory if there is none, reads the snapshots, and removes what was on its way to become one, unless the rest of it may yet
 /// come.
-pub(in crate::storage) fn survey(disk: &dyn Disk) -> Result<Survey, SnapshotFault> {
+pub(in crate::storage) fn survey(disk: &dyn Disk) -> Result<SnapshotSurvey, SnapshotFault> {
     disk.create_directory(directory()).map_err(SnapshotFault::io("make", directory()))?;
     disk.sync_directory(Path::new("")).map_err(SnapshotFault::io("sync", Path::new("")))?;
-    let (mut survey, mut parts) = (Survey::default(), Vec::new());
+    let (mut survey, mut parts) = (SnapshotSurvey::default(), Vec::new());
     for name in disk.list(directory()).map_err(SnapshotFault::io("list", directory()))? {
         let path = directory().join(&name);
         let extension = name.extension().and_then(OsStr::to_str);
@@ -59,7 +59,7 @@ pub(in crate::storage) fn survey(disk: &dyn Disk) -> Result<Survey, SnapshotFaul
     Ok(survey)
 }
 
-impl Survey {
+impl SnapshotSurvey {
     /// Keeps the file of a snapshot that was coming, if there is none that is further, and removes it or the other one otherwise.
     fn consider(&mut self, disk: &dyn Disk, name: &Path) -> Result<(), SnapshotFault> {
         let path = directory().join(name);
@@ -99,7 +99,7 @@ fn verify(disk: &dyn Disk, path: &Path, machine: MachineId) -> Result<SnapshotMe
         let reason = format!("this is a snapshot of {:?}", manifest.machine);
         return Err(SnapshotFault::Damaged { path: path.to_owned(), reason });
     }
-    while let (_, Frame::Chunk(_)) = cursor.next()? {}
+    while let (_, SnapshotFrame::Chunk(_)) = cursor.next()? {}
     Ok(manifest.meta)
 }
 

@@ -9,14 +9,14 @@ use crate::storage::disk::DiskFile;
 use crate::storage::snapshot::format::{CHUNK, Chain};
 
 /// Cuts what is written into chunks. Nothing is durable before the file is synced.
-pub(in crate::storage) struct Writer<'a> {
+pub(in crate::storage) struct SnapshotWriter<'a> {
     file: &'a dyn DiskFile,
     offset: u64,
     chain: Chain,
     chunk: Vec<u8>,
 }
 
-impl<'a> Writer<'a> {
+impl<'a> SnapshotWriter<'a> {
     pub(super) fn begin(file: &'a dyn DiskFile, machine: MachineId, meta: &SnapshotMeta) -> io::Result<Self> {
         file.set_length(0)?;
         Self::begin_at(file, 0, machine, meta)
@@ -58,7 +58,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-impl io::Write for Writer<'_> {
+impl io::Write for SnapshotWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let length = bytes.len().min(CHUNK - self.chunk.len());
         self.chunk.extend_from_slice(&bytes[..length]);

@@ -1,4 +1,4 @@
-//! What each operation does, one at a time.
+//! Tests each operation by itself.
 
 use std::path::Path;
 

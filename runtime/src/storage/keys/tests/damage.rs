@@ -1,4 +1,4 @@
-//! What is torn is cut, what is damaged is reported, and a start reads no more than it has to.
+//! Tests that a torn tail is cut, damage is reported, and a start reads no more than it has to.
 
 use std::path::{Path, PathBuf};
 

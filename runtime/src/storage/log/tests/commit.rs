@@ -94,7 +94,7 @@ fn answers_come_in_order_and_an_idle_log_leaves_one_mark() {
         node.worker.run();
     }
     let records = node.records(1);
-    let marks: Vec<_> = records.iter().filter(|(_, record, _)| record.kind == Kind::Mark).collect();
+    let marks: Vec<_> = records.iter().filter(|(_, record, _)| record.kind == LogRecordKind::Mark).collect();
     assert_eq!(marks.len(), 1, "nothing further was to be said");
     assert_eq!(marks[0].1.durable, 5);
 }

@@ -1,11 +1,11 @@
-//! What is found after a crash, and what is refused.
+//! Tests which records survive a crash, and which logs are refused.
 
 use std::path::Path;
 
 use super::*;
 
 /// A disk whose log holds nine records and then was shut down, and their places.
-fn written() -> (SimDisk, StoreId, Vec<(u64, Record, u64)>) {
+fn written() -> (SimDisk, StoreId, Vec<(u64, LogRecord, u64)>) {
     let node = opened(&SimDisk::default());
     for index in 1..=3 {
         node.write(M, vec![entry(index, "some text"), cell(index, "cell")]).unwrap();
@@ -103,14 +103,14 @@ fn damage_in_any_segment_but_the_last_is_corruption() {
     }
 }
 
-fn node_records(node: &Node, disk: &SimDisk, segment: u64) -> Vec<(u64, Record, u64)> {
+fn node_records(node: &Node, disk: &SimDisk, segment: u64) -> Vec<(u64, LogRecord, u64)> {
     let mut bytes = vec![0; 4096];
     disk.open(&segment_path(segment), false).unwrap().read_at(0, &mut bytes).unwrap();
     let seal = Seal::new(node.log.store_id(), segment);
     let mut offset = SEGMENT_HEADER;
     let mut records = Vec::new();
-    while let Some(found) = Record::decode(&bytes[offset as usize..], seal) {
-        let size = Record::size(found.body.len() as u64);
+    while let Some(found) = LogRecord::decode(&bytes[offset as usize..], seal) {
+        let size = LogRecord::size(found.body.len() as u64);
         records.push((offset, found.record, size));
         offset += size;
     }
@@ -150,7 +150,7 @@ fn a_record_of_another_machine_or_place_is_told_by_the_chain() {
     let (disk, store, records) = written();
     // A whole, verifying record in the place of another one of the same size: only chain and sequence betray it.
     let (target, ..) = records[0];
-    let forged = Record { machine: N, ..records[3].1 };
+    let forged = LogRecord { machine: N, ..records[3].1 };
     let mut bytes = Vec::new();
     forged.encode(b"some text", Seal::new(store, 1), &mut bytes);
     disk.open(&segment_path(1), false).unwrap().write_at(target, &bytes).unwrap();

@@ -1,4 +1,4 @@
-//! What has come of a snapshot when the node goes down, and going on with it.
+//! Tests that a partly received snapshot is resumed after a restart.
 
 use super::*;
 use crate::storage::SnapshotReceiver;

@@ -1,0 +1,7 @@
+//! Bonds between two actors that end together, like Erlang's links.
+
+pub(crate) mod bond;
+pub(crate) mod half;
+pub(crate) mod messages;
+pub(crate) mod server;
+pub(crate) mod table;

@@ -1,0 +1,179 @@
+//! Resolves a name to a reference: first among this node's actors, then at all peers at once.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use synod_transport::{Peer, Refusal};
+use tokio::time::sleep;
+
+use super::messages::{LookupReply, LookupRequest, NODE};
+use super::node_search;
+use crate::actor::core::Core;
+use crate::actor::interface::Interface;
+use crate::actor::reference::ActorRef;
+use crate::actor::sending::route::request;
+use crate::actor::system::ActorSystem;
+use crate::actor::target::Target;
+use crate::cluster::Session;
+use crate::wire::{Head, decode, encode_body};
+
+/// Why a name gave no reference.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LookupError {
+    /// This node and all its peers say that they have no such actor.
+    #[error("no actor is called {0:?}")]
+    NotFound(String),
+    /// There is such an actor, and it serves other interfaces.
+    #[error("{name:?} does not serve {wanted:?}, but {serves:?}")]
+    WrongInterface {
+        /// The actor's name.
+        name: String,
+        /// What was asked for.
+        wanted: &'static str,
+        /// What it serves.
+        serves: Vec<String>,
+    },
+    /// There is such an actor, and this node or client may not call it.
+    #[error("{0:?} may not be called from here")]
+    Denied(String),
+    /// Nobody who answered has such an actor, and some did not answer.
+    #[error("{silent} of the peers did not answer{}", because(obstacle.as_ref()))]
+    Unreachable {
+        /// How many.
+        silent: usize,
+        /// Why one of them is not linked, if that is known.
+        obstacle: Option<Refusal>,
+    },
+}
+
+fn because(obstacle: Option<&Refusal>) -> String {
+    obstacle.map(|refusal| format!(" ({refusal})")).unwrap_or_default()
+}
+
+/// The longest name that is looked for, in bytes.
+const NAME_BYTES_MAX: usize = 4096;
+
+impl ActorSystem {
+    /// The actor with this name, wherever it is; the first node that has it wins.
+    ///
+    /// # Errors
+    /// [`LookupError`]; it waits at most the connect timeout for peers to which there is no link.
+    pub async fn lookup<I: Interface>(&self, name: &str) -> Result<ActorRef<I>, LookupError> {
+        let core = &self.core;
+        let question = LookupRequest { name: name.to_owned(), interface: I::NAME.to_owned() };
+        if let Some(mailbox) = core.registry.named(name) {
+            if let Some(reference) = ActorRef::born(core, &mailbox) {
+                return Ok(reference);
+            }
+            let serves = mailbox.offer.interfaces.iter().map(|offered| offered.name.to_owned()).collect();
+            return Err(LookupError::WrongInterface { name: question.name, wanted: I::NAME, serves });
+        }
+        let target = ask_peers(core, question, I::NAME).await?;
+        Ok(ActorRef::new(target, Some(core.clone())))
+    }
+
+    /// The actor with this name on one node. `None` at once without a link to that node.
+    pub async fn lookup_on<I: Interface>(&self, node: &str, name: &str) -> Option<ActorRef<I>> {
+        let core = &self.core;
+        if node == self.name().as_str() {
+            return ActorRef::born(core, &core.registry.named(name)?);
+        }
+        let session =
+            core.links.members().into_iter().find(|session| session.peer().name.as_str() == node)?;
+        let question = LookupRequest { name: name.to_owned(), interface: I::NAME.to_owned() };
+        let (Some(LookupReply::Found(actor)), session) =
+            ask_peer(core, session, encode_body(&question)).await
+        else {
+            return None;
+        };
+        let target =
+            Target { node: session.peer().name.clone(), incarnation: session.peer().incarnation, actor };
+        Some(ActorRef::new(target, Some(core.clone())))
+    }
+}
+
+async fn ask_peers(
+    core: &Arc<Core>,
+    question: LookupRequest,
+    wanted: &'static str,
+) -> Result<Target, LookupError> {
+    let body = encode_body(&question);
+    let mut asked = BTreeSet::new();
+    let mut answers = FuturesUnordered::new();
+    let (mut answered, mut denied, mut is_waiting) = (0, false, true);
+    let mut timer = Box::pin(sleep(core.settings.limits.connect_timeout));
+    loop {
+        let changed = core.links.changed.notified();
+        tokio::pin!(changed);
+        // Registered before the look, so that a link that comes up in between is not missed.
+        changed.as_mut().enable();
+        for session in core.links.members() {
+            if asked.insert(session.link().session()) {
+                answers.push(ask_peer(core, session, body.clone()));
+            }
+        }
+        let expected = core.links.dialled();
+        if answers.is_empty() && (!is_waiting || answered >= expected) {
+            let silent = expected.max(asked.len()).saturating_sub(answered);
+            return Err(match (denied, silent) {
+                (true, _) => LookupError::Denied(question.name),
+                (false, 0) => LookupError::NotFound(question.name),
+                (false, silent) => LookupError::Unreachable { silent, obstacle: core.links.obstacle() },
+            });
+        }
+        tokio::select! {
+            biased;
+            Some((told, session)) = answers.next(), if !answers.is_empty() => match told {
+                None => {}
+                Some(LookupReply::NotFound | LookupReply::Node(_)) => answered += 1,
+                Some(LookupReply::Denied) => {
+                    answered += 1;
+                    denied = true;
+                }
+                Some(LookupReply::WrongInterface(serves)) => {
+                    return Err(LookupError::WrongInterface { name: question.name, wanted, serves });
+                }
+                Some(LookupReply::Found(actor)) => {
+                    let peer = session.peer();
+                    return Ok(Target { node: peer.name.clone(), incarnation: peer.incarnation, actor });
+                }
+            },
+            () = changed => {}
+            () = &mut timer, if is_waiting => is_waiting = false,
+        }
+    }
+}
+
+async fn ask_peer(core: &Core, session: Arc<Session>, body: Bytes) -> (Option<LookupReply>, Arc<Session>) {
+    let deadline = core.deadline(core.settings.limits.ask_timeout);
+    let answer = request(core, &session, Head::Lookup, body, deadline).await.ok();
+    let limit = core.settings.limits.message_bytes_max;
+    (answer.and_then(|body| decode(&body, limit).ok()), session)
+}
+
+/// Answers a peer's question; `None` when it is none.
+pub(crate) fn answer_lookup(core: &Core, from: &Peer, body: &[u8]) -> Option<Bytes> {
+    let question: LookupRequest = decode(body, NAME_BYTES_MAX).ok()?;
+    if question.interface == NODE {
+        return Some(node_search::answer(core, from, &question));
+    }
+    let told = match core.registry.named(&question.name) {
+        None => LookupReply::NotFound,
+        Some(mailbox) => {
+            match mailbox.offer.interfaces.iter().find(|offered| offered.name == question.interface) {
+                _ if !mailbox.offer.interfaces.iter().any(|offered| offered.is_for(from)) => {
+                    LookupReply::Denied
+                }
+                Some(offered) if !offered.is_for(from) => LookupReply::Denied,
+                Some(_) => LookupReply::Found(mailbox.actor),
+                None => LookupReply::WrongInterface(
+                    mailbox.offer.interfaces.iter().map(|offered| offered.name.to_owned()).collect(),
+                ),
+            }
+        }
+    };
+    Some(encode_body(&told))
+}

@@ -1,0 +1,11 @@
+//! Spawns, supervises, restarts and watches actors.
+
+pub(crate) mod child_shutdown;
+pub(crate) mod children;
+pub(crate) mod factory;
+pub(crate) mod restarts;
+pub(crate) mod spawn;
+pub(crate) mod spawn_all;
+pub(crate) mod supervisor;
+pub(crate) mod terminated;
+pub(crate) mod watch;

@@ -1,0 +1,308 @@
+//! Spawns an actor: gives it a slot, a name, a thread and a supervisor.
+
+use std::any::{Any, type_name};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, OnceLock};
+
+use actix::dev::channel::channel;
+use actix::{Addr, WeakAddr};
+use synod_transport::{Lane, Role};
+use tokio::sync::oneshot;
+
+use super::factory::{Factory, Scope};
+use super::supervisor::{Maker, Supervisor};
+use super::terminated::Reason;
+use crate::actor::catalogue::{InterfaceKey, Serving};
+use crate::actor::core::Core;
+use crate::actor::interface::{Remote, Served, Serves};
+use crate::actor::mailbox::actor_type::ActorType;
+use crate::actor::mailbox::pump::PumpSource;
+use crate::actor::offer::{MailboxLimits, Offer, Offered};
+use crate::actor::reference::ActorRef;
+use crate::actor::system::ActorSystem;
+use crate::actor::target::Target;
+use crate::address::stable_hash;
+use crate::env::{Spawner, Start};
+use crate::wire::{Head, encode_body};
+
+/// Why an actor did not come to life; nothing of it is left.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SpawnError {
+    /// Another actor of this node has the name.
+    #[error("the name {0:?} is taken")]
+    NameTaken(String),
+    /// A client's actors have no names, because nobody looks them up there.
+    #[error("actors of a client have no names")]
+    NamedOnClient,
+    /// Another interface of this name, or too many interfaces, are served by this node.
+    #[error("another interface is called {0:?}")]
+    InterfaceConflict(&'static str),
+    /// What makes the actor panicked; the text is the panic's.
+    #[error("making the actor panicked: {0}")]
+    Panicked(String),
+    /// The actor whose child it was to be has ended, or is being started again.
+    #[error("the parent has ended, or is being started again")]
+    NoParent,
+    /// The thread on which it was to live is gone.
+    #[error("the thread for the actor is gone")]
+    NoPlace,
+}
+
+/// An actor that came to life.
+pub struct Spawned<A: Remote> {
+    pub(crate) scope: Scope,
+    /// An address of actix is two pieces of memory, and wakes the actor when it is the last one to go: there is one for whoever wants it.
+    pub(crate) born: WeakAddr<A>,
+    pub(crate) address: OnceLock<Addr<A>>,
+}
+
+impl<A: Remote> Spawned<A> {
+    /// A reference by one of the actor's interfaces.
+    #[must_use]
+    pub fn reference<I: Serves<A>>(&self) -> ActorRef<I> {
+        let Scope { system, mailbox } = &self.scope;
+        // It may handle all messages of an interface that it does not serve.
+        self.scope.own().unwrap_or_else(|| {
+            let target = Target {
+                node: system.name().clone(),
+                incarnation: system.incarnation(),
+                actor: mailbox.actor,
+            };
+            ActorRef::new(target, Some(system.core.clone()))
+        })
+    }
+
+    /// The actor's plain actix address: for messages that never leave the node, past the mailbox and its bounds.
+    #[must_use]
+    pub fn address(&self) -> &Addr<A> {
+        // An actor that has ended takes nothing, as an address to one whose receiver is gone.
+        self.address.get_or_init(|| self.born.upgrade().unwrap_or_else(|| Addr::new(channel(1).0)))
+    }
+
+    /// Asks the actor to stop.
+    pub fn stop(&self) {
+        if let Ok(mailbox) = self.scope.system.core.registry.find(self.scope.mailbox.actor) {
+            mailbox.stop(Reason::Stopped);
+        }
+    }
+}
+
+impl ActorSystem {
+    /// Brings an actor to life under a name: supervised, registered, at a place that follows from the name.
+    ///
+    /// # Errors
+    /// [`SpawnError`]; nothing is left of the actor then.
+    pub async fn spawn<A, S>(
+        &self,
+        name: impl Into<String>,
+        factory: impl Factory<A, S>,
+    ) -> Result<Spawned<A>, SpawnError>
+    where
+        A: Remote,
+        S: 'static,
+    {
+        if self.role() == Role::Client {
+            return Err(SpawnError::NamedOnClient);
+        }
+        let name = name.into();
+        let place = stable_hash(name.as_bytes()) as usize;
+        self.bring(Some(name), SpawnPlace::Place(place), None, factory).await
+    }
+
+    /// As [`ActorSystem::spawn`], beside the links where they share their thread with protocols: for actors that hand on what arrives,
+    /// or answer it from a state machine of which the node's owner has said that it is quick.
+    pub(crate) async fn spawn_by_links<A, S>(
+        &self,
+        name: String,
+        factory: impl Factory<A, S>,
+    ) -> Result<Spawned<A>, SpawnError>
+    where
+        A: Remote,
+        S: 'static,
+    {
+        let place = stable_hash(name.as_bytes()) as usize;
+        self.bring(Some(name), SpawnPlace::ByLinks(place), None, factory).await
+    }
+
+    /// Brings an actor to life that only holders of its reference reach. Such actors take places in turn.
+    ///
+    /// # Errors
+    /// [`SpawnError`]; nothing is left of the actor then.
+    pub async fn spawn_anonymous<A, S>(&self, factory: impl Factory<A, S>) -> Result<Spawned<A>, SpawnError>
+    where
+        A: Remote,
+        S: 'static,
+    {
+        self.bring(None, SpawnPlace::Place(self.next_place()), None, factory).await
+    }
+
+    /// As the two above, as a child of another actor of this node.
+    pub(crate) async fn bring_child<A, S>(
+        &self,
+        name: Option<String>,
+        parent: u64,
+        factory: impl Factory<A, S>,
+    ) -> Result<Spawned<A>, SpawnError>
+    where
+        A: Remote,
+        S: 'static,
+    {
+        if name.is_some() && self.role() == Role::Client {
+            return Err(SpawnError::NamedOnClient);
+        }
+        self.bring(name, SpawnPlace::Place(self.next_place()), Some(parent), factory).await
+    }
+
+    async fn bring<A, S>(
+        &self,
+        name: Option<String>,
+        location: SpawnPlace,
+        parent: Option<u64>,
+        factory: impl Factory<A, S>,
+    ) -> Result<Spawned<A>, SpawnError>
+    where
+        A: Remote,
+        S: 'static,
+    {
+        let core = &self.core;
+        let kind = self.kind::<A>()?;
+        let mailbox = core.registry.enter(name.as_deref(), &kind.offer);
+        let mailbox = mailbox.ok_or_else(|| SpawnError::NameTaken(name.unwrap_or_default()))?;
+        if let Some(parent) = parent
+            && !core.registry.find(parent).is_ok_and(|parent| parent.signals.adopt(mailbox.actor))
+        {
+            core.terminate(mailbox.actor, Reason::Stopped);
+            // Somebody may have found its name meanwhile.
+            core.close(&mailbox, []);
+            return Err(SpawnError::NoParent);
+        }
+        let scope = Scope { system: self.clone(), mailbox };
+        let (born, birth) = oneshot::channel();
+        let pending = PendingSpawn::new(scope.clone(), parent);
+        // In this order, so that nothing is left of the actor when whoever spawns hears that its place is gone.
+        let start = (pending, born);
+        location.start(
+            &*core.settings.env.spawner,
+            Box::new(move || {
+                let (pending, born) = start;
+                match born.send(pending.launch(kind, factory)) {
+                    // Whoever spawned has given up waiting; the actor lives all the same.
+                    Ok(()) | Err(Ok(_)) => {}
+                    Err(Err(panic)) => {
+                        tracing::error!(
+                            kind = type_name::<A>(),
+                            panic,
+                            "making an actor panicked, and nobody waits for it"
+                        )
+                    }
+                }
+            }),
+        );
+        match birth.await {
+            Ok(Ok(born)) => Ok(Spawned { scope, born, address: OnceLock::new() }),
+            Ok(Err(panic)) => Err(SpawnError::Panicked(panic)),
+            Err(_) => Err(SpawnError::NoPlace),
+        }
+    }
+
+    /// What all actors of a type share: made with the first of them, whose interfaces are served from here on.
+    pub(crate) fn kind<A: Remote>(&self) -> Result<Arc<ActorType<A>>, SpawnError> {
+        let Core { catalogue, settings, .. } = &*self.core;
+        if let Some(kind) = catalogue.kind::<A, ActorType<A>>() {
+            return Ok(kind);
+        }
+        let served = A::serves();
+        let interfaces = served.iter().map(|served| self.offer(served)).collect::<Result<_, _>>()?;
+        let limits = MailboxLimits { messages: A::MAILBOX, bytes: settings.limits.feed_bytes_max };
+        let tables = served.into_iter().map(|served| served.entries).collect();
+        let kind = Arc::new(ActorType { offer: Arc::new(Offer { interfaces, limits }), tables });
+        catalogue.keep_kind::<A>(kind.clone());
+        Ok(kind)
+    }
+
+    /// Serves an interface from here on, and tells all peers at the first time and when its window has become smaller.
+    fn offer<A: Remote>(&self, served: &Served<A>) -> Result<Offered, SpawnError> {
+        let key = served.key;
+        let serving = self.core.catalogue.serve(key, A::MAILBOX);
+        let Serving { number, window, announcement } =
+            serving.map_err(|_| SpawnError::InterfaceConflict(key.name))?;
+        if let Some(manifest) = announcement {
+            let body = encode_body(&manifest);
+            for session in self.core.links.all() {
+                self.core.send(session, Lane::Control, Head::Announce, body.clone());
+            }
+        }
+        let callers = self.core.settings.policy.of(key.name);
+        let InterfaceKey { id: key, name, quarantine, .. } = key;
+        Ok(Offered { key, name, quarantine, number, clients: served.clients, window, callers })
+    }
+}
+
+/// An actor until it is born. Nothing is left of one that is not, whoever waits for it or does not.
+pub(crate) struct PendingSpawn {
+    /// Gone when it lives.
+    source: Option<PumpSource>,
+    parent: Option<u64>,
+}
+
+impl PendingSpawn {
+    pub(crate) fn new(scope: Scope, parent: Option<u64>) -> Self {
+        Self { source: Some(PumpSource::new(scope)), parent }
+    }
+
+    /// Makes the actor and lets it run; gives the text of the panic when its maker does.
+    pub(crate) fn launch<A: Remote, S: 'static>(
+        mut self,
+        kind: Arc<ActorType<A>>,
+        mut factory: impl Factory<A, S>,
+    ) -> Result<WeakAddr<A>, String> {
+        // Takes no memory of its own when the factory does not.
+        let mut make: Maker<A> = Box::new(move |scope: &Scope| factory.make(scope));
+        let Some(source) = &self.source else { unreachable!("it is launched once") };
+        let made = catch_unwind(AssertUnwindSafe(|| make(&source.scope)));
+        let actor = made.map_err(|panic| text_of(&*panic))?;
+        let Some(source) = self.source.take() else { unreachable!("it was there") };
+        let (supervisor, address) = Supervisor::start(source, kind, actor, make, self.parent);
+        actix_rt::spawn(supervisor);
+        Ok(address)
+    }
+}
+
+impl Drop for PendingSpawn {
+    fn drop(&mut self) {
+        let Some(source) = &self.source else { return };
+        let (core, actor) = (source.core(), source.mailbox().actor);
+        core.terminate(actor, Reason::Stopped);
+        source.give_back();
+        if let Some(Ok(parent)) = self.parent.map(|parent| core.registry.find(parent)) {
+            parent.signals.release(actor);
+        }
+    }
+}
+
+/// Where an actor is to live.
+#[derive(Clone, Copy, Debug)]
+enum SpawnPlace {
+    /// At this place.
+    Place(usize),
+    /// Beside the links, or at this place where they have a thread of their own.
+    ByLinks(usize),
+}
+
+impl SpawnPlace {
+    fn start(self, spawner: &dyn Spawner, start: Start) {
+        match self {
+            Self::Place(place) => spawner.start_at(place, start),
+            Self::ByLinks(place) => {
+                if let Err(start) = spawner.start_by_links(start) {
+                    spawner.start_at(place, start);
+                }
+            }
+        }
+    }
+}
+
+fn text_of(panic: &(dyn Any + Send)) -> String {
+    let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
+    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no text".to_owned())
+}

@@ -1,0 +1,284 @@
+//! From a queued message straight to the actor's handler, without an envelope: one entry per actor type and message.
+//!
+//! The handler stays plain actix; what it gives back goes through `MessageResponse`, so futures work as they do in actix. An answer itself
+//! needs no such way.
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+
+use actix::dev::MessageResponse;
+use actix::{Actor, Context, Handler, Message, MessageResult};
+use bytes::Bytes;
+use serde::Serialize;
+use synod_transport::{FrameWriter, Lane};
+use tokio::sync::oneshot::{self, error::TryRecvError};
+
+use super::ask_table::{AskEvent, AskId};
+use super::item::LocalItem;
+use super::local_message::{LocalCall, known};
+use super::queue::Mailbox;
+use crate::actor::bonds::messages::is_genuine;
+use crate::actor::core::Core;
+use crate::actor::dead_letter::DeadLetter;
+use crate::actor::remote_message::RemoteMessage;
+use crate::cluster::{LinkSendError, Session, put_value};
+use crate::error::{AskError, Cause};
+use crate::wire::slice::slice_of_field;
+use crate::wire::{Decoder, Form, Head, SharedSlice, gather};
+
+/// What a panic leaves behind.
+pub(crate) type Panic = Box<dyn Any + Send>;
+
+/// How one actor type handles one message, from here and from elsewhere.
+pub struct Entry<A: Actor<Context = Context<A>>> {
+    pub(crate) local: LocalEntry<A>,
+    pub(crate) remote: RemoteEntry<A>,
+}
+
+/// Gives what an asker is to be told.
+pub(crate) type LocalEntry<A> =
+    fn(&mut A, &mut Context<A>, &DispatchContext<'_>, LocalItem) -> Result<Option<(AskId, AskEvent)>, Panic>;
+pub(crate) type RemoteEntry<A> =
+    fn(&mut A, &mut Context<A>, &DispatchContext<'_>, &mut Decoder, RemoteDelivery<'_>) -> Result<(), Panic>;
+
+/// What an entry finds around the actor.
+pub(crate) struct DispatchContext<'a> {
+    pub(crate) core: &'a Arc<Core>,
+    pub(crate) mailbox: &'a Mailbox,
+}
+
+/// A message of another node.
+pub(crate) struct RemoteDelivery<'a> {
+    pub(crate) session: &'a Arc<Session>,
+    pub(crate) head: Head,
+    pub(crate) body: SharedSlice<'a>,
+}
+
+impl<A: Actor<Context = Context<A>>> Entry<A> {
+    /// The entry for a message that the actor handles.
+    #[must_use]
+    pub fn of<M>() -> Self
+    where
+        M: RemoteMessage,
+        A: Handler<M>,
+        M::Result: Serialize + Send,
+    {
+        Self { local: local::<A, M>, remote: remote::<A, M> }
+    }
+}
+
+fn local<A, M>(
+    actor: &mut A,
+    ctx: &mut Context<A>,
+    around: &DispatchContext<'_>,
+    item: LocalItem,
+) -> Result<Option<(AskId, AskEvent)>, Panic>
+where
+    A: Actor<Context = Context<A>> + Handler<M>,
+    M: RemoteMessage,
+    M::Result: Send,
+{
+    let LocalItem { ask, call, .. } = item;
+    let mut call = known::<M>(call);
+    let Some(ask) = ask else {
+        let LocalCall::Message(message) = *call else { unreachable!("a message is handled once") };
+        return tell(actor, ctx, message).map(|()| None).inspect_err(|_| {
+            around.core.dead_letter(DeadLetter {
+                node: around.core.name().clone(),
+                actor: around.mailbox.actor,
+                message: M::ID.to_owned(),
+                error: AskError::unknown(Cause::Panicked),
+                body: None,
+            });
+        });
+    };
+    if !around.mailbox.is_awaited(ask) {
+        // The asker has given up; as in actix, what was not begun is not done.
+        around.core.counters.cancelled.inc();
+        return Ok(None);
+    }
+    let LocalCall::Message(message) = call.take() else { unreachable!("a message is handled once") };
+    let response = self::ask(actor, ctx, message)
+        .inspect_err(|_| around.mailbox.tell(ask, AskEvent::Failed(AskError::unknown(Cause::Panicked))))?;
+    let event = match response {
+        Response::Ready(answer) => {
+            *call = LocalCall::Answer(answer);
+            AskEvent::Answered(call)
+        }
+        Response::Later(receiver) => {
+            *call = LocalCall::Later(receiver);
+            AskEvent::Begun(call)
+        }
+        Response::Never => AskEvent::Failed(AskError::unknown(Cause::Cancelled)),
+    };
+    Ok(Some((ask, event)))
+}
+
+fn remote<A, M>(
+    actor: &mut A,
+    ctx: &mut Context<A>,
+    around: &DispatchContext<'_>,
+    decoder: &mut Decoder,
+    arrival: RemoteDelivery<'_>,
+) -> Result<(), Panic>
+where
+    A: Actor<Context = Context<A>> + Handler<M>,
+    M: RemoteMessage,
+    M::Result: Serialize + Send,
+{
+    let RemoteDelivery { session, head, body } = arrival;
+    let core = around.core;
+    let limit = core.settings.limits.message_bytes_max;
+    // A `Deserialize` that panics is the message's fault, not the actor's.
+    let decoded = catch_unwind(AssertUnwindSafe(|| decoder.decode::<M>(body, limit)));
+    let Ok(Ok(message)) = decoded else {
+        core.refuse(session, &head, &body.keep(), AskError::not_executed(Cause::Decode));
+        return Ok(());
+    };
+    if !is_genuine(&message, session.peer()) {
+        core.refuse(session, &head, &body.keep(), AskError::not_executed(Cause::Denied));
+        return Ok(());
+    }
+    let (correlation, call) = match &head {
+        Head::Ask(correlation, call) => (*correlation, call),
+        _ => {
+            return tell(actor, ctx, message).inspect_err(|_| {
+                core.refuse(session, &head, &body.keep(), AskError::unknown(Cause::Panicked))
+            });
+        }
+    };
+    if session.shares.asks.is_full(core.settings.limits.peer_asks_max) {
+        core.limit_reached("asks");
+        core.refuse(session, &head, &body.keep(), AskError::not_executed(Cause::LinkFull));
+        return Ok(());
+    }
+    let form = if call.named { Form::Named } else { Form::Compact };
+    let answering = ReplyPath {
+        session: session.clone(),
+        correlation,
+        lane: Lane::for_target(call.target),
+        form,
+        within_turn: true,
+    };
+    let response = ask(actor, ctx, message)
+        .inspect_err(|_| core.refuse(session, &head, &body.keep(), AskError::unknown(Cause::Panicked)))?;
+    match response {
+        Response::Ready(result) => answering.give(core, &result),
+        Response::Never => answering.fail(core, AskError::unknown(Cause::Cancelled)),
+        Response::Later(receiver) => answering.give_later(core.clone(), receiver),
+    }
+    Ok(())
+}
+
+/// Has a message handled that wants no answer.
+fn tell<A, M>(actor: &mut A, ctx: &mut Context<A>, message: M) -> Result<(), Panic>
+where
+    A: Actor<Context = Context<A>> + Handler<M>,
+    M: Message,
+{
+    // After a panic the actor is replaced by a new one, so nobody sees it half changed.
+    catch_unwind(AssertUnwindSafe(|| actor.handle(message, ctx).handle(ctx, None)))
+}
+
+/// What a handler's response is for somebody who has asked.
+enum Response<R> {
+    Ready(R),
+    Later(oneshot::Receiver<R>),
+    /// The handler has let go of whom to answer.
+    Never,
+}
+
+/// Has a message handled that wants an answer.
+fn ask<A, M>(actor: &mut A, ctx: &mut Context<A>, message: M) -> Result<Response<M::Result>, Panic>
+where
+    A: Actor<Context = Context<A>> + Handler<M>,
+    M: Message + 'static,
+{
+    catch_unwind(AssertUnwindSafe(|| {
+        let response = match at_once::<M, _>(actor.handle(message, ctx)) {
+            Ok(answer) => return Response::Ready(answer),
+            Err(response) => response,
+        };
+        let (sender, mut receiver) = oneshot::channel();
+        response.handle(ctx, Some(sender));
+        match receiver.try_recv() {
+            Ok(answer) => Response::Ready(answer),
+            Err(TryRecvError::Empty) => Response::Later(receiver),
+            Err(TryRecvError::Closed) => Response::Never,
+        }
+    }))
+}
+
+/// The answer, if the response is that and nothing more: then there is no need for a channel. Gives back any other response.
+fn at_once<M: Message + 'static, T: 'static>(response: T) -> Result<M::Result, T> {
+    let mut response = Some(response);
+    let any: &mut dyn Any = &mut response;
+    if let Some(answer) = any.downcast_mut::<Option<M::Result>>().and_then(Option::take) {
+        return Ok(answer);
+    }
+    if let Some(result) = any.downcast_mut::<Option<MessageResult<M>>>().and_then(Option::take) {
+        return Ok(result.0);
+    }
+    Err(response.expect("nobody has taken it"))
+}
+
+/// The way back of one remote ask.
+struct ReplyPath {
+    session: Arc<Session>,
+    correlation: u64,
+    lane: Lane,
+    form: Form,
+    /// Whether the actor goes on with its turn, and sends all answers of it together.
+    within_turn: bool,
+}
+
+impl ReplyPath {
+    fn give<R: Serialize>(self, core: &Core, result: &R) {
+        let correlation = self.correlation;
+        let head = Head::Reply { correlation, stream: false };
+        // A `Serialize` that panics spoils this answer and nothing else: the actor has done its work.
+        let sent = catch_unwind(AssertUnwindSafe(|| {
+            let body = &mut |out: &mut FrameWriter| put_value(result, self.form, out, slice_of_field);
+            if self.within_turn {
+                self.session.hold(self.lane, &head, body)
+            } else {
+                self.session.send(self.lane, &head, body)
+            }
+        }));
+        match sent.unwrap_or(Err(LinkSendError::Encode)) {
+            // A link that is gone has failed the ask at the other end, and answers have no window.
+            Ok(()) | Err(LinkSendError::Closed | LinkSendError::Exhausted | LinkSendError::Gone) => {}
+            Err(LinkSendError::Encode) => self.fail(core, AskError::unknown(Cause::Encode)),
+            // Large fields are not copied: they would be in memory twice for as long as the link is slow.
+            Err(LinkSendError::Full | LinkSendError::TooLarge) => {
+                match gather(result, self.form, slice_of_field) {
+                    Err(_) => self.fail(core, AskError::unknown(Cause::Encode)),
+                    Ok(body) if body.len() > core.settings.limits.message_bytes_max => {
+                        self.fail(core, AskError::unknown(Cause::TooLarge));
+                    }
+                    Ok(body) => core.send_later(self.session, self.lane, head, body),
+                }
+            }
+        }
+    }
+
+    /// Spawns the task that waits for the answer. Its type depends on the answer alone, so that messages share its code.
+    fn give_later<R: Serialize + 'static>(self, core: Arc<Core>, receiver: oneshot::Receiver<R>) {
+        let session = self.session.clone();
+        session.shares.asks.add(1);
+        let answering = Self { within_turn: false, ..self };
+        actix_rt::spawn(async move {
+            match receiver.await {
+                Ok(result) => answering.give(&core, &result),
+                Err(_) => answering.fail(&core, AskError::unknown(Cause::Cancelled)),
+            }
+            session.shares.asks.give(1);
+        });
+    }
+
+    fn fail(self, core: &Core, error: AskError) {
+        let head = Head::Failure { correlation: self.correlation, error };
+        core.send(self.session, self.lane, head, Bytes::new());
+    }
+}

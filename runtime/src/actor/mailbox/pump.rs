@@ -1,0 +1,327 @@
+//! Moves messages from an actor's mailbox to its handlers: a future in the actor's own context, a bounded number a turn.
+//!
+//! Between two turns the actor's timers, futures and its actix mailbox are polled, so that a flood starves nothing.
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::future::pending;
+use std::mem;
+use std::panic::resume_unwind;
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::task::{self, Poll, Waker};
+
+use actix::fut::{ActorFuture, WrapFuture};
+use actix::{Actor, ActorContext, ActorState, AsyncContext, Context};
+use synod_protocols::Timestamp;
+use synod_transport::{FlushThread, Lane};
+
+use super::actor_type::ActorType;
+use super::ask_table::{AskEvent, AskId};
+use super::dispatch::{DispatchContext, Entry, Panic, RemoteDelivery};
+use super::item::{LocalItem, MailboxItem, RemoteRun, Spent};
+use super::queue::Mailbox;
+use crate::actor::core::Core;
+use crate::actor::lifecycle::factory::Scope;
+use crate::actor::sending::remote_request::alone;
+use crate::cluster::Session;
+use crate::error::{AskError, Cause};
+use crate::wire::{Decoder, Head, Load, SharedSlice, split_number};
+
+/// How many messages are handled before others get their turn.
+const TURN: usize = 64;
+
+/// What outlives a restart.
+pub(crate) struct PumpSource {
+    /// What the actor's maker is given: node and mailbox.
+    pub(crate) scope: Scope,
+    /// What has been taken from the mailbox. During a turn it is the pump's.
+    buffers: Cell<Option<Box<PumpBuffers>>>,
+    /// Whether what comes to the mailbox wakes the actor's task: not while the actor waits for something else.
+    pub(crate) listening: Cell<bool>,
+    /// A handler of this actor panicked, and nothing of it may run any more.
+    pub(crate) panicked: Cell<bool>,
+}
+
+/// What an actor needs that has had messages.
+#[derive(Default)]
+struct PumpBuffers {
+    /// What has not been handled.
+    batch: VecDeque<MailboxItem>,
+    /// There is one from the first message of another node on.
+    decoder: Option<Decoder>,
+    /// On whose link answers may be held back.
+    answered: Option<Arc<Session>>,
+}
+
+/// The future.
+pub(crate) struct Pump<A: Actor<Context = Context<A>>> {
+    source: Rc<PumpSource>,
+    kind: Arc<ActorType<A>>,
+}
+
+struct PumpTurn<'a, A: Actor<Context = Context<A>>> {
+    source: &'a PumpSource,
+    kind: &'a ActorType<A>,
+    buffers: Option<Box<PumpBuffers>>,
+    /// What the asker of the last message is to be told.
+    last: Option<(AskId, AskEvent)>,
+    left: usize,
+    spent: Spent,
+}
+
+impl PumpSource {
+    pub(crate) fn new(scope: Scope) -> Self {
+        Self { scope, buffers: Cell::default(), listening: Cell::new(false), panicked: Cell::new(false) }
+    }
+
+    pub(crate) fn core(&self) -> &Arc<Core> {
+        &self.scope.system.core
+    }
+
+    pub(crate) fn mailbox(&self) -> &Arc<Mailbox> {
+        &self.scope.mailbox
+    }
+
+    /// Takes nothing more, and gives back what waits.
+    pub(crate) fn give_back(&self) {
+        let taken = self.buffers.take().map(|buffers| buffers.batch);
+        self.core().close(self.mailbox(), taken.into_iter().flatten());
+    }
+
+    fn around(&self) -> DispatchContext<'_> {
+        DispatchContext { core: self.core(), mailbox: self.mailbox() }
+    }
+}
+
+impl Drop for PumpSource {
+    /// An actor that never came to life gives back what waited for it.
+    fn drop(&mut self) {
+        self.give_back();
+    }
+}
+
+impl<A: Actor<Context = Context<A>>> Pump<A> {
+    pub(crate) fn new(source: Rc<PumpSource>, kind: Arc<ActorType<A>>) -> Self {
+        Self { source, kind }
+    }
+}
+
+impl<A: Actor<Context = Context<A>>> ActorFuture<A> for Pump<A> {
+    type Output = ();
+
+    fn poll(
+        self: Pin<&mut Self>,
+        actor: &mut A,
+        ctx: &mut Context<A>,
+        task: &mut task::Context<'_>,
+    ) -> Poll<()> {
+        let Self { source, kind } = self.get_mut();
+        let mailbox = &**source.mailbox();
+        // It is running, so it has refused to stop if it was asked to.
+        mailbox.signals.stay();
+        let buffers = source.buffers.take();
+        let mut turn = PumpTurn { source, kind, buffers, last: None, left: TURN, spent: Spent::default() };
+        while !ctx.waiting() && turn.left > 0 {
+            if mailbox.signals.take_stop() {
+                ctx.stop();
+                break;
+            }
+            if turn.is_empty() && !turn.pull(task.waker()) {
+                if mailbox.signals.wants_stop() {
+                    // It came before there was a waker to wake.
+                    continue;
+                }
+                source.listening.set(true);
+                break;
+            }
+            if let Err(panic) = turn.run(actor, ctx) {
+                turn.settle();
+                turn.send_answers();
+                if ctx.state() != ActorState::Running {
+                    // It would not wait, and its `stopping` would be called.
+                    resume_unwind(panic);
+                }
+                // actix keeps what the handler cancelled for a successor, whose futures have the same handles, unless its turn ends in
+                // order. That it waits keeps all else of the actor from running.
+                source.panicked.set(true);
+                ctx.wait(pending::<()>().into_actor(actor));
+                return Poll::Pending;
+            }
+        }
+        turn.settle();
+        if turn.left == 0 {
+            // Its answers leave together with those of the next turn.
+            task.waker().wake_by_ref();
+            source.listening.set(true);
+        } else {
+            turn.send_answers();
+        }
+        Poll::Pending
+    }
+}
+
+impl<A: Actor<Context = Context<A>>> PumpTurn<'_, A> {
+    /// Handles what was taken, until the turn is over or the actor waits. What is left stays for the next one.
+    fn run(&mut self, actor: &mut A, ctx: &mut Context<A>) -> Result<(), Panic> {
+        while self.left > 0 && !ctx.waiting() {
+            let Some(item) = self.buffers.as_mut().and_then(|buffers| buffers.batch.pop_front()) else {
+                break;
+            };
+            match item {
+                MailboxItem::Local(item) => self.local(actor, ctx, item)?,
+                MailboxItem::Remote(mut run) => {
+                    let (mut handled, mut load) = (Ok(()), Load::default());
+                    let RemoteRun { session, received, messages } = &mut *run;
+                    while handled.is_ok() && self.left > 0 && !ctx.waiting() {
+                        let Some(frame) = messages.next() else { break };
+                        load += Load::of(frame.bytes.len());
+                        handled = self.remote(actor, ctx, session, *received, frame);
+                    }
+                    self.came_from(session, load);
+                    if run.messages.len() > 0 {
+                        self.buffers.get_or_insert_default().batch.push_front(MailboxItem::Remote(run));
+                    }
+                    handled?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn local(&mut self, actor: &mut A, ctx: &mut Context<A>, item: LocalItem) -> Result<(), Panic> {
+        self.count(item.size as usize);
+        let table = &self.kind.tables[usize::from(item.interface)];
+        let entry = &table[usize::from(item.message)];
+        if let Some((ask, event)) = (entry.local)(actor, ctx, &self.source.around(), item)? {
+            if self.is_empty() {
+                // It goes with the look for more.
+                self.last = Some((ask, event));
+            } else {
+                self.source.mailbox().tell(ask, event);
+            }
+        }
+        Ok(())
+    }
+
+    fn remote(
+        &mut self,
+        actor: &mut A,
+        ctx: &mut Context<A>,
+        session: &Arc<Session>,
+        received: Timestamp,
+        frame: SharedSlice<'_>,
+    ) -> Result<(), Panic> {
+        self.count(frame.bytes.len());
+        let Ok((head, size)) = Head::peek(frame.bytes) else {
+            unreachable!("the demultiplexer has read this header")
+        };
+        let body = frame.after(size);
+        let (Head::Tell(call) | Head::Ask(_, call)) = &head else {
+            unreachable!("the demultiplexer queues tells and asks only")
+        };
+        if let Head::Ask(correlation, _) = &head
+            && session.cancelled.take(*correlation)
+        {
+            self.source.core().counters.cancelled.inc();
+            return Ok(());
+        }
+        // Of each anew: the handlers before it may have taken long.
+        if call.deadline_ms.is_some_and(|left| is_late(left, received, self.source.core().now())) {
+            let error = AskError::not_executed(Cause::Timeout);
+            self.source.core().refuse(session, &head, &body.keep(), error);
+            return Ok(());
+        }
+        let source = self.source;
+        let Some(entry) = entry_of(self.kind, call.message) else {
+            source.core().refuse(session, &head, &body.keep(), AskError::not_executed(Cause::Unsupported));
+            return Ok(());
+        };
+        let decoder = &mut self.buffers.get_or_insert_default().decoder;
+        let decoder = decoder.get_or_insert_with(|| Decoder::new(source.core().clone()));
+        (entry.remote)(actor, ctx, &source.around(), decoder, RemoteDelivery { session, head, body })
+    }
+
+    fn is_empty(&self) -> bool {
+        self.buffers.as_ref().is_none_or(|buffers| buffers.batch.is_empty())
+    }
+
+    fn count(&mut self, bytes: usize) {
+        self.left -= 1;
+        self.spent.messages += 1;
+        self.spent.bytes += bytes;
+    }
+
+    /// Sends the answers that were held back until nothing more was to answer.
+    fn send_answers(&mut self) {
+        if let Some(session) = self.buffers.as_mut().and_then(|buffers| buffers.answered.take()) {
+            let hand = if self.left == TURN - 1 { alone() } else { FlushThread::Own };
+            session.link().flush(Lane::for_target(self.source.mailbox().actor), hand);
+        }
+    }
+
+    /// What was handled came over this link.
+    fn came_from(&mut self, session: &Arc<Session>, load: Load) {
+        let answered = &mut self.buffers.get_or_insert_default().answered;
+        if !answered.as_ref().is_some_and(|known| Arc::ptr_eq(known, session)) {
+            self.send_answers();
+            self.buffers.get_or_insert_default().answered = Some(session.clone());
+        }
+        if let Some((known, before)) = &mut self.spent.from
+            && Arc::ptr_eq(known, session)
+        {
+            *before += load;
+            return;
+        }
+        if self.spent.from.is_some() {
+            self.settle();
+        }
+        self.spent.from = Some((session.clone(), load));
+    }
+
+    /// Takes what waits; `false` when nothing does. Frees the room of messages of this node that were handled; what came over a link is
+    /// written off once a turn, so that its sender hears of much at once.
+    fn pull(&mut self, waker: &Waker) -> bool {
+        let here = self.spent.from.is_none().then(|| mem::take(&mut self.spent));
+        let take = |queue: &mut _| mem::swap(queue, &mut self.buffers.get_or_insert_default().batch);
+        self.source.mailbox().pull(take, here.unwrap_or_default(), self.last.take(), waker)
+    }
+
+    /// Frees the room of what was handled, and lets its sender know when it is time.
+    fn settle(&mut self) {
+        if self.spent.is_nothing() {
+            return;
+        }
+        let (core, mailbox) = (self.source.core(), self.source.mailbox());
+        if let Some((_, load)) = &self.spent.from {
+            core.counters.waiting.dec_by(i64::from(load.messages));
+        }
+        if let Some(update) = mailbox.settle(mem::take(&mut self.spent)) {
+            core.grant(mailbox.actor, update);
+        }
+    }
+}
+
+impl<A: Actor<Context = Context<A>>> Drop for PumpTurn<'_, A> {
+    /// What is left stays for the next turn, or for a successor.
+    fn drop(&mut self) {
+        if let Some((ask, event)) = self.last.take() {
+            self.source.mailbox().tell(ask, event);
+        }
+        // Left over only where something panicked that no handler is.
+        self.settle();
+        self.source.buffers.set(self.buffers.take());
+    }
+}
+
+/// Whether the asker has given up before the message's turn came.
+fn is_late(left_ms: u32, received: Timestamp, now: Timestamp) -> bool {
+    now.since(received).as_millis() > u128::from(left_ms)
+}
+
+fn entry_of<A: Actor<Context = Context<A>>>(kind: &ActorType<A>, number: u32) -> Option<&Entry<A>> {
+    let (interface, message) = split_number(number);
+    let position = kind.offer.interfaces.iter().position(|offered| offered.number == interface)?;
+    kind.tables[position].get(usize::from(message))
+}

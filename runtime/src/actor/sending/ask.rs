@@ -1,0 +1,197 @@
+//! [`Ask`]: a question to an actor, from before it is asked until its answer is there.
+//!
+//! To an actor of this node it goes without a box, a timer or a task: its message stands in the actor's mailbox, and there its deadline. Over
+//! a link it is what [`Outgoing::ask`] makes of it.
+
+use std::future::Future;
+use std::mem;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use super::outgoing::Outgoing;
+use super::route::Destination;
+use crate::actor::mailbox::ask_table::{AskEvent, AskId};
+use crate::actor::mailbox::item::LocalItem;
+use crate::actor::mailbox::local_message::{LocalCall, known};
+use crate::actor::remote_message::RemoteMessage;
+use crate::error::{AskError, Cause};
+
+const AGAIN: &str = "an ask was awaited again after its answer";
+
+/// A question that is asked when it is awaited, from within a tokio runtime.
+#[must_use = "an ask that is not awaited is not asked"]
+pub struct Ask<M: RemoteMessage> {
+    stage: AskStage<M>,
+    deadline: Option<Duration>,
+}
+
+/// How far it has come.
+enum AskStage<M: RemoteMessage> {
+    /// It was not awaited yet.
+    Open(Arc<Destination>, Outgoing<M>),
+    /// It is with an actor of this node.
+    Here(PendingLocalAsk<M>),
+    /// It waits for room, for a link, or for what comes over one.
+    Elsewhere(Pin<Box<dyn Future<Output = Result<M::Result, AskError>> + Send>>),
+    /// It was answered.
+    Over,
+}
+
+/// Waits for an answer of an actor of this node; who drops it has given up.
+struct PendingLocalAsk<M: RemoteMessage> {
+    to: Arc<Destination>,
+    /// `None` when it is over.
+    ask: Option<AskId>,
+    /// Where the answer comes, once the actor has begun with it.
+    later: Option<oneshot::Receiver<M::Result>>,
+}
+
+impl<M: RemoteMessage> Ask<M> {
+    pub(crate) fn new(to: Arc<Destination>, outgoing: Outgoing<M>) -> Self {
+        Self { stage: AskStage::Open(to, outgoing), deadline: None }
+    }
+
+    /// Waits at most this long for the answer.
+    pub fn deadline(mut self, deadline: Duration) -> Self {
+        self.deadline = Some(deadline);
+        self
+    }
+
+    /// Asks; ready when that has failed.
+    fn begin(
+        &mut self,
+        to: Arc<Destination>,
+        outgoing: Outgoing<M>,
+        task: &mut Context<'_>,
+    ) -> Poll<Result<M::Result, AskError>> {
+        let failed = |error| logged::<M>(&to, error);
+        let core = to.core().map_err(failed)?;
+        let limit = self.deadline.unwrap_or(core.settings.limits.ask_timeout);
+        let Some(local) = to.local(outgoing.key).map_err(failed)? else {
+            self.stage = AskStage::Elsewhere(Box::pin(async move {
+                outgoing.ask(&to, limit).await.map_err(|error| logged::<M>(&to, error))
+            }));
+            return self.go_on(task);
+        };
+        let item = outgoing.item(local.interface);
+        match local.mailbox.push_ask(item, core.deadline_nearly(limit), task.waker()) {
+            Ok(entered) => {
+                core.expect(&local.mailbox, &entered);
+                self.stage = AskStage::Here(PendingLocalAsk::new(to, entered.ask));
+                Poll::Pending
+            }
+            Err((item, Cause::MailboxFull)) => {
+                self.stage = AskStage::Elsewhere(Box::pin(ask_or_wait::<M>(to, item, limit)));
+                self.go_on(task)
+            }
+            Err((_, cause)) => Poll::Ready(Err(failed(AskError::not_executed(cause)))),
+        }
+    }
+
+    fn go_on(&mut self, task: &mut Context<'_>) -> Poll<Result<M::Result, AskError>> {
+        match &mut self.stage {
+            AskStage::Here(waiting) => Pin::new(waiting).poll(task),
+            AskStage::Elsewhere(asking) => asking.as_mut().poll(task),
+            AskStage::Open(..) | AskStage::Over => panic!("{AGAIN}"),
+        }
+    }
+}
+
+impl<M: RemoteMessage> Future for Ask<M> {
+    type Output = Result<M::Result, AskError>;
+
+    fn poll(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.get_mut();
+        let answered = if let AskStage::Open(..) = this.stage
+            && let AskStage::Open(to, outgoing) = mem::replace(&mut this.stage, AskStage::Over)
+        {
+            this.begin(to, outgoing, task)
+        } else {
+            this.go_on(task)
+        };
+        if answered.is_ready() {
+            this.stage = AskStage::Over;
+        }
+        answered
+    }
+}
+
+/// No message is polled where it stands.
+impl<M: RemoteMessage> Unpin for Ask<M> {}
+
+impl<M: RemoteMessage> PendingLocalAsk<M> {
+    fn new(to: Arc<Destination>, ask: AskId) -> Self {
+        Self { to, ask: Some(ask), later: None }
+    }
+}
+
+impl<M: RemoteMessage> Future for PendingLocalAsk<M> {
+    type Output = Result<M::Result, AskError>;
+
+    fn poll(self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Self::Output> {
+        let Self { to, ask, later } = self.get_mut();
+        let (Some(id), Some(local)) = (*ask, to.settled()) else { panic!("{AGAIN}") };
+        let answered = loop {
+            if let Some(later) = later
+                && let Poll::Ready(answer) = Pin::new(later).poll(task)
+            {
+                local.mailbox.leave(id);
+                break answer.map_err(|_| AskError::unknown(Cause::Cancelled));
+            }
+            match local.mailbox.look(id, task.waker()) {
+                None => return Poll::Pending,
+                Some(AskEvent::Failed(fault)) => break Err(fault),
+                Some(AskEvent::Answered(call) | AskEvent::Begun(call)) => match *known::<M>(call) {
+                    LocalCall::Answer(answer) => break Ok(answer),
+                    LocalCall::Later(receiver) => *later = Some(receiver),
+                    LocalCall::Message(_) | LocalCall::Nothing => unreachable!("it was handled"),
+                },
+            }
+        };
+        *ask = None;
+        Poll::Ready(answered.map_err(|error| logged::<M>(to, error)))
+    }
+}
+
+impl<M: RemoteMessage> Drop for PendingLocalAsk<M> {
+    fn drop(&mut self) {
+        let (Some(ask), Some(local)) = (self.ask, self.to.settled()) else { return };
+        match self.later {
+            Some(_) => local.mailbox.leave(ask),
+            None => local.mailbox.give_up(ask),
+        }
+    }
+}
+
+/// Asks as soon as there is room.
+async fn ask_or_wait<M: RemoteMessage>(
+    to: Arc<Destination>,
+    item: LocalItem,
+    limit: Duration,
+) -> Result<M::Result, AskError> {
+    let (core, local) = (to.core()?, to.settled().ok_or(AskError::not_executed(Cause::NoSuchActor))?);
+    let entering = local.mailbox.push_ask_or_wait(item, core.deadline(limit));
+    let entered = match timeout(limit, entering).await {
+        Ok(entered) => entered.map_err(|(_, cause)| cause),
+        Err(_) => Err(Cause::MailboxFull),
+    };
+    let entered = entered.map_err(|cause| logged::<M>(&to, AskError::not_executed(cause)))?;
+    core.expect(&local.mailbox, &entered);
+    PendingLocalAsk::<M>::new(to, entered.ask).await
+}
+
+/// Logs the actor and the message, for which the error has no room.
+#[cold]
+fn logged<M: RemoteMessage>(to: &Destination, error: AskError) -> AskError {
+    log_failure(to, M::ID, error);
+    error
+}
+
+fn log_failure(to: &Destination, id: &str, error: AskError) {
+    tracing::debug!(actor = %to, id, error = format_args!("{error:#}"), "an ask has failed");
+}

@@ -1,0 +1,49 @@
+//! The trait of the service that takes messages to entities, and the envelope of such a message.
+
+use std::any::Any;
+use std::sync::{Arc, OnceLock, Weak};
+
+use bytes::Bytes;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+
+use crate::address::stable_hash;
+use crate::error::AskError;
+
+/// The first character of the name of a transient entity. No kind has it.
+pub(crate) const TRANSIENT: char = '~';
+
+/// Takes messages to the entities of a cluster.
+pub(crate) trait EntityRouter: Any + Send + Sync {
+    /// Accepts an envelope, or gives it back because too many wait.
+    fn accept(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope>;
+}
+
+/// A message to an entity.
+pub(crate) struct EntityEnvelope {
+    /// Kind and id, as `kind/id`.
+    pub(crate) entity: Arc<str>,
+    /// The number by which the message travels.
+    pub(crate) message: u32,
+    /// The message's id, where it is known.
+    pub(crate) id: &'static str,
+    /// The message, with the names of its fields.
+    pub(crate) body: Bytes,
+    /// When it is of no use any more.
+    pub(crate) until: Instant,
+    /// Whether it comes from outside the cluster.
+    pub(crate) is_foreign: bool,
+    /// `None` when nobody waits for an answer.
+    pub(crate) answer: Option<EntityReplySender>,
+}
+
+/// The number by which a message to an entity travels.
+pub(crate) fn number_of(id: &str) -> u32 {
+    stable_hash(id.as_bytes()) as u32
+}
+
+/// Where the answer to an envelope goes.
+pub(crate) type EntityReplySender = oneshot::Sender<Result<Bytes, AskError>>;
+
+/// A router of a node. Not kept alive by it.
+pub(crate) type EntityRouterSlot = OnceLock<Weak<dyn EntityRouter>>;

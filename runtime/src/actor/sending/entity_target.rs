@@ -1,0 +1,111 @@
+//! An entity as the target of a reference: its kind and id. A service above finds its node.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use synod_transport::PeerName;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use super::entity_router::{EntityEnvelope, EntityReplySender, EntityRouter, TRANSIENT, number_of};
+use crate::actor::core::Core;
+use crate::actor::remote_message::{RemoteMessage, RemoteValue};
+use crate::error::{AskError, Cause};
+use crate::wire::{Decoder, Form, encode};
+
+/// How long a sender waits before it looks for room again.
+const PAUSE: Duration = Duration::from_millis(5);
+/// Maximum length of `kind/id`, with the mark of a transient entity. The host checks the id exactly.
+const NAME_BYTES_MAX: usize = 1 + 63 + 1 + 1024;
+
+/// An entity, and the node from which it is reached.
+#[derive(Clone)]
+pub(crate) struct EntityTarget {
+    pub(crate) name: Arc<str>,
+    core: Option<Arc<Core>>,
+    /// For those who ask a reference for a node: this one, or none.
+    pub(crate) here: PeerName,
+}
+
+impl EntityTarget {
+    pub(crate) fn new(name: Arc<str>, core: Option<Arc<Core>>) -> Self {
+        let nowhere = || PeerName::new("nowhere").expect("a name");
+        let here = core.as_ref().map_or_else(nowhere, |core| core.name().clone());
+        Self { name, core, here }
+    }
+
+    pub(crate) fn core(&self) -> Result<&Arc<Core>, AskError> {
+        self.core.as_ref().ok_or(AskError::not_executed(Cause::Unbound))
+    }
+
+    /// Sends a message and waits for its answer.
+    pub(crate) async fn ask<M: RemoteMessage>(
+        &self,
+        message: M,
+        limit: Duration,
+    ) -> Result<M::Result, AskError> {
+        let (core, until) = (self.core()?, Instant::now() + limit);
+        let (sender, answer) = oneshot::channel();
+        let envelope = self.envelope(&message, until, Some(sender))?;
+        drop(message);
+        self.submit(envelope).await?;
+        let answer = timeout_at(until, answer).await.map_err(|_late| AskError::unknown(Cause::Timeout))?;
+        answered(core, &answer.unwrap_or(Err(AskError::unknown(Cause::Cancelled)))?)
+    }
+
+    /// Sends a message that wants no answer, as soon as there is room.
+    pub(crate) async fn tell<M: RemoteMessage>(&self, message: M, limit: Duration) -> Result<(), AskError> {
+        let envelope = self.envelope(&message, Instant::now() + limit, None)?;
+        drop(message);
+        self.submit(envelope).await
+    }
+
+    /// The same without waiting.
+    pub(crate) fn tell_now<M: RemoteMessage>(&self, message: &M) -> Result<(), AskError> {
+        let limit = self.core()?.settings.limits.ask_timeout;
+        let envelope = self.envelope(message, Instant::now() + limit, None)?;
+        self.router()?.accept(envelope).map_err(|_| AskError::not_executed(Cause::MailboxFull))
+    }
+
+    async fn submit(&self, mut envelope: EntityEnvelope) -> Result<(), AskError> {
+        while let Err(refused) = self.router()?.accept(envelope) {
+            if Instant::now() >= refused.until {
+                return Err(AskError::not_executed(Cause::MailboxFull));
+            }
+            envelope = refused;
+            sleep(PAUSE).await;
+        }
+        Ok(())
+    }
+
+    fn router(&self) -> Result<Arc<dyn EntityRouter>, AskError> {
+        let core = self.core()?;
+        let slot =
+            if self.name.starts_with(TRANSIENT) { &core.transient_router } else { &core.entity_router };
+        let router = slot.get().and_then(Weak::upgrade);
+        router.ok_or(AskError::not_executed(Cause::Unreachable))
+    }
+
+    fn envelope<M: RemoteMessage>(
+        &self,
+        message: &M,
+        until: Instant,
+        answer: Option<EntityReplySender>,
+    ) -> Result<EntityEnvelope, AskError> {
+        let mut body = BytesMut::new();
+        encode(message, Form::Named, &mut body).map_err(|_| AskError::not_executed(Cause::Encode))?;
+        if body.len() > self.core()?.settings.limits.message_bytes_max / 2 || self.name.len() > NAME_BYTES_MAX
+        {
+            return Err(AskError::not_executed(Cause::TooLarge));
+        }
+        let entity = Arc::clone(&self.name);
+        let (message, body) = (number_of(M::ID), body.freeze());
+        Ok(EntityEnvelope { entity, message, id: M::ID, body, until, is_foreign: false, answer })
+    }
+}
+
+fn answered<R: RemoteValue>(core: &Arc<Core>, answer: &Bytes) -> Result<R, AskError> {
+    let decoded = Decoder::new(core.clone()).decode(answer, core.settings.limits.message_bytes_max);
+    decoded.map_err(|_| AskError::unknown(Cause::Decode))
+}

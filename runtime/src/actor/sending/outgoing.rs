@@ -1,0 +1,211 @@
+//! Sending one message: into a mailbox of this node as it is, onto a link encoded.
+//!
+//! Knows no references; where a message goes was settled by its route.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_protocols::Timestamp;
+use tokio::time::timeout;
+
+use super::remote_send::{LOST, RemoteSend};
+use super::route::{ActorRoute, Destination, Local};
+use crate::actor::catalogue::InterfaceKey;
+use crate::actor::core::Core;
+use crate::actor::mailbox::item::LocalItem;
+use crate::actor::mailbox::local_message::LocalCall;
+use crate::actor::mailbox::queue::Mailbox;
+use crate::actor::remote_message::{RemoteMessage, RemoteValue};
+use crate::cluster::{Agreement, Flow, ReplyBody, ReplyResult, Session};
+use crate::error::{AskError, Cause};
+use crate::wire::Decoder;
+
+/// A message that is sent as soon as it can be. In a box, for the sake of those that need not wait.
+pub(crate) type DeferredSend<'a> = Pin<Box<dyn Future<Output = Result<(), AskError>> + Send + 'a>>;
+
+/// A message to an actor, with all that does not depend on the way.
+pub(crate) struct Outgoing<M> {
+    pub(crate) message: M,
+    pub(crate) key: fn() -> InterfaceKey,
+    /// The message's position in the interface.
+    pub(crate) position: u16,
+}
+
+impl<M: RemoteMessage> Outgoing<M> {
+    /// Sends a message that wants no answer, without waiting for anything.
+    pub(crate) fn tell_now(mut self, to: &Destination) -> Result<(), AskError> {
+        if let Some(entity) = to.entity() {
+            return entity.tell_now(&self.message);
+        }
+        let core = to.core()?;
+        if let Some(local) = to.local(self.key)? {
+            return self.deliver(local);
+        }
+        match to.route_now(self.key)? {
+            None => Err(AskError::not_executed(Cause::Unreachable)),
+            Some(ActorRoute::Local(local)) => self.deliver(&local),
+            Some(ActorRoute::Remote(session, agreement, flow)) => {
+                let mut passage = self.passage(core, to, &session, &agreement, &flow)?;
+                passage.tell_now().inspect_err(|error| forget_lost(to, *error))
+            }
+        }
+    }
+
+    /// Sends a message that wants no answer; where there is no link or no room yet, gives what will have sent it.
+    pub(crate) fn tell(mut self, to: &Destination) -> Result<Option<DeferredSend<'_>>, AskError> {
+        let core = to.core()?;
+        let limit = core.settings.limits.ask_timeout;
+        if let Some(entity) = to.entity() {
+            return Ok(Some(Box::pin(async move { entity.tell(self.message, limit).await })));
+        }
+        if let Some(local) = to.local(self.key)? {
+            return match local.mailbox.push(self.item(local.interface)) {
+                Ok(()) => Ok(None),
+                Err((item, Cause::MailboxFull)) => {
+                    Ok(Some(Box::pin(push_or_wait(&local.mailbox, item, limit))))
+                }
+                Err((_, cause)) => Err(AskError::not_executed(cause)),
+            };
+        }
+        if let Some((session, agreement, flow)) = to.linked().as_deref().and_then(Option::as_ref) {
+            let mut passage = self.passage(core, to, session, agreement, flow)?;
+            let head = passage.tell_head();
+            if passage.try_send(&head).is_ok() {
+                return Ok(None);
+            }
+        }
+        Ok(Some(Box::pin(self.tell_or_wait(core, to, limit))))
+    }
+
+    async fn tell_or_wait(
+        mut self,
+        core: &Arc<Core>,
+        to: &Destination,
+        limit: Duration,
+    ) -> Result<(), AskError> {
+        let mut again = true;
+        loop {
+            match to.route(self.key, limit).await? {
+                ActorRoute::Local(Local { mailbox, interface }) => {
+                    return push_or_wait(&mailbox, self.item(interface), limit).await;
+                }
+                ActorRoute::Remote(session, agreement, flow) => {
+                    let mut passage = self.passage(core, to, &session, &agreement, &flow)?;
+                    let head = passage.tell_head();
+                    match passage.send(head, limit).await {
+                        // The way was known and the link is gone: there may be another.
+                        Err(error) if error == LOST && again => to.forget(),
+                        sent => return sent,
+                    }
+                }
+            }
+            again = false;
+        }
+    }
+
+    /// Sends a message to an actor of another node and waits for its answer.
+    pub(crate) async fn ask(mut self, to: &Destination, limit: Duration) -> Result<M::Result, AskError> {
+        if let Some(entity) = to.entity() {
+            return entity.ask(self.message, limit).await;
+        }
+        let core = to.core()?;
+        let deadline = core.deadline(limit);
+        let asking = match to.linked().as_deref().and_then(Option::as_ref) {
+            Some((session, agreement, flow)) => {
+                self.passage(core, to, session, agreement, flow)?.ask_now(deadline, limit)
+            }
+            None => None,
+        };
+        if let Some(asking) = asking {
+            match asking.await {
+                Err(LOST) => to.forget(),
+                answer => return result(core, answer),
+            }
+        }
+        // In a box, for the sake of those that need not wait.
+        Box::pin(self.ask_or_wait(core, to, deadline)).await
+    }
+
+    async fn ask_or_wait(
+        mut self,
+        core: &Arc<Core>,
+        to: &Destination,
+        deadline: Timestamp,
+    ) -> Result<M::Result, AskError> {
+        let mut again = true;
+        loop {
+            let left = deadline.since(core.now());
+            match to.route(self.key, left).await? {
+                ActorRoute::Local(_) => unreachable!("an actor of this node is asked without a link"),
+                ActorRoute::Remote(session, agreement, flow) => {
+                    let mut passage = self.passage(core, to, &session, &agreement, &flow)?;
+                    match passage.ask(deadline).await {
+                        Err(error) if error == LOST && again => to.forget(),
+                        Err(error) => return Err(error),
+                        Ok(asking) => match asking.await {
+                            Err(error) if error == LOST && again => to.forget(),
+                            answer => return result(core, answer),
+                        },
+                    }
+                }
+            }
+            again = false;
+        }
+    }
+
+    fn deliver(self, local: &Local) -> Result<(), AskError> {
+        let pushed = local.mailbox.push(self.item(local.interface));
+        pushed.map_err(|(_, cause)| AskError::not_executed(cause))
+    }
+
+    /// The message as a mailbox of this node takes it.
+    pub(crate) fn item(self, interface: u16) -> LocalItem {
+        LocalItem {
+            interface,
+            message: self.position,
+            size: u32::try_from(size_of::<M>()).unwrap_or(u32::MAX),
+            ask: None,
+            call: Box::new(LocalCall::Message(self.message)),
+        }
+    }
+
+    fn passage<'a>(
+        &'a mut self,
+        core: &'a Arc<Core>,
+        to: &'a Destination,
+        session: &'a Arc<Session>,
+        agreement: &Agreement,
+        flow: &'a Arc<Flow>,
+    ) -> Result<RemoteSend<'a, M>, AskError> {
+        let agreed = agreement.messages.get(usize::from(self.position)).copied().flatten();
+        let agreed = agreed.ok_or(AskError::not_executed(Cause::Unsupported))?;
+        Ok(RemoteSend { core, to, session, flow, agreed, message: &mut self.message })
+    }
+}
+
+/// The value in an answer.
+fn result<R: RemoteValue>(core: &Arc<Core>, answer: ReplyResult) -> Result<R, AskError> {
+    let limit = core.settings.limits.message_bytes_max;
+    let mut decoder = Decoder::new(core.clone());
+    let decoded = match answer? {
+        ReplyBody::Whole(body) => decoder.decode(&body, limit),
+        body => decoder.decode_copied(&body, limit),
+    };
+    decoded.map_err(|_| AskError::unknown(Cause::Decode))
+}
+
+/// Puts a message into a mailbox of this node as soon as there is room.
+async fn push_or_wait(mailbox: &Mailbox, item: LocalItem, limit: Duration) -> Result<(), AskError> {
+    match timeout(limit, mailbox.push_or_wait(item)).await {
+        Ok(pushed) => pushed.map_err(|(_, cause)| AskError::not_executed(cause)),
+        Err(_) => Err(AskError::not_executed(Cause::MailboxFull)),
+    }
+}
+
+fn forget_lost(to: &Destination, error: AskError) {
+    if error == LOST {
+        to.forget();
+    }
+}

@@ -1,0 +1,17 @@
+//! Capabilities that earlier versions lack. A feature that they would misread waits until every member announces it.
+
+/// One thing that earlier versions cannot do. Its number is its bit in greetings, and never changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Capability {
+    /// Applies commands of the map that do not count times to live among its leases.
+    UncountedLeases = 0,
+}
+
+impl Capability {
+    /// The bits of all capabilities of this build.
+    pub(crate) const OWN: u64 = Self::UncountedLeases.bit();
+
+    pub(crate) const fn bit(self) -> u64 {
+        1 << self as u32
+    }
+}

@@ -1,0 +1,6 @@
+//! Greetings between members, and the decision whether two nodes belong to one cluster.
+
+pub(crate) mod admission;
+pub(crate) mod capability;
+pub(crate) mod greetings;
+pub(crate) mod identity;

@@ -1,0 +1,6 @@
+//! Requests over a link that wait for their replies.
+
+pub(crate) mod cancelled;
+pub(crate) mod pending;
+pub(crate) mod reply;
+pub(crate) mod reply_future;

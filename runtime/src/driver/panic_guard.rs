@@ -1,0 +1,27 @@
+//! Catches the panics of applications, because a driver runs the machines of all groups of its node.
+
+use std::any::Any;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use synod_protocols::Protocol;
+
+/// Lets the application of a machine do something on the driver's thread. `None` when it panics: its state is not to be relied on then, and
+/// the machine cannot go on.
+pub(crate) fn guard<P: Protocol, T>(machine: &str, call: impl FnOnce() -> T) -> Option<T> {
+    let panic = match catch_unwind(AssertUnwindSafe(call)) {
+        Ok(answer) => return Some(answer),
+        Err(panic) => panic,
+    };
+    tracing::error!(
+        protocol = P::NAME,
+        machine,
+        reason = reason(&*panic),
+        "an application panicked: its machine stops, the others go on"
+    );
+    None
+}
+
+fn reason(panic: &(dyn Any + Send)) -> &str {
+    let text = panic.downcast_ref::<&'static str>().copied();
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("it did not say why")
+}

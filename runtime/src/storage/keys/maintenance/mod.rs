@@ -1,0 +1,7 @@
+//! Work between writes: cleans segments and writes their index files.
+
+pub(crate) mod catalog;
+pub(crate) mod clean;
+pub(crate) mod moved;
+pub(crate) mod progress;
+pub(crate) mod scheduler;

@@ -1,0 +1,219 @@
+//! An encoded value in pieces: large byte fields stand in it as they are, without a copy. And a writer that stops at a bound.
+//!
+//! The bytes are those that [`crate::wire::encode`] writes; only where they lie differs.
+
+use std::io::{self, ErrorKind, Write};
+
+use bytes::{Bytes, BytesMut};
+use synod_transport::FrameWriter;
+
+/// Smaller byte fields are copied when they are written: that costs less than a piece of their own.
+pub(crate) const FIELD_BYTES_MIN: usize = 64 << 10;
+
+/// What a value was written as.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Gathered {
+    pieces: Vec<Bytes>,
+    size: usize,
+}
+
+/// Gathers what is written.
+pub(crate) struct Gatherer {
+    gathered: Gathered,
+    open: BytesMut,
+    /// Finds what is written as a part of something that can be kept without a copy; `None` when it has to be copied.
+    find: fn(&[u8]) -> Option<Bytes>,
+}
+
+/// Writes to the end of `out` until that has `most` bytes.
+pub(crate) struct Bounded<'a> {
+    pub(crate) out: &'a mut BytesMut,
+    pub(crate) most: usize,
+    /// Whether there was more to write.
+    pub(crate) exceeded: bool,
+}
+
+/// Writes the body of a frame until its buffer has `most` bytes; a large field that is not copied counts as if it stood there.
+pub(crate) struct Framed<'a> {
+    pub(crate) out: &'a mut FrameWriter,
+    pub(crate) most: usize,
+    /// Finds what is written, as the gatherer's.
+    pub(crate) find: fn(&[u8]) -> Option<Bytes>,
+    /// Whether there was more to write.
+    pub(crate) exceeded: bool,
+}
+
+impl Gathered {
+    /// How many bytes it is.
+    pub(crate) fn len(&self) -> usize {
+        self.size
+    }
+
+    pub(crate) fn pieces(&self) -> &[Bytes] {
+        &self.pieces
+    }
+
+    /// The bytes in pieces of at most `most`.
+    pub(crate) fn chunks(&self, most: usize) -> impl Iterator<Item = Bytes> + use<> {
+        self.pieces.clone().into_iter().flat_map(move |mut piece| {
+            std::iter::from_fn(move || (!piece.is_empty()).then(|| piece.split_to(piece.len().min(most))))
+        })
+    }
+
+    /// All of it as one piece.
+    pub(crate) fn join(self) -> Bytes {
+        match &self.pieces[..] {
+            [] => Bytes::new(),
+            [one] => one.clone(),
+            pieces => {
+                let mut whole = BytesMut::with_capacity(self.size);
+                pieces.iter().for_each(|piece| whole.extend_from_slice(piece));
+                whole.freeze()
+            }
+        }
+    }
+}
+
+impl From<Bytes> for Gathered {
+    fn from(piece: Bytes) -> Self {
+        Self { size: piece.len(), pieces: vec![piece] }
+    }
+}
+
+impl Gatherer {
+    pub(crate) fn new(find: fn(&[u8]) -> Option<Bytes>) -> Self {
+        Self { gathered: Gathered::default(), open: BytesMut::new(), find }
+    }
+
+    pub(crate) fn finish(mut self) -> Gathered {
+        self.seal();
+        self.gathered
+    }
+
+    fn seal(&mut self) {
+        if !self.open.is_empty() {
+            self.gathered.pieces.push(self.open.split().freeze());
+        }
+    }
+}
+
+impl Write for Gatherer {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.gathered.size += bytes.len();
+        if let Some(field) = (self.find)(bytes) {
+            self.seal();
+            self.gathered.pieces.push(field);
+        } else {
+            self.open.extend_from_slice(bytes);
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Write for Bounded<'_> {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.out.len() + bytes.len() > self.most {
+            self.exceeded = true;
+            return Err(ErrorKind::FileTooLarge.into());
+        }
+        self.out.extend_from_slice(bytes);
+        Ok(bytes.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.write(bytes).map(|_| ())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Write for Framed<'_> {
+    #[inline]
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.out.buffer().len() + bytes.len() > self.most {
+            self.exceeded = true;
+            return Err(ErrorKind::FileTooLarge.into());
+        }
+        if bytes.len() >= FIELD_BYTES_MIN
+            && let Some(field) = (self.find)(bytes)
+        {
+            self.most -= field.len();
+            self.out.append(field);
+        } else {
+            self.out.extend_from_slice(bytes);
+        }
+        Ok(bytes.len())
+    }
+
+    #[inline]
+    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.write(bytes).map(|_| ())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::Serialize;
+
+    use crate::wire::{Form, Unwritten, encode, encode_framed, gather};
+
+    use super::*;
+
+    #[derive(Serialize)]
+    struct Parcel {
+        name: &'static str,
+        #[serde(with = "crate::wire::slice")]
+        content: Bytes,
+        #[serde(with = "crate::wire::slice")]
+        note: Bytes,
+    }
+
+    fn parcel(size: usize) -> Parcel {
+        Parcel { name: "p", content: vec![7; size].into(), note: Bytes::from_static(b"note") }
+    }
+
+    #[test]
+    fn the_bytes_are_those_of_a_copy_and_a_large_field_is_none() {
+        for form in [Form::Compact, Form::Named] {
+            for size in [0, 100, 64 << 10, 300_000] {
+                let parcel = parcel(size);
+                let mut copy = BytesMut::new();
+                encode(&parcel, form, &mut copy).unwrap();
+                let gathered = gather(&parcel, form, crate::wire::slice::slice_of_field).unwrap();
+                let shared = gathered.pieces.iter().any(|piece| piece.as_ptr() == parcel.content.as_ptr());
+                assert_eq!(shared, size >= FIELD_BYTES_MIN, "{size}");
+                assert_eq!(gathered.len(), copy.len());
+                let chunks: Vec<Bytes> = gathered.chunks(50_000).collect();
+                assert!(chunks.iter().all(|chunk| (1..=50_000).contains(&chunk.len())));
+                assert_eq!((chunks.concat(), gathered.join()), (copy.to_vec(), copy.freeze()));
+            }
+        }
+    }
+
+    #[test]
+    fn what_does_not_fit_is_refused_and_large_fields_are_not_copied() {
+        let find = crate::wire::slice::slice_of_field;
+        for size in [3, FIELD_BYTES_MIN, 1 << 20] {
+            let (parcel, mut out, mut copy) = (parcel(size), FrameWriter::default(), BytesMut::new());
+            encode(&parcel, Form::Compact, &mut copy).unwrap();
+            let within = |out: &mut _, limit| encode_framed(&parcel, Form::Compact, out, limit, find);
+            assert_eq!(within(&mut out, copy.len() - 1), Err(Unwritten::TooLarge));
+            out.clear();
+            assert_eq!(within(&mut out, copy.len()), Ok(()));
+            assert_eq!(out.written(), copy.len());
+            assert!(out.buffer().len() < 100, "a large field is not copied");
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! Encodes and decodes values as MessagePack, within limits.
+
+pub(crate) mod codec;
+pub(crate) mod codec_error;
+pub(crate) mod decoder;
+pub(crate) mod exact;
+pub(crate) mod gather;
+pub(crate) mod hollow;
+pub(crate) mod scan;
+pub(crate) mod unknown_fields;

@@ -1,0 +1,5 @@
+//! Fingerprints of the structure of types, by which two nodes agree on the compact form.
+
+pub(crate) mod schema;
+pub(crate) mod standard_types;
+pub(crate) mod trace;

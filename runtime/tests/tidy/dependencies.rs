@@ -1,0 +1,289 @@
+//! Checks the dependencies of each crate, inside and outside the workspace.
+//!
+//! A dev-dependency may be any external crate, and any workspace crate of a lower layer.
+
+use toml::{Table, Value};
+
+use crate::workspace::{Member, Violation, Workspace};
+
+/// The allowed dependencies of one workspace crate.
+#[derive(Debug)]
+pub(crate) struct CrateRules {
+    pub(crate) package: &'static str,
+    /// A dev-dependency must have a lower layer.
+    layer: u8,
+    /// The workspace crates that it may use.
+    internal: &'static [&'static str],
+    /// The external crates that it may use.
+    external: External,
+}
+
+#[derive(Debug)]
+enum External {
+    /// These and no others, for the crates of the lowest layer.
+    Only(&'static [&'static str]),
+    /// Anything that does not belong to a lower layer.
+    Except(&'static [&'static str]),
+}
+
+/// QUIC and certificates are the transport's, the encoding and the actors' tables are the runtime's.
+const OF_LOWER_LAYERS: &[&str] = &["quinn", "quinn-proto", "rcgen", "rmp-serde", "rmpv", "dashmap"];
+
+/// All crates, from the lowest layer up.
+pub(crate) const CRATES: &[CrateRules] = &[
+    CrateRules {
+        package: "synod-protocols",
+        layer: 0,
+        internal: &[],
+        external: External::Only(&[
+            "serde",
+            "bytes",
+            "thiserror",
+            "xxhash-rust",
+            "sha2",
+            "blake3",
+            "ed25519-dalek",
+        ]),
+    },
+    CrateRules {
+        package: "synod-transport",
+        layer: 0,
+        internal: &[],
+        external: External::Only(&[
+            "bytes",
+            "futures-util",
+            "getrandom",
+            "parking_lot",
+            "quinn",
+            "quinn-proto",
+            "rcgen",
+            "rustls",
+            "rustls-webpki",
+            "socket2",
+            "thiserror",
+            "time",
+            "tokio",
+            "tracing",
+            "x509-parser",
+        ]),
+    },
+    CrateRules {
+        package: "synod-macros",
+        layer: 0,
+        internal: &[],
+        external: External::Only(&["syn", "quote", "proc-macro2"]),
+    },
+    CrateRules {
+        package: "synod",
+        layer: 1,
+        internal: &["synod-macros", "synod-protocols", "synod-transport"],
+        external: External::Except(&["quinn", "quinn-proto", "rcgen", "rmpv", "actix-web", "clap"]),
+    },
+    CrateRules {
+        package: "synod-gateway",
+        layer: 2,
+        internal: &["synod"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
+        package: "synod-app",
+        layer: 3,
+        internal: &["synod", "synod-gateway"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
+        package: "shop",
+        layer: 4,
+        internal: &["synod-app"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
+        package: "synod-cli-core",
+        layer: 4,
+        internal: &["synod", "synod-app"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
+        package: "synod-tools",
+        layer: 5,
+        internal: &["synod", "synod-gateway", "synod-app", "synod-cli-core"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
+        package: "synod-cli",
+        layer: 6,
+        internal: &["synod", "synod-gateway", "synod-app", "synod-cli-core", "synod-tools"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
+        package: "synod-samples",
+        layer: 3,
+        internal: &["synod", "synod-gateway"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
+        package: "synod-compatible",
+        layer: 3,
+        internal: &["synod"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+];
+
+/// Checks the manifest of every member.
+pub(crate) fn check(workspace: &Workspace, found: &mut Vec<Violation>) {
+    for member in &workspace.members {
+        let path = format!("{}/Cargo.toml", member.folder);
+        let Some(rules) = rules_of(&member.name) else {
+            found.push(Violation::new(
+                &path,
+                1,
+                "dependency",
+                format!("there are no rules for the crate `{}`", member.name),
+            ));
+            continue;
+        };
+        for (section, dependencies) in sections(&member.manifest) {
+            for (key, value) in dependencies {
+                let package = package(key, value, &workspace.shared);
+                if let Some(what) = refusal(rules, section, package) {
+                    found.push(Violation::new(&path, line_of(member, key), "dependency", what));
+                }
+            }
+        }
+    }
+}
+
+fn rules_of(package: &str) -> Option<&'static CrateRules> {
+    CRATES.iter().find(|rules| rules.package == package)
+}
+
+/// Why `rules` forbid `package` in `section`, if it does.
+fn refusal(rules: &CrateRules, section: Section, package: &str) -> Option<String> {
+    let ours = rules_of(package);
+    match (section, ours) {
+        (Section::Dev, Some(other)) if other.layer >= rules.layer => {
+            Some(format!("{} is tested with {package}, which is not in a lower layer", rules.package))
+        }
+        (Section::Dev, _) => None,
+        (Section::Build, _) => Some(format!("{} has a build dependency, {package}", rules.package)),
+        (Section::Normal, Some(_)) if rules.internal.contains(&package) => None,
+        (Section::Normal, Some(_)) => Some(format!("{} may not depend on {package}", rules.package)),
+        (Section::Normal, None) => match &rules.external {
+            External::Only(allowed) if allowed.contains(&package) => None,
+            External::Only(allowed) => {
+                Some(format!("{} may not use {package}, only {}", rules.package, allowed.join(", ")))
+            }
+            External::Except(banned) if banned.contains(&package) => {
+                Some(format!("{} may not use {package}, which belongs to another layer", rules.package))
+            }
+            External::Except(_) => None,
+        },
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Section {
+    Normal,
+    Dev,
+    Build,
+}
+
+/// Every dependency table of a manifest, those of `[target.…]` included.
+fn sections(manifest: &Table) -> Vec<(Section, &Table)> {
+    let targets = manifest.get("target").and_then(Value::as_table);
+    let tables = targets.into_iter().flat_map(|t| t.values()).filter_map(Value::as_table);
+    let kinds = [
+        ("dependencies", Section::Normal),
+        ("dev-dependencies", Section::Dev),
+        ("build-dependencies", Section::Build),
+    ];
+    std::iter::once(manifest)
+        .chain(tables)
+        .flat_map(|table| kinds.map(|(name, section)| (section, table.get(name).and_then(Value::as_table))))
+        .filter_map(|(section, table)| Some((section, table?)))
+        .collect()
+}
+
+/// The package behind a key: a dependency may be renamed, here or in the workspace.
+fn package<'a>(key: &'a str, value: &'a Value, shared: &'a Table) -> &'a str {
+    let named = |value: &'a Value| value.get("package").and_then(Value::as_str);
+    named(value).or_else(|| shared.get(key).and_then(named)).unwrap_or(key)
+}
+
+fn line_of(member: &Member, key: &str) -> usize {
+    let starts = |line: &str| {
+        let rest = line.trim_start().strip_prefix(key);
+        rest.is_some_and(|rest| rest.starts_with(['.', ' ', '=']))
+    };
+    member.manifest_text.lines().position(starts).map_or(1, |index| index + 1)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::tree::Tree;
+    use crate::workspace::Workspace;
+
+    fn lines(package: &str, dependencies: &str) -> Vec<String> {
+        let manifest = format!("[package]\nname = \"{package}\"\n{dependencies}");
+        let tree = Tree::of(&[
+            (
+                "Cargo.toml",
+                "[workspace]\nmembers = [\"a\"]\n[workspace.dependencies]\nclock = { package = \"tokio\", version = \"1\" }",
+            ),
+            ("a/Cargo.toml", &manifest),
+        ]);
+        let (workspace, mut found) = Workspace::parse(&tree);
+        super::check(&workspace, &mut found);
+        found.iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn a_leaf_may_not_depend_on_another_leaf() {
+        let found =
+            lines("synod-protocols", "[dependencies]\nserde = \"1\"\nsynod-transport.workspace = true");
+        assert_eq!(found, ["a/Cargo.toml:5: dependency: synod-protocols may not depend on synod-transport"]);
+    }
+
+    #[test]
+    fn a_leaf_uses_only_what_its_rules_list_even_under_another_name() {
+        let found = lines("synod-protocols", "[dependencies]\nclock.workspace = true");
+        assert_eq!(found.len(), 1, "{found:?}");
+        assert!(
+            found[0].starts_with("a/Cargo.toml:4: dependency: synod-protocols may not use tokio"),
+            "{found:?}"
+        );
+        let found = lines("synod-transport", "[target.'cfg(unix)'.dependencies]\nactix = \"0.13\"");
+        assert!(
+            found[0].starts_with("a/Cargo.toml:4: dependency: synod-transport may not use actix"),
+            "{found:?}"
+        );
+    }
+
+    #[test]
+    fn gateway_cli_and_samples_reach_the_leaves_through_the_runtime() {
+        for package in ["synod-gateway", "synod-cli", "synod-samples"] {
+            for leaf in ["synod-protocols", "synod-transport", "synod-macros", "quinn", "rmp-serde"] {
+                let found = lines(package, &format!("[dependencies]\n{leaf} = \"1\""));
+                assert_eq!(found.len(), 1, "{package} with {leaf}: {found:?}");
+            }
+        }
+        assert!(lines("synod-samples", "[dependencies]\nsynod = \"1\"\nsynod-gateway = \"1\"").is_empty());
+        assert_eq!(lines("synod-gateway", "[dependencies]\nsynod-cli = \"1\"").len(), 1);
+    }
+
+    #[test]
+    fn a_dev_dependency_points_down_and_may_be_any_outside_crate() {
+        assert!(lines("synod-protocols", "[dev-dependencies]\nproptest = \"1\"").is_empty());
+        assert!(lines("synod-gateway", "[dev-dependencies]\nsynod-transport = \"1\"").is_empty());
+        assert_eq!(lines("synod-protocols", "[dev-dependencies]\nsynod = \"1\"").len(), 1);
+        assert_eq!(lines("synod-protocols", "[build-dependencies]\ncc = \"1\"").len(), 1);
+    }
+
+    #[test]
+    fn a_crate_without_rules_is_refused() {
+        assert_eq!(
+            lines("synod-extras", ""),
+            ["a/Cargo.toml:1: dependency: there are no rules for the crate `synod-extras`"]
+        );
+    }
+}

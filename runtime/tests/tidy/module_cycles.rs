@@ -1,0 +1,86 @@
+//! Top-level modules of a crate, folders and files, must import each other without cycles.
+//!
+//! `lib.rs` and `prelude.rs` may name all of them. A `mod.rs` may re-export a type that moved up.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::file_cycles::{is_node, shortest};
+use crate::imports::Edge;
+use crate::workspace::{Member, Violation};
+
+/// Reports every import between two top-level modules that is part of a cycle, with the shortest way back.
+pub(crate) fn check(member: &Member, edges: &[Edge], found: &mut Vec<Violation>) {
+    let mut graph: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
+    let mut imports = Vec::new();
+    for edge in edges.iter().filter(|edge| is_node(&edge.from) && is_node(&edge.to)) {
+        let (from, to) = (top(member, &edge.from), top(member, &edge.to));
+        if from != to && from != "prelude" {
+            graph.entry(from).or_default().insert(to);
+            imports.push((edge, from, to));
+        }
+    }
+    for (edge, from, to) in imports {
+        if let Some(way) = shortest(&graph, to, from) {
+            let what = format!("imports {}, which leads back: {}", edge.to, way.join(" -> "));
+            found.push(Violation::new(&edge.from, edge.line, "module-cycle", what));
+        }
+    }
+}
+
+/// The top-level module that a file belongs to.
+fn top<'a>(member: &Member, path: &'a str) -> &'a str {
+    let inside = &path[member.folder.len() + "/src/".len()..];
+    inside.split('/').next().unwrap_or(inside).trim_end_matches(".rs")
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::tree::Tree;
+    use crate::violations;
+
+    fn lines(sources: &[(&str, &str)]) -> Vec<String> {
+        let paths: Vec<String> = sources.iter().map(|(path, _)| format!("runtime/src/{path}")).collect();
+        let mut files = vec![
+            ("Cargo.toml", "[workspace]\nmembers = [\"runtime\"]"),
+            ("runtime/Cargo.toml", "[package]\nname = \"synod\""),
+            ("runtime/src/lib.rs", "//! Root.\npub mod links;\npub mod actors;\npub mod prelude;"),
+            ("runtime/src/prelude.rs", "//! All.\npub use crate::actors::Core;"),
+            ("runtime/src/actors/mod.rs", "//! Actors.\nmod core;\nmod names;\npub use self::core::Core;"),
+            ("runtime/src/actors/core.rs", "//! Core.\nuse crate::links::Session;\npub struct Core;"),
+            ("runtime/src/actors/names.rs", "//! Names.\npub struct Name;"),
+        ];
+        files.extend(paths.iter().zip(sources).map(|(path, (_, text))| (path.as_str(), *text)));
+        violations(&Tree::of(&files)).iter().map(ToString::to_string).collect()
+    }
+
+    #[test]
+    fn two_folders_may_not_import_each_other_though_no_two_files_do() {
+        let found = lines(&[
+            ("links/mod.rs", "//! Links.\nmod post;\nmod session;\npub use session::Session;"),
+            ("links/session.rs", "//! Session.\npub struct Session;"),
+            ("links/post.rs", "//! Post.\nuse crate::actors::Core;\npub struct Post;"),
+        ]);
+        let wanted = [
+            "runtime/src/actors/core.rs:2: module-cycle: imports runtime/src/links/session.rs, which leads back: \
+             links -> actors",
+            "runtime/src/links/post.rs:2: module-cycle: imports runtime/src/actors/core.rs, which leads back: \
+             actors -> links",
+        ];
+        assert_eq!(found, wanted);
+    }
+
+    #[test]
+    fn a_mod_rs_may_re_export_from_above_and_tests_import_what_they_like() {
+        let found = lines(&[
+            (
+                "links/mod.rs",
+                "//! Links.\nmod session;\npub use crate::actors::Core;\npub use session::Session;",
+            ),
+            (
+                "links/session.rs",
+                "//! Session.\npub struct Session;\n#[cfg(test)]\nmod tests {\n    use crate::actors::Core;\n}",
+            ),
+        ]);
+        assert!(found.is_empty(), "{found:?}");
+    }
+}
