@@ -23,7 +23,8 @@ use synod::services::kv::{
     Call, Command, Consistency, DeleteOutcome, EventKind, Expect, Kv, KvCause, Map, Put, PutOutcome, Range,
 };
 use synod::services::replicated::{
-    Ask, DEADLINE, Doors, Forward, LeaderReply, LeaderRequest, Proof, ReplicaCause, ReplicaError, Replicated,
+    ActorForwarder, Ask, DEADLINE, Forward, LeaderReply, LeaderRequest, Proof, ReplicaCause, ReplicaError,
+    Replicated,
 };
 use synod::sim::{Simulation, simulate};
 use synod::storage::{LogOptions, SimDisk};
@@ -665,7 +666,7 @@ fn clients_reach_a_service_only_where_it_is_opened_to_them() {
             }
             let ask = async |service: &str| {
                 let members = BTreeMap::from([(node_id(&member), member.clone())]);
-                let doors = Doors::new(client.system().clone(), service, members);
+                let doors = ActorForwarder::new(client.system().clone(), service, members);
                 // A query in its encoded form: the form's number, then nil.
                 let ask = Ask { payload: Bytes::from_static(&[1, 0xC0]), proof: Proof::Either };
                 let reply = doors.ask(node_id(&member), LeaderRequest::Query(ask.clone()), DEADLINE).await;

@@ -1,4 +1,4 @@
-//! Why a node did not begin a service.
+//! The error of starting a service.
 
 use crate::actor::SpawnError;
 use crate::driver::CreateError;

@@ -5,15 +5,15 @@ use std::collections::BTreeSet;
 use crate::node::Node;
 use crate::services::queues::Queues;
 use crate::services::replicated::Replicas;
-use crate::services::topics::Board;
-use crate::services::transient::Router;
+use crate::services::topics::TopicRegistry;
+use crate::services::transient::TransientRouter;
 
 /// Starts them, and goes on with what they left on the disk.
 pub(crate) async fn start_all(node: &Node, open: BTreeSet<String>) {
     let system = node.system();
     node.add_service(Replicas::start(system, open));
     node.add_service(Queues::start(system));
-    node.add_service(Board::start(system));
-    node.add_service(Router::start(system));
+    node.add_service(TopicRegistry::start(system));
+    node.add_service(TransientRouter::start(system));
     node.resume_queues().await;
 }

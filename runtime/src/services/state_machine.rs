@@ -1,4 +1,4 @@
-//! What an application gives to be replicated: a state that changes by commands only, in the order of the log.
+//! [`StateMachine`]: an application's replicated state, which changes only by commands, in the order of the log.
 //!
 //! Not a protocol: it never sends, and it hears of time only as log time. Every replica runs the same commands, so `apply` and
 //! `expire` may depend on nothing but the state, the command and their arguments.

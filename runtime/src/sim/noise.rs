@@ -23,7 +23,7 @@ use crate::driver::put_message;
 use crate::error::{AskError, Cause};
 use crate::node::PAIRS;
 use crate::services::topics::interest::{Change, TopicNumber, Version};
-use crate::services::topics::{Notice, Word};
+use crate::services::topics::{Notice, TopicFrame};
 use crate::wire::{Call, Form, Grant, Head, Load, encode};
 
 /// Keeps the links that it is given, and hears nothing.
@@ -104,7 +104,7 @@ pub fn gossip(prng: &mut Prng, queue: &str) -> BytesMut {
             put_message::<Liveness>(machine, &beat, Form::Named, &mut out).expect("plain data");
         }
         1 | 2 => {
-            Head::Protocol(Word::protocol().0).write(&mut out);
+            Head::Protocol(TopicFrame::protocol().0).write(&mut out);
             topic(prng).write(Form::Named, &mut out);
         }
         _ => {
@@ -117,10 +117,10 @@ pub fn gossip(prng: &mut Prng, queue: &str) -> BytesMut {
 }
 
 /// What nodes say about topics.
-fn topic(prng: &mut Prng) -> Word {
+fn topic(prng: &mut Prng) -> TopicFrame {
     match prng.below(3) {
-        0 => Word::Again,
-        1 => Word::Publication(TopicNumber(number(prng, 1)), Bytes::from_static(&[0xA1, 0x61])),
+        0 => TopicFrame::Again,
+        1 => TopicFrame::Publication(TopicNumber(number(prng, 1)), Bytes::from_static(&[0xA1, 0x61])),
         _ => {
             let change = |prng: &mut Prng| Change {
                 topic: format!("topic {}", prng.next_u64()),
@@ -128,7 +128,7 @@ fn topic(prng: &mut Prng) -> Word {
             };
             let changes = (0..prng.below(50)).map(|_| change(prng)).collect();
             let (base, version) = (Version(number(prng, 0)), Version(number(prng, 9)));
-            Word::Notice(Notice { base, version, changes })
+            TopicFrame::Notice(Notice { base, version, changes })
         }
     }
 }

@@ -37,7 +37,7 @@ pub(super) struct CacheEngine {
     pub(super) has_work: Notify,
     pub(super) roster_is_old: Notify,
     /// Frames of other nodes. The links' thread never waits for the machine's lock.
-    pub(super) arrivals: Mutex<Bundle<Bytes>>,
+    pub(super) arrivals: Mutex<OutgoingMessages<Bytes>>,
     stopped: watch::Sender<bool>,
     state: Mutex<State>,
 }
@@ -50,7 +50,7 @@ pub struct LocalEntries<'a> {
 }
 
 /// Messages with their peers, bounded in bytes.
-pub(super) struct Bundle<T> {
+pub(super) struct OutgoingMessages<T> {
     messages: Vec<(NodeId, T)>,
     bytes: usize,
 }
@@ -59,7 +59,7 @@ struct State {
     machine: Coherence<ItemTable>,
     last: Token,
     callers: BTreeMap<Token, oneshot::Sender<Result<Response, CallFailure>>>,
-    departures: Bundle<Message>,
+    departures: OutgoingMessages<Message>,
     /// When `traffic` wakes by itself.
     alarm: Timestamp,
 }
@@ -76,7 +76,7 @@ impl CacheEngine {
             machine: Coherence::new(config, seeds.next_u64(), owned, copies),
             last: Token::ZERO,
             callers: BTreeMap::new(),
-            departures: Bundle::new(),
+            departures: OutgoingMessages::new(),
             alarm: Timestamp::ZERO,
         };
         Self {
@@ -88,7 +88,7 @@ impl CacheEngine {
             core: Arc::downgrade(&system.core),
             has_work: Notify::new(),
             roster_is_old: Notify::new(),
-            arrivals: Mutex::new(Bundle::new()),
+            arrivals: Mutex::new(OutgoingMessages::new()),
             stopped: watch::Sender::new(false),
             state: Mutex::new(state),
         }
@@ -209,7 +209,7 @@ impl LocalEntries<'_> {
     }
 }
 
-impl<T> Bundle<T> {
+impl<T> OutgoingMessages<T> {
     const fn new() -> Self {
         Self { messages: Vec::new(), bytes: 0 }
     }

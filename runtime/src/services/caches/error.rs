@@ -1,4 +1,4 @@
-//! Why an operation on a cluster's cache failed.
+//! The error of an operation on a cluster's cache.
 
 use std::error::Error;
 use std::sync::Arc;

@@ -19,7 +19,7 @@ use crate::services::caches::error::CacheError;
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
-type Loaded = Result<Bytes, CacheError>;
+type LoadResult = Result<Bytes, CacheError>;
 
 /// The keys that callers on this node wait for, each with the number of its callers.
 #[derive(Default)]
@@ -29,7 +29,7 @@ pub(super) struct LoadQueues(Mutex<BTreeMap<Bytes, (usize, Arc<LoadQueue>)>>);
 struct LoadQueue {
     arrivals: AtomicU64,
     /// The last result, and how many arrivals may take it.
-    last: tokio::sync::Mutex<Option<(u64, Loaded)>>,
+    last: tokio::sync::Mutex<Option<(u64, LoadResult)>>,
 }
 
 /// Takes a caller out of its queue.
@@ -56,8 +56,8 @@ impl LoadQueues {
         &self,
         engine: &Arc<CacheEngine>,
         key: &Bytes,
-        loader: impl Future<Output = Loaded>,
-    ) -> Loaded {
+        loader: impl Future<Output = LoadResult>,
+    ) -> LoadResult {
         let (queue, _place) = (self.join(key), QueuePlace(self, key));
         let arrival = queue.arrivals.fetch_add(1, Ordering::SeqCst);
         let mut last = queue.last.lock().await;
@@ -80,11 +80,15 @@ impl LoadQueues {
     }
 }
 
-async fn acquire(engine: &Arc<CacheEngine>, key: &Bytes, loader: impl Future<Output = Loaded>) -> Loaded {
-    let patience = engine.options.load_timeout;
-    let (until, mut pause) = (engine.clock.now().after(patience), PAUSE_MIN);
+async fn acquire(
+    engine: &Arc<CacheEngine>,
+    key: &Bytes,
+    loader: impl Future<Output = LoadResult>,
+) -> LoadResult {
+    let time_limit = engine.options.load_timeout;
+    let (until, mut pause) = (engine.clock.now().after(time_limit), PAUSE_MIN);
     let stamp = loop {
-        match TicketRequest::send(engine, key, patience).await {
+        match TicketRequest::send(engine, key, time_limit).await {
             Ok(Response::Found(hit)) => return Ok(hit.value),
             Ok(Response::Granted(stamp)) => break Some(stamp),
             Ok(Response::Absent) if engine.clock.now() < until => sleep(pause).await,
@@ -95,7 +99,7 @@ async fn acquire(engine: &Arc<CacheEngine>, key: &Bytes, loader: impl Future<Out
         pause = (pause * 3 / 2).min(PAUSE_MAX);
     };
     let mut ticket = LoadTicket { engine, key, stamp };
-    let result = timeout(patience, loader).await.unwrap_or(Err(CacheError::LoadTimeout));
+    let result = timeout(time_limit, loader).await.unwrap_or(Err(CacheError::LoadTimeout));
     let value = result.as_ref().ok().filter(|value| value.len() <= VALUE_BYTES_MAX);
     let is_stored = match value.and_then(|value| ticket.fill(Some(value.clone()))) {
         Some(fill) => matches!(engine.call(Route::Owner, fill).await, Ok(Response::Done)),

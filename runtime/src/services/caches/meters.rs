@@ -1,4 +1,4 @@
-//! What the caches of a node count.
+//! The metrics of a node's caches.
 
 use crate::telemetry::{Counter, CounterFamily, Gauge, GaugeFamily, Metrics};
 

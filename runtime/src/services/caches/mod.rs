@@ -1,11 +1,10 @@
 //! Caches that the nodes of a cluster share. `runtime/docs/cluster-cache.md` says what they promise.
 //!
-//! [`synod_protocols::coherence`] decides. `engine` holds that machine, `traffic` carries its messages, and `enrolment` keeps its roster
+//! [`synod_protocols::coherence`] decides. `engine` holds that machine, `traffic` carries its messages, and `roster` keeps its list of hosts
 //! in the first map. [`ByteCache`] and [`ClusterCache`] are the handles.
 #![cfg_attr(doctest, doc = include_str!("../../../docs/cluster-cache.md"))]
 
 mod engine;
-mod enrolment;
 mod error;
 mod key;
 mod loading;
@@ -13,6 +12,7 @@ mod meters;
 mod node;
 mod options;
 mod raw;
+mod roster;
 mod table;
 mod traffic;
 mod typed;

@@ -12,9 +12,9 @@ use synod_protocols::coherence::{
 use tokio::time::{sleep, timeout};
 
 use crate::services::caches::engine::{CacheEngine, LocalEntries};
-use crate::services::caches::enrolment::tag;
 use crate::services::caches::error::CacheError;
 use crate::services::caches::loading::LoadQueues;
+use crate::services::caches::roster::tag;
 
 /// The time between two looks at a node that is not ready.
 const PAUSE: Duration = Duration::from_millis(10);

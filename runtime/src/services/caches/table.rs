@@ -21,7 +21,7 @@ const STEPS_MAX: usize = 16_384;
 const MISSES: usize = 2_048;
 
 pub(super) struct ItemTable {
-    entries: HashMap<StoredKey, Tabled, FixedState>,
+    entries: HashMap<StoredKey, TableEntry, FixedState>,
     /// By position.
     keys: Vec<Option<StoredKey>>,
     free: Vec<u32>,
@@ -35,7 +35,7 @@ pub(super) struct ItemTable {
     pub(super) evictions: u64,
 }
 
-struct Tabled {
+struct TableEntry {
     item: Item,
     id: EntryId,
     position: u32,
@@ -91,7 +91,7 @@ impl ItemTable {
         }
         let key: StoredKey = key.into();
         self.keys[position as usize] = Some(key.clone());
-        self.entries.insert(key, Tabled { item, id, position });
+        self.entries.insert(key, TableEntry { item, id, position });
     }
 
     /// Whether a reader missed the key lately. Forgets that.
@@ -107,7 +107,7 @@ impl ItemTable {
     }
 
     /// Removes an entry from everything but the policy.
-    fn vacate(&mut self, position: u32) -> (StoredKey, Tabled) {
+    fn vacate(&mut self, position: u32) -> (StoredKey, TableEntry) {
         let key = self.keys[position as usize].take().expect("the position is in use");
         let entry = self.entries.remove(&*key).expect("each position has an entry");
         self.expiries.remove(&(entry.item.expires, position));

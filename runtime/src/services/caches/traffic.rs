@@ -20,7 +20,7 @@ use crate::wire::{decode, encode};
 /// The protocol's name on the wire.
 pub(super) const PROTOCOL: &str = "caches";
 /// How long to wait when a link has no room.
-const AGAIN: Duration = Duration::from_millis(1);
+const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Messages that wait for room on their links, each until a deadline.
 #[derive(Default)]
@@ -44,7 +44,7 @@ pub(super) async fn carry(engine: &CacheEngine, courier: &dyn Courier) {
         backlog.send(engine, courier);
         // Other tasks of this thread get their turn even if work never ends.
         yield_now().await;
-        let idle = if backlog.queues.is_empty() { idle } else { AGAIN };
+        let idle = if backlog.queues.is_empty() { idle } else { RETRY_INTERVAL };
         let _timer = timeout(idle, engine.has_work.notified()).await;
     }
 }

@@ -1,4 +1,4 @@
-//! What an entity is: a state that changes by events only, and what it answers to messages.
+//! [`Entity`]: a state that changes only by events, and answers messages.
 
 use std::any::{Any, type_name};
 use std::ops::Deref;
@@ -12,16 +12,16 @@ use serde::de::DeserializeOwned;
 use crate::actor::{Accepts, RemoteMessage, number_of};
 use crate::error::Cause;
 use crate::scope::{AnyNode, DecodeGuard};
-use crate::services::entities::change::Deed;
-use crate::services::entities::outbox::Posted;
-use crate::services::entities::settings::Settings;
+use crate::services::entities::persistence::change::EntityAction;
+use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::settings::EntitySettings;
 use crate::wire::{Form, Unwritten, decode, encode_within};
 
 /// Maximum size of an encoded event, and of the encoded state of an entity, in bytes. One message may change three times as much.
 pub const EVENT_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum length of an entity's id in bytes.
-pub(super) const ID_BYTES_MAX: usize = 1024;
+pub(crate) const ID_BYTES_MAX: usize = 1024;
 
 /// A state with a name, of which the cluster keeps one.
 ///
@@ -54,34 +54,34 @@ pub trait Receive<M: RemoteMessage>: Entity {
 
 /// An entity that is awake, while it handles a message. Its state can be read, and changes by [`Live::persist`].
 pub struct Live<'a, E> {
-    pub(super) state: &'a mut E,
-    pub(super) turn: &'a mut Turn,
+    pub(crate) state: &'a mut E,
+    pub(crate) turn: &'a mut EntityTurn,
 }
 
 /// What one message does to an entity.
-pub(super) struct Turn {
+pub(crate) struct EntityTurn {
     /// The entity's kind and id.
-    pub(super) name: Name,
-    pub(super) token: u64,
-    pub(super) now: SystemTime,
+    pub(crate) name: EntityName,
+    pub(crate) token: u64,
+    pub(crate) now: SystemTime,
     /// The number of the entity's last event.
-    pub(super) event_number: u64,
-    pub(super) settings: Settings,
+    pub(crate) event_number: u64,
+    pub(crate) settings: EntitySettings,
     /// The node to which references in events are bound.
-    pub(super) node: Option<AnyNode>,
-    pub(super) deeds: Vec<Deed>,
+    pub(crate) node: Option<AnyNode>,
+    pub(crate) actions: Vec<EntityAction>,
     /// Why nothing of it can take effect.
-    pub(super) fault: Option<Cause>,
+    pub(crate) fault: Option<Cause>,
 }
 
-impl Turn {
-    pub(super) const fn new(name: Name, now: SystemTime, settings: Settings) -> Self {
-        Self { name, token: 0, now, event_number: 0, settings, node: None, deeds: Vec::new(), fault: None }
+impl EntityTurn {
+    pub(crate) const fn new(name: EntityName, now: SystemTime, settings: EntitySettings) -> Self {
+        Self { name, token: 0, now, event_number: 0, settings, node: None, actions: Vec::new(), fault: None }
     }
 }
 
 /// The kind and the id of an entity, as `kind/id`.
-pub(super) type Name = Arc<str>;
+pub(crate) type EntityName = Arc<str>;
 
 impl<E: Entity> Live<'_, E> {
     /// Lets an event happen: the state has changed when this returns, and the change is kept.
@@ -95,7 +95,7 @@ impl<E: Entity> Live<'_, E> {
         self.turn.event_number += 1;
         match stored {
             Ok((bytes, read)) => {
-                self.turn.deeds.push(Deed::Event(bytes));
+                self.turn.actions.push(EntityAction::Event(bytes));
                 self.state.apply(read);
             }
             Err(cause) => {
@@ -108,7 +108,7 @@ impl<E: Entity> Live<'_, E> {
 
     /// Deletes the entity with all its events. The next message finds it as new.
     pub fn delete(&mut self) {
-        self.turn.deeds.push(Deed::Delete);
+        self.turn.actions.push(EntityAction::Delete);
         self.turn.event_number = 0;
         *self.state = E::default();
     }
@@ -127,7 +127,7 @@ impl<E: Entity> Live<'_, E> {
             return;
         };
         if let Some(posted) = self.posted(to, &message) {
-            self.turn.deeds.push(Deed::Send(posted));
+            self.turn.actions.push(EntityAction::Send(posted));
         }
     }
 
@@ -152,7 +152,7 @@ impl<E: Entity> Live<'_, E> {
 
     /// Cancels a reminder, also one that is due and not handled yet.
     pub fn forget(&mut self, name: &str) {
-        self.turn.deeds.push(Deed::Forget(name.to_owned()));
+        self.turn.actions.push(EntityAction::Forget(name.to_owned()));
     }
 
     fn set_reminder<M: RemoteMessage>(
@@ -163,13 +163,13 @@ impl<E: Entity> Live<'_, E> {
         message: &M,
     ) {
         if let Some(posted) = self.posted(self.turn.name.to_string(), message) {
-            self.turn.deeds.push(Deed::Remind { name: name.to_owned(), after_ms, posted, date_ms });
+            self.turn.actions.push(EntityAction::Remind { name: name.to_owned(), after_ms, posted, date_ms });
         }
     }
 
-    fn posted<M: RemoteMessage>(&mut self, to: String, message: &M) -> Option<Posted> {
+    fn posted<M: RemoteMessage>(&mut self, to: String, message: &M) -> Option<OutboxMessage> {
         match stored(message) {
-            Ok((body, _)) => Some(Posted { to, message: number_of(M::ID), body }),
+            Ok((body, _)) => Some(OutboxMessage { to, message: number_of(M::ID), body }),
             Err(cause) => {
                 self.turn.fault = Some(cause);
                 None
@@ -197,7 +197,7 @@ impl<E: Entity> Live<'_, E> {
         self.turn.event_number
     }
 
-    /// The settings of this type that the host gave to [`Kinds::with_settings`](super::Kinds::with_settings).
+    /// The settings of this type that the host gave to [`Kinds::with_settings`](crate::services::entities::Kinds::with_settings).
     ///
     /// # Panics
     /// If it gave none. The message fails and changes nothing.
@@ -233,7 +233,7 @@ fn millis(duration: Duration) -> u64 {
 }
 
 /// The name of an entity, if it can have one.
-pub(super) fn name_of(kind: &str, id: &str) -> Option<String> {
+pub(crate) fn name_of(kind: &str, id: &str) -> Option<String> {
     (id.len() <= ID_BYTES_MAX && is_kind(kind)).then(|| format!("{kind}/{id}"))
 }
 
@@ -242,25 +242,25 @@ pub(crate) fn checked_name(kind: &str, id: &str) -> Result<String, String> {
     name_of(kind, id).ok_or_else(|| format!("an id has at most {ID_BYTES_MAX} bytes, and {KIND_RULE}"))
 }
 
-pub(super) const KIND_RULE: &str = "a kind has 1 to 63 letters, digits, dots, hyphens and underscores";
+pub(crate) const KIND_RULE: &str = "a kind has 1 to 63 letters, digits, dots, hyphens and underscores";
 
-pub(super) fn is_kind(kind: &str) -> bool {
+pub(crate) fn is_kind(kind: &str) -> bool {
     (1..=63).contains(&kind.len())
         && kind.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it))
 }
 
 /// The id in a name.
-pub(super) fn id_of(name: &str) -> &str {
+pub(crate) fn id_of(name: &str) -> &str {
     name.split_once('/').map_or("", |(_, id)| id)
 }
 
 /// The kind in a name.
-pub(super) fn kind_of(name: &str) -> &str {
+pub(crate) fn kind_of(name: &str) -> &str {
     name.split_once('/').map_or(name, |(kind, _)| kind)
 }
 
 /// The bytes of a value that is to be stored, and the value that they read back as.
-pub(super) fn stored<T: Serialize + DeserializeOwned>(value: &T) -> Result<(Bytes, T), Cause> {
+pub(crate) fn stored<T: Serialize + DeserializeOwned>(value: &T) -> Result<(Bytes, T), Cause> {
     let bytes = encoded(value)?;
     let read = decode(&bytes, usize::MAX).map_err(|error| {
         tracing::error!(
@@ -273,7 +273,7 @@ pub(super) fn stored<T: Serialize + DeserializeOwned>(value: &T) -> Result<(Byte
 }
 
 /// An event or a state as it is kept: with the names of its fields, which later versions may add to.
-pub(super) fn encoded<T: Serialize>(value: &T) -> Result<Bytes, Cause> {
+pub(crate) fn encoded<T: Serialize>(value: &T) -> Result<Bytes, Cause> {
     let mut out = BytesMut::new();
     match encode_within(value, Form::Named, &mut out, EVENT_BYTES_MAX) {
         Ok(()) => Ok(out.freeze()),

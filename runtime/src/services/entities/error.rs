@@ -1,4 +1,4 @@
-//! Why the placement of shards was not read or changed.
+//! The error of reading or changing the placement of shards.
 
 use crate::services::kv::KvError;
 

@@ -9,9 +9,9 @@ use bytes::{Bytes, BytesMut};
 
 use crate::actor::{Interface, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
-use crate::services::entities::entity::{Entity, KIND_RULE, Live, Receive, Turn, is_kind, stored};
-use crate::services::entities::record::Record;
-use crate::services::entities::settings::Settings;
+use crate::services::entities::entity::{Entity, EntityTurn, KIND_RULE, Live, Receive, is_kind, stored};
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::settings::EntitySettings;
 use crate::wire::{Decoder, Form, decode, encode, unknown_in};
 
 /// An interface all of whose messages the entity `E` receives. `interface!` implements it.
@@ -58,12 +58,12 @@ fn receive<E: Receive<M>, M: RemoteMessage>(
 /// The kinds of entities that a program has, by name.
 #[derive(Clone, Default)]
 pub struct Kinds {
-    kinds: BTreeMap<String, Arc<dyn Kind>>,
+    kinds: BTreeMap<String, Arc<dyn ErasedKind>>,
     /// Those that clients outside the cluster may call.
     open: BTreeSet<String>,
-    pub(super) settings: Settings,
+    pub(crate) settings: EntitySettings,
     /// Names that are none, or are given twice.
-    pub(super) mistake: Option<String>,
+    pub(crate) mistake: Option<String>,
 }
 
 impl Kinds {
@@ -76,7 +76,7 @@ impl Kinds {
         let receivers = I::receivers();
         let by_number: BTreeMap<_, _> =
             receivers.into_iter().map(|it| (number_of(it.id), it.receive)).collect();
-        let known = self.kinds.insert(kind.to_owned(), Arc::new(Typed::<E>(Arc::new(by_number))));
+        let known = self.kinds.insert(kind.to_owned(), Arc::new(TypedKind::<E>(Arc::new(by_number))));
         if known.is_some() {
             self.mistake.get_or_insert(format!("there are two kinds of entities called {kind:?}"));
         }
@@ -100,26 +100,26 @@ impl Kinds {
         self
     }
 
-    pub(super) fn is_open(&self, kind: &str) -> bool {
+    pub(crate) fn is_open(&self, kind: &str) -> bool {
         self.open.contains(kind)
     }
 
-    pub(super) fn find(&self, kind: &str) -> Option<&dyn Kind> {
+    pub(crate) fn find(&self, kind: &str) -> Option<&dyn ErasedKind> {
         self.kinds.get(kind).map(|kind| &**kind)
     }
 }
 
 /// A kind without its type.
-pub(super) trait Kind: Send + Sync {
+pub(crate) trait ErasedKind: Send + Sync {
     /// The entity that a record is of. Fails if this program cannot read the record.
-    fn wake(&self, record: Option<&Record>) -> Result<Box<dyn Awake>, String>;
+    fn wake(&self, record: Option<&EntityRecord>) -> Result<Box<dyn ErasedEntity>, String>;
 }
 
 /// An entity in memory, without its type.
-pub(super) trait Awake {
+pub(crate) trait ErasedEntity {
     /// Handles a message. After an error the entity may have changed although nothing of that is kept, unless the error says that the message
     /// did not begin.
-    fn receive(&mut self, call: Received<'_>, turn: &mut Turn) -> Result<Bytes, Failed>;
+    fn receive(&mut self, call: IncomingMessage<'_>, turn: &mut EntityTurn) -> Result<Bytes, Failed>;
 
     /// The encoded state, if it is within its limit and reads back.
     fn state(&self) -> Result<Bytes, Cause>;
@@ -135,25 +135,25 @@ pub(super) trait Awake {
 }
 
 /// A message as it arrives.
-pub(super) struct Received<'a> {
-    pub(super) message: u32,
-    pub(super) body: &'a Bytes,
-    pub(super) decoder: &'a mut Decoder,
-    pub(super) limit: usize,
+pub(crate) struct IncomingMessage<'a> {
+    pub(crate) message: u32,
+    pub(crate) body: &'a Bytes,
+    pub(crate) decoder: &'a mut Decoder,
+    pub(crate) limit: usize,
 }
 
 /// Why a message had no effect.
-pub(super) struct Failed {
-    pub(super) cause: Cause,
+pub(crate) struct Failed {
+    pub(crate) cause: Cause,
     /// Whether the entity in memory may differ from what is kept.
-    pub(super) is_torn: bool,
+    pub(crate) is_torn: bool,
     /// What the host logs, because the cause does not say it.
-    pub(super) reason: Option<String>,
+    pub(crate) reason: Option<String>,
 }
 
 impl Failed {
     /// The message has changed the entity in memory, and broke a limit.
-    pub(super) const fn at_limit(cause: Cause, reason: String) -> Self {
+    pub(crate) const fn at_limit(cause: Cause, reason: String) -> Self {
         Self { cause, is_torn: true, reason: Some(reason) }
     }
 }
@@ -161,26 +161,26 @@ impl Failed {
 type ByNumber<E> =
     BTreeMap<u32, fn(&mut Live<'_, E>, &mut Decoder, &Bytes, usize) -> Result<Bytes, AskError>>;
 
-struct Typed<E>(Arc<ByNumber<E>>);
+struct TypedKind<E>(Arc<ByNumber<E>>);
 
-struct Resident<E> {
+struct TypedEntity<E> {
     state: E,
     receivers: Arc<ByNumber<E>>,
     unknown: Option<Box<str>>,
 }
 
-impl<E: Entity> Kind for Typed<E> {
-    fn wake(&self, record: Option<&Record>) -> Result<Box<dyn Awake>, String> {
+impl<E: Entity> ErasedKind for TypedKind<E> {
+    fn wake(&self, record: Option<&EntityRecord>) -> Result<Box<dyn ErasedEntity>, String> {
         let woken = catch_unwind(AssertUnwindSafe(|| restored::<E>(record)));
         let (state, unknown) = woken.unwrap_or_else(|_| Err("its code panicked".to_owned()))?;
-        Ok(Box::new(Resident { state, receivers: Arc::clone(&self.0), unknown: unknown.map(Box::from) }))
+        Ok(Box::new(TypedEntity { state, receivers: Arc::clone(&self.0), unknown: unknown.map(Box::from) }))
     }
 }
 
 /// The state that a record gives, and a name in it that this version does not know.
-fn restored<E: Entity>(record: Option<&Record>) -> Result<(E, Option<String>), String> {
+fn restored<E: Entity>(record: Option<&EntityRecord>) -> Result<(E, Option<String>), String> {
     let (mut state, mut unknown) = (E::default(), None);
-    let Some((saved, events)) = record.map(Record::read) else { return Ok((state, unknown)) };
+    let Some((saved, events)) = record.map(EntityRecord::read) else { return Ok((state, unknown)) };
     if let Some(bytes) = saved {
         state = decode(bytes, usize::MAX).map_err(|error| format!("its state cannot be read: {error}"))?;
         unknown = unknown_in(bytes, &state, E::REMOVED);
@@ -193,9 +193,9 @@ fn restored<E: Entity>(record: Option<&Record>) -> Result<(E, Option<String>), S
     Ok((state, unknown))
 }
 
-impl<E: Entity> Awake for Resident<E> {
-    fn receive(&mut self, call: Received<'_>, turn: &mut Turn) -> Result<Bytes, Failed> {
-        let Received { message, body, decoder, limit } = call;
+impl<E: Entity> ErasedEntity for TypedEntity<E> {
+    fn receive(&mut self, call: IncomingMessage<'_>, turn: &mut EntityTurn) -> Result<Bytes, Failed> {
+        let IncomingMessage { message, body, decoder, limit } = call;
         let Some(receive) = self.receivers.get(&message).copied() else {
             let reason =
                 "its kind does not receive the message: use the kind's interface, or upgrade this host";
@@ -209,7 +209,7 @@ impl<E: Entity> Awake for Resident<E> {
         // After a panic the entity is made anew, so nobody sees it half changed.
         let answered = catch_unwind(AssertUnwindSafe(|| receive(&mut live, decoder, body, limit)));
         let answered = answered.unwrap_or(Err(AskError::not_executed(Cause::Panicked)));
-        let is_torn = !turn.deeds.is_empty() || turn.fault.is_some();
+        let is_torn = !turn.actions.is_empty() || turn.fault.is_some();
         match (answered, turn.fault) {
             (Ok(answer), None) => Ok(answer),
             (Ok(_), Some(cause)) => Err(Failed { cause, is_torn, reason: None }),

@@ -12,35 +12,35 @@ use tokio::time::{Instant, timeout};
 
 use crate::actor::{ActorRef, ActorSystem, EntityEnvelope, EntityRouter, Interface};
 use crate::node::{Node, Service};
-use crate::services::entities::availability::monitor;
-use crate::services::entities::compass::Compass;
-use crate::services::entities::controller::control;
+use crate::services::entities::control::availability::monitor;
+use crate::services::entities::control::controller::control;
+use crate::services::entities::control::host_probe::probe_hosts;
+use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::entities::control::reconfiguration::reconfigure;
 use crate::services::entities::entity::checked_name;
 use crate::services::entities::error::PlacementError;
-use crate::services::entities::host_probe::probe_hosts;
+use crate::services::entities::hosting::region::HostContext;
 use crate::services::entities::kinds::Kinds;
-use crate::services::entities::lane::Lane;
 use crate::services::entities::options::EntityOptions;
-use crate::services::entities::pages::Pages;
-use crate::services::entities::places::Places;
-use crate::services::entities::region::Host;
-use crate::services::entities::signpost::{SIGNPOST, Signpost, follow};
-use crate::services::entities::stays::Stays;
-use crate::services::entities::steering::steer;
+use crate::services::entities::persistence::pages::Pages;
+use crate::services::entities::routing::locator::ShardLocator;
+use crate::services::entities::routing::placement_server::{PLACEMENT_SERVER, PlacementServer, follow};
+use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::routing::shard_queue::ShardQueue;
 use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
 use crate::services::members::Cluster;
 
-const TWICE: &str = "this node has its entities already";
+const ALREADY_STARTED: &str = "this node has its entities already";
 /// Maximum time for which a host that starts waits for the placement.
-const FIRST_READ: Duration = Duration::from_secs(1);
+const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The way to the entities of a cluster.
 pub struct Entities {
     system: ActorSystem,
-    lanes: Arc<[Lane]>,
-    places: Arc<Places>,
-    /// Draws the name by which owners know each lane.
+    queues: Arc<[ShardQueue]>,
+    placements: Arc<PlacementStore>,
+    /// Draws the name by which owners know each queue.
     seed: u64,
     /// Ends the task that follows the placement.
     following: AbortHandle,
@@ -75,9 +75,9 @@ impl Node {
         if let Some(mistake) = &kinds.mistake {
             return Err(ServiceError::Settings(mistake.clone()));
         }
-        let places = self.places(founders, &options)?;
+        let placements = self.placements(founders, &options)?;
         let store = self.drivers().ok_or(ServiceError::NoDirectory)?.store().clone();
-        let (cluster, founding) = (places.cluster.clone(), places.known().1);
+        let (cluster, founding) = (placements.cluster.clone(), placements.known().1);
         // It would found shards again that have moved away.
         if cluster.is_none() && Cluster::is_remembered_by(self).await {
             let rule =
@@ -89,24 +89,24 @@ impl Node {
         }
         // Founders start before the first map has a majority. Without an answer, the controller makes this check later.
         if let Ok(Err(error @ (PlacementError::OtherShards { .. } | PlacementError::Unreadable))) =
-            timeout(FIRST_READ, places.read()).await
+            timeout(FIRST_READ_TIMEOUT, placements.read()).await
         {
             return Err(ServiceError::Settings(error.to_string()));
         }
-        let (system, told) = (self.system().clone(), places.clone());
-        self.spawn(SIGNPOST, move || Signpost(told.clone())).await?;
+        let (system, told) = (self.system().clone(), placements.clone());
+        self.spawn(PLACEMENT_SERVER, move || PlacementServer(told.clone())).await?;
         let (pages, hosted) =
             (Pages::new(self.keys().await?.clone(), store, self.metrics()), AtomicUsize::new(0));
-        let host = Host { system, kinds, options, places: places.clone(), pages, hosted };
-        let stays = Arc::new(Stays::new(self.clone(), Arc::new(host)));
+        let host = HostContext { system, kinds, options, placements: placements.clone(), pages, hosted };
+        let replicas = Arc::new(LocalReplicas::new(self.clone(), Arc::new(host)));
         if cluster.is_none() {
-            stays.open_missing(&founding).await?;
+            replicas.open_missing(&founding).await?;
         }
-        let monitoring = monitor(stays.clone());
-        self.begin_entities(places, async move {
-            let leading = join(steer(&stays), monitoring);
+        let monitoring = monitor(replicas.clone());
+        self.begin_entities(placements, async move {
+            let leading = join(reconfigure(&replicas), monitoring);
             match cluster {
-                Some(cluster) => join(control(&stays, &cluster), leading).await.0,
+                Some(cluster) => join(control(&replicas, &cluster), leading).await.0,
                 None => leading.await.0,
             }
         })
@@ -123,8 +123,8 @@ impl Node {
         founders: impl IntoIterator<Item = impl AsRef<str>>,
         options: &EntityOptions,
     ) -> Result<(), ServiceError> {
-        let (system, places) = (self.system().clone(), self.places(founders, options)?);
-        self.begin_entities(places.clone(), async move { follow(&system, &places).await })
+        let (system, placements) = (self.system().clone(), self.placements(founders, options)?);
+        self.begin_entities(placements.clone(), async move { follow(&system, &placements).await })
     }
 
     /// The entity with this id, wherever it is, awake or not. There is always one: without events it is as new.
@@ -149,14 +149,14 @@ impl Node {
         self.service::<Entities>().ok_or_else(|| ServiceError::Settings(missing.to_owned()))
     }
 
-    fn places(
+    fn placements(
         &self,
         founders: impl IntoIterator<Item = impl AsRef<str>>,
         options: &EntityOptions,
-    ) -> Result<Arc<Places>, ServiceError> {
+    ) -> Result<Arc<PlacementStore>, ServiceError> {
         let founders = members_by_id(founders)?;
         let rules = [
-            (self.service::<Entities>().is_none(), TWICE),
+            (self.service::<Entities>().is_none(), ALREADY_STARTED),
             (!founders.is_empty(), "entities need a node that hosts them"),
             ((1..=4096).contains(&options.shards), "EntityOptions::shards has to be 1 to 4,096"),
             (
@@ -169,22 +169,22 @@ impl Node {
             return Err(ServiceError::Settings(rule.to_owned()));
         }
         let founders = founders.into_iter().map(|(node, name)| (node, name.to_string()));
-        Ok(Places::new(Placement::founding(founders, options.shards), self.cluster().ok()))
+        Ok(PlacementStore::new(Placement::founding(founders, options.shards), self.cluster().ok()))
     }
 
     fn begin_entities(
         &self,
-        places: Arc<Places>,
+        placements: Arc<PlacementStore>,
         task: impl Future<Output = ()> + Send + 'static,
     ) -> Result<(), ServiceError> {
         let (system, (task, following)) =
-            (self.system(), abortable(join(task, probe_hosts(self, places.clone()))));
-        let lanes = (0..places.shards).map(|_| Lane::default()).collect();
+            (self.system(), abortable(join(task, probe_hosts(self, placements.clone()))));
+        let queues = (0..placements.shards).map(|_| ShardQueue::default()).collect();
         let seed = system.env().seed ^ self.id().0;
-        let entities = Arc::new(Entities { system: system.clone(), lanes, places, seed, following });
+        let entities = Arc::new(Entities { system: system.clone(), queues, placements, seed, following });
         let postman: Weak<dyn EntityRouter> = Arc::downgrade(&(entities.clone() as Arc<dyn EntityRouter>));
         if system.core.entity_router.set(postman).is_err() {
-            return Err(ServiceError::Settings(TWICE.to_owned()));
+            return Err(ServiceError::Settings(ALREADY_STARTED.to_owned()));
         }
         system.core.run(0, async move { task.await.map(drop).unwrap_or_default() });
         self.add_service(entities);
@@ -193,11 +193,11 @@ impl Node {
 }
 
 impl Entities {
-    pub(super) fn places(&self) -> &Places {
-        &self.places
+    pub(crate) fn placements(&self) -> &PlacementStore {
+        &self.placements
     }
 
-    pub(super) const fn system(&self) -> &ActorSystem {
+    pub(crate) const fn system(&self) -> &ActorSystem {
         &self.system
     }
 }
@@ -212,17 +212,17 @@ impl Cluster {
 }
 
 impl EntityRouter for Entities {
-    fn accept(&self, mut letter: EntityEnvelope) -> Result<(), EntityEnvelope> {
+    fn accept(&self, mut envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
         // Later nobody could tell whether it took effect.
-        letter.until = letter.until.min(Instant::now() + RECEIPTS_KEPT / 2);
-        let shard = shard_of(letter.entity.as_bytes(), self.lanes.len() as u32);
+        envelope.until = envelope.until.min(Instant::now() + RECEIPTS_KEPT / 2);
+        let shard = shard_of(envelope.entity.as_bytes(), self.queues.len() as u32);
         let place = shard as usize;
-        if self.lanes[place].push(letter)? {
-            let compass = Compass::new(self.system.clone(), shard, self.places.clone());
-            let (lanes, system) = (self.lanes.clone(), self.system.clone());
+        if self.queues[place].push(envelope)? {
+            let locator = ShardLocator::new(self.system.clone(), shard, self.placements.clone());
+            let (queues, system) = (self.queues.clone(), self.system.clone());
             // The other names are for clients, and for senders whose receipts never expire.
             let sender = Prng::fork(self.seed, u64::from(shard)).next_u64() % MessageId::CLIENT;
-            self.system.core.run(place, async move { lanes[place].run(&system, sender, compass).await });
+            self.system.core.run(place, async move { queues[place].run(&system, sender, locator).await });
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! How entities are spread and kept. No behaviour.
+//! The settings for spreading and storing entities.
 
 use std::time::Duration;
 

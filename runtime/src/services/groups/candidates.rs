@@ -1,4 +1,4 @@
-//! Who may be a member of a group: the nodes that this one was told of, and the members of the cluster.
+//! The nodes that may be members of a group: the configured ones, and the members of the cluster.
 
 use std::collections::BTreeSet;
 

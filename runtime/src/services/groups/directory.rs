@@ -49,7 +49,7 @@ pub(super) struct Directory {
 }
 
 #[derive(Serialize, Deserialize)]
-struct Row {
+struct GroupRow {
     voters: Vec<String>,
     witnesses: Vec<String>,
 }
@@ -68,7 +68,7 @@ impl Listed {
 
     /// Reads its row.
     pub(crate) fn read(name: &str, value: &[u8], index: LogIndex) -> Option<Self> {
-        let row: Row = decode(value, ROW_LIMIT).ok()?;
+        let row: GroupRow = decode(value, ROW_LIMIT).ok()?;
         let names = |names: &[String]| names.iter().map(|name| PeerName::new(name)).collect::<Option<_>>();
         let founders = Founders { voters: names(&row.voters)?, witnesses: names(&row.witnesses)? };
         Some(Self { name: name.to_owned(), founders, index })
@@ -202,7 +202,7 @@ fn ended(node: &PeerName, service: &str) -> String {
 
 fn written(founders: &Founders) -> Result<Bytes, GroupError> {
     let names = |names: &[PeerName]| names.iter().map(ToString::to_string).collect();
-    let row = Row { voters: names(&founders.voters), witnesses: names(&founders.witnesses) };
+    let row = GroupRow { voters: names(&founders.voters), witnesses: names(&founders.witnesses) };
     let mut value = BytesMut::new();
     encode(&row, Form::Named, &mut value).map_err(|error| GroupError::Founders(error.to_string()))?;
     Ok(value.freeze())

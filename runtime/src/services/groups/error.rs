@@ -1,4 +1,4 @@
-//! Why a group was not made, found or removed.
+//! The error of creating, finding or removing a group.
 
 use synod_protocols::Outcome;
 

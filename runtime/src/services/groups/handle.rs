@@ -1,4 +1,4 @@
-//! What a node is asked about groups: to make one, to find one, to remove one.
+//! [`Groups`]: creates, finds and removes groups.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,11 +13,11 @@ use crate::address::node_id;
 use crate::node::Founders;
 use crate::node::Node;
 use crate::services::groups::candidates::Candidates;
+use crate::services::groups::controller::GroupController;
 use crate::services::groups::directory::{Directory, Listed};
 use crate::services::groups::error::GroupError;
-use crate::services::groups::keeper::Keeper;
-use crate::services::groups::running::{Begun, Running};
-use crate::services::kv::{Call, Kv, KvCause, KvError, KvLimits, Query, Range, is_told};
+use crate::services::groups::running::{RunningGroups, StartedGroup};
+use crate::services::kv::{Call, Kv, KvCause, KvError, KvLimits, Query, Range, receives_changes};
 
 /// The groups of a cluster beside its first map, on one node; clones are the same. Every node that shall run them has one, and any of
 /// them may be asked.
@@ -27,7 +27,7 @@ pub struct Groups {
     own: PeerName,
     candidates: Candidates,
     directory: Directory,
-    running: Arc<Running>,
+    running: Arc<RunningGroups>,
 }
 
 impl Groups {
@@ -43,9 +43,9 @@ impl Groups {
         let own = node.name().clone();
         let told = peers.into_iter().chain([own.clone()]).collect();
         let candidates = Candidates::new(told, node.cluster().ok());
-        let (directory, running) = (Directory::new(first.clone()), Arc::<Running>::default());
+        let (directory, running) = (Directory::new(first.clone()), Arc::<RunningGroups>::default());
         node.add_service(running.clone());
-        let keeper = Keeper {
+        let controller = GroupController {
             node: node.clone(),
             first: first.clone(),
             directory: directory.clone(),
@@ -53,7 +53,7 @@ impl Groups {
             limits,
             running: running.clone(),
         };
-        let keep = move || drop(actix_rt::spawn(keeper.keep()));
+        let keep = move || drop(actix_rt::spawn(controller.keep()));
         node.env().spawner.start_at(0, Box::new(keep));
         Self { first, own, candidates, directory, running }
     }
@@ -84,9 +84,9 @@ impl Groups {
         let (group, made) = self.directory.add(name, &founders, within(until)).await?;
         self.running.ask();
         match timeout_at(until, self.running.begun(&group)).await {
-            Ok(Begun { kv: Some(kv), .. }) if serves(&kv, until).await => {
+            Ok(StartedGroup { kv: Some(kv), .. }) if serves(&kv, until).await => {
                 if made {
-                    // Otherwise the keepers of its founders do that a little later.
+                    // Otherwise the controllers of its founders do that a little later.
                     let _ = self.directory.mark_founded(&group, within(until)).await;
                 }
                 Ok((group, made))
@@ -188,7 +188,7 @@ impl Groups {
     async fn present(&self, until: Instant) -> Result<Founders, KvError> {
         let status = by(until, self.first.status()).await?;
         // The replica of a node without a vote knows only the founders, which may have left long ago.
-        if !is_told(&status)
+        if !receives_changes(&status)
             && let Some(electors) = by(until, async { Ok(self.candidates.electors().await) }).await?
             && !electors.voters.is_empty()
         {

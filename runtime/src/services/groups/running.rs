@@ -1,4 +1,4 @@
-//! The groups that this node runs, for those who ask it for one and for the keeper that begins and ends them.
+//! The groups that this node runs, for those who ask it for one and for the controller that begins and ends them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,8 +19,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// The groups of one node, by name.
 #[derive(Debug, Default)]
-pub(super) struct Running {
-    groups: watch::Sender<BTreeMap<String, Begun>>,
+pub(super) struct RunningGroups {
+    groups: watch::Sender<BTreeMap<String, StartedGroup>>,
     asked: Notify,
     /// The nodes that all of them were told of last.
     candidates: Mutex<BTreeSet<NodeId>>,
@@ -28,17 +28,17 @@ pub(super) struct Running {
 
 /// A group that this node was to begin.
 #[derive(Clone, Debug)]
-pub(super) struct Begun {
+pub(super) struct StartedGroup {
     service: String,
     /// `None` when it could not.
     pub(super) kv: Option<Kv>,
     pub(super) is_founder: bool,
 }
 
-impl Service for Running {
+impl Service for RunningGroups {
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let groups = self.groups.borrow().clone();
-        let report = |(name, begun): (String, Begun)| async move {
+        let report = |(name, begun): (String, StartedGroup)| async move {
             Some(Problem::new("groups", format!("the group {name} {}", begun.trouble().await?)))
         };
         Box::pin(
@@ -47,7 +47,7 @@ impl Service for Running {
     }
 }
 
-impl Begun {
+impl StartedGroup {
     /// What is wrong with the group. Nodes that never were its members leave that to the others.
     async fn trouble(&self) -> Option<&'static str> {
         let Some(kv) = &self.kv else { return Some("does not run on this node: the node's log says why") };
@@ -65,9 +65,10 @@ impl Begun {
     }
 }
 
-impl Running {
+impl RunningGroups {
     pub(super) fn insert(&self, group: &Listed, own: &PeerName, kv: Option<Kv>) {
-        let begun = Begun { service: group.service(), kv, is_founder: group.founders.voters.contains(own) };
+        let begun =
+            StartedGroup { service: group.service(), kv, is_founder: group.founders.voters.contains(own) };
         self.groups.send_modify(|groups| drop(groups.insert(group.name.clone(), begun)));
         self.candidates.lock().clear();
     }
@@ -82,19 +83,19 @@ impl Running {
 
     /// Drops every group that is not in the list.
     pub(super) fn retain(&self, listed: &[Listed]) {
-        let is_listed = |name: &String, begun: &mut Begun| {
+        let is_listed = |name: &String, begun: &mut StartedGroup| {
             listed.iter().any(|group| group.name == *name && group.service() == begun.service)
         };
         self.groups.send_modify(|groups| groups.retain(is_listed));
     }
 
-    /// Lets the keeper look at the list.
+    /// Lets the controller look at the list.
     pub(super) fn ask(&self) {
         self.asked.notify_one();
     }
 
     /// The group of this name, whichever it is.
-    pub(super) fn named(&self, name: &str) -> Option<Begun> {
+    pub(super) fn named(&self, name: &str) -> Option<StartedGroup> {
         self.groups.borrow().get(name).cloned()
     }
 
@@ -103,15 +104,15 @@ impl Running {
         self.groups.borrow().get(&group.name).is_some_and(|begun| begun.service == group.service())
     }
 
-    /// Completes when somebody wants the keeper to look at the list.
+    /// Completes when somebody wants the controller to look at the list.
     pub(super) async fn asked(&self) {
         self.asked.notified().await;
     }
 
     /// Completes when this very group was begun.
-    pub(super) async fn begun(&self, group: &Listed) -> Begun {
+    pub(super) async fn begun(&self, group: &Listed) -> StartedGroup {
         let service = group.service();
-        let here = |groups: &BTreeMap<String, Begun>| {
+        let here = |groups: &BTreeMap<String, StartedGroup>| {
             groups.get(&group.name).filter(|begun| begun.service == service).cloned()
         };
         let mut groups = self.groups.subscribe();

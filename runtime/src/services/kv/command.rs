@@ -1,4 +1,4 @@
-//! What the replicas of the map say and store: commands, queries and their answers, as they are encoded.
+//! The encoded commands, queries and answers of the map.
 //!
 //! A form that stands in logs is never changed: a changed form is another variant at the end.
 

@@ -1,4 +1,4 @@
-//! Why the map did not do what it was asked, and whether it may have done it nevertheless.
+//! The errors of the map. Each says whether the request may have taken effect.
 //!
 //! A condition that did not hold is no error: it is an outcome of the operation.
 

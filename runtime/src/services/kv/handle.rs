@@ -21,26 +21,26 @@ use crate::services::kv::model::{
 use crate::services::kv::uncounted::Uncounted;
 use crate::services::kv::watch::WatchStream;
 use crate::services::replicated::{
-    Backup, DEADLINE, LEARNING, Overview, Proof, Remote, Replicated, idempotency_tag,
+    Backup, CATCH_UP_TIMEOUT, DEADLINE, Overview, Proof, Remote, Replicated, idempotency_tag,
 };
 
 /// A replicated ordered map from text to bytes. Any member answers, and any client of a cluster that opened it to clients.
 #[derive(Clone, Debug)]
 pub struct Kv {
-    service: Service,
+    service: MapLocation,
     pub(super) limits: KvLimits,
     uncounted: Uncounted,
 }
 
 /// Whether a replica that stands so is told changes. One that was removed while it was cut off does not know that, but knows no leader.
-pub(crate) fn is_told(status: &Status) -> bool {
+pub(crate) fn receives_changes(status: &Status) -> bool {
     let member = status.membership.members().get(&status.id);
     status.leader.is_some() && member.is_some_and(|member| member.duty.holds_data())
 }
 
 /// Where the map is.
 #[derive(Clone, Debug)]
-enum Service {
+enum MapLocation {
     /// Here, among other places.
     Here(Replicated<Map>),
     /// On other nodes only.
@@ -51,13 +51,13 @@ impl Kv {
     /// The map that `replicated` holds.
     #[must_use]
     pub fn new(replicated: Replicated<Map>, limits: KvLimits) -> Self {
-        Self { service: Service::Here(replicated), limits, uncounted: Uncounted::default() }
+        Self { service: MapLocation::Here(replicated), limits, uncounted: Uncounted::default() }
     }
 
     /// The map of other nodes, which `remote` reaches.
     #[must_use]
     pub fn remote(remote: Remote<Map>, limits: KvLimits) -> Self {
-        Self { service: Service::Elsewhere(remote), limits, uncounted: Uncounted::default() }
+        Self { service: MapLocation::Elsewhere(remote), limits, uncounted: Uncounted::default() }
     }
 
     /// Writes a key.
@@ -199,7 +199,7 @@ impl Kv {
     /// # Errors
     /// [`KvError`] with the cause `Compacted` when the history from there on is no longer held, and `NoReplica` at a client or a witness.
     pub fn watch(&self, prefix: &str, from: Option<LogIndex>) -> Result<WatchStream, KvError> {
-        self.state_here()?.inspect(|map| map.hub.watch(prefix, from))
+        self.state_here()?.inspect(|map| map.watches.watch(prefix, from))
     }
 
     /// A backup of this node's map that contains everything acknowledged before. `cluster` stands in its header.
@@ -211,7 +211,7 @@ impl Kv {
         // An empty page: what counts is the index that the answer reflects.
         let nothing = Query::Range(Range { prefix: String::new(), after: None, limit: 0 });
         // A long deadline is for the writing, not for a node that cannot learn what there is to write.
-        let (_, seen) = replicated.query(&nothing, deadline.min(LEARNING)).await?;
+        let (_, seen) = replicated.query(&nothing, deadline.min(CATCH_UP_TIMEOUT)).await?;
         let rest = until.saturating_duration_since(Instant::now());
         Ok(replicated.backup(seen, cluster, rest).await?)
     }
@@ -249,8 +249,8 @@ impl Kv {
     #[must_use]
     pub const fn replicated(&self) -> Option<&Replicated<Map>> {
         match &self.service {
-            Service::Here(replicated) => Some(replicated),
-            Service::Elsewhere(_) => None,
+            MapLocation::Here(replicated) => Some(replicated),
+            MapLocation::Elsewhere(_) => None,
         }
     }
 
@@ -332,26 +332,26 @@ impl Kv {
             Consistency::Confirmed => Proof::Round,
         };
         let (value, index) = match &self.service {
-            Service::Here(replicated)
+            MapLocation::Here(replicated)
                 if consistency == Consistency::Stale && holds_data(replicated).await =>
             {
                 replicated.query_stale(query)
             }
-            Service::Here(replicated)
+            MapLocation::Here(replicated)
                 if consistency == Consistency::Follower && holds_data(replicated).await =>
             {
                 replicated.query_here_by(proof, query, deadline).await?
             }
             service => service.caller().query_by(proof, &query, deadline).await?,
         };
-        if let (Service::Here(replicated), Consistency::Stale) = (&self.service, consistency) {
+        if let (MapLocation::Here(replicated), Consistency::Stale) = (&self.service, consistency) {
             replicated.replica().shared.shown.fetch_max(index.0, Ordering::Relaxed);
         }
         Ok(Read { value, index })
     }
 }
 
-impl Service {
+impl MapLocation {
     fn caller(&self) -> &Remote<Map> {
         match self {
             Self::Here(replicated) => replicated.caller(),

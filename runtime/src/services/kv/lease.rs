@@ -10,7 +10,7 @@ use std::time::Duration;
 use synod_protocols::LogTime;
 
 use crate::services::kv::model::{EXPIRY_KEYS, LeaseId, LeaseState, system_prefix};
-use crate::services::kv::row::Row;
+use crate::services::kv::row::MapRow;
 
 /// Maximum number of leases. Earlier versions count times to live among them.
 pub(crate) const LEASE_LIMIT: usize = 100_000;
@@ -80,7 +80,7 @@ impl Leases {
     }
 
     /// Lets a row go with its lease, if it has one.
-    pub(crate) fn attach(&mut self, row: &Row) {
+    pub(crate) fn attach(&mut self, row: &MapRow) {
         let Some(id) = row.lease() else { return };
         self.expiring += usize::from(system_prefix(row.key()).is_none());
         let Some(lease) = self.leases.get_mut(&id) else { return };
@@ -96,7 +96,7 @@ impl Leases {
     }
 
     /// Lets a row go with its lease no longer. One of its own ends with it.
-    pub(crate) fn detach(&mut self, row: &Row) {
+    pub(crate) fn detach(&mut self, row: &MapRow) {
         let Some(id) = row.lease() else { return };
         self.expiring -= usize::from(system_prefix(row.key()).is_none());
         if row.owns_lease() {
@@ -190,6 +190,6 @@ impl Leases {
     }
 }
 
-fn is_marker(row: &Row, id: LeaseId) -> bool {
+fn is_marker(row: &MapRow, id: LeaseId) -> bool {
     !row.owns_lease() && row.key().strip_prefix(EXPIRY_KEYS).is_some_and(|number| number.parse() == Ok(id.0))
 }

@@ -1,5 +1,4 @@
-//! What may be asked of the map: checked before anything is sent, so that a bad request costs nobody else anything, and by the node that leads,
-//! for whoever asks without a handle of the map.
+//! The limits of requests to the map. A handle checks them before it sends, and the leader checks them for callers without a handle.
 
 use std::time::Duration;
 

@@ -11,10 +11,10 @@ use crate::services::kv::limits::KvLimits;
 use crate::services::kv::map::Map;
 use crate::services::kv::model::{EventKind, LeaseId, system_prefix};
 use crate::services::kv::owner;
-use crate::services::kv::plain::PlainPut;
-use crate::services::kv::row::Press;
+use crate::services::kv::plain_put::PlainPut;
+use crate::services::kv::row::RowBuilder;
 use crate::services::kv::snapshot::{self, Saved};
-use crate::services::kv::watch::{Hub, WatchLimits};
+use crate::services::kv::watch::{PrefixWatches, WatchLimits};
 use crate::services::state_machine::{Applied, ClientCheck, Objection, StateMachine, decode_command};
 
 impl StateMachine for Map {
@@ -84,14 +84,14 @@ impl StateMachine for Map {
 
     fn restore(reader: &mut dyn Read) -> io::Result<Self> {
         let Saved { rows, leases, applied } = snapshot::read(reader)?;
-        let hub = Hub::new(WatchLimits::default(), applied.next());
-        Ok(Self { rows, leases, applied, time: LogTime::ZERO, hub, press: Press::default() })
+        let watches = PrefixWatches::new(WatchLimits::default(), applied.next());
+        Ok(Self { rows, leases, applied, time: LogTime::ZERO, watches, builder: RowBuilder::default() })
     }
 
     /// Of a restored group nobody knows what became of the indexes before: a watch from one of them has to begin anew.
     fn restored(&mut self, index: LogIndex) {
         if Restoration::parts(self.applied, index) {
-            self.hub = Hub::new(WatchLimits::default(), index.next());
+            self.watches = PrefixWatches::new(WatchLimits::default(), index.next());
         }
     }
 
@@ -109,7 +109,7 @@ impl StateMachine for Map {
 
     /// Watchers get all changes of an index together, so a watch never resumes in the middle of one.
     fn settled(&mut self, index: LogIndex) {
-        self.hub.publish(index);
+        self.watches.publish(index);
     }
 
     fn wake(&self) -> Option<LogTime> {
@@ -117,11 +117,11 @@ impl StateMachine for Map {
     }
 
     fn stopped(&mut self) {
-        self.hub.stop();
+        self.watches.stop();
     }
 
     fn adopt(&mut self, previous: &mut Self) {
-        previous.hub.leap(self.hub.oldest());
+        previous.watches.leap(self.watches.oldest());
     }
 }
 

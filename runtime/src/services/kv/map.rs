@@ -13,9 +13,9 @@ use crate::services::kv::model::{
     DeleteOutcome, EventKind, Expect, KeyValue, LeaseId, Leased, Operation, OperationResult, Put, PutOutcome,
     Range, SYSTEM, Txn, TxnOutcome, Versioned, is_hidden,
 };
-use crate::services::kv::row::{Press, Row};
-use crate::services::kv::rows::Rows;
-use crate::services::kv::watch::{Hub, WatchLimits};
+use crate::services::kv::row::{MapRow, RowBuilder};
+use crate::services::kv::sorted_rows::SortedRows;
+use crate::services::kv::watch::{PrefixWatches, WatchLimits};
 use crate::services::state_machine::Applied;
 
 /// Bytes of keys and values after which a range answer stops.
@@ -28,14 +28,14 @@ pub(super) const UNCOUNTED_KEY: &str = "synod/names/map/uncounted";
 /// An ordered map from text to bytes.
 #[derive(Debug)]
 pub struct Map {
-    pub(crate) rows: Rows,
+    pub(crate) rows: SortedRows,
     pub(crate) leases: Leases,
     /// The last index at which something was applied; what came after it up to a snapshot changed nothing.
     pub(crate) applied: LogIndex,
     /// The log time of the last command since this state was made or restored. No part of the replicated state: only answers tell it.
     pub(super) time: LogTime,
-    pub(crate) hub: Hub,
-    pub(super) press: Press,
+    pub(crate) watches: PrefixWatches,
+    pub(super) builder: RowBuilder,
 }
 
 impl Map {
@@ -47,12 +47,12 @@ impl Map {
 
     pub(crate) fn with_limits(limits: WatchLimits) -> Self {
         Self {
-            rows: Rows::default(),
+            rows: SortedRows::default(),
             leases: Leases::default(),
             applied: LogIndex::ZERO,
             time: LogTime::ZERO,
-            hub: Hub::new(limits, LogIndex(1)),
-            press: Press::default(),
+            watches: PrefixWatches::new(limits, LogIndex(1)),
+            builder: RowBuilder::default(),
         }
     }
 
@@ -97,7 +97,7 @@ impl Map {
 
     /// A put with a lease of its own. Where the key had one before, that one makes room.
     fn put_for(&mut self, at: Applied, key: &str, value: &[u8], expect: &Expect, ttl: Duration) -> Reply {
-        let freed = self.rows.find(key).is_some_and(Row::owns_lease);
+        let freed = self.rows.find(key).is_some_and(MapRow::owns_lease);
         if self.leases.len() - usize::from(freed) >= LEASE_LIMIT && self.holds(key, expect) {
             return Reply::LeaseLimit;
         }
@@ -254,13 +254,13 @@ impl Map {
 
     /// Says whether the key was absent.
     fn write(&mut self, index: LogIndex, key: &str, value: &[u8], lease: Option<LeaseId>) -> bool {
-        let row = self.press.row(key, value, index, lease);
+        let row = self.builder.row(key, value, index, lease);
         let replaced = self.rows.insert(row.clone());
         if let Some(old) = &replaced {
             self.leases.detach(old);
         }
         self.leases.attach(&row);
-        self.hub.add(row, index, EventKind::Put);
+        self.watches.add(row, index, EventKind::Put);
         replaced.is_none()
     }
 
@@ -269,12 +269,12 @@ impl Map {
         let Some(row) = self.rows.remove(key) else { return false };
         self.leases.detach(&row);
         // The history remembers the key, and not what it had.
-        self.hub.add(self.press.row(key, b"", index, None), index, kind);
+        self.watches.add(self.builder.row(key, b"", index, None), index, kind);
         true
     }
 
     pub(super) fn versioned(&self, key: &str) -> Option<Versioned> {
-        self.rows.find(key).map(Row::versioned)
+        self.rows.find(key).map(MapRow::versioned)
     }
 
     pub(super) fn leased(&self, key: &str) -> Option<Leased> {

@@ -1,4 +1,4 @@
-//! The words of the map: what callers ask for, and what they are told.
+//! The request and result types of the map.
 //!
 //! No rule stands here; how a request takes effect is the business of `map`.
 

@@ -1,4 +1,4 @@
-//! Who owns a lease: a reserved row that goes with the lease and names its owner.
+//! The owner of a lease, stored in a reserved row that ends with the lease.
 //!
 //! The map does not read these rows, so replicas of earlier versions apply them too. Requests of clients are checked before they are proposed.
 
@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use crate::services::kv::command::{Answer, Command, Query};
 use crate::services::kv::model::{LeaseId, Operation, Put};
-use crate::services::kv::plain::PlainPut;
+use crate::services::kv::plain_put::PlainPut;
 use crate::services::state_machine::{ClientCheck, Objection, decode_command};
 
 const OWNER_KEYS: &str = "synod/names/leases/";

@@ -20,17 +20,17 @@ const SCRATCH_BYTES: usize = 64 << 10;
 
 /// One key and what it has; clones are the same row.
 #[derive(Clone, PartialEq, Eq)]
-pub(crate) struct Row(Arc<[u8]>);
+pub(crate) struct MapRow(Arc<[u8]>);
 
 /// Where rows are put together before they get memory of their own.
 #[derive(Debug, Default)]
-pub(crate) struct Press {
+pub(crate) struct RowBuilder {
     scratch: Vec<u8>,
 }
 
-impl Press {
+impl RowBuilder {
     /// A row.
-    pub(crate) fn row(&mut self, key: &str, value: &[u8], index: LogIndex, lease: Option<LeaseId>) -> Row {
+    pub(crate) fn row(&mut self, key: &str, value: &[u8], index: LogIndex, lease: Option<LeaseId>) -> MapRow {
         let length = u32::try_from(key.len()).expect("keys are shorter than log entries");
         self.scratch.clear();
         self.scratch.extend_from_slice(&index.0.to_le_bytes());
@@ -39,7 +39,7 @@ impl Press {
         self.scratch.extend_from_slice(&length.to_le_bytes());
         self.scratch.extend_from_slice(key.as_bytes());
         self.scratch.extend_from_slice(value);
-        let row = Row(Arc::from(&self.scratch[..]));
+        let row = MapRow(Arc::from(&self.scratch[..]));
         if self.scratch.capacity() > SCRATCH_BYTES {
             self.scratch = Vec::new();
         }
@@ -47,7 +47,7 @@ impl Press {
     }
 }
 
-impl Row {
+impl MapRow {
     /// The key's text.
     pub(crate) fn key(&self) -> &str {
         std::str::from_utf8(self.key_bytes()).expect("it was made of text")
@@ -65,7 +65,7 @@ impl Row {
 
     /// The value without a copy; the whole row lives as long.
     pub(crate) fn shared_value(&self) -> Bytes {
-        Bytes::from_owner(Value(self.clone()))
+        Bytes::from_owner(RowValue(self.clone()))
     }
 
     /// The value and the index.
@@ -103,7 +103,7 @@ impl Row {
     }
 }
 
-impl fmt::Debug for Row {
+impl fmt::Debug for MapRow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Row")
             .field("key", &self.key())
@@ -115,9 +115,9 @@ impl fmt::Debug for Row {
 }
 
 /// The part of a row that is its value.
-struct Value(Row);
+struct RowValue(MapRow);
 
-impl AsRef<[u8]> for Value {
+impl AsRef<[u8]> for RowValue {
     fn as_ref(&self) -> &[u8] {
         self.0.value()
     }
@@ -129,15 +129,15 @@ mod tests {
 
     #[test]
     fn a_row_says_what_it_was_made_of() {
-        let mut press = Press::default();
+        let mut builder = RowBuilder::default();
         let large = vec![7; 2 * SCRATCH_BYTES];
         for (key, value) in [("", &b""[..]), ("k", b"v"), ("schlüssel", &[0; 300]), ("k", &large)] {
             for lease in [None, Some(LeaseId(u64::MAX))] {
-                let row = press.row(key, value, LogIndex(9), lease);
+                let row = builder.row(key, value, LogIndex(9), lease);
                 assert_eq!((row.key(), row.value(), row.len()), (key, value, key.len() + value.len()));
                 assert_eq!((row.index(), row.lease()), (LogIndex(9), lease));
                 assert_eq!(row.shared_value(), value);
-                assert!(press.scratch.capacity() <= SCRATCH_BYTES, "what a large row took is not kept");
+                assert!(builder.scratch.capacity() <= SCRATCH_BYTES, "what a large row took is not kept");
             }
         }
     }

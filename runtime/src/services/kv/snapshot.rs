@@ -10,8 +10,8 @@ use synod_protocols::{LogIndex, LogTime};
 use crate::driver::Frozen;
 use crate::services::kv::lease::Leases;
 use crate::services::kv::model::LeaseId;
-use crate::services::kv::row::{Press, Row};
-use crate::services::kv::rows::Rows;
+use crate::services::kv::row::{MapRow, RowBuilder};
+use crate::services::kv::sorted_rows::SortedRows;
 
 const MAGIC: &[u8; 8] = b"synodkv1";
 /// A key or a value above this was never written by us.
@@ -19,14 +19,14 @@ const VALUE_BYTES: u32 = 1 << 30;
 
 /// What a snapshot holds.
 pub(crate) struct Saved {
-    pub(crate) rows: Rows,
+    pub(crate) rows: SortedRows,
     pub(crate) leases: Leases,
     /// The last index at which something was applied.
     pub(crate) applied: LogIndex,
 }
 
 /// The map as it is. Costs a pointer for every 256 rows and three numbers for every lease.
-pub(crate) fn freeze(rows: &Rows, leases: &Leases, applied: LogIndex) -> Frozen {
+pub(crate) fn freeze(rows: &SortedRows, leases: &Leases, applied: LogIndex) -> Frozen {
     let rows = rows.clone();
     let leases: Vec<_> = leases.iter().map(|(id, lease)| (id, lease.ttl, lease.ends)).collect();
     Frozen::new(move |writer| write(&rows, &leases, applied, writer))
@@ -45,9 +45,9 @@ pub(crate) fn read(reader: &mut dyn Read) -> io::Result<Saved> {
         let ttl = Duration::from_nanos(number(&mut reader)?);
         leases.add(id, ttl, LogTime(number(&mut reader)?));
     }
-    let (mut rows, mut press) = (Rows::default(), Press::default());
+    let (mut rows, mut builder) = (SortedRows::default(), RowBuilder::default());
     for _ in 0..number(&mut reader)? {
-        let row = read_row(&mut reader, &mut press)?;
+        let row = read_row(&mut reader, &mut builder)?;
         leases.attach(&row);
         rows.insert(row);
     }
@@ -55,7 +55,7 @@ pub(crate) fn read(reader: &mut dyn Read) -> io::Result<Saved> {
 }
 
 fn write(
-    rows: &Rows,
+    rows: &SortedRows,
     leases: &[(LeaseId, Duration, LogTime)],
     applied: LogIndex,
     writer: &mut dyn Write,
@@ -87,14 +87,14 @@ fn write_bytes(writer: &mut dyn Write, bytes: &[u8]) -> io::Result<()> {
     writer.write_all(bytes)
 }
 
-fn read_row(reader: &mut dyn Read, press: &mut Press) -> io::Result<Row> {
+fn read_row(reader: &mut dyn Read, builder: &mut RowBuilder) -> io::Result<MapRow> {
     // Not by the limit for callers: whoever executes commands of the map by himself may have written a longer one.
     let key =
         String::from_utf8(read_bytes(reader, VALUE_BYTES)?).map_err(|_| bad("a key that is no text"))?;
     let index = LogIndex(number(reader)?);
     let lease = Some(number(reader)?).filter(|&lease| lease != 0).map(LeaseId);
     let value = read_bytes(reader, VALUE_BYTES)?;
-    Ok(press.row(&key, &value, index, lease))
+    Ok(builder.row(&key, &value, index, lease))
 }
 
 fn read_bytes(reader: &mut dyn Read, limit: u32) -> io::Result<Vec<u8>> {

@@ -10,7 +10,7 @@ use super::command::{Answer, Command, Extension, Query, Reply};
 use super::lease::{LEASE_KEYS, LEASE_LIMIT};
 use super::limits::KvLimits;
 use super::map::{Map, RANGE_BYTES, TXN_READ_BYTES};
-use super::row::Row;
+use super::row::MapRow;
 use super::watch::WatchLimits;
 use super::*;
 use crate::services::state_machine::{Applied, Objection, StateMachine};
@@ -103,8 +103,8 @@ fn heard(stream: &mut WatchStream) -> Vec<Result<(String, u64, EventKind), KvErr
 #[test]
 fn the_systems_own_keys_are_listed_for_those_who_ask_for_them() {
     let mut log = Log::new();
-    let all = log.map.hub.watch("", None).unwrap();
-    let own = log.map.hub.watch(MEMBER_KEYS, None).unwrap();
+    let all = log.map.watches.watch("", None).unwrap();
+    let own = log.map.watches.watch(MEMBER_KEYS, None).unwrap();
     for key in ["a", "synod/groups/x", "synod/members/a", "synod/mine", "z"] {
         log.put(key, "v");
     }
@@ -252,7 +252,7 @@ fn keys_vanish_when_log_time_reaches_the_end_of_their_lease() {
     assert_eq!(log.apply_at(Command::KeepAlive(LeaseId(1)), 109), Reply::Done);
     log.pass(118);
     assert!(log.get("a").is_some(), "kept alive until 119");
-    let mut watch = log.map.hub.watch("", None).unwrap();
+    let mut watch = log.map.watches.watch("", None).unwrap();
     let reply = log.apply_at(put("a", "late", Expect::Absent, None), 119);
     assert_eq!(
         reply,
@@ -400,7 +400,7 @@ fn a_revoked_lease_takes_its_keys_along() {
     }
     log.apply(Command::Delete { key: "kept".into(), expect: Expect::Any });
     log.put("kept", "by nobody's lease");
-    let mut watch = log.map.hub.watch("", None).unwrap();
+    let mut watch = log.map.watches.watch("", None).unwrap();
     assert_eq!(log.apply(Command::Revoke(LeaseId(1))), Reply::Done);
     let index = log.index;
     assert_eq!(
@@ -435,7 +435,7 @@ fn a_snapshot_holds_rows_indexes_and_leases_and_stays_as_it_was() {
     }
     let (all, copied) = (log.restored(), copy.restored());
     let rows = |log: &Log| {
-        let pair = |row: &Row| (row.key().to_owned(), row.value().to_vec());
+        let pair = |row: &MapRow| (row.key().to_owned(), row.value().to_vec());
         log.map.rows.iter().map(pair).collect::<Vec<_>>()
     };
     assert_eq!(rows(&all), rows(&copied));
@@ -465,11 +465,11 @@ fn a_watch_cannot_begin_before_what_a_snapshot_has_taken_in_whatever_that_was() 
         log.apply(Command::Grant { ttl: Duration::from_secs(10) });
         log.apply(put("lock", "mine", Expect::Any, Some(LeaseId(1))));
         step(&mut log);
-        let mut hub = log.restored().map.hub;
+        let mut watches = log.restored().map.watches;
         let oldest = LogIndex(log.index + 1);
-        let refused = hub.watch("", Some(LogIndex(log.index))).err();
+        let refused = watches.watch("", Some(LogIndex(log.index))).err();
         assert_eq!(refused, Some(KvError::not_executed(KvCause::Compacted { oldest })), "step {number}");
-        assert!(hub.watch("", Some(oldest)).is_ok(), "step {number}");
+        assert!(watches.watch("", Some(oldest)).is_ok(), "step {number}");
     }
 }
 
@@ -493,10 +493,10 @@ fn a_watch_begins_at_an_index_and_misses_nothing() {
     for key in ["a/1", "b", "a/2"] {
         log.put(key, "v");
     }
-    let mut from_two = log.map.hub.watch("a/", Some(LogIndex(2))).unwrap();
-    let mut from_start = log.map.hub.watch("", Some(LogIndex(0))).unwrap();
-    let mut from_later = log.map.hub.watch("a/", Some(LogIndex(5))).unwrap();
-    let mut from_now = log.map.hub.watch("a/", None).unwrap();
+    let mut from_two = log.map.watches.watch("a/", Some(LogIndex(2))).unwrap();
+    let mut from_start = log.map.watches.watch("", Some(LogIndex(0))).unwrap();
+    let mut from_later = log.map.watches.watch("a/", Some(LogIndex(5))).unwrap();
+    let mut from_now = log.map.watches.watch("a/", None).unwrap();
     log.put("a/4", "v");
     log.apply(Command::Delete { key: "a/4".into(), expect: Expect::Any });
     let put = |key: &str, index| Ok((key.to_owned(), index, EventKind::Put));
@@ -517,22 +517,22 @@ fn forgotten_history_is_refused_with_the_oldest_index() {
         log.put(key, "v");
     }
     // Five events of which four fit: both events of the transaction go together.
-    let error = log.map.hub.watch("", Some(LogIndex(1))).unwrap_err();
+    let error = log.map.watches.watch("", Some(LogIndex(1))).unwrap_err();
     assert_eq!(error, KvError::not_executed(KvCause::Compacted { oldest: LogIndex(2) }));
-    assert_eq!(heard(&mut log.map.hub.watch("", Some(LogIndex(2))).unwrap()).len(), 3);
+    assert_eq!(heard(&mut log.map.watches.watch("", Some(LogIndex(2))).unwrap()).len(), 3);
     let restored = log.restored();
     let mut map = restored.map;
-    let error = map.hub.watch("", Some(LogIndex(4))).unwrap_err();
+    let error = map.watches.watch("", Some(LogIndex(4))).unwrap_err();
     assert_eq!(error, KvError::not_executed(KvCause::Compacted { oldest: LogIndex(5) }));
-    assert!(map.hub.watch("", Some(LogIndex(5))).is_ok());
+    assert!(map.watches.watch("", Some(LogIndex(5))).is_ok());
 }
 
 #[test]
 fn a_slow_watch_ends_after_whole_indexes_and_holds_no_more() {
     let limits = WatchLimits { events: 2, bytes: 1 << 20 };
     let mut log = Log { map: Map::with_limits(limits), index: 0 };
-    let mut slow = log.map.hub.watch("", None).unwrap();
-    let mut other = log.map.hub.watch("z", None).unwrap();
+    let mut slow = log.map.watches.watch("", None).unwrap();
+    let mut other = log.map.watches.watch("z", None).unwrap();
     for key in ["a", "b", "c"] {
         log.put(key, "v");
     }
@@ -553,7 +553,7 @@ fn what_runs_out_with_a_command_is_told_with_it() {
     let limits = WatchLimits { events: 2, bytes: 1 << 20 };
     let mut log = Log { map: Map::with_limits(limits), index: 0 };
     log.apply(put_for("brief", 2, Expect::Any));
-    let mut slow = log.map.hub.watch("", None).unwrap();
+    let mut slow = log.map.watches.watch("", None).unwrap();
     for key in ["a", "b", "c"] {
         log.apply_at(put(key, "v", Expect::Any, None), 1);
     }
@@ -562,7 +562,7 @@ fn what_runs_out_with_a_command_is_told_with_it() {
     let put = |key: &str, index| Ok((key.to_owned(), index, EventKind::Put));
     let end = Err(KvError::not_executed(KvCause::Slow { last: LogIndex(4) }));
     assert_eq!(heard(&mut slow), [put("a", 2), put("b", 3), put("c", 4), end]);
-    let mut next = log.map.hub.watch("", Some(LogIndex(5))).unwrap();
+    let mut next = log.map.watches.watch("", Some(LogIndex(5))).unwrap();
     assert_eq!(heard(&mut next), [Ok(("brief".into(), 5, EventKind::Expire)), put("d", 5)]);
 }
 
@@ -587,7 +587,7 @@ fn a_lease_takes_a_limited_number_of_keys_and_tells_of_all_their_ends() {
     assert_eq!(log.apply_at(put("another", "v", Expect::Any, Some(lease)), 1), Reply::LeaseFull);
     let present = log.apply_at(put("00000", "w", Expect::Any, Some(lease)), 1);
     assert!(matches!(present, Reply::Put(PutOutcome::Replaced { .. })), "{present:?}");
-    let mut watch = log.map.hub.watch("", None).unwrap();
+    let mut watch = log.map.watches.watch("", None).unwrap();
     log.pass(100);
     assert_eq!((log.map.len(), heard(&mut watch).len()), (0, LEASE_KEYS));
 }
@@ -600,12 +600,12 @@ fn watchers_are_told_when_the_state_leaps_and_when_it_goes() {
     }
     let mut behind = Log::new();
     behind.put("a", "v");
-    let mut watch = behind.map.hub.watch("", Some(LogIndex(1))).unwrap();
+    let mut watch = behind.map.watches.watch("", Some(LogIndex(1))).unwrap();
     let mut map = ahead.restored().map;
     map.adopt(&mut behind.map);
     let end = Err(KvError::not_executed(KvCause::Compacted { oldest: LogIndex(4) }));
     assert_eq!(heard(&mut watch), [Ok(("a".into(), 1, EventKind::Put)), end]);
-    let mut watch = map.hub.watch("", None).unwrap();
+    let mut watch = map.watches.watch("", None).unwrap();
     drop(map);
     assert_eq!(heard(&mut watch), [Err(KvError::not_executed(KvCause::Stopped))]);
 }
@@ -697,13 +697,13 @@ fn clients_do_not_write_the_list_of_groups() {
 #[test]
 fn watches_end_when_nothing_is_applied_any_more_and_none_begins() {
     let mut map = Map::new();
-    let mut watch = map.hub.watch("", None).unwrap();
+    let mut watch = map.watches.watch("", None).unwrap();
     assert!(watch.next().now_or_never().is_none());
     map.stopped();
     let end = watch.next().now_or_never().flatten().expect("it ended").unwrap_err();
     assert_eq!(end.cause, KvCause::Stopped);
     assert_eq!(watch.next().now_or_never(), Some(None));
-    assert_eq!(map.hub.watch("", None).unwrap_err().cause, KvCause::Stopped);
+    assert_eq!(map.watches.watch("", None).unwrap_err().cause, KvCause::Stopped);
 }
 
 #[test]

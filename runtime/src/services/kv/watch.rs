@@ -15,7 +15,7 @@ use synod_protocols::LogIndex;
 
 use crate::services::kv::error::{KvCause, KvError};
 use crate::services::kv::model::{Event, EventKind, is_hidden};
-use crate::services::kv::row::Row;
+use crate::services::kv::row::MapRow;
 
 /// How much is held for watchers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,34 +34,34 @@ impl Default for WatchLimits {
 
 /// One change as it is remembered: the row that it made, which is the map's too.
 #[derive(Clone, Debug)]
-struct Change {
-    row: Row,
+struct WatchedChange {
+    row: MapRow,
     index: LogIndex,
     kind: EventKind,
 }
 
 /// The history and the watchers of one replica.
 #[derive(Debug)]
-pub(crate) struct Hub {
+pub(crate) struct PrefixWatches {
     limits: WatchLimits,
-    history: VecDeque<Change>,
+    history: VecDeque<WatchedChange>,
     history_bytes: usize,
     /// The last so many changes of the history have not been told.
     untold: usize,
     /// The first index of which, and after which, every event is in the history.
     oldest: LogIndex,
-    watchers: Vec<Watcher>,
+    watchers: Vec<PrefixWatcher>,
     stopped: bool,
 }
 
 #[derive(Debug)]
-struct Watcher {
+struct PrefixWatcher {
     prefix: String,
     from: LogIndex,
-    queue: Weak<Queue>,
+    queue: Weak<WatchQueue>,
 }
 
-impl Hub {
+impl PrefixWatches {
     /// A history that begins at `oldest`.
     pub(crate) fn new(limits: WatchLimits, oldest: LogIndex) -> Self {
         Self {
@@ -76,8 +76,8 @@ impl Hub {
     }
 
     /// Takes up one change of the index that is told next. The row bears the key; of a key that is gone, nothing else.
-    pub(crate) fn add(&mut self, row: Row, index: LogIndex, kind: EventKind) {
-        let change = Change { row, index, kind };
+    pub(crate) fn add(&mut self, row: MapRow, index: LogIndex, kind: EventKind) {
+        let change = WatchedChange { row, index, kind };
         self.history_bytes += change.size();
         self.history.push_back(change);
         self.untold += 1;
@@ -102,7 +102,7 @@ impl Hub {
             return Err(KvError::not_executed(KvCause::Stopped));
         }
         self.watchers.retain(|watcher| watcher.queue.strong_count() > 0);
-        let queue = Arc::new(Queue::default());
+        let queue = Arc::new(WatchQueue::default());
         if let Some(from) = from {
             // Index 0 stands before the first entry.
             if from.max(LogIndex(1)) < self.oldest {
@@ -116,7 +116,7 @@ impl Hub {
             }
         }
         let from = from.unwrap_or(LogIndex::ZERO);
-        self.watchers.push(Watcher { prefix: prefix.to_owned(), from, queue: Arc::downgrade(&queue) });
+        self.watchers.push(PrefixWatcher { prefix: prefix.to_owned(), from, queue: Arc::downgrade(&queue) });
         Ok(WatchStream { queue })
     }
 
@@ -154,15 +154,20 @@ impl Hub {
     }
 }
 
-impl Drop for Hub {
+impl Drop for PrefixWatches {
     fn drop(&mut self) {
         self.end_all(&KvError::not_executed(KvCause::Stopped));
     }
 }
 
-impl Watcher {
+impl PrefixWatcher {
     /// Says whether the watch goes on. Whom the news do not concern they cost no lock.
-    fn tell<'a>(&self, index: LogIndex, news: impl Iterator<Item = &'a Change>, limits: WatchLimits) -> bool {
+    fn tell<'a>(
+        &self,
+        index: LogIndex,
+        news: impl Iterator<Item = &'a WatchedChange>,
+        limits: WatchLimits,
+    ) -> bool {
         let Some(queue) = self.queue.upgrade() else { return false };
         if index < self.from {
             return true;
@@ -190,28 +195,28 @@ impl Watcher {
 }
 
 #[derive(Default)]
-struct Queue {
-    waiting: Mutex<Waiting>,
+struct WatchQueue {
+    waiting: Mutex<WatchQueueState>,
     waker: AtomicWaker,
 }
 
 #[derive(Default)]
-struct Waiting {
-    changes: VecDeque<Change>,
+struct WatchQueueState {
+    changes: VecDeque<WatchedChange>,
     bytes: usize,
     end: Option<KvError>,
     ended: bool,
 }
 
-impl Queue {
+impl WatchQueue {
     fn end(&self, error: KvError) {
         self.waiting.lock().end = Some(error);
         self.waker.wake();
     }
 }
 
-impl Waiting {
-    fn push(&mut self, change: &Change) {
+impl WatchQueueState {
+    fn push(&mut self, change: &WatchedChange) {
         self.bytes += change.size();
         self.changes.push_back(change.clone());
     }
@@ -227,7 +232,7 @@ impl Waiting {
     }
 }
 
-impl Change {
+impl WatchedChange {
     fn concerns(&self, prefix: &str) -> bool {
         let key = self.row.key_bytes();
         key.starts_with(prefix.as_bytes()) && !is_hidden(key, prefix)
@@ -249,7 +254,7 @@ impl Change {
 
 /// The changes of a prefix in order. After an error, which says why, the stream ends.
 pub struct WatchStream {
-    queue: Arc<Queue>,
+    queue: Arc<WatchQueue>,
 }
 
 impl Stream for WatchStream {
@@ -272,7 +277,7 @@ impl fmt::Debug for WatchStream {
         f.write_str("WatchStream")
     }
 }
-impl fmt::Debug for Queue {
+impl fmt::Debug for WatchQueue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Queue")
     }
@@ -285,23 +290,23 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::services::kv::row::Press;
+    use crate::services::kv::row::RowBuilder;
 
     #[test]
     #[expect(clippy::disallowed_methods, reason = "whether one thread waits for another is what is tested")]
     fn a_watch_is_left_alone_by_what_does_not_concern_it() {
-        let mut hub = Hub::new(WatchLimits::default(), LogIndex(1));
-        let watch = hub.watch("z", None).unwrap();
+        let mut watches = PrefixWatches::new(WatchLimits::default(), LogIndex(1));
+        let watch = watches.watch("z", None).unwrap();
         let reading = watch.queue.waiting.lock();
         let (done, told) = mpsc::channel();
         thread::spawn(move || {
-            hub.publish(LogIndex(1));
-            hub.add(Press::default().row("a", b"v", LogIndex(2), None), LogIndex(2), EventKind::Put);
-            hub.publish(LogIndex(2));
-            done.send(hub)
+            watches.publish(LogIndex(1));
+            watches.add(RowBuilder::default().row("a", b"v", LogIndex(2), None), LogIndex(2), EventKind::Put);
+            watches.publish(LogIndex(2));
+            done.send(watches)
         });
-        let hub = told.recv_timeout(Duration::from_secs(60)).expect("it waits for no reader");
+        let watches = told.recv_timeout(Duration::from_secs(60)).expect("it waits for no reader");
         drop(reading);
-        drop(hub);
+        drop(watches);
     }
 }

@@ -24,7 +24,7 @@ pub(crate) struct Claim {
     ownership: Ownership,
     /// Ends the ownership when it is dropped.
     owner: Option<watch::Sender<()>>,
-    hold: Hold,
+    hold: ReleaseGuard,
 }
 
 /// Why a row is free.
@@ -37,13 +37,13 @@ pub(crate) enum Vacancy {
 }
 
 /// A row that may be this node's, and is released when this is dropped.
-struct Hold {
+struct ReleaseGuard {
     holder: Arc<Leaseholder>,
-    row: Option<Row>,
+    row: Option<ClaimedRow>,
 }
 
 /// A row as this node wrote it, or tried to.
-struct Row {
+struct ClaimedRow {
     lease: Arc<NodeLease>,
     key: Arc<str>,
     /// No other claim of any node has the same.
@@ -114,8 +114,8 @@ impl Leaseholder {
         let request = format!("synod/claims/{owner}");
         let put = Put { expect: Expect::Absent, lease: Some(lease.id()), ..Put::new(key, value.clone()) };
         let call = Call { idempotency_key: Some(request.clone()), ..Call::default() };
-        let row = Row { lease: lease.clone(), key: key.into(), value, request: Some(request) };
-        let mut hold = Hold { holder: self.clone(), row: Some(row) };
+        let row = ClaimedRow { lease: lease.clone(), key: key.into(), value, request: Some(request) };
+        let mut hold = ReleaseGuard { holder: self.clone(), row: Some(row) };
         let written = self.map.put(put, call).await;
         let Some(row) = &mut hold.row else { unreachable!("it was just put there") };
         let token = match written {
@@ -162,7 +162,7 @@ impl Claim {
     }
 }
 
-impl Row {
+impl ClaimedRow {
     /// Deletes the row, again and again. When the lease has ended, the map does it.
     async fn release(&self, map: &Kv) {
         let mut request = self.request.clone();
@@ -179,7 +179,7 @@ impl Row {
     }
 }
 
-impl Drop for Hold {
+impl Drop for ReleaseGuard {
     fn drop(&mut self) {
         let Some(row) = self.row.take() else { return };
         let map = self.holder.map.clone();

@@ -1,4 +1,4 @@
-//! Why a lock was not taken. That another node owns it is no error.
+//! The error of taking a lock. That another node owns it is no error.
 
 use crate::services::error::ServiceError;
 use crate::services::kv::KvError;

@@ -19,9 +19,9 @@ use crate::services::kv::{Call, Expect, Kv, KvCause, KvError, LeaseId, LeaseOwne
 use crate::services::locks::lease::NodeLease;
 
 /// The time of a lease unless [`Leaseholder::start`] says otherwise.
-const TIME: Duration = Duration::from_secs(10);
+const DEFAULT_LEASE_TIME: Duration = Duration::from_secs(10);
 /// The pause after a keep-alive that failed, as a part of the lease's time.
-const RETRY: u32 = 50;
+const RETRY_DIVISOR: u32 = 50;
 
 /// The lease of a node, on which its locks, singletons and names hang.
 pub struct Leaseholder {
@@ -34,11 +34,11 @@ pub struct Leaseholder {
     claims: AtomicU64,
     is_leaving: watch::Sender<bool>,
     /// How many owners have to end something before the lease may end.
-    wards: watch::Sender<usize>,
+    shutdown_guards: watch::Sender<usize>,
 }
 
 /// Delays the end of the lease at an orderly shutdown while it exists.
-pub(crate) struct Ward(Arc<Leaseholder>);
+pub(crate) struct ShutdownGuard(Arc<Leaseholder>);
 
 impl Leaseholder {
     /// Sets the time of the node's lease. Call it before the node owns anything. Default 10 s.
@@ -64,7 +64,7 @@ impl Leaseholder {
             granting: tokio::sync::Mutex::default(),
             claims: AtomicU64::default(),
             is_leaving: watch::Sender::new(false),
-            wards: watch::Sender::new(0),
+            shutdown_guards: watch::Sender::new(0),
         };
         node.add_service(Arc::new(holder));
         // Another thread may have added one at the same moment: the first counts.
@@ -73,7 +73,7 @@ impl Leaseholder {
 
     /// That of a node, started if need be.
     pub(crate) fn of(node: &Node) -> Result<Arc<Self>, ServiceError> {
-        node.service().map_or_else(|| Self::start(node, TIME), Ok)
+        node.service().map_or_else(|| Self::start(node, DEFAULT_LEASE_TIME), Ok)
     }
 
     /// The node's lease, granted if there is none.
@@ -121,10 +121,10 @@ impl Leaseholder {
         self.claims.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Delays the end of the lease until the ward is dropped.
-    pub(crate) fn ward(self: &Arc<Self>) -> Ward {
-        self.wards.send_modify(|wards| *wards += 1);
-        Ward(self.clone())
+    /// Delays the end of the lease until the guard is dropped.
+    pub(crate) fn shutdown_guard(self: &Arc<Self>) -> ShutdownGuard {
+        self.shutdown_guards.send_modify(|shutdown_guards| *shutdown_guards += 1);
+        ShutdownGuard(self.clone())
     }
 
     /// Completes when the node gives up what it owns, because it is shutting down.
@@ -147,7 +147,7 @@ impl Leaseholder {
                 return;
             }
             while lease.holds() && !self.prolong(lease).await {
-                sleep(self.time / RETRY).await;
+                sleep(self.time / RETRY_DIVISOR).await;
             }
         }
         if !*self.is_leaving.borrow() {
@@ -192,7 +192,7 @@ impl Service for Leaseholder {
         Box::pin(async {
             self.is_leaving.send_replace(true);
             // The sender lives as long as `self`.
-            let _ = self.wards.subscribe().wait_for(|wards| *wards == 0).await;
+            let _ = self.shutdown_guards.subscribe().wait_for(|shutdown_guards| *shutdown_guards == 0).await;
             let _granting = self.granting.lock().await;
             let lease = self.present.lock().take();
             if let Some(lease) = lease {
@@ -212,8 +212,8 @@ impl Service for Leaseholder {
     }
 }
 
-impl Drop for Ward {
+impl Drop for ShutdownGuard {
     fn drop(&mut self) {
-        self.0.wards.send_modify(|wards| *wards -= 1);
+        self.0.shutdown_guards.send_modify(|shutdown_guards| *shutdown_guards -= 1);
     }
 }

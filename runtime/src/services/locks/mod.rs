@@ -1,4 +1,4 @@
-//! What one node of the cluster owns at a time: locks, and the rows on which singletons and names rest.
+//! Exclusive ownership in the cluster: locks, and the rows that singletons and names claim.
 //!
 //! An owned row stands in the cluster's first map and vanishes with its owner's lease ([`Leaseholder`]). The log index at which the row was
 //! written is the fencing token: it grows with every owner.

@@ -1,4 +1,4 @@
-//! How members leave for good: a running one gives its duties to others first, one that is down is struck off.
+//! Removes members for good. A running one first hands its duties to others.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -76,7 +76,7 @@ impl Cluster {
     pub async fn remove(&self, name: &str) -> Result<ClusterMember, DepartureError> {
         // Of two members neither takes the other down, so there the operator's word decides.
         let is_unreached = |name: &PeerName| {
-            let reported = self.known.unreachable().remove(self.known.system.name()).unwrap_or_default();
+            let reported = self.local.unreachable().remove(self.local.system.name()).unwrap_or_default();
             self.view().present().count() <= 2 && reported.contains(name)
         };
         self.change(name, |name, state| match state {
@@ -114,7 +114,7 @@ impl Cluster {
         loop {
             let (member, index) = rows::find(self.map(), &name).await?.ok_or_else(unknown)?;
             let Some(state) = next(&name, member.state)? else { return Ok(member) };
-            let changed = ClusterMember { state, since_ms: self.known.wall_ms(), ..member };
+            let changed = ClusterMember { state, since_ms: self.local.wall_ms(), ..member };
             if rows::write(self.map(), &name, &changed, Some(index)).await? {
                 return Ok(changed);
             }

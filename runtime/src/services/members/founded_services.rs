@@ -16,9 +16,9 @@ use crate::services::replicated::FoundingRecords;
 pub(crate) const FOUNDER_KEYS: &str = "synod/names/founders/";
 
 /// The rows as one node reads and writes them.
-pub(super) struct FoundedServices {
-    pub(super) map: Kv,
-    pub(super) own: PeerName,
+pub(crate) struct FoundedServices {
+    pub(crate) map: Kv,
+    pub(crate) own: PeerName,
 }
 
 impl FoundingRecords for FoundedServices {

@@ -17,8 +17,8 @@ use crate::node::{Founders, KV, Node};
 use crate::services::error::ServiceError;
 use crate::services::kv::Kv;
 use crate::services::members::labels::write_identity;
-use crate::services::members::memory::Memory;
-use crate::services::members::registrar::ask;
+use crate::services::members::saved_members::SavedMembers;
+use crate::services::members::server::ask;
 use crate::services::members::view::MemberState;
 
 /// How long an empty lone founder waits for the addresses that it dials. A cluster may exist there.
@@ -26,7 +26,7 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Tells the links who founds, and whom the node remembers as members.
-pub(super) fn prepare(system: &ActorSystem, founders: &Founders, memory: Option<&Memory>) {
+pub(crate) fn prepare(system: &ActorSystem, founders: &Founders, memory: Option<&SavedMembers>) {
     let greetings = &system.core.greetings;
     greetings.first_map.get_or_init(|| MachineId::of(Raft::NAME, KV));
     let all: BTreeSet<PeerName> = founders.voters.iter().chain(&founders.witnesses).cloned().collect();
@@ -45,7 +45,7 @@ pub(super) fn prepare(system: &ActorSystem, founders: &Founders, memory: Option<
 ///
 /// # Errors
 /// [`ServiceError::Settings`] if the identity cannot be stored.
-pub(super) async fn has_lost_its_cluster(node: &Node, founders: &Founders) -> Result<bool, ServiceError> {
+pub(crate) async fn has_lost_its_cluster(node: &Node, founders: &Founders) -> Result<bool, ServiceError> {
     let (system, greetings) = (node.system(), &node.system().core.greetings);
     let origin = || greetings.with(|admission| admission.origin().clone());
     let is_alone = founders.voters == [node.name().clone()] && founders.witnesses.is_empty();
@@ -82,8 +82,8 @@ pub(super) async fn has_lost_its_cluster(node: &Node, founders: &Founders) -> Re
 /// Completes when a peer's cluster has this node as a member. Peers of earlier versions send no identity, and have to be asked.
 async fn until_listed(system: &ActorSystem) {
     let lists = |peer: PeerName| async move {
-        let bulletin = timeout(DIAL_TIMEOUT / 2, ask(system, &peer, 0)).await.ok().flatten()?;
-        (bulletin.members.get(system.name().as_str())?.state != MemberState::Removed).then_some(())
+        let reply = timeout(DIAL_TIMEOUT / 2, ask(system, &peer, 0)).await.ok().flatten()?;
+        (reply.members.get(system.name().as_str())?.state != MemberState::Removed).then_some(())
     };
     while system.core.greetings.with(|admission| admission.origin().identity.is_none())
         && join_all(system.members().into_iter().map(lists)).await.iter().all(Option::is_none)
@@ -93,7 +93,7 @@ async fn until_listed(system: &ActorSystem) {
 }
 
 /// The same as [`prepare`] for a first map that the program has started itself, under any name.
-pub(super) async fn prepare_for(system: &ActorSystem, map: &Kv) {
+pub(crate) async fn prepare_for(system: &ActorSystem, map: &Kv) {
     let mut founders = Founders::default();
     if let (Some(replicated), Ok(status)) = (map.replicated(), map.status().await) {
         let is_restored = system.core.greetings.with(|admission| admission.origin().backup != 0);
@@ -107,7 +107,7 @@ pub(super) async fn prepare_for(system: &ActorSystem, map: &Kv) {
 }
 
 /// An identity for the cluster whose first map is at `index`.
-pub(super) fn new_identity(system: &ActorSystem, index: LogIndex) -> ClusterIdentity {
+pub(crate) fn new_identity(system: &ActorSystem, index: LogIndex) -> ClusterIdentity {
     let env = system.env();
     ClusterIdentity {
         number: Prng::fork(env.seed, index.0).next_u64(),

@@ -10,39 +10,39 @@ use crate::actor::ActorSystem;
 use crate::node::{Founders, Node, Problem, Profile, Service};
 use crate::services::error::ServiceError;
 use crate::services::kv::Kv;
-use crate::services::members::announcer::announce;
-use crate::services::members::chronicle::chronicle;
-use crate::services::members::follower::follow;
 use crate::services::members::founded_services::FoundedServices;
 use crate::services::members::founding::prepare_for;
-use crate::services::members::identification::{agree, await_entries, maintain};
-use crate::services::members::known::Known;
-use crate::services::members::memory::remember;
+use crate::services::members::local_view::LocalView;
 use crate::services::members::problems::{foreign_members, readiness, remind};
-use crate::services::members::registrar::{Registrar, name_on};
-use crate::services::members::relief::relieve;
-use crate::services::members::steward::look_after;
+use crate::services::members::saved_members::remember;
+use crate::services::members::server::{MembersServer, name_on};
+use crate::services::members::tasks::announcer::announce;
+use crate::services::members::tasks::coordinator::coordinate;
+use crate::services::members::tasks::decommission::replace_leavers;
+use crate::services::members::tasks::event_log::log_events;
+use crate::services::members::tasks::follower::follow;
+use crate::services::members::tasks::identification::{agree, await_entries, maintain};
+use crate::services::members::tasks::prober::{host, watch_over};
 use crate::services::members::view::View;
-use crate::services::members::watchman::{host, watch_over};
 use crate::services::replicated::Replicas;
 
 /// The cluster of a node. Clones are the same.
 #[derive(Clone)]
 pub struct Cluster {
-    pub(super) known: Arc<Known>,
+    pub(crate) local: Arc<LocalView>,
 }
 
 impl Service for Cluster {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
-        Box::pin(readiness(&self.known))
+        Box::pin(readiness(&self.local))
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
-        Box::pin(ready(foreign_members(&self.known)))
+        Box::pin(ready(foreign_members(&self.local)))
     }
 
     fn end(&self) {
-        self.known.end();
+        self.local.end();
     }
 }
 
@@ -56,7 +56,7 @@ impl Cluster {
         Self::begin(node, map, Founders::default(), Profile::default()).await
     }
 
-    pub(super) async fn begin(
+    pub(crate) async fn begin(
         node: &Node,
         map: Kv,
         founders: Founders,
@@ -67,31 +67,31 @@ impl Cluster {
             let rule = "call Cluster::found or Cluster::join before host_entities and reach_entities";
             return Err(ServiceError::Settings(rule.to_owned()));
         }
-        let known = Arc::new(Known::new(system.clone(), map, founders));
-        let (detector, registrar) = (host(node).await?, known.clone());
-        node.spawn(name_on(node.name()), move || Registrar(registrar.clone())).await?;
-        let cluster = Self { known: known.clone() };
+        let local = Arc::new(LocalView::new(system.clone(), map, founders));
+        let (detector, registrar) = (host(node).await?, local.clone());
+        node.spawn(name_on(node.name()), move || MembersServer(registrar.clone())).await?;
+        let cluster = Self { local: local.clone() };
         node.add_service(Arc::new(cluster.clone()));
         let run = |task: std::pin::Pin<Box<dyn Future<Output = ()> + Send>>| {
-            let known = known.clone();
-            system.core.run(0, async move { known.until_end(task).await });
+            let local = local.clone();
+            system.core.run(0, async move { local.until_end(task).await });
         };
-        run(Box::pin(maintain(known.clone())));
-        run(Box::pin(agree(known.clone())));
-        run(Box::pin(await_entries(known.clone())));
-        run(Box::pin(remind(known.clone())));
-        run(Box::pin(follow(known.clone())));
-        run(Box::pin(announce(known.clone(), profile)));
-        run(Box::pin(look_after(known.clone())));
-        run(Box::pin(chronicle(known.clone())));
+        run(Box::pin(maintain(local.clone())));
+        run(Box::pin(agree(local.clone())));
+        run(Box::pin(await_entries(local.clone())));
+        run(Box::pin(remind(local.clone())));
+        run(Box::pin(follow(local.clone())));
+        run(Box::pin(announce(local.clone(), profile)));
+        run(Box::pin(coordinate(local.clone())));
+        run(Box::pin(log_events(local.clone())));
         if let Some(replicas) = node.service::<Replicas>() {
-            let records = FoundedServices { map: known.map.clone(), own: node.name().clone() };
+            let records = FoundedServices { map: local.map.clone(), own: node.name().clone() };
             replicas.records.get_or_init(|| Arc::new(records));
         }
-        run(Box::pin(relieve(known.clone())));
-        run(Box::pin(watch_over(known.clone(), detector)));
+        run(Box::pin(replace_leavers(local.clone())));
+        run(Box::pin(watch_over(local.clone(), detector)));
         match system.env().spawner.worker("members") {
-            Ok(worker) => run(Box::pin(remember(known.clone(), worker))),
+            Ok(worker) => run(Box::pin(remember(local.clone(), worker))),
             Err(error) => tracing::warn!(node = %node.name(), %error, "does not remember the members"),
         }
         Ok(cluster)
@@ -100,51 +100,51 @@ impl Cluster {
     /// Who founded the first map. A node that joined was told by the others.
     #[must_use]
     pub fn founders(&self) -> &Founders {
-        self.known.founders()
+        self.local.founders()
     }
 
     /// The identity of this founding, restore or recovery of the cluster: 16 hexadecimal digits. `None` until the node knows it.
     #[must_use]
     pub fn identity(&self) -> Option<String> {
-        self.known.system.core.greetings.with(|it| it.origin().identity.as_ref().map(ToString::to_string))
+        self.local.system.core.greetings.with(|it| it.origin().identity.as_ref().map(ToString::to_string))
     }
 
     /// The node that is this member. `None` once it is shut down.
     #[must_use]
     pub fn node(&self) -> Option<Node> {
-        Node::around(&self.known.system)
+        Node::around(&self.local.system)
     }
 
     pub(crate) fn system(&self) -> &ActorSystem {
-        &self.known.system
+        &self.local.system
     }
 
     /// The first map, which holds what the cluster has agreed on.
     #[must_use]
     pub fn map(&self) -> &Kv {
-        &self.known.map
+        &self.local.map
     }
 
     /// The members as this node knows them now.
     #[must_use]
     pub fn view(&self) -> Arc<View> {
-        self.known.view()
+        self.local.view()
     }
 
     /// The members from now on: every node sees the same views in the same order, and may miss some between two.
     #[must_use]
     pub fn views(&self) -> watch::Receiver<Arc<View>> {
-        self.known.views()
+        self.local.views()
     }
 
     /// Completes when the node has shut down.
     pub(crate) async fn ended(&self) {
-        self.known.until_end(std::future::pending()).await;
+        self.local.until_end(std::future::pending()).await;
     }
 
     /// Completes when this node has left the cluster for good: it was drained, or removed while it was down.
     pub async fn left(&self) {
-        self.known.left().await;
+        self.local.left().await;
     }
 }
 

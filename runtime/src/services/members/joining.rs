@@ -1,4 +1,4 @@
-//! How a node finds its cluster: by the founders it was told of, by what it remembers, or by asking the members it reaches.
+//! Finds a node's cluster: through the configured founders, the saved members, or the members that it reaches.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use crate::services::error::ServiceError;
 use crate::services::kv::{Kv, KvLimits, Map};
 use crate::services::members::founding::{has_lost_its_cluster, prepare};
 use crate::services::members::handle::Cluster;
-use crate::services::members::identification::check_first_map;
-use crate::services::members::memory::{Memory, recall};
-use crate::services::members::registrar::ask as known_by;
-use crate::services::members::words::{Bulletin, Core};
+use crate::services::members::messages::{MapMembers, MembersReply};
+use crate::services::members::saved_members::{SavedMembers, recall};
+use crate::services::members::server::ask as known_by;
+use crate::services::members::tasks::identification::check_first_map;
 
 /// How long to wait between two rounds of questions.
 const PAUSE: Duration = Duration::from_millis(200);
 /// How often the log tells that nobody has answered yet.
-const REMINDER: Duration = Duration::from_secs(10);
+const LOG_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How a node becomes a member of its cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -118,20 +118,20 @@ fn group(own: &PeerName, founders: &Founders, others: Vec<PeerName>) -> Group {
 }
 
 /// Asks the members that this node reaches until one answers.
-async fn ask(node: &Node) -> Memory {
+async fn ask(node: &Node) -> SavedMembers {
     let (system, begun) = (node.system(), Instant::now());
-    let mut reminder = begun + REMINDER;
+    let mut reminder = begun + LOG_INTERVAL;
     loop {
         for peer in system.members() {
             // One without a view is about to join too.
-            let bulletin = known_by(system, &peer, 0).await.filter(|bulletin| bulletin.number > 0);
-            if let Some(bulletin) = bulletin {
-                tracing::info!(node = %node.name(), %peer, members = bulletin.members.len(), "found the cluster");
-                return Memory::of(&bulletin);
+            let reply = known_by(system, &peer, 0).await.filter(|reply| reply.number > 0);
+            if let Some(reply) = reply {
+                tracing::info!(node = %node.name(), %peer, members = reply.members.len(), "found the cluster");
+                return SavedMembers::of(&reply);
             }
         }
         if Instant::now() >= reminder {
-            reminder = Instant::now() + REMINDER;
+            reminder = Instant::now() + LOG_INTERVAL;
             let obstacle = system.core.links.obstacle().map(|refusal| refusal.to_string());
             tracing::warn!(
                 node = %node.name(), obstacle = obstacle.unwrap_or_default(), linked = system.members().len(),
@@ -142,22 +142,22 @@ async fn ask(node: &Node) -> Memory {
     }
 }
 
-impl Memory {
+impl SavedMembers {
     /// What one member told.
-    fn of(bulletin: &Bulletin) -> Self {
-        let founders = if bulletin.founders.voters.is_empty() { &bulletin.core } else { &bulletin.founders };
+    fn of(reply: &MembersReply) -> Self {
+        let founders = if reply.founders.voters.is_empty() { &reply.core } else { &reply.founders };
         let reached =
             |(name, member): (&String, &super::view::ClusterMember)| (name.clone(), member.endpoint.clone());
         Self {
             founders: founders.clone(),
-            core: bulletin.core.clone(),
-            endpoints: bulletin.members.iter().map(reached).collect(),
+            core: reply.core.clone(),
+            endpoints: reply.members.iter().map(reached).collect(),
         }
     }
 
     /// The founders as a node takes them that founds nothing, whatever it was before: with an empty disk, it must not found a second map.
     fn others_than(&self, own: &PeerName) -> Result<Founders, ServiceError> {
-        let without = |core: &Core| {
+        let without = |core: &MapMembers| {
             let Founders { voters, witnesses } = core.founders();
             let others =
                 |names: Vec<PeerName>| names.into_iter().filter(|name| name != own).collect::<Vec<_>>();
@@ -191,12 +191,13 @@ mod tests {
 
     #[test]
     fn a_node_that_joins_is_no_founder() {
-        let core = |voters: &[&str]| Core {
+        let core = |voters: &[&str]| MapMembers {
             voters: voters.iter().map(ToString::to_string).collect(),
             witnesses: Vec::new(),
         };
         let founders = |founders: &[&str], present: &[&str]| {
-            let memory = Memory { founders: core(founders), core: core(present), ..Memory::default() };
+            let memory =
+                SavedMembers { founders: core(founders), core: core(present), ..SavedMembers::default() };
             let others = memory.others_than(&PeerName::new("a").unwrap()).ok()?;
             Some(others.voters.iter().map(ToString::to_string).collect::<Vec<_>>().join(" "))
         };

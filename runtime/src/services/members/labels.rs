@@ -14,7 +14,7 @@ use crate::wire::decode;
 const NODE: &str = "node";
 const CLUSTER: &str = "cluster";
 /// The file that keeps a node from starting. An operator deletes it to overrule that.
-pub(super) const STOPPED: &str = "stopped";
+pub(crate) const STOPPED: &str = "stopped";
 const TEXT_BYTES_MAX: usize = 4096;
 
 /// Checks that the directory is not another node's. Says whether it has a node's name at all.
@@ -47,7 +47,7 @@ pub(crate) fn check_stopped(disk: &dyn Disk) -> io::Result<()> {
     read_text(disk, STOPPED)?.map_or(Ok(()), |reason| Err(io::Error::other(reason)))
 }
 
-pub(super) fn write_stopped(disk: &dyn Disk, reason: &str) -> io::Result<()> {
+pub(crate) fn write_stopped(disk: &dyn Disk, reason: &str) -> io::Result<()> {
     write_page(disk, Path::new(STOPPED), reason.as_bytes())
 }
 

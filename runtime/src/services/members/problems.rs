@@ -7,20 +7,20 @@ use synod_transport::PeerName;
 use tokio::time::sleep;
 
 use crate::node::Problem;
-use crate::services::members::known::Known;
+use crate::services::members::local_view::LocalView;
 
 const SERVICE: &str = "cluster";
 /// How often the log says that the cluster is not founded yet.
 const REMINDER_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) async fn readiness(known: &Known) -> Result<(), Problem> {
-    let reason = unfounded(known).or_else(|| superseded(known)).or(outdated(known).await);
+pub(crate) async fn readiness(local: &LocalView) -> Result<(), Problem> {
+    let reason = unfounded(local).or_else(|| superseded(local)).or(outdated(local).await);
     reason.map_or(Ok(()), |reason| Err(Problem::new(SERVICE, reason)))
 }
 
 /// The members of other clusters that this node met lately.
-pub(super) fn foreign_members(known: &Known) -> Vec<Problem> {
-    let core = &known.system.core;
+pub(crate) fn foreign_members(local: &LocalView) -> Vec<Problem> {
+    let core = &local.system.core;
     let problem = |(peer, reason)| {
         let advice = "stop the one that is wrong, or move its directory aside so that it joins the other";
         Problem::new(SERVICE, format!("no link to {peer}, because {reason}: {advice}"))
@@ -29,18 +29,18 @@ pub(super) fn foreign_members(known: &Known) -> Vec<Problem> {
 }
 
 /// Logs which founders are missing, until this node's replica has entries.
-pub(super) async fn remind(known: Arc<Known>) {
-    while known.system.core.greetings.with(|admission| admission.may_hold_back()) {
+pub(crate) async fn remind(local: Arc<LocalView>) {
+    while local.system.core.greetings.with(|admission| admission.may_hold_back()) {
         sleep(REMINDER_INTERVAL).await;
-        if let Some(reason) = unfounded(&known) {
-            tracing::warn!(node = %known.system.name(), reason, "this node is not ready");
+        if let Some(reason) = unfounded(&local) {
+            tracing::warn!(node = %local.system.name(), reason, "this node is not ready");
         }
     }
 }
 
 /// Why an empty founder does not found.
-fn unfounded(known: &Known) -> Option<String> {
-    let core = &known.system.core;
+fn unfounded(local: &LocalView) -> Option<String> {
+    let core = &local.system.core;
     let linked = core.links.member_peers();
     let (identity, missing) = core.greetings.with(|admission| {
         let origin = admission.origin();
@@ -48,9 +48,9 @@ fn unfounded(known: &Known) -> Option<String> {
     })?;
     if let Some(identity) = identity {
         // A node that was removed gets no entries, and serves through the others.
-        let is_voter = known.core().voters.iter().any(|voter| voter == known.system.name().as_str());
-        let advice = if known.map.replicated()?.replica().shared.standing().get().leader.is_some() {
-            format!("If it lost its disk, run `synod member replace {}`", known.system.name())
+        let is_voter = local.core().voters.iter().any(|voter| voter == local.system.name().as_str());
+        let advice = if local.map.replicated()?.replica().shared.standing().get().leader.is_some() {
+            format!("If it lost its disk, run `synod member replace {}`", local.system.name())
         } else {
             "It waits for a leader. Check that the volumes of all voters are mounted".to_owned()
         };
@@ -66,9 +66,9 @@ fn unfounded(known: &Known) -> Option<String> {
     })
 }
 
-fn superseded(known: &Known) -> Option<String> {
-    let (view, own) = (known.view(), known.system.name());
-    let member = view.members.get(own).filter(|member| member.incarnation > known.system.incarnation())?;
+fn superseded(local: &LocalView) -> Option<String> {
+    let (view, own) = (local.view(), local.system.name());
+    let member = view.members.get(own).filter(|member| member.incarnation > local.system.incarnation())?;
     Some(format!(
         "a process at {} that started later is {own}: this one joins once that one is down",
         member.endpoint
@@ -76,10 +76,10 @@ fn superseded(known: &Known) -> Option<String> {
 }
 
 /// A node that outlived a recovery with a replica of the first map, which the recovered map never continues.
-async fn outdated(known: &Known) -> Option<String> {
-    let origin = known.system.core.greetings.with(|admission| admission.origin().clone());
+async fn outdated(local: &LocalView) -> Option<String> {
+    let origin = local.system.core.greetings.with(|admission| admission.origin().clone());
     let identity = origin.identity.filter(|_| origin.has_entries)?;
-    let status = known.map.status().await.ok()?;
+    let status = local.map.status().await.ok()?;
     identity.is_later_than(status.last_index).then(|| {
         format!(
             "this node's first map is from before the recovery of cluster {identity}: \

@@ -16,10 +16,10 @@ use crate::wire::{Form, decode, encode};
 /// Maximum size of a member, in bytes.
 const ROW_LIMIT: usize = 480;
 /// Maximum number of members, so that one read has all of them and shows one moment.
-pub(super) const MEMBERS_MAX: usize = 2_000;
+pub(crate) const MEMBERS_MAX: usize = 2_000;
 
 /// Reads the view.
-pub(super) async fn read(map: &Kv, consistency: Consistency) -> Result<View, KvError> {
+pub(crate) async fn read(map: &Kv, consistency: Consistency) -> Result<View, KvError> {
     let range = Range { prefix: MEMBER_KEYS.to_owned(), after: None, limit: usize::MAX };
     let Read { value: rows, index } = map.range(range, consistency).await?;
     Ok(view(&rows, index))
@@ -37,13 +37,13 @@ fn view(rows: &[KeyValue], index: LogIndex) -> View {
 }
 
 /// One member as it is now, with the index of its row.
-pub(super) async fn find(map: &Kv, name: &PeerName) -> Result<Option<(ClusterMember, LogIndex)>, KvError> {
+pub(crate) async fn find(map: &Kv, name: &PeerName) -> Result<Option<(ClusterMember, LogIndex)>, KvError> {
     let row = map.get(&key(name), Consistency::Linearizable).await?.value;
     Ok(row.and_then(|row| Some((decode(&row.value, ROW_LIMIT).ok()?, row.index))))
 }
 
 /// Writes one member whose row was last written at `before`. Says whether it was.
-pub(super) async fn write(
+pub(crate) async fn write(
     map: &Kv,
     name: &PeerName,
     member: &ClusterMember,
@@ -53,7 +53,7 @@ pub(super) async fn write(
 }
 
 /// Writes several members in one view if none of them has changed since they were read. Says whether it did.
-pub(super) async fn write_all(
+pub(crate) async fn write_all(
     map: &Kv,
     members: &[(PeerName, ClusterMember, LogIndex)],
 ) -> Result<bool, KvError> {
@@ -69,7 +69,7 @@ pub(super) async fn write_all(
 }
 
 /// Deletes a member whose row was last written at `before`.
-pub(super) async fn delete(map: &Kv, name: &PeerName, before: LogIndex) -> Result<(), KvError> {
+pub(crate) async fn delete(map: &Kv, name: &PeerName, before: LogIndex) -> Result<(), KvError> {
     map.delete(&key(name), Expect::Index(before), Call::default()).await.map(drop)
 }
 

@@ -1,13 +1,13 @@
-//! How the cluster stands, for operators: members, who holds the first map, who cannot reach whom.
+//! The status of the cluster, for operators: its members, those of the first map, and the unreachable ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use synod_transport::PeerName;
 
 use crate::services::members::handle::Cluster;
-use crate::services::members::registrar::ask;
+use crate::services::members::messages::MembersReply;
+use crate::services::members::server::ask;
 use crate::services::members::view::View;
-use crate::services::members::words::Bulletin;
 
 /// The cluster at one moment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,30 +27,30 @@ pub struct ClusterStatus {
 impl Cluster {
     /// How the cluster stands. A node without the first map's data asks one that has it.
     pub async fn status(&self) -> ClusterStatus {
-        let known = &self.known;
+        let local = &self.local;
         let mut best = None;
-        if !known.receives_changes().await {
-            let (voters, linked) = (known.core().voters, known.system.members());
+        if !local.receives_changes().await {
+            let (voters, linked) = (local.core().voters, local.system.members());
             for voter in linked.iter().filter(|name| voters.iter().any(|voter| voter == name.as_str())) {
-                best = ask(&known.system, voter, 0).await.or(best);
-                if best.as_ref().is_some_and(|bulletin| bulletin.leader.is_some()) {
+                best = ask(&local.system, voter, 0).await.or(best);
+                if best.as_ref().is_some_and(|reply| reply.leader.is_some()) {
                     break;
                 }
             }
         }
-        ClusterStatus::of(&best.unwrap_or_else(|| known.bulletin("")))
+        ClusterStatus::of(&best.unwrap_or_else(|| local.reply("")))
     }
 }
 
 impl ClusterStatus {
-    fn of(bulletin: &Bulletin) -> Self {
+    fn of(reply: &MembersReply) -> Self {
         let names = |names: &[String]| names.iter().filter_map(|name| PeerName::new(name)).collect();
-        let reports = bulletin.unreachable.iter();
+        let reports = reply.unreachable.iter();
         Self {
-            view: bulletin.view(),
-            leader: bulletin.leader.as_deref().and_then(PeerName::new),
-            voters: names(&bulletin.core.voters),
-            witnesses: names(&bulletin.core.witnesses),
+            view: reply.view(),
+            leader: reply.leader.as_deref().and_then(PeerName::new),
+            voters: names(&reply.core.voters),
+            witnesses: names(&reply.core.witnesses),
             unreachable: reports
                 .filter_map(|(name, others)| Some((PeerName::new(name)?, names(others))))
                 .collect(),

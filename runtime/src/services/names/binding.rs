@@ -11,7 +11,7 @@ use crate::address::stable_hash;
 use crate::node::{Node, Service};
 use crate::services::locks::{Claim, Leaseholder};
 use crate::services::names::error::NameError;
-use crate::services::names::row::{Place, note};
+use crate::services::names::row::{NameLocation, note};
 
 /// The names of this node's actors by their local keys. Dropping a sender deletes the row.
 #[derive(Default)]
@@ -43,7 +43,7 @@ impl Node {
     /// # Errors
     /// [`NameError::Taken`] when another actor has the name.
     pub async fn register<I: Interface>(&self, name: &str, actor: &ActorRef<I>) -> Result<(), NameError> {
-        let place = Place::Actor(name.to_owned());
+        let place = NameLocation::Actor(name.to_owned());
         if self.bind_name(&place, actor).await? {
             return Ok(());
         }
@@ -53,7 +53,7 @@ impl Node {
 
     /// Takes the name from the actor of this node that has it. Says whether there was one.
     pub fn unregister(&self, name: &str) -> bool {
-        self.unbind_name(&Place::Actor(name.to_owned()).prefix())
+        self.unbind_name(&NameLocation::Actor(name.to_owned()).prefix())
     }
 
     /// Adds an actor of this node to a group, until it ends or [`Node::leave_group`]. It may be in it already.
@@ -61,16 +61,20 @@ impl Node {
     /// # Errors
     /// [`NameError`].
     pub async fn join_group<I: Interface>(&self, group: &str, actor: &ActorRef<I>) -> Result<(), NameError> {
-        self.bind_name(&Place::Group(group.to_owned()), actor).await.map(drop)
+        self.bind_name(&NameLocation::Group(group.to_owned()), actor).await.map(drop)
     }
 
     /// Takes an actor of this node out of a group. Says whether it was in it.
     pub fn leave_group<I: Interface>(&self, group: &str, actor: &ActorRef<I>) -> bool {
-        self.unbind_name(&Place::Group(group.to_owned()).local_key(actor))
+        self.unbind_name(&NameLocation::Group(group.to_owned()).local_key(actor))
     }
 
     /// Writes an actor's row and keeps it. Says whether there was none.
-    async fn bind_name<I: Interface>(&self, place: &Place, actor: &ActorRef<I>) -> Result<bool, NameError> {
+    async fn bind_name<I: Interface>(
+        &self,
+        place: &NameLocation,
+        actor: &ActorRef<I>,
+    ) -> Result<bool, NameError> {
         let system = self.system();
         if (actor.node(), actor.incarnation()) != (system.name(), system.incarnation()) {
             return Err(NameError::Elsewhere);
@@ -79,7 +83,7 @@ impl Node {
         if bindings.has(&local) {
             return Ok(false);
         }
-        let row = Row { holder: Leaseholder::of(self)?, key: place.key(actor), note: note(actor) };
+        let row = BindingRow { holder: Leaseholder::of(self)?, key: place.key(actor), note: note(actor) };
         let incarnation = system.incarnation();
         let Some(claim) = row.holder.claim(&row.key, &row.note).await? else { return Ok(false) };
         let (keeps, unbound) = oneshot::channel();
@@ -110,13 +114,13 @@ impl Node {
 }
 
 /// The row of an actor of this node.
-struct Row {
+struct BindingRow {
     holder: Arc<Leaseholder>,
     key: String,
     note: String,
 }
 
-impl Row {
+impl BindingRow {
     /// Owns the row until the actor has ended. Writes it again when the lease was lost, and when the process has taken a later incarnation than the
     /// one that the row names.
     async fn keep(self, mut claim: Claim, mut incarnation: u64, ended: impl Future<Output = ()>) {

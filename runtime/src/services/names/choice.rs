@@ -1,4 +1,4 @@
-//! Which member of a group is asked.
+//! Chooses the member of a group that receives a request.
 
 use synod_protocols::prng::Prng;
 
@@ -20,12 +20,12 @@ pub enum Choice<'a> {
 }
 
 impl Choice<'_> {
-    /// Chooses one of `actors`. `turn` is another number each time. `burden` gives how much an actor has to do, and whether it is on another node.
+    /// Chooses one of `actors`. `turn` is another number each time. `load` gives how much an actor has to do, and whether it is on another node.
     pub(super) fn of<I: Interface>(
         self,
         actors: &[ActorRef<I>],
         turn: u64,
-        burden: impl Fn(&ActorRef<I>) -> (usize, bool),
+        load: impl Fn(&ActorRef<I>) -> (usize, bool),
     ) -> Option<&ActorRef<I>> {
         let at = |number: u64| actors.get(usize::try_from(number % actors.len().max(1) as u64).ok()?);
         match self {
@@ -35,7 +35,7 @@ impl Choice<'_> {
                 // Equals take turns.
                 let from = usize::try_from(turn % actors.len().max(1) as u64).unwrap_or_default();
                 let (before, after) = actors.split_at(from);
-                after.iter().chain(before).min_by_key(|actor| burden(actor))
+                after.iter().chain(before).min_by_key(|actor| load(actor))
             }
             Self::Key(key) => {
                 let key = stable_hash(key);

@@ -1,4 +1,4 @@
-//! Why an actor was not named or found.
+//! The error of naming or finding an actor.
 
 use crate::services::error::ServiceError;
 use crate::services::kv::KvError;

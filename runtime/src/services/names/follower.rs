@@ -16,7 +16,7 @@ use crate::error::{AskError, Cause};
 use crate::retry::{Backoff, Resolver, Retry};
 use crate::services::kv::{Kv, KvCause, KvError};
 use crate::services::names::choice::Choice;
-use crate::services::names::row::Place;
+use crate::services::names::row::NameLocation;
 use crate::services::rows::Changes;
 
 /// The pause after the names could not be read, and between two attempts of a request.
@@ -41,19 +41,19 @@ struct Chooser<'a, I: Interface> {
 }
 
 /// A request that an actor has not answered.
-struct Burden<'a, I: Interface> {
+struct InFlightGuard<'a, I: Interface> {
     busy: &'a Mutex<HashMap<ActorRef<I>, usize>>,
     actor: &'a ActorRef<I>,
 }
 
-impl<'a, I: Interface> Burden<'a, I> {
+impl<'a, I: Interface> InFlightGuard<'a, I> {
     fn on(actor: &'a ActorRef<I>, busy: &'a Mutex<HashMap<ActorRef<I>, usize>>) -> Self {
         *busy.lock().entry(actor.clone()).or_default() += 1;
         Self { busy, actor }
     }
 }
 
-impl<I: Interface> Drop for Burden<'_, I> {
+impl<I: Interface> Drop for InFlightGuard<'_, I> {
     fn drop(&mut self) {
         let mut busy = self.busy.lock();
         if let Some(count) = busy.get_mut(self.actor) {
@@ -67,7 +67,7 @@ impl<I: Interface> Drop for Burden<'_, I> {
 
 impl<I: Interface> NamedActors<I> {
     /// Reads which actors have the name, and follows the changes from there on.
-    pub(super) async fn follow(system: &ActorSystem, map: &Kv, place: Place) -> Result<Self, KvError> {
+    pub(super) async fn follow(system: &ActorSystem, map: &Kv, place: NameLocation) -> Result<Self, KvError> {
         let changes = Changes::of(system, map, &place.prefix());
         let (sender, present) = watch::channel(place.read(system, map).await?.into());
         let work = update(system.clone(), map.clone(), place, changes, sender);
@@ -98,9 +98,9 @@ impl<I: Interface> NamedActors<I> {
     #[must_use]
     pub fn choose(&self, choice: Choice<'_>) -> Option<ActorRef<I>> {
         let busy = self.busy.lock();
-        let burden =
+        let load =
             |actor: &ActorRef<I>| (busy.get(actor).copied().unwrap_or_default(), *actor.node() != self.here);
-        choice.of(&self.present.borrow(), self.turn.fetch_add(1, Ordering::Relaxed), burden).cloned()
+        choice.of(&self.present.borrow(), self.turn.fetch_add(1, Ordering::Relaxed), load).cloned()
     }
 
     /// Asks one of them. While nobody has the name, the request waits. What is known to have had no effect is sent again, to another one if need be,
@@ -124,7 +124,7 @@ impl<I: Interface> NamedActors<I> {
         let send = move |actor: ActorRef<I>| {
             let message = message.clone();
             async move {
-                let _burden = Burden::on(&actor, &self.busy);
+                let _in_flight = InFlightGuard::on(&actor, &self.busy);
                 actor.ask(message).deadline(until.saturating_duration_since(Instant::now())).await
             }
         };
@@ -160,7 +160,7 @@ impl<I: Interface> Resolver for Chooser<'_, I> {
 async fn update<I: Interface>(
     system: ActorSystem,
     map: Kv,
-    place: Place,
+    place: NameLocation,
     mut changes: Changes,
     present: watch::Sender<Arc<[ActorRef<I>]>>,
 ) {

@@ -5,7 +5,7 @@ use crate::node::Node;
 use crate::services::kv::Kv;
 use crate::services::names::error::NameError;
 use crate::services::names::follower::NamedActors;
-use crate::services::names::row::Place;
+use crate::services::names::row::NameLocation;
 
 /// The names of a cluster's actors. Clones are the same.
 #[derive(Clone)]
@@ -26,7 +26,7 @@ impl ActorNames {
     /// # Errors
     /// [`NameError::Map`].
     pub async fn find<I: Interface>(&self, name: &str) -> Result<Option<ActorRef<I>>, NameError> {
-        Ok(Place::Actor(name.to_owned()).read(&self.system, &self.map).await?.pop())
+        Ok(NameLocation::Actor(name.to_owned()).read(&self.system, &self.map).await?.pop())
     }
 
     /// The actor that has this name, now and later: requests go to its successor when it has moved.
@@ -34,7 +34,7 @@ impl ActorNames {
     /// # Errors
     /// [`NameError::Map`].
     pub async fn actor<I: Interface>(&self, name: &str) -> Result<NamedActors<I>, NameError> {
-        Ok(NamedActors::follow(&self.system, &self.map, Place::Actor(name.to_owned())).await?)
+        Ok(NamedActors::follow(&self.system, &self.map, NameLocation::Actor(name.to_owned())).await?)
     }
 
     /// The members of a group, now and later.
@@ -42,7 +42,7 @@ impl ActorNames {
     /// # Errors
     /// [`NameError::Map`].
     pub async fn group<I: Interface>(&self, name: &str) -> Result<NamedActors<I>, NameError> {
-        Ok(NamedActors::follow(&self.system, &self.map, Place::Group(name.to_owned())).await?)
+        Ok(NamedActors::follow(&self.system, &self.map, NameLocation::Group(name.to_owned())).await?)
     }
 }
 

@@ -16,14 +16,14 @@ const REFERENCE_BYTES: usize = 256;
 
 /// Where the actors of one name stand.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum NameLocation {
     /// One actor has the name.
     Actor(String),
     /// Any number of actors have it.
     Group(String),
 }
 
-impl Place {
+impl NameLocation {
     /// What the keys of its rows begin with.
     pub(super) fn prefix(&self) -> String {
         match self {

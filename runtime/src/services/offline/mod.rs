@@ -1,20 +1,19 @@
-//! Replicated state without a group: what a stopped node holds of it, how the disks of a new group come to hold it, and how a
-//! survivor goes on alone.
+//! Replicated state on the disks of stopped nodes: reads it, restores it for a new group, and recovers it from a survivor.
 //!
 //! Decides nothing about directories and processes; whoever calls sees to it that nobody runs.
 
-mod fault;
+mod at_rest;
+mod error;
 mod recover;
 mod registers;
-mod rest;
 mod restore;
 #[cfg(test)]
 mod tests;
 
-pub use fault::OfflineFault;
+pub(crate) use at_rest::query_at_rest;
+pub use at_rest::{AtRest, state_at_rest};
+pub use error::OfflineFault;
 pub use recover::{MapFate, MapRemains, Remains};
 pub(crate) use recover::{recover, survey};
 pub(crate) use registers::recover_registers;
-pub(crate) use rest::query_at_rest;
-pub use rest::{AtRest, state_at_rest};
 pub use restore::restore;

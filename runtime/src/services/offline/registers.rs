@@ -6,7 +6,7 @@ use synod_protocols::{NodeId, Protocol};
 use tokio::sync::oneshot;
 
 use crate::address::MachineId;
-use crate::services::offline::fault::OfflineFault;
+use crate::services::offline::error::OfflineFault;
 use crate::storage::{Change, Keys};
 use crate::wire::{Form, decode, encode};
 

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 use crate::address::MachineId;
 use crate::driver::encode_records;
-use crate::services::offline::fault::OfflineFault;
+use crate::services::offline::error::OfflineFault;
 use crate::storage::{BackupReader, Store, Write};
 
 /// Puts the state on an empty disk, as that of `service`, whatever its name was. All members of the group get the same, and none starts before all have it.

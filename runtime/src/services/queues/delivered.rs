@@ -7,7 +7,7 @@ use std::sync::Arc;
 use synod_protocols::NodeId;
 use synod_protocols::delivery::{Command, Sequence, StreamId, Ticket};
 
-use crate::services::queues::end::End;
+use crate::services::queues::end::QueueEnd;
 
 /// A message in its handler's hands. [`Delivered::confirm`] says that it is done; dropped without that — also by a panic — it is handed out
 /// again: after half a second, and later each time, up to eight seconds. Of jobs, another receiver is preferred then.
@@ -17,19 +17,19 @@ use crate::services::queues::end::End;
 pub struct Delivered<M> {
     message: M,
     attempt: u32,
-    hold: Hold,
+    hold: DeliveryGuard,
 }
 
 /// What has to be said when the handler lets go.
-struct Hold {
-    end: Arc<End>,
+struct DeliveryGuard {
+    end: Arc<QueueEnd>,
     ticket: Ticket,
     is_done: bool,
 }
 
 impl<M> Delivered<M> {
-    pub(super) fn new(end: Arc<End>, ticket: Ticket, attempt: u32, message: M) -> Self {
-        Self { message, attempt, hold: Hold { end, ticket, is_done: false } }
+    pub(super) fn new(end: Arc<QueueEnd>, ticket: Ticket, attempt: u32, message: M) -> Self {
+        Self { message, attempt, hold: DeliveryGuard { end, ticket, is_done: false } }
     }
 
     /// It is done, and does not come again to a receiver that lives. Call this after its effects are where they have to be.
@@ -92,7 +92,7 @@ impl<M: fmt::Debug> fmt::Debug for Delivered<M> {
     }
 }
 
-impl Drop for Hold {
+impl Drop for DeliveryGuard {
     fn drop(&mut self) {
         let ticket = self.ticket;
         self.end.tell(if self.is_done { Command::Confirm(ticket) } else { Command::Return(ticket) });

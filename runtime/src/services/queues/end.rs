@@ -17,29 +17,30 @@ use tokio::sync::mpsc::UnboundedSender;
 use crate::actor::Core;
 use crate::address::MachineId;
 use crate::driver::{CommandError, DriverHandle};
-use crate::services::queues::book::{self, Entry};
+use crate::services::queues::catalog;
+use crate::services::queues::catalog::QueueCatalogEntry;
 use crate::services::queues::error::QueueError;
-use crate::services::queues::meters::Meters;
+use crate::services::queues::meters::QueueMeters;
 use crate::services::queues::opening::Opening;
 use crate::services::queues::options::SenderOptions;
 use crate::storage::Log;
 
 /// A message on its way to the receiver.
-pub(super) struct Hand {
+pub(super) struct PendingDelivery {
     pub(super) ticket: Ticket,
     pub(super) attempt: u32,
     pub(super) payload: Bytes,
 }
 
 /// A question for a confirmation, which is taken back when nobody waits for its answer.
-struct Question<'a> {
-    end: &'a End,
+struct ConfirmationRequest<'a> {
+    end: &'a QueueEnd,
     sequence: Sequence,
     asker: u64,
     is_open: bool,
 }
 
-impl Drop for Question<'_> {
+impl Drop for ConfirmationRequest<'_> {
     fn drop(&mut self) {
         if self.is_open {
             self.end.tell(Command::Forgo { sequence: self.sequence, asker: self.asker });
@@ -48,10 +49,10 @@ impl Drop for Question<'_> {
 }
 
 /// One node's end of one queue.
-pub(crate) struct End {
+pub(crate) struct QueueEnd {
     pub(super) name: String,
     pub(super) core: Arc<Core>,
-    pub(super) meters: Meters,
+    pub(super) meters: QueueMeters,
     driver: DriverHandle<Delivery>,
     machine: MachineId,
     /// Room for messages and for bytes that the machine has and no sender has taken.
@@ -65,14 +66,14 @@ pub(crate) struct End {
     /// How it was opened for sending, and the stream.
     pub(super) opened: Opening<(SenderOptions, StreamId), QueueError>,
     /// Where messages go. Bounded by how many the machine hands out at a time.
-    receiver: Mutex<Option<UnboundedSender<Hand>>>,
+    receiver: Mutex<Option<UnboundedSender<PendingDelivery>>>,
 }
 
-impl End {
+impl QueueEnd {
     pub(super) fn new(
         name: String,
         core: Arc<Core>,
-        meters: Meters,
+        meters: QueueMeters,
         driver: DriverHandle<Delivery>,
         machine: MachineId,
         log: Log,
@@ -99,12 +100,12 @@ impl End {
         options: SenderOptions,
     ) -> BoxFuture<'static, Result<(SenderOptions, StreamId), QueueError>> {
         let (driver, machine, log) = (self.driver.clone(), self.machine, self.log.clone());
-        let entry = Entry { queue: self.name.clone(), options: options.0 };
+        let entry = QueueCatalogEntry { queue: self.name.clone(), options: options.0 };
         // The end holds this future. Whoever polls it has the end.
         let end = Arc::downgrade(self);
         async move {
             if options.0.durable {
-                book::enter(&log, machine, &entry).await?;
+                catalog::enter(&log, machine, &entry).await?;
             }
             let reply = driver.command(machine, Command::Produce(options.0), 0).await?;
             let end = end.upgrade().ok_or(CommandError::Stopped)?;
@@ -140,7 +141,7 @@ impl End {
     /// Completes when a message is confirmed.
     pub(super) async fn confirmed(&self, sequence: Sequence) -> Result<Reply, CommandError> {
         let asker = self.askers.fetch_add(1, Ordering::Relaxed);
-        let mut question = Question { end: self, sequence, asker, is_open: true };
+        let mut question = ConfirmationRequest { end: self, sequence, asker, is_open: true };
         let reply = self.command(Command::Await { sequence, asker }).await;
         question.is_open = false;
         reply
@@ -166,7 +167,7 @@ impl End {
     }
 
     /// Lets a receiver have what is handed out; `false` when there is one.
-    pub(super) fn enter(&self, receiver: UnboundedSender<Hand>) -> bool {
+    pub(super) fn enter(&self, receiver: UnboundedSender<PendingDelivery>) -> bool {
         let mut place = self.receiver.lock();
         let is_free = place.is_none();
         if is_free {
@@ -187,7 +188,7 @@ impl End {
         match event {
             Event::Hand { ticket, attempt, payload } => {
                 self.meters.handed.inc();
-                let hand = Hand { ticket: *ticket, attempt: *attempt, payload: payload.clone() };
+                let hand = PendingDelivery { ticket: *ticket, attempt: *attempt, payload: payload.clone() };
                 if let Some(receiver) = &*self.receiver.lock() {
                     let sent = receiver.send(hand);
                     debug_assert!(sent.is_ok(), "a receiver leaves its place before its channel closes");

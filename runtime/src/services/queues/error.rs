@@ -1,4 +1,4 @@
-//! What goes wrong when a queue is opened, sent to and taken from.
+//! The errors of opening a queue, sending to it and receiving from it.
 
 use synod_protocols::Outcome;
 

@@ -1,9 +1,9 @@
-//! What queues count, by name.
+//! The metrics of queues, by name.
 
 use crate::telemetry::{Counter, CounterFamily, Gauge, GaugeFamily, Metrics};
 
 /// The metrics of all queues of a node.
-pub(super) struct QueueMeters {
+pub(super) struct QueueFamilies {
     accepted: CounterFamily,
     confirmed: CounterFamily,
     resent: CounterFamily,
@@ -16,7 +16,7 @@ pub(super) struct QueueMeters {
 }
 
 /// The metrics of one queue.
-pub(super) struct Meters {
+pub(super) struct QueueMeters {
     pub(super) accepted: Counter,
     pub(super) confirmed: Counter,
     pub(super) resent: Counter,
@@ -28,7 +28,7 @@ pub(super) struct Meters {
     pub(super) unconfirmed: Gauge,
 }
 
-impl QueueMeters {
+impl QueueFamilies {
     pub(super) fn new(metrics: &Metrics) -> Self {
         let family = |name: &str, help: &str| metrics.counters(&format!("synod_delivery_{name}"), help);
         Self {
@@ -44,10 +44,10 @@ impl QueueMeters {
         }
     }
 
-    pub(super) fn of(&self, queue: &str) -> Meters {
+    pub(super) fn of(&self, queue: &str) -> QueueMeters {
         let labels = vec![("queue", queue.to_owned())];
         let counter = |family: &CounterFamily| family.get_or_create_owned(&labels);
-        Meters {
+        QueueMeters {
             accepted: counter(&self.accepted),
             confirmed: counter(&self.confirmed),
             resent: counter(&self.resent),

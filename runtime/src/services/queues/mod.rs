@@ -4,15 +4,15 @@
 //! durable, of the sender's process. Thin typed handles: what is sent when, and again, the machine decides (`synod_protocols::delivery`), and the
 //! one driver carries it out. A plain tell is cheaper and comes back when it is not delivered; this is for who would only send it again.
 
-mod book;
+mod catalog;
 mod delivered;
 mod end;
 mod error;
+mod host;
 mod meters;
 mod node;
 mod opening;
 mod options;
-mod outlet;
 mod receiver;
 mod sender;
 

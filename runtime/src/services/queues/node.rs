@@ -16,12 +16,13 @@ use crate::address::{MachineId, node_id};
 use crate::driver::{CreateError, DriverHandle};
 use crate::node::{Node, Service};
 use crate::services::error::ServiceError;
-use crate::services::queues::book::{self, Entry};
-use crate::services::queues::end::End;
-use crate::services::queues::meters::QueueMeters;
+use crate::services::queues::catalog;
+use crate::services::queues::catalog::QueueCatalogEntry;
+use crate::services::queues::end::QueueEnd;
+use crate::services::queues::host::QueueHost;
+use crate::services::queues::meters::QueueFamilies;
 use crate::services::queues::opening::Opening;
 use crate::services::queues::options::{ReceiverOptions, SenderOptions};
-use crate::services::queues::outlet::Outlet;
 use crate::services::queues::receiver::ReliableReceiver;
 use crate::services::queues::sender::ReliableSender;
 use crate::storage::Log;
@@ -29,13 +30,13 @@ use crate::storage::Log;
 /// The queues of a node.
 pub(crate) struct Queues {
     system: ActorSystem,
-    meters: QueueMeters,
-    ends: Mutex<BTreeMap<String, Opening<Arc<End>, CreateError>>>,
+    meters: QueueFamilies,
+    ends: Mutex<BTreeMap<String, Opening<Arc<QueueEnd>, CreateError>>>,
 }
 
 impl Queues {
     pub(crate) fn start(system: &ActorSystem) -> Arc<Self> {
-        let meters = QueueMeters::new(system.metrics());
+        let meters = QueueFamilies::new(system.metrics());
         Arc::new(Self { system: system.clone(), meters, ends: Mutex::default() })
     }
 
@@ -45,15 +46,16 @@ impl Queues {
         name: &str,
         log: &Log,
         driver: DriverHandle<Delivery>,
-    ) -> BoxFuture<'static, Result<Arc<End>, CreateError>> {
+    ) -> BoxFuture<'static, Result<Arc<QueueEnd>, CreateError>> {
         let machine = MachineId::of(Delivery::NAME, name);
         let (core, meters) = (self.system.core.clone(), self.meters.of(name));
-        let end = Arc::new(End::new(name.to_owned(), core, meters, driver.clone(), machine, log.clone()));
-        let outlet = Outlet(end.clone());
+        let end =
+            Arc::new(QueueEnd::new(name.to_owned(), core, meters, driver.clone(), machine, log.clone()));
+        let host = QueueHost(end.clone());
         let config = Config { store: log.store_id(), ..Config::lan(node_id(self.system.name())) };
         let name = name.to_owned();
         async move {
-            driver.create(name, config, move || Box::new(outlet)).await?;
+            driver.create(name, config, move || Box::new(host)).await?;
             Ok(end)
         }
         .boxed()
@@ -91,7 +93,7 @@ impl Node {
     }
 
     /// This node's end of a queue.
-    async fn queue(&self, name: &str) -> Result<Arc<End>, ServiceError> {
+    async fn queue(&self, name: &str) -> Result<Arc<QueueEnd>, ServiceError> {
         let queues = self.service::<Queues>().expect("every node starts with this service");
         let (log, driver) = (self.log()?, self.driver()?);
         let opening = {
@@ -104,7 +106,7 @@ impl Node {
     /// Delivers what earlier processes of this node accepted for durable queues, whether anybody opens those or not.
     pub(crate) async fn resume_queues(&self) {
         let Ok(log) = self.log() else { return };
-        for Entry { queue, options } in book::read(log) {
+        for QueueCatalogEntry { queue, options } in catalog::read(log) {
             let resumed = async { Ok::<_, ServiceError>(self.queue(&queue).await?.resume(options).await?) };
             if let Err(error) = resumed.await {
                 tracing::error!(queue, %error, "what a durable queue holds is not delivered");

@@ -1,4 +1,4 @@
-//! What is opened once, by whoever wants it first: when that one gives up waiting, the next one waits on.
+//! A value that the first caller opens. If that caller gives up, the next one waits for the same attempt.
 //!
 //! Not a `OnceCell`, which would begin anew then: what a driver was asked for cannot be asked for twice.
 
@@ -8,9 +8,9 @@ use futures_util::future::BoxFuture;
 use tokio::sync::Mutex;
 
 /// Something that is open, is being opened, or is not; clones are the same.
-pub(super) struct Opening<T, E>(Arc<Mutex<Stage<T, E>>>);
+pub(super) struct Opening<T, E>(Arc<Mutex<OpeningStage<T, E>>>);
 
-struct Stage<T, E> {
+struct OpeningStage<T, E> {
     open: Option<T>,
     /// Kept here, and not by who waits for it.
     begun: Option<BoxFuture<'static, Result<T, E>>>,
@@ -20,7 +20,7 @@ impl<T: Clone, E> Opening<T, E> {
     /// What is open. If nothing is, that which was begun comes to its end, or `begin` does; after an error the next one begins anew.
     pub(super) async fn get(&self, begin: impl FnOnce() -> BoxFuture<'static, Result<T, E>>) -> Result<T, E> {
         let mut stage = self.0.lock().await;
-        let Stage { open, begun } = &mut *stage;
+        let OpeningStage { open, begun } = &mut *stage;
         if let Some(open) = open {
             return Ok(open.clone());
         }
@@ -33,7 +33,7 @@ impl<T: Clone, E> Opening<T, E> {
 
 impl<T, E> Default for Opening<T, E> {
     fn default() -> Self {
-        Self(Arc::new(Mutex::new(Stage { open: None, begun: None })))
+        Self(Arc::new(Mutex::new(OpeningStage { open: None, begun: None })))
     }
 }
 

@@ -1,4 +1,4 @@
-//! What a sender and a receiver of a queue are to be like.
+//! The settings of a queue's sender and receiver.
 
 use std::num::NonZeroU32;
 

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use crate::address::stable_hash;
 use crate::driver::CommandError;
 use crate::services::queues::delivered::Delivered;
-use crate::services::queues::end::{End, Hand};
+use crate::services::queues::end::{PendingDelivery, QueueEnd};
 use crate::services::queues::error::QueueError;
 use crate::services::queues::options::ReceiverOptions;
 use crate::wire::{DecodeError, Decoder};
@@ -21,15 +21,15 @@ use crate::wire::{DecodeError, Decoder};
 /// Takes messages of one type from a queue: from every node that sends to it. When it is dropped, what is not confirmed goes to another
 /// receiver.
 pub struct ReliableReceiver<M> {
-    end: Arc<End>,
-    hands: UnboundedReceiver<Hand>,
+    end: Arc<QueueEnd>,
+    hands: UnboundedReceiver<PendingDelivery>,
     /// What the machine calls it, once it has answered.
     consumer: Option<ConsumerId>,
     message: PhantomData<fn() -> M>,
 }
 
 /// How often the receiver of an actor looks whether there still is one while nothing comes: no address says when it has lost its own.
-const LOOK: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Why there is no message.
 #[derive(Debug, thiserror::Error)]
@@ -48,7 +48,7 @@ pub enum ReceiveError {
 }
 
 impl<M: DeserializeOwned + Send + 'static> ReliableReceiver<M> {
-    pub(super) async fn open(end: Arc<End>, options: ReceiverOptions) -> Result<Self, QueueError> {
+    pub(super) async fn open(end: Arc<QueueEnd>, options: ReceiverOptions) -> Result<Self, QueueError> {
         let (sender, hands) = unbounded_channel();
         if !end.enter(sender) {
             return Err(QueueError::Taken(end.name.clone()));
@@ -68,7 +68,7 @@ impl<M: DeserializeOwned + Send + 'static> ReliableReceiver<M> {
     /// # Errors
     /// [`ReceiveError`]; after [`ReceiveError::Unreadable`] the next one may be readable.
     pub async fn next(&mut self) -> Result<Delivered<M>, ReceiveError> {
-        let Hand { ticket, attempt, payload } = loop {
+        let PendingDelivery { ticket, attempt, payload } = loop {
             let hand = self.hands.recv().await.ok_or(ReceiveError::Ended)?;
             // What was handed to the receiver before it, and came late, the machine has taken back.
             if Some(hand.ticket.consumer) == self.consumer {
@@ -92,7 +92,7 @@ impl<M: DeserializeOwned + Send + 'static> ReliableReceiver<M> {
         let place = stable_hash(self.end.name.as_bytes()) as usize;
         core.run(place, async move {
             loop {
-                let next = timeout(LOOK, self.next()).await;
+                let next = timeout(POLL_INTERVAL, self.next()).await;
                 // Its address outlives an actor. What is dropped comes again.
                 if !actor.connected() {
                     return;

@@ -12,14 +12,14 @@ use synod_protocols::delivery::{Command, Refusal, Reply, Sequence, StreamId};
 use tokio::sync::SemaphorePermit;
 
 use crate::driver::CommandError;
-use crate::services::queues::end::End;
+use crate::services::queues::end::QueueEnd;
 use crate::services::queues::error::{QueueError, SendError};
 use crate::services::queues::options::SenderOptions;
 use crate::wire::{DecodeError, Form, check_nesting, decode, encode};
 
 /// Sends messages of one type to a queue. Clones are the same sender; its messages are delivered also when no clone is left.
 pub struct ReliableSender<M> {
-    end: Arc<End>,
+    end: Arc<QueueEnd>,
     options: SenderOptions,
     stream: StreamId,
     /// Whether an encoded message can be read.
@@ -28,13 +28,13 @@ pub struct ReliableSender<M> {
 }
 
 /// Room for one message.
-struct Room<'a>(SemaphorePermit<'a>, SemaphorePermit<'a>);
+struct QueuePermit<'a>(SemaphorePermit<'a>, SemaphorePermit<'a>);
 
 impl<M: Serialize + Send + 'static> ReliableSender<M> {
     /// The longest message, encoded.
     pub const MESSAGE_BYTES_MAX: usize = 1 << 20;
 
-    pub(super) async fn open(end: Arc<End>, options: SenderOptions) -> Result<Self, QueueError> {
+    pub(super) async fn open(end: Arc<QueueEnd>, options: SenderOptions) -> Result<Self, QueueError> {
         let mut opened = end.opened.get(|| end.produce(options)).await;
         if options.0.durable && matches!(opened, Err(QueueError::Durable(_))) {
             // Said to somebody who asked for less and gave up.
@@ -71,7 +71,7 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
         // Closed with the machine, which takes nothing any more.
         let closed = |_| CommandError::Stopped;
         let turn = self.end.turn.acquire().await.map_err(closed)?;
-        let room = Room(
+        let room = QueuePermit(
             self.end.messages.acquire().await.map_err(closed)?,
             self.end.bytes.acquire_many(permits).await.map_err(closed)?,
         );
@@ -133,17 +133,17 @@ impl<M: Serialize + Send + 'static> ReliableSender<M> {
     }
 
     /// Room that nobody waits for.
-    fn room(&self, permits: u32) -> Option<Room<'_>> {
+    fn room(&self, permits: u32) -> Option<QueuePermit<'_>> {
         if self.end.turn.available_permits() == 0 {
             return None;
         }
         let message = self.end.messages.try_acquire().ok()?;
-        Some(Room(message, self.end.bytes.try_acquire_many(permits).ok()?))
+        Some(QueuePermit(message, self.end.bytes.try_acquire_many(permits).ok()?))
     }
 
-    async fn push(&self, payload: Bytes, room: Room<'_>) -> Result<Sequence, SendError> {
+    async fn push(&self, payload: Bytes, room: QueuePermit<'_>) -> Result<Sequence, SendError> {
         let bytes = payload.len();
-        let Room(message, permits) = room;
+        let QueuePermit(message, permits) = room;
         // The machine counts from here on, whether anybody waits for its answer or not.
         message.forget();
         permits.forget();

@@ -1,4 +1,4 @@
-//! Why a register was not read or changed, and whether it may have been changed all the same.
+//! The error of reading or changing a register. It says whether the register may have changed.
 
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;

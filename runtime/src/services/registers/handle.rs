@@ -15,9 +15,9 @@ use tokio::time::sleep;
 use crate::actor::{ActorSystem, NamedRef};
 use crate::address::node_id;
 use crate::node::Machine;
-use crate::services::registers::door::{AskStore, RegisterApi, Told};
 use crate::services::registers::error::{RegisterCause, RegisterError};
 use crate::services::registers::key::checked;
+use crate::services::registers::server::{AskStore, RegisterApi, StoreReply};
 use crate::services::registers::status::{LOST_FOUNDER, StoreStatus};
 
 /// Maximum size of a value in bytes.
@@ -26,7 +26,7 @@ const VALUE_LIMIT: usize = 1 << 20;
 const DEADLINE: Duration = Duration::from_secs(6);
 
 /// How often to look whether new members have taken over.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A store of registers: a value under each key, on which a majority of the store's members agrees. Clones are the same.
 ///
@@ -34,12 +34,12 @@ const LOOK: Duration = Duration::from_millis(100);
 /// of a member delays nobody who asks another one.
 #[derive(Clone)]
 pub struct Registers {
-    seat: Seat,
+    location: StoreLocation,
     system: ActorSystem,
 }
 
 #[derive(Clone)]
-enum Seat {
+enum StoreLocation {
     /// This node takes part in the store.
     Here(Machine<Machines>),
     /// Other nodes do.
@@ -63,11 +63,11 @@ pub enum Written {
 
 impl Registers {
     pub(super) const fn here(machine: Machine<Machines>, system: ActorSystem) -> Self {
-        Self { seat: Seat::Here(machine), system }
+        Self { location: StoreLocation::Here(machine), system }
     }
 
-    pub(super) const fn elsewhere(door: NamedRef<RegisterApi>, system: ActorSystem) -> Self {
-        Self { seat: Seat::Elsewhere(door), system }
+    pub(super) const fn elsewhere(server: NamedRef<RegisterApi>, system: ActorSystem) -> Self {
+        Self { location: StoreLocation::Elsewhere(server), system }
     }
 
     /// What a register holds.
@@ -137,7 +137,7 @@ impl Registers {
     pub(crate) async fn replace_members(&self, nodes: BTreeSet<NodeId>) -> Result<(), RegisterError> {
         self.begin_replacement(nodes).await?;
         while !self.stand().await?.is_settled {
-            sleep(LOOK).await;
+            sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
@@ -210,14 +210,14 @@ impl Registers {
     }
 
     async fn ask(&self, command: Command) -> Result<Reply, RegisterError> {
-        let door = match &self.seat {
-            Seat::Here(machine) => return Ok(machine.command(command).await?),
-            Seat::Elsewhere(door) => door,
+        let server = match &self.location {
+            StoreLocation::Here(machine) => return Ok(machine.command(command).await?),
+            StoreLocation::Elsewhere(server) => server,
         };
         let is_read = matches!(command, Command::Get { .. } | Command::Status);
-        let question = door.ask(AskStore { command }).deadline(DEADLINE);
+        let question = server.ask(AskStore { command }).deadline(DEADLINE);
         let answer = if is_read { question.repeatable().await } else { question.await };
-        let Told(reply) = answer.map_err(|error| {
+        let StoreReply(reply) = answer.map_err(|error| {
             let outcome = if is_read { Outcome::NotExecuted } else { error.outcome };
             RegisterError { outcome, ..RegisterError::from(error) }
         })??;

@@ -1,4 +1,4 @@
-//! Which keys a register may have.
+//! The rules for the keys of registers.
 
 use bytes::Bytes;
 

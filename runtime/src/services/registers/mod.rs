@@ -3,12 +3,12 @@
 //! The rules are those of [`synod_protocols::paxos::registers`]. A member asks its own proposer; other nodes and clients ask any member.
 #![cfg_attr(doctest, doc = include_str!("../../../docs/registers.md"))]
 
-mod door;
 mod error;
 mod founding;
 mod handle;
 mod key;
 mod node;
+mod server;
 mod status;
 mod stores;
 

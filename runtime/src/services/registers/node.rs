@@ -13,24 +13,24 @@ use crate::driver::Host;
 use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
-use crate::services::registers::door::{Door, RegisterApi, door_of};
 use crate::services::registers::founding::FoundingRow;
 use crate::services::registers::handle::Registers;
+use crate::services::registers::server::{RegisterApi, RegisterServer, server_name};
 use crate::services::registers::status::LOST_FOUNDER;
 use crate::services::registers::stores::Stores;
 use crate::services::replicated::Replicas;
 
 /// How long the only founder of a store waits for the first map. After that the store begins in the background.
-const FIRST_READ: Duration = Duration::from_secs(2);
+const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What a node does about the news of its store.
-struct Store {
+struct StoreHost {
     node: String,
     name: String,
     stores: Arc<Stores>,
 }
 
-impl Host<Machines> for Store {
+impl Host<Machines> for StoreHost {
     fn event(&mut self, event: &Event) {
         let Self { node, name, stores } = self;
         match event {
@@ -89,7 +89,7 @@ impl Node {
         if self.keys().await?.len(MachineId::of(Machines::NAME, name)) > 0 {
             return self.found_registers(name, row).await;
         }
-        if let Ok(Some(was_founded)) = timeout(FIRST_READ, row.exists()).await {
+        if let Ok(Some(was_founded)) = timeout(FIRST_READ_TIMEOUT, row.exists()).await {
             return if was_founded {
                 self.rejoin_registers(name).await
             } else {
@@ -130,14 +130,18 @@ impl Node {
 
     async fn host_registers(&self, name: &str, members: BTreeSet<NodeId>) -> Result<Registers, ServiceError> {
         let (store, stores) = (self.keys().await?.store(), Stores::of(self));
-        let host = Store { node: self.name().to_string(), name: name.to_owned(), stores: stores.clone() };
+        let host = StoreHost { node: self.name().to_string(), name: name.to_owned(), stores: stores.clone() };
         let config = Config::lan(self.id(), members, store);
         let machine = self.host::<Machines>(name, config, move || Box::new(host)).await?;
-        let door = machine.clone();
-        self.system().spawn_by_links(door_of(name, false), move || Door::<false>(door.clone())).await?;
+        let server = machine.clone();
+        self.system()
+            .spawn_by_links(server_name(name, false), move || RegisterServer::<false>(server.clone()))
+            .await?;
         if self.service::<Replicas>().is_some_and(|replicas| replicas.is_open_to_clients(name)) {
-            let door = machine.clone();
-            self.system().spawn_by_links(door_of(name, true), move || Door::<true>(door.clone())).await?;
+            let server = machine.clone();
+            self.system()
+                .spawn_by_links(server_name(name, true), move || RegisterServer::<true>(server.clone()))
+                .await?;
         }
         let registers = Registers::here(machine, self.system().clone());
         stores.marks.get_or_create(&vec![("store", name.to_owned())]).set(0);
@@ -150,7 +154,7 @@ impl Node {
     pub fn remote_registers(&self, name: &str) -> Registers {
         let is_client = self.system().role() == synod_transport::Role::Client;
         Registers::elsewhere(
-            self.system().named::<RegisterApi>(&door_of(name, is_client)),
+            self.system().named::<RegisterApi>(&server_name(name, is_client)),
             self.system().clone(),
         )
     }

@@ -1,4 +1,4 @@
-//! How a store of registers stands, in words of its users.
+//! The status of a store of registers.
 
 use synod_protocols::NodeId;
 use synod_protocols::paxos::registers::Standing;

@@ -69,7 +69,7 @@ impl Service for Stores {
         Box::pin(async move {
             let places = self.places(&drain.leaving).await;
             if drain.since.elapsed() >= LEAVE_DELAY {
-                self.relieve(&drain.leaving).await;
+                self.replace_leavers(&drain.leaving).await;
             }
             places == 0
         })
@@ -116,7 +116,7 @@ impl Stores {
     }
 
     /// Lets the other members go on without nodes that go. Only members ask for that: other nodes may know members that are out of date.
-    async fn relieve(&self, going: &BTreeSet<NodeId>) {
+    async fn replace_leavers(&self, going: &BTreeSet<NodeId>) {
         let stores = self.stores.lock().clone();
         for (name, registers) in stores {
             let Ok(status) = registers.stand().await else { continue };

@@ -1,4 +1,4 @@
-//! Who may ask a replica, and who asks.
+//! The callers that a replica accepts: members only, or clients too.
 
 /// Who may ask a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

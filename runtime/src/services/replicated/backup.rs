@@ -11,13 +11,13 @@ use synod_protocols::log::SnapshotMeta;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
-use crate::services::replicated::names::{Names, member_names};
-use crate::services::replicated::replica::Replica;
+use crate::services::replicated::local::replica::Replica;
+use crate::services::replicated::membership::names::{Names, member_names};
 use crate::services::state_machine::StateMachine;
 use crate::storage::{BackupHeader, SnapshotFault, SnapshotReader};
 
 /// How long a node may take to learn what was acknowledged, and to catch up with it, whatever the deadline: another one may be further.
-pub(crate) const LEARNING: Duration = Duration::from_secs(30);
+pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A backup that is being taken.
 pub struct Backup {
@@ -38,7 +38,7 @@ impl Backup {
         let late = || ReplicaError::not_executed(ReplicaCause::Timeout);
         let opened = timeout_at(Instant::now() + deadline, async {
             // One that has stopped says so.
-            timeout(LEARNING, replica.shared.reached(seen)).await.map_err(|_| late())?;
+            timeout(CATCH_UP_TIMEOUT, replica.shared.reached(seen)).await.map_err(|_| late())?;
             let reached = replica.snapshot().await?;
             debug_assert!(reached >= seen, "a snapshot contains everything applied");
             replica.read_snapshot().await.map_err(|fault| {

@@ -18,35 +18,35 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::cluster::Capability;
 use crate::services::replicated::audience::Audience;
-use crate::services::replicated::change::Change;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
-use crate::services::replicated::forward::Forward;
-use crate::services::replicated::guess::Guess;
-use crate::services::replicated::lanes::{Lane, Lanes};
-use crate::services::replicated::payload::{Settled, body, is_hollow, pack, read};
+use crate::services::replicated::local::replica::Replica;
+use crate::services::replicated::membership::change::Change;
+use crate::services::replicated::payload::{LogResult, body, is_hollow, pack, read};
 use crate::services::replicated::proof::Proof;
-use crate::services::replicated::replica::Replica;
 use crate::services::replicated::request::{Ask, Execute, Executed, LeaderReply, LeaderRequest, Queried};
-use crate::services::replicated::search::{Others, Search};
+use crate::services::replicated::routing::forward::Forward;
+use crate::services::replicated::routing::leader_cache::LeaderCache;
+use crate::services::replicated::routing::leader_search::{LeaderInquiry, LeaderSearch};
+use crate::services::replicated::session_pool::{PooledSession, SessionPool};
 use crate::services::state_machine::StateMachine;
 use crate::wire::decode;
 
 /// How long this node's replica may take to say who its members are, when a request has failed.
-const STATUS: Duration = Duration::from_millis(100);
+const STATUS_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// A replicated state machine as it is used from anywhere; clones share what they have learned of the leader.
 pub struct Caller<S> {
-    seat: Seat<S>,
+    origin: CallerOrigin<S>,
     forward: Arc<dyn Forward>,
-    lanes: Arc<Lanes>,
+    pool: Arc<SessionPool>,
 }
 
 /// Where the caller is.
-enum Seat<S> {
+enum CallerOrigin<S> {
     /// On a node that has a replica of its own, and may be a member or not; and all who may be asked, this node among them.
     Member { me: NodeId, replica: Replica<S>, members: Arc<BTreeMap<NodeId, PeerName>> },
     /// Elsewhere.
-    Client(Arc<Guess>),
+    Client(Arc<LeaderCache>),
 }
 
 impl<S: StateMachine> Caller<S> {
@@ -58,12 +58,13 @@ impl<S: StateMachine> Caller<S> {
         forward: Arc<dyn Forward>,
         seed: u64,
     ) -> Self {
-        Self { seat: Seat::Member { me, replica, members }, forward, lanes: Lanes::new(seed) }
+        Self { origin: CallerOrigin::Member { me, replica, members }, forward, pool: SessionPool::new(seed) }
     }
 
     /// Requests of one who has no replica and knows who has. There has to be at least one member.
     pub(crate) fn client(members: Vec<NodeId>, forward: Arc<dyn Forward>, seed: u64) -> Self {
-        Self { seat: Seat::Client(Arc::new(Guess::new(members))), forward, lanes: Lanes::new(seed) }
+        let origin = CallerOrigin::Client(Arc::new(LeaderCache::new(members)));
+        Self { origin, forward, pool: SessionPool::new(seed) }
     }
 
     /// Executes a command once, however often it has to be sent.
@@ -96,34 +97,34 @@ impl<S: StateMachine> Caller<S> {
     }
 
     async fn execute_packed(&self, payload: Bytes, until: Instant) -> Result<S::Reply, ReplicaError> {
-        let Ok(mut lane) = timeout_at(until, self.lanes.take()).await else {
+        let Ok(mut session) = timeout_at(until, self.pool.take()).await else {
             return Err(ReplicaError::not_executed(ReplicaCause::Busy));
         };
-        match self.execute_in(&mut lane, &payload, until).await {
-            // The replicas have forgotten the lane before this request came: it goes on under another name.
+        match self.execute_in(&mut session, &payload, until).await {
+            // The replicas have forgotten the session before this request came: it goes on under another name.
             Err(ReplicaError { cause: ReplicaCause::SessionExpired, outcome: Outcome::NotExecuted }) => {
-                lane.renew();
-                self.execute_in(&mut lane, &payload, until).await
+                session.renew();
+                self.execute_in(&mut session, &payload, until).await
             }
             result => result,
         }
     }
 
-    /// Lets a command take effect in a lane that the replicas know: a retry that comes when they have forgotten it is refused then. They take the first
-    /// request of a lane for new, whatever became of it, so that is one which changes nothing, where there is such a command.
+    /// Lets a command take effect in a session that the replicas know: a retry that comes when they have forgotten it is refused then. They take the first
+    /// request of a session for new, whatever became of it, so that is one which changes nothing, where there is such a command.
     async fn execute_in(
         &self,
-        lane: &mut Lane,
+        session: &mut PooledSession,
         payload: &Bytes,
         until: Instant,
     ) -> Result<S::Reply, ReplicaError> {
-        if let (true, Some(blank)) = (lane.is_new(), S::blank()) {
-            lane.begin();
-            let begun = self.execute_by(Some(lane.tag()), &encode(&blank)?, until).await;
+        if let (true, Some(blank)) = (session.is_new(), S::blank()) {
+            session.begin();
+            let begun = self.execute_by(Some(session.tag()), &encode(&blank)?, until).await;
             begun.map_err(|failure| ReplicaError::not_executed(failure.cause))?;
-            lane.advance();
+            session.advance();
         }
-        self.execute_by(Some(lane.tag()), payload, until).await
+        self.execute_by(Some(session.tag()), payload, until).await
     }
 
     /// Executes a command once among all requests with the same tag, of this handle or another.
@@ -228,7 +229,7 @@ impl<S: StateMachine> Caller<S> {
                 | ReplicaCause::Link(_)
         );
         let Some(replica) = self.replica().filter(|_| is_lost) else { return failure };
-        let Ok(Ok(status)) = timeout(STATUS, replica.status()).await else { return failure };
+        let Ok(Ok(status)) = timeout(STATUS_TIMEOUT, replica.status()).await else { return failure };
         let is_reached = |node| node == status.id || self.forward.reaches(node);
         let away = status.membership.voters().into_iter().filter(|&node| !is_reached(node));
         let name_of =
@@ -276,13 +277,13 @@ impl<S: StateMachine> Caller<S> {
     /// taken effect too.
     async fn ask(
         &self,
-        search: &mut Search,
+        search: &mut LeaderSearch,
         request: LeaderRequest,
     ) -> Result<(LeaderReply<(S::Answer, LogIndex)>, bool), ReplicaError> {
         let mut uncertain = false;
         loop {
-            let (target, patience) = (search.target(), search.patience());
-            let attempt = self.attempt(target, request.clone(), patience);
+            let (target, time_limit) = (search.target(), search.time_limit());
+            let attempt = self.attempt(target, request.clone(), time_limit);
             let mut failure = match search.attempt(target, attempt).await {
                 Ok(reply) => return Ok((reply, uncertain)),
                 Err(failure) => failure,
@@ -302,10 +303,10 @@ impl<S: StateMachine> Caller<S> {
         &self,
         target: Option<NodeId>,
         request: LeaderRequest,
-        patience: Duration,
+        time_limit: Duration,
     ) -> Result<LeaderReply<(S::Answer, LogIndex)>, ReplicaError> {
         match (target, self.replica()) {
-            (Some(leader), _) => self.forward.ask(leader, request, patience).await?.try_map(answered),
+            (Some(leader), _) => self.forward.ask(leader, request, time_limit).await?.try_map(answered),
             (None, Some(replica)) => replica.answer(Audience::Members, request).await,
             (None, None) => Err(ReplicaError::not_executed(ReplicaCause::NoLeader)),
         }
@@ -321,32 +322,33 @@ impl<S: StateMachine> Caller<S> {
 
     /// Learns who the members are by now, for requests that find no leader otherwise.
     pub(crate) fn meet(&self, members: &BTreeSet<NodeId>) {
-        match &self.seat {
-            Seat::Member { me, replica, members: told } => {
+        match &self.origin {
+            CallerOrigin::Member { me, replica, members: told } => {
                 let all = || told.keys().chain(members).copied().filter(|node| node != me);
-                if let Some(guess) = replica.shared.others(all) {
-                    guess.meet(&members.iter().copied().filter(|node| node != me).collect());
+                if let Some(cache) = replica.shared.others(all) {
+                    cache.meet(&members.iter().copied().filter(|node| node != me).collect());
                 }
             }
-            Seat::Client(guess) => guess.meet(members),
+            CallerOrigin::Client(cache) => cache.meet(members),
         }
     }
 
-    fn search(&self, until: Instant) -> Search {
-        match &self.seat {
-            Seat::Member { me, replica, members } => {
+    fn search(&self, until: Instant) -> LeaderSearch {
+        let seed = self.pool.jitter_seed();
+        match &self.origin {
+            CallerOrigin::Member { me, replica, members } => {
                 let others = replica.shared.others(|| members.keys().copied().filter(|node| node != me));
-                let others = others.map(|guess| Others::new(self.forward.clone(), guess));
-                Search::at_member(*me, until, replica.shared.standing(), others, self.lanes.jitter_seed())
+                let others = others.map(|cache| LeaderInquiry::new(self.forward.clone(), cache));
+                LeaderSearch::at_member(*me, until, replica.shared.standing(), others, seed)
             }
-            Seat::Client(guess) => Search::at_client(guess.clone(), until, self.lanes.jitter_seed()),
+            CallerOrigin::Client(cache) => LeaderSearch::at_client(cache.clone(), until, seed),
         }
     }
 
     const fn replica(&self) -> Option<&Replica<S>> {
-        match &self.seat {
-            Seat::Member { replica, .. } => Some(replica),
-            Seat::Client(_) => None,
+        match &self.origin {
+            CallerOrigin::Member { replica, .. } => Some(replica),
+            CallerOrigin::Client(_) => None,
         }
     }
 }
@@ -365,26 +367,26 @@ fn answered<A: DeserializeOwned>(queried: Queried) -> Result<(A, LogIndex), Repl
 
 /// The reply of a command that stands in the log; `uncertain` says that an earlier attempt may stand there too.
 fn settle<R: DeserializeOwned>(executed: &Executed, uncertain: bool) -> Result<R, ReplicaError> {
-    match Settled::read(&executed.result) {
-        Settled::Reply(reply) => read(&reply).ok_or(ReplicaError::unknown(ReplicaCause::Unsupported)),
-        Settled::Unreadable => Err(ReplicaError::unknown(ReplicaCause::Unsupported)),
-        Settled::Expired if !uncertain => Err(ReplicaError::not_executed(ReplicaCause::SessionExpired)),
-        Settled::Reused if !uncertain => Err(ReplicaError::not_executed(ReplicaCause::TagReused)),
-        Settled::Reused => Err(ReplicaError::unknown(ReplicaCause::TagReused)),
-        Settled::NotKept => Err(ReplicaError::unknown(ReplicaCause::ReplyNotKept)),
-        Settled::Stale | Settled::Expired => Err(ReplicaError::unknown(ReplicaCause::SessionExpired)),
+    match LogResult::read(&executed.result) {
+        LogResult::Reply(reply) => read(&reply).ok_or(ReplicaError::unknown(ReplicaCause::Unsupported)),
+        LogResult::Unreadable => Err(ReplicaError::unknown(ReplicaCause::Unsupported)),
+        LogResult::Expired if !uncertain => Err(ReplicaError::not_executed(ReplicaCause::SessionExpired)),
+        LogResult::Reused if !uncertain => Err(ReplicaError::not_executed(ReplicaCause::TagReused)),
+        LogResult::Reused => Err(ReplicaError::unknown(ReplicaCause::TagReused)),
+        LogResult::NotKept => Err(ReplicaError::unknown(ReplicaCause::ReplyNotKept)),
+        LogResult::Stale | LogResult::Expired => Err(ReplicaError::unknown(ReplicaCause::SessionExpired)),
     }
 }
 
 impl<S> Clone for Caller<S> {
     fn clone(&self) -> Self {
-        let seat = match &self.seat {
-            Seat::Member { me, replica, members } => {
-                Seat::Member { me: *me, replica: replica.clone(), members: Arc::clone(members) }
+        let origin = match &self.origin {
+            CallerOrigin::Member { me, replica, members } => {
+                CallerOrigin::Member { me: *me, replica: replica.clone(), members: Arc::clone(members) }
             }
-            Seat::Client(guess) => Seat::Client(guess.clone()),
+            CallerOrigin::Client(cache) => CallerOrigin::Client(cache.clone()),
         };
-        Self { seat, forward: Arc::clone(&self.forward), lanes: Arc::clone(&self.lanes) }
+        Self { origin, forward: Arc::clone(&self.forward), pool: Arc::clone(&self.pool) }
     }
 }
 

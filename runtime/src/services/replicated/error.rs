@@ -1,4 +1,4 @@
-//! Why a request to a replicated service failed, and whether it may have taken effect.
+//! The error of a request to a replicated service. It says whether the request may have taken effect.
 //!
 //! The same on the node that was asked and on the wire between it and the leader. What fails below a service, in an ask, a search for an actor or a
 //! driver, is translated here and nowhere else.
@@ -11,8 +11,8 @@ use synod_protocols::{NodeId, Outcome};
 use crate::actor::LookupError;
 use crate::driver::CommandError;
 use crate::error::{AskError, Cause};
-use crate::services::replicated::no_successor::NoSuccessor;
-use crate::services::replicated::unfit::Unfit;
+use crate::services::replicated::membership::no_successor::NoSuccessor;
+use crate::services::replicated::membership::unfit::Unfit;
 
 /// A request that failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire, thiserror::Error)]

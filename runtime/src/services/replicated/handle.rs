@@ -18,15 +18,15 @@ use tokio::time::{Instant, timeout_at};
 use crate::driver::{CreateError, DriverHandle};
 use crate::services::replicated::backup::Backup;
 use crate::services::replicated::caller::Caller;
-use crate::services::replicated::change::Change;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
-use crate::services::replicated::forward::Forward;
-use crate::services::replicated::host::ReplicaHost;
-use crate::services::replicated::names::Names;
+use crate::services::replicated::local::host::ReplicaHost;
+use crate::services::replicated::local::replica::Replica;
+use crate::services::replicated::local::shared::SharedReplica;
+use crate::services::replicated::membership::change::Change;
+use crate::services::replicated::membership::names::Names;
 use crate::services::replicated::overview::Overview;
 use crate::services::replicated::proof::Proof;
-use crate::services::replicated::replica::Replica;
-use crate::services::replicated::shared::Shared;
+use crate::services::replicated::routing::forward::Forward;
 use crate::services::state_machine::StateMachine;
 
 /// How long a request may take unless its caller says otherwise.
@@ -69,7 +69,8 @@ impl<S: StateMachine> Replicated<S> {
         let Start { name, driver, config, seed, forward, initial, sessions, names } = start;
         let names = Arc::new(names);
         let known = Arc::clone(&names);
-        let (me, is_witness, shared) = (config.id, config.witness, Arc::new(Shared::new(initial, sessions)));
+        let (me, is_witness, shared) =
+            (config.id, config.witness, Arc::new(SharedReplica::new(initial, sessions)));
         let hosted = Arc::clone(&shared);
         let machine = driver.create(name, config, move || Box::new(ReplicaHost::new(hosted, names))).await?;
         let seed = Prng::fork(seed, machine.0 ^ me.0).next_u64();
@@ -214,7 +215,8 @@ impl<S: StateMachine> Replicated<S> {
         let wanted: BTreeSet<NodeId> = change.voters.union(&change.witnesses).copied().collect();
         let newcomers: BTreeSet<NodeId> = wanted.difference(&present).copied().collect();
         if !newcomers.is_empty() && !present.is_empty() {
-            let introducing = timeout_at(until, self.caller.forward().introduce(wanted, newcomers)).await;
+            let introducing =
+                timeout_at(until, self.caller.forward().check_reachability(wanted, newcomers)).await;
             let introduced =
                 introducing.map_err(|_late| ReplicaError::not_executed(ReplicaCause::Timeout))?;
             introduced.map_err(|unfit| ReplicaError::not_executed(ReplicaCause::Members(unfit)))?;

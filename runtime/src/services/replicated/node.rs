@@ -20,12 +20,12 @@ use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::caller::Caller;
-use crate::services::replicated::door::Doors;
-use crate::services::replicated::founding::Founder;
-use crate::services::replicated::group::Group;
 use crate::services::replicated::handle::{Replicated, Start};
-use crate::services::replicated::names::Names;
-use crate::services::replicated::replicas::Replicas;
+use crate::services::replicated::hosting::founding::Founder;
+use crate::services::replicated::hosting::replicas::Replicas;
+use crate::services::replicated::membership::group::Group;
+use crate::services::replicated::membership::names::Names;
+use crate::services::replicated::routing::actor_forwarder::ActorForwarder;
 use crate::services::state_machine::StateMachine;
 use crate::storage::RecoverError;
 
@@ -34,7 +34,7 @@ use crate::storage::RecoverError;
 const CACHE_BYTES: usize = 8 << 20;
 
 /// How long members that this node was not told of may take to connect before it warns of them.
-const PATIENCE: Duration = Duration::from_secs(5);
+const CONNECT_GRACE: Duration = Duration::from_secs(5);
 
 impl Node {
     /// Starts this node's replica of a state machine. Every member calls this with the same name, members and initial state.
@@ -134,7 +134,7 @@ impl Node {
         config.validate().map_err(|error| ServiceError::Settings(error.to_string()))?;
         let system = self.system();
         let service: Arc<str> = name.into();
-        let doors = Doors::new(system.clone(), service.clone(), members.clone());
+        let forwarder = ActorForwarder::new(system.clone(), service.clone(), members.clone());
         let started = Replicated::start(Start {
             name: service.clone(),
             driver: self.driver()?,
@@ -146,7 +146,7 @@ impl Node {
                 members,
                 links: system.core.links.clone(),
             },
-            forward: Arc::new(doors.sharing(replicas.ways.clone())),
+            forward: Arc::new(forwarder.sharing(replicas.refs.clone())),
             initial,
             sessions: SessionLimits::default(),
         });
@@ -174,7 +174,7 @@ impl Node {
         let (node, service) = (self.name().clone(), service.clone());
         let replicas = Arc::downgrade(&self.replicas());
         core.run(0, async move {
-            tokio::time::sleep(PATIENCE).await;
+            tokio::time::sleep(CONNECT_GRACE).await;
             let Some(replicas) = replicas.upgrade() else { return };
             let strangers = replicas.without_former_members(&service, strangers()).await;
             if !strangers.is_empty() {
@@ -196,8 +196,8 @@ impl Node {
     pub async fn remove_replicated(&self, name: &str) -> Result<bool, ServiceError> {
         let driver = self.driver::<Raft>()?;
         // No longer than an election takes: the others can do without this node's blessing.
-        let (replicas, patience) = (self.replicas(), self.raft().election_timeout * 2);
-        let _late = tokio::time::timeout(patience, replicas.yield_leadership(name)).await;
+        let (replicas, time_limit) = (self.replicas(), self.raft().election_timeout * 2);
+        let _late = tokio::time::timeout(time_limit, replicas.yield_leadership(name)).await;
         replicas.close(name);
         let own = replicas.own.lock().remove(name);
         if let Some((records, (_, founding))) = replicas.records.get().cloned().zip(own) {
@@ -237,8 +237,8 @@ impl Node {
         let number = replicas.remotes.fetch_add(1, Ordering::Relaxed);
         let label = stable_hash(name.as_bytes()) ^ self.id().0.rotate_left(32) ^ number;
         let seed = Prng::fork(system.env().seed, label).next_u64();
-        let doors = Doors::new(system.clone(), name, members).sharing(replicas.ways.clone());
-        Ok(Caller::client(ids, Arc::new(doors), seed))
+        let forwarder = ActorForwarder::new(system.clone(), name, members).sharing(replicas.refs.clone());
+        Ok(Caller::client(ids, Arc::new(forwarder), seed))
     }
 
     /// The name of this node's log, if it replaces one that was damaged or lost.

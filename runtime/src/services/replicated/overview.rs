@@ -1,4 +1,4 @@
-//! How a replica and its group stand, with nodes by their names: for people, logs and JSON.
+//! The status of a replica and its group, with nodes by name, for people, logs and JSON.
 //!
 //! Programs that decide by it take [`Status`], in which nodes have the numbers that protocols know.
 
@@ -8,7 +8,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use synod_protocols::raft::{Duty, Role, Status};
 
-use crate::services::replicated::names::Names;
+use crate::services::replicated::membership::names::Names;
 
 /// A replica and its group at one moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub struct Overview {
 }
 
 impl Overview {
-    pub(super) fn new(status: &Status, names: &Names) -> Self {
+    pub(crate) fn new(status: &Status, names: &Names) -> Self {
         let role = match status.role {
             Role::Leader => "leader",
             Role::Follower => "follower",

@@ -1,4 +1,4 @@
-//! How commands and their results stand in the log and on the wire: one byte that says what follows, then MessagePack.
+//! The encoding of commands and results in the log and on the wire: one tag byte, then MessagePack.
 //!
 //! What the node that leads cannot read it does not propose. A replica that finds such a payload in the log all the same, for a later version
 //! proposed it, stops before it: a form that older versions cannot read is to be used only once every member runs a version that can.
@@ -24,7 +24,7 @@ const NOT_KEPT: u8 = 5;
 
 /// What became of a command in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Settled {
+pub(crate) enum LogResult {
     /// It took effect, this time or at an earlier attempt; its encoded reply.
     Reply(Bytes),
     /// It took effect, or did not, in a way that only another version can tell.
@@ -39,7 +39,7 @@ pub(crate) enum Settled {
     NotKept,
 }
 
-impl Settled {
+impl LogResult {
     /// Writes a result of at most `most` bytes that bears a reply, or that there was one.
     ///
     /// What cannot be encoded counts as too long: what a replica remembers must not depend on how much of it somebody wanted to hear.
@@ -110,9 +110,13 @@ pub(crate) fn unpack<T: DeserializeOwned>(payload: &[u8]) -> Option<T> {
 
 /// The reply of a command that took effect, if this version can read it.
 pub(crate) fn reply_in<T: DeserializeOwned>(result: &Bytes) -> Option<T> {
-    match Settled::read(result) {
-        Settled::Reply(reply) => read(&reply),
-        Settled::Unreadable | Settled::Stale | Settled::Expired | Settled::Reused | Settled::NotKept => None,
+    match LogResult::read(result) {
+        LogResult::Reply(reply) => read(&reply),
+        LogResult::Unreadable
+        | LogResult::Stale
+        | LogResult::Expired
+        | LogResult::Reused
+        | LogResult::NotKept => None,
     }
 }
 

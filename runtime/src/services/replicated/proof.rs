@@ -1,4 +1,4 @@
-//! By what a read that misses nothing is to be shown up to date: a choice that its caller has.
+//! The caller's choice of how a linearizable read is confirmed.
 //!
 //! Not how it is shown, which is the machine's business.
 

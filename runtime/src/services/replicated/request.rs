@@ -1,4 +1,4 @@
-//! What the replica that leads is asked, and what it answers.
+//! The requests to a leader, and its replies.
 //!
 //! The same on its own node and on the way from others.
 
@@ -8,8 +8,8 @@ use synod_macros::Wire;
 use synod_protocols::log::SessionTag;
 use synod_protocols::{LogIndex, NodeId};
 
-use crate::services::replicated::change::Change;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
+use crate::services::replicated::membership::change::Change;
 use crate::services::replicated::proof::Proof;
 
 /// A request for the replica that leads.
@@ -42,12 +42,12 @@ pub enum LeaderReply<Q = Queried> {
 
 impl LeaderRequest {
     /// Whether the request changes nothing.
-    pub(super) const fn is_read(&self) -> bool {
+    pub(crate) const fn is_read(&self) -> bool {
         matches!(self, Self::Query(_) | Self::ReadIndex(_))
     }
 
     /// Whether it may be sent again after an attempt that may have taken effect.
-    pub(super) const fn is_repeatable(&self) -> bool {
+    pub(crate) const fn is_repeatable(&self) -> bool {
         match self {
             Self::Execute(Execute { session, .. }) => session.is_some(),
             Self::Query(_) | Self::Change(_) | Self::ReadIndex(_) => true,
@@ -58,27 +58,27 @@ impl LeaderRequest {
 }
 
 /// A reply of another kind than the request. What was done is not known.
-const UNFIT: ReplicaError = ReplicaError::unknown(ReplicaCause::Unsupported);
+const WRONG_REPLY: ReplicaError = ReplicaError::unknown(ReplicaCause::Unsupported);
 
 impl<Q> LeaderReply<Q> {
-    pub(super) fn executed(self) -> Result<Executed, ReplicaError> {
-        if let Self::Executed(executed) = self { Ok(executed) } else { Err(UNFIT) }
+    pub(crate) fn executed(self) -> Result<Executed, ReplicaError> {
+        if let Self::Executed(executed) = self { Ok(executed) } else { Err(WRONG_REPLY) }
     }
 
-    pub(super) fn queried(self) -> Result<Q, ReplicaError> {
-        if let Self::Queried(answer) = self { Ok(answer) } else { Err(UNFIT) }
+    pub(crate) fn queried(self) -> Result<Q, ReplicaError> {
+        if let Self::Queried(answer) = self { Ok(answer) } else { Err(WRONG_REPLY) }
     }
 
-    pub(super) fn index(self) -> Result<LogIndex, ReplicaError> {
-        if let Self::Index(index) = self { Ok(index) } else { Err(UNFIT) }
+    pub(crate) fn index(self) -> Result<LogIndex, ReplicaError> {
+        if let Self::Index(index) = self { Ok(index) } else { Err(WRONG_REPLY) }
     }
 
-    pub(super) fn leader(self) -> Result<NodeId, ReplicaError> {
-        if let Self::Leader(leader) = self { Ok(leader) } else { Err(UNFIT) }
+    pub(crate) fn leader(self) -> Result<NodeId, ReplicaError> {
+        if let Self::Leader(leader) = self { Ok(leader) } else { Err(WRONG_REPLY) }
     }
 
     /// The same with the answer to a query in another form.
-    pub(super) fn try_map<R>(
+    pub(crate) fn try_map<R>(
         self,
         form: impl FnOnce(Q) -> Result<R, ReplicaError>,
     ) -> Result<LeaderReply<R>, ReplicaError> {

@@ -9,16 +9,16 @@ use tokio::sync::Notify;
 
 /// The writing end.
 pub(crate) struct Watched<T> {
-    shared: Arc<Shared<T>>,
+    shared: Arc<WatchedInner<T>>,
 }
 
 /// A reading end, which remembers the last value it has seen.
-pub(crate) struct Watcher<T> {
-    shared: Arc<Shared<T>>,
+pub(crate) struct WatchedReceiver<T> {
+    shared: Arc<WatchedInner<T>>,
     seen: u64,
 }
 
-struct Shared<T> {
+struct WatchedInner<T> {
     state: Mutex<State<T>>,
     changed: Notify,
 }
@@ -32,7 +32,7 @@ impl<T: Copy> Watched<T> {
     /// A value that has not changed yet.
     pub(crate) fn new(value: T) -> Self {
         let state = Mutex::new(State { value, version: 0 });
-        Self { shared: Arc::new(Shared { state, changed: Notify::new() }) }
+        Self { shared: Arc::new(WatchedInner { state, changed: Notify::new() }) }
     }
 
     /// The present value.
@@ -51,13 +51,13 @@ impl<T: Copy> Watched<T> {
     }
 
     /// A reading end that has seen the present value.
-    pub(crate) fn watch(&self) -> Watcher<T> {
+    pub(crate) fn watch(&self) -> WatchedReceiver<T> {
         let seen = self.shared.state.lock().version;
-        Watcher { shared: self.shared.clone(), seen }
+        WatchedReceiver { shared: self.shared.clone(), seen }
     }
 }
 
-impl<T: Copy> Watcher<T> {
+impl<T: Copy> WatchedReceiver<T> {
     /// The present value.
     pub(crate) fn get(&self) -> T {
         self.shared.state.lock().value
@@ -89,9 +89,9 @@ impl<T: Copy> Watcher<T> {
     }
 }
 
-impl<T> Shared<T> {}
+impl<T> WatchedInner<T> {}
 
-impl<T> Clone for Watcher<T> {
+impl<T> Clone for WatchedReceiver<T> {
     fn clone(&self) -> Self {
         Self { shared: self.shared.clone(), seen: self.seen }
     }

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::actor::ActorSystem;
 use crate::retry::{Backoff, Pauses};
-use crate::services::kv::{Kv, WatchStream, is_told};
+use crate::services::kv::{Kv, WatchStream, receives_changes};
 
 /// The first and the longest pause of a node that is not told.
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(100), Duration::from_secs(1));
@@ -53,7 +53,7 @@ impl Changes {
                 }
                 () = sleep(self.pauses.peek()) => {
                     self.pauses.take();
-                    if self.told.is_none() || !self.is_told().await {
+                    if self.told.is_none() || !self.receives_changes().await {
                         return;
                     }
                 }
@@ -74,7 +74,7 @@ impl Changes {
     }
 
     /// Whether this node is a member that applies changes now.
-    async fn is_told(&self) -> bool {
-        self.map.status().await.is_ok_and(|status| is_told(&status))
+    async fn receives_changes(&self) -> bool {
+        self.map.status().await.is_ok_and(|status| receives_changes(&status))
     }
 }

@@ -13,12 +13,12 @@ use crate::services::singletons::share::Share;
 /// The rows of singletons, by name.
 const SINGLETONS: &str = "synod/singletons/";
 /// How long a node leaves the singleton to others after its instance has ended.
-const REST: Duration = Duration::from_secs(1);
+const RECLAIM_DELAY: Duration = Duration::from_secs(1);
 
 /// Calls `run` each time this node becomes the owner, until the node shuts down. `run` returns once its instance has ended.
 pub(super) async fn campaign(holder: &Arc<Leaseholder>, name: &str, mut run: impl AsyncFnMut(&Ownership)) {
     // The lease outlives the instance.
-    let _ward = holder.ward();
+    let _shutdown_guard = holder.shutdown_guard();
     let Some(share) = Node::around(&holder.system).and_then(|node| Share::offer(&node)) else { return };
     let key = format!("{SINGLETONS}{name}");
     // After its own instance, a node does not wait for others to start.
@@ -43,7 +43,7 @@ pub(super) async fn campaign(holder: &Arc<Leaseholder>, name: &str, mut run: imp
         drop(permit);
         known = Some(Vacancy::Left);
         tokio::select! {
-            () = sleep(REST) => {}
+            () = sleep(RECLAIM_DELAY) => {}
             () = holder.leaving() => return,
         }
     }

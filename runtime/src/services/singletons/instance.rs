@@ -33,10 +33,10 @@ impl Instance {
         }
     }
 
-    /// Asks the actor to stop, and kills it after `patience`, or `last` after its node lost the singleton.
+    /// Asks the actor to stop, and kills it after `time_limit`, or `last` after its node lost the singleton.
     ///
     /// A handler that does not return is not interrupted.
-    pub(super) async fn end(mut self, ownership: &Ownership, patience: Duration, last: Duration) {
+    pub(super) async fn end(mut self, ownership: &Ownership, time_limit: Duration, last: Duration) {
         self.scope.mailbox.stop(Reason::Stopped);
         let lost = async {
             ownership.lost().await;
@@ -49,7 +49,7 @@ impl Instance {
         tokio::select! {
             biased;
             () = self.ended() => return,
-            () = sleep(patience) => {}
+            () = sleep(time_limit) => {}
             () = lost => {}
         }
         self.scope.mailbox.kill(Reason::Killed);

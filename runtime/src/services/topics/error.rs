@@ -1,4 +1,4 @@
-//! What goes wrong with topics. That nobody listens does not.
+//! The errors of topics. A topic without subscribers is no error.
 
 /// Why a node has no handle of a topic.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -7,26 +7,26 @@ use synod_transport::LinkError;
 use tokio::time::sleep;
 
 use crate::actor::ActorSystem;
-use crate::services::topics::board::Board;
+use crate::services::topics::frames::TopicFrame;
 use crate::services::topics::inbox::TopicInbox;
-use crate::services::topics::notice::Word;
+use crate::services::topics::registry::TopicRegistry;
 
 /// How long to wait before a peer is told whose link had no room.
-const AGAIN: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-impl Board {
-    /// The topics of a node, told to its peers from here on until the board is dropped.
+impl TopicRegistry {
+    /// The topics of a node, told to its peers from here on until the registry is dropped.
     pub(crate) fn start(system: &ActorSystem) -> Arc<Self> {
-        let board = Arc::new(Self::new(system.clone()));
-        board.courier().subscribe(Word::spoken(), Arc::new(TopicInbox(Arc::downgrade(&board))));
-        board.miss_what_was_said();
-        system.core.run(0, exchange(Arc::downgrade(&board)));
-        board
+        let registry = Arc::new(Self::new(system.clone()));
+        registry.courier().subscribe(TopicFrame::spoken(), Arc::new(TopicInbox(Arc::downgrade(&registry))));
+        registry.miss_what_was_said();
+        system.core.run(0, exchange(Arc::downgrade(&registry)));
+        registry
     }
 }
 
-async fn exchange(board: Weak<Board>) {
-    let Some(changed) = board.upgrade().map(|board| board.changed.clone()) else { return };
+async fn exchange(registry: Weak<TopicRegistry>) {
+    let Some(changed) = registry.upgrade().map(|registry| registry.changed.clone()) else { return };
     let mut is_done = true;
     loop {
         if is_done {
@@ -35,34 +35,34 @@ async fn exchange(board: Weak<Board>) {
             tokio::select! {
                 biased;
                 () = changed.notified() => {}
-                () = sleep(AGAIN) => {}
+                () = sleep(RETRY_INTERVAL) => {}
             }
         }
-        let Some(board) = board.upgrade() else { return };
-        is_done = tell(&board);
+        let Some(registry) = registry.upgrade() else { return };
+        is_done = tell(&registry);
     }
 }
 
 /// Tells everybody everything; `false` when a link had no room.
-fn tell(board: &Board) -> bool {
+fn tell(registry: &TopicRegistry) -> bool {
     let mut is_done = true;
     loop {
         let mut was_told = false;
-        for errand in board.errands() {
-            let sent = board
+        for outgoing in registry.pending_frames() {
+            let sent = registry
                 .courier()
-                .send(errand.to, Word::protocol(), &mut |form, out| errand.word.write(form, out));
+                .send(outgoing.to, TopicFrame::protocol(), &mut |form, out| outgoing.word.write(form, out));
             match sent {
                 Ok(()) => {
-                    board.told(&errand);
+                    registry.told(&outgoing);
                     was_told = true;
                 }
                 Err(LinkError::Full) => is_done = false,
-                // The board hears that it is gone, and is told when there is another.
+                // The registry hears that it is gone, and is told when there is another.
                 Err(LinkError::Closed | LinkError::Broken(_)) => {}
                 // No link refuses so little. One that does costs that peer its topics, not everybody theirs.
                 Err(error @ LinkError::TooLarge { .. }) => {
-                    let peer = board.courier().name_of(errand.to);
+                    let peer = registry.courier().name_of(outgoing.to);
                     tracing::warn!(peer, %error, "a peer cannot be told of subscribers here");
                 }
             }

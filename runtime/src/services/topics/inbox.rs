@@ -1,4 +1,4 @@
-//! What the transport tells of topics, passed on to the board.
+//! Passes the transport's frames and link events to the registry of topics.
 
 use std::sync::Weak;
 
@@ -7,15 +7,15 @@ use synod_protocols::{NodeId, SessionId};
 use synod_transport::BulkReceiver;
 
 use crate::cluster::Inbox;
-use crate::services::topics::board::Board;
+use crate::services::topics::registry::TopicRegistry;
 
-/// The transport's side of a board, which it does not keep alive.
-pub(super) struct TopicInbox(pub(super) Weak<Board>);
+/// The transport's side of a registry, which it does not keep alive.
+pub(super) struct TopicInbox(pub(super) Weak<TopicRegistry>);
 
 impl Inbox for TopicInbox {
     fn frame(&self, from: NodeId, session: SessionId, body: Bytes) {
-        if let Some(board) = self.0.upgrade() {
-            board.hear(from, session, body);
+        if let Some(registry) = self.0.upgrade() {
+            registry.hear(from, session, body);
         }
     }
 
@@ -25,14 +25,14 @@ impl Inbox for TopicInbox {
     }
 
     fn reachable(&self, peer: NodeId, session: SessionId) {
-        if let Some(board) = self.0.upgrade() {
-            board.meet(peer, session);
+        if let Some(registry) = self.0.upgrade() {
+            registry.meet(peer, session);
         }
     }
 
     fn unreachable(&self, peer: NodeId, session: SessionId) {
-        if let Some(board) = self.0.upgrade() {
-            board.part(peer, session);
+        if let Some(registry) = self.0.upgrade() {
+            registry.part(peer, session);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! What a node has subscribers for, as it tells its peers, and what its peers have told it.
+//! The topics that this node and its peers have subscribers for.
 //!
 //! Two tables that only their versions hold together: the own one changes by steps, each a version; a peer is told what changed since
 //! the version it was told last, and the whole over each new connection. A peer's word counts over the connection it came on, if it
@@ -177,20 +177,20 @@ mod tests {
     #[test]
     fn whoever_is_told_in_whatever_pieces_comes_to_know_the_same() {
         for seed in 0..200 {
-            let mut chance = Prng::new(seed);
+            let mut rng = Prng::new(seed);
             let (mut own, mut model) = (Own::default(), BTreeMap::new());
             let (mut theirs, mut told) = (Theirs::default(), Version(0));
-            for _ in 0..chance.below(200) {
-                let topic = format!("t{}", chance.below(12));
-                match chance.below(5) {
+            for _ in 0..rng.below(200) {
+                let topic = format!("t{}", rng.below(12));
+                match rng.below(5) {
                     0..2 if !model.contains_key(&topic) => {
                         model.insert(topic.clone(), own.begin(&topic));
                     }
                     2 if model.remove(&topic).is_some() => own.end(&topic),
                     3 => assert_eq!(pass(&own, &mut theirs, &mut told, 3), Learned::Well),
                     // Another connection.
-                    4 if chance.below(10) == 0 => (theirs, told) = (Theirs::default(), Version(0)),
-                    _ if chance.below(10) == 0 => own.forget(told),
+                    4 if rng.below(10) == 0 => (theirs, told) = (Theirs::default(), Version(0)),
+                    _ if rng.below(10) == 0 => own.forget(told),
                     _ => {}
                 }
             }

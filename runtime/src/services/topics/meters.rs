@@ -1,4 +1,4 @@
-//! What topics count on a node.
+//! The metrics of a node's topics.
 
 use crate::telemetry::{Counter, CounterFamily, Gauge, Metrics};
 
@@ -17,7 +17,7 @@ pub(super) enum Dropped {
 
 /// The metrics of all topics of a node.
 #[derive(Clone)]
-pub(super) struct Meters {
+pub(super) struct TopicMeters {
     pub(super) published: Counter,
     pub(super) frames: Counter,
     pub(super) delivered: Counter,
@@ -29,7 +29,7 @@ pub(super) struct Meters {
     unreadable: Counter,
 }
 
-impl Meters {
+impl TopicMeters {
     pub(super) fn new(metrics: &Metrics) -> Self {
         let dropped: CounterFamily = metrics
             .counters("synod_topic_dropped", "Publications that did not reach somebody, by where they ended");

@@ -4,20 +4,20 @@
 //! its peers what it has subscribers for ([`interest`]), so that nothing goes where nobody listens. Fire and forget: what a subscriber, a
 //! link or a node has no room for is dropped and counted, and the publisher never waits. For what must arrive there are asks and queues.
 
-mod board;
 mod error;
 mod exchange;
-mod fan;
+mod fanout;
+mod frames;
 mod inbox;
 pub mod interest;
 mod meters;
-mod notice;
+mod registry;
 mod subscription;
 mod topic;
 
-pub(crate) use board::Board;
 pub use error::{PublishError, SubscribeError, TopicError};
 #[cfg(feature = "sim")]
-pub(crate) use notice::{Notice, Word};
+pub(crate) use frames::{Notice, TopicFrame};
+pub(crate) use registry::TopicRegistry;
 pub use subscription::Subscription;
 pub use topic::{Publication, Topic};

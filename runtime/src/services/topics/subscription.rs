@@ -6,14 +6,14 @@ use tokio::sync::mpsc::Receiver;
 pub struct Subscription<M> {
     publications: Receiver<M>,
     /// Ends the subscription when it goes.
-    _leave: Leave,
+    _leave: UnsubscribeGuard,
 }
 
 /// Something to be done when a subscription ends.
-pub(super) struct Leave(pub(super) Option<Box<dyn FnOnce() + Send>>);
+pub(super) struct UnsubscribeGuard(pub(super) Option<Box<dyn FnOnce() + Send>>);
 
 impl<M> Subscription<M> {
-    pub(super) fn new(publications: Receiver<M>, leave: Leave) -> Self {
+    pub(super) fn new(publications: Receiver<M>, leave: UnsubscribeGuard) -> Self {
         Self { publications, _leave: leave }
     }
 
@@ -23,7 +23,7 @@ impl<M> Subscription<M> {
     }
 }
 
-impl Drop for Leave {
+impl Drop for UnsubscribeGuard {
     fn drop(&mut self) {
         if let Some(leave) = self.0.take() {
             leave();

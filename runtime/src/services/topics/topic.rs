@@ -14,23 +14,23 @@ use tokio::sync::oneshot;
 use crate::actor::{Accepts, ActorRef, RemoteMessage};
 use crate::address::{ProtocolId, stable_hash};
 use crate::node::Node;
-use crate::services::topics::board::{Board, Routes};
 use crate::services::topics::error::{PublishError, SubscribeError, TopicError};
-use crate::services::topics::fan::{Fan as _, Hub, Who};
+use crate::services::topics::fanout::{ErasedFanout as _, SubscriberId, TopicFanout};
+use crate::services::topics::frames::TopicFrame;
 use crate::services::topics::meters::Dropped;
-use crate::services::topics::notice::Word;
-use crate::services::topics::subscription::{Leave, Subscription};
+use crate::services::topics::registry::{Routes, TopicRegistry};
+use crate::services::topics::subscription::{Subscription, UnsubscribeGuard};
 use crate::wire::{Form, encode};
 
 /// A topic as one node holds it. Clones are the same topic.
 pub struct Topic<M> {
-    inner: Arc<Inner<M>>,
+    inner: Arc<TopicInner<M>>,
 }
 
-struct Inner<M> {
-    board: Arc<Board>,
+struct TopicInner<M> {
+    registry: Arc<TopicRegistry>,
     name: String,
-    hub: Arc<Hub<M>>,
+    fanout: Arc<TopicFanout<M>>,
     routes: Arc<Routes>,
     protocol: ProtocolId,
 }
@@ -58,9 +58,10 @@ impl Node {
         &self,
         name: &str,
     ) -> Result<Topic<M>, TopicError> {
-        let board: Arc<Board> = self.service().expect("every node starts with this service");
-        let (hub, routes) = board.open(name)?;
-        let inner = Inner { board, name: name.to_owned(), hub, routes, protocol: Word::protocol() };
+        let registry: Arc<TopicRegistry> = self.service().expect("every node starts with this service");
+        let (fanout, routes) = registry.open(name)?;
+        let inner =
+            TopicInner { registry, name: name.to_owned(), fanout, routes, protocol: TopicFrame::protocol() };
         Ok(Topic { inner: Arc::new(inner) })
     }
 }
@@ -73,11 +74,11 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
     /// [`PublishError`], when the message cannot go to the other nodes with subscribers. Those of this node, for whom it is not encoded, hear
     /// it all the same.
     pub fn publish(&self, message: M) -> Result<Publication, PublishError> {
-        let Inner { board, hub, .. } = &*self.inner;
+        let TopicInner { registry, fanout, .. } = &*self.inner;
         let sent = self.send(&message, &|_| true);
-        board.meters.published.inc();
-        if !hub.is_empty() {
-            hub.offer_value(message);
+        registry.meters.published.inc();
+        if !fanout.is_empty() {
+            fanout.offer_value(message);
         }
         sent
     }
@@ -90,13 +91,13 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
     /// As [`Topic::publish`].
     pub fn relay(&self, message: M, is_meant: impl Fn(NodeId) -> bool) -> Result<Publication, PublishError> {
         let sent = self.send(&message, &is_meant);
-        self.inner.hub.offer_relayed(message);
+        self.inner.fanout.offer_relayed(message);
         sent
     }
 
     /// Sends a message to other nodes with subscribers.
     fn send(&self, message: &M, is_meant: &dyn Fn(NodeId) -> bool) -> Result<Publication, PublishError> {
-        let Inner { board, routes, protocol, .. } = &*self.inner;
+        let TopicInner { registry, routes, protocol, .. } = &*self.inner;
         let mut publication = Publication { nodes: 0, missed: 0 };
         if !routes.nodes().keys().any(|node| is_meant(*node)) {
             return Ok(publication);
@@ -111,8 +112,8 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
         }
         let payload = payload.freeze();
         for (&node, &number) in routes.nodes().iter().filter(|(node, _)| is_meant(**node)) {
-            let word = Word::Publication(number, payload.clone());
-            match board.courier().send(node, *protocol, &mut |form, out| word.write(form, out)) {
+            let word = TopicFrame::Publication(number, payload.clone());
+            match registry.courier().send(node, *protocol, &mut |form, out| word.write(form, out)) {
                 Ok(()) => publication.nodes += 1,
                 // One node that cannot have it is no reason for the others to miss it.
                 Err(
@@ -120,8 +121,8 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
                 ) => publication.missed += 1,
             }
         }
-        board.meters.frames.inc_by(publication.nodes as u64);
-        board.meters.dropped(Dropped::Link).inc_by(publication.missed as u64);
+        registry.meters.frames.inc_by(publication.nodes as u64);
+        registry.meters.dropped(Dropped::Link).inc_by(publication.missed as u64);
         Ok(publication)
     }
 
@@ -135,24 +136,24 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
         I: Accepts<M>,
         M: RemoteMessage,
     {
-        let Inner { board, name, hub, .. } = &*self.inner;
+        let TopicInner { registry, name, fanout, .. } = &*self.inner;
         let who = self.who(actor).ok_or(SubscribeError::Elsewhere)?;
         let (leaves, left) = oneshot::channel::<()>();
-        let (listener, end) = (actor.clone(), board.system.bind(actor));
+        let (listener, end) = (actor.clone(), registry.system.bind(actor));
         // Who is taken out takes the sender along, which ends the watch.
-        let hearing = move |message: M| !leaves.is_closed() && listener.try_tell(message).is_ok();
-        if !hub.enter(who, Arc::new(hearing)) {
+        let callback = move |message: M| !leaves.is_closed() && listener.try_tell(message).is_ok();
+        if !fanout.enter(who, Arc::new(callback)) {
             return Err(SubscribeError::Twice);
         }
-        board.settle(name);
-        let (own, hub, name) = (Arc::downgrade(board), hub.clone(), name.clone());
-        let system = board.system.clone();
-        board.system.core.run(stable_hash(name.as_bytes()) as usize, async move {
+        registry.settle(name);
+        let (own, fanout, name) = (Arc::downgrade(registry), fanout.clone(), name.clone());
+        let system = registry.system.clone();
+        registry.system.core.run(stable_hash(name.as_bytes()) as usize, async move {
             tokio::select! {
                 _stopped = system.watch(&end) => {
-                    hub.leave(who);
-                    if let Some(board) = own.upgrade() {
-                        board.settle(&name);
+                    fanout.leave(who);
+                    if let Some(registry) = own.upgrade() {
+                        registry.settle(&name);
                     }
                 }
                 _unsubscribed = left => {}
@@ -166,53 +167,53 @@ impl<M: Serialize + DeserializeOwned + Clone + Send + 'static> Topic<M> {
     where
         M: RemoteMessage,
     {
-        let left = self.who(actor).is_some_and(|who| self.inner.hub.leave(who));
-        self.inner.board.settle(&self.inner.name);
+        let left = self.who(actor).is_some_and(|who| self.inner.fanout.leave(who));
+        self.inner.registry.settle(&self.inner.name);
         left
     }
 
     /// What is published from here on, for whoever is no actor. Beyond `room` publications that wait it misses some.
     #[must_use]
     pub fn listen(&self, room: NonZeroUsize) -> Subscription<M> {
-        self.listen_as(Who::Stream(self.inner.hub.newcomer()), room)
+        self.listen_as(SubscriberId::Stream(self.inner.fanout.newcomer()), room)
     }
 
     /// As [`Topic::listen`], without what this node [relays](Topic::relay).
     #[must_use]
     pub fn bridge(&self, room: NonZeroUsize) -> Subscription<M> {
-        self.listen_as(Who::Bridge(self.inner.hub.newcomer()), room)
+        self.listen_as(SubscriberId::Bridge(self.inner.fanout.newcomer()), room)
     }
 
-    fn listen_as(&self, who: Who, room: NonZeroUsize) -> Subscription<M> {
+    fn listen_as(&self, who: SubscriberId, room: NonZeroUsize) -> Subscription<M> {
         let inner = &self.inner;
         let (sender, publications) = channel(room.get());
-        inner.hub.enter(who, Arc::new(move |message| sender.try_send(message).is_ok()));
-        inner.board.settle(&inner.name);
+        inner.fanout.enter(who, Arc::new(move |message| sender.try_send(message).is_ok()));
+        inner.registry.settle(&inner.name);
         // A subscription keeps nothing of its node in memory. Its topic stays open for as long as it has subscribers.
-        let (board, hub) = (Arc::downgrade(&inner.board), Arc::downgrade(&inner.hub));
+        let (registry, fanout) = (Arc::downgrade(&inner.registry), Arc::downgrade(&inner.fanout));
         let name = inner.name.clone();
         let leave = move || {
-            if let (Some(board), Some(hub)) = (board.upgrade(), hub.upgrade()) {
-                hub.leave(who);
-                board.settle(&name);
+            if let (Some(registry), Some(fanout)) = (registry.upgrade(), fanout.upgrade()) {
+                fanout.leave(who);
+                registry.settle(&name);
             }
         };
-        Subscription::new(publications, Leave(Some(Box::new(leave))))
+        Subscription::new(publications, UnsubscribeGuard(Some(Box::new(leave))))
     }
 
-    fn who<I: Accepts<M>>(&self, actor: &ActorRef<I>) -> Option<Who>
+    fn who<I: Accepts<M>>(&self, actor: &ActorRef<I>) -> Option<SubscriberId>
     where
         M: RemoteMessage,
     {
-        let system = &self.inner.board.system;
+        let system = &self.inner.registry.system;
         let is_here = actor.node() == system.name() && actor.incarnation() == system.incarnation();
-        is_here.then(|| Who::Actor(actor.target().actor))
+        is_here.then(|| SubscriberId::Actor(actor.target().actor))
     }
 }
 
-impl<M> Drop for Inner<M> {
+impl<M> Drop for TopicInner<M> {
     fn drop(&mut self) {
-        self.board.close(&self.name);
+        self.registry.close(&self.name);
     }
 }
 

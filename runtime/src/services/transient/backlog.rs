@@ -7,8 +7,8 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use crate::error::AskError;
+use crate::services::transient::messages::TransientCall;
 use crate::services::transient::relay::Relayed;
-use crate::services::transient::words::Visit;
 
 /// Maximum size of the messages that wait for one entity, and for all entities of a kind.
 const ENTITY_BYTES_MAX: usize = 16 << 20;
@@ -17,8 +17,8 @@ const KIND_BYTES_MAX: usize = 128 << 20;
 const MESSAGE_BYTES: usize = 256;
 
 /// A message that is not in its entity's mailbox yet.
-pub(super) struct PendingVisit {
-    pub(super) visit: Visit,
+pub(super) struct PendingCall {
+    pub(super) call: TransientCall,
     pub(super) arrived: Instant,
     /// Takes the answer to wait for.
     pub(super) admitted: oneshot::Sender<Result<Relayed, AskError>>,
@@ -27,7 +27,7 @@ pub(super) struct PendingVisit {
 /// The queues of one kind, by id.
 #[derive(Default)]
 pub(super) struct Backlogs {
-    queues: BTreeMap<String, VisitQueue>,
+    queues: BTreeMap<String, CallQueue>,
     bytes: usize,
 }
 
@@ -35,13 +35,13 @@ pub(super) struct Backlogs {
 pub(super) enum Pushed {
     Queued,
     /// Its entity has no queue.
-    Direct(PendingVisit),
+    Direct(PendingCall),
     /// The queue is full. It last advanced at this moment.
-    Full(PendingVisit, Instant),
+    Full(PendingCall, Instant),
 }
 
-struct VisitQueue {
-    waiting: VecDeque<PendingVisit>,
+struct CallQueue {
+    waiting: VecDeque<PendingCall>,
     bytes: usize,
     advanced: Instant,
 }
@@ -49,16 +49,16 @@ struct VisitQueue {
 impl Backlogs {
     /// From now on, messages to an entity wait.
     pub(super) fn open(&mut self, id: String) {
-        self.queues.insert(id, VisitQueue { waiting: VecDeque::new(), bytes: 0, advanced: Instant::now() });
+        self.queues.insert(id, CallQueue { waiting: VecDeque::new(), bytes: 0, advanced: Instant::now() });
     }
 
-    pub(super) fn push(&mut self, mut pending: PendingVisit) -> Pushed {
-        let Some(queue) = self.queues.get_mut(&pending.visit.id) else { return Pushed::Direct(pending) };
+    pub(super) fn push(&mut self, mut pending: PendingCall) -> Pushed {
+        let Some(queue) = self.queues.get_mut(&pending.call.id) else { return Pushed::Direct(pending) };
         if queue.bytes >= ENTITY_BYTES_MAX || self.bytes >= KIND_BYTES_MAX {
             return Pushed::Full(pending, queue.advanced);
         }
         // A slice would keep its whole receive buffer in memory.
-        pending.visit.body = Bytes::copy_from_slice(&pending.visit.body);
+        pending.call.body = Bytes::copy_from_slice(&pending.call.body);
         queue.bytes += pending.size();
         self.bytes += pending.size();
         queue.waiting.push_back(pending);
@@ -66,7 +66,7 @@ impl Backlogs {
     }
 
     /// The next message to an entity. After `None` the entity has no queue.
-    pub(super) fn pop(&mut self, id: &str) -> Option<PendingVisit> {
+    pub(super) fn pop(&mut self, id: &str) -> Option<PendingCall> {
         let queue = self.queues.get_mut(id)?;
         let Some(pending) = queue.waiting.pop_front() else {
             self.queues.remove(id);
@@ -79,8 +79,8 @@ impl Backlogs {
     }
 }
 
-impl PendingVisit {
+impl PendingCall {
     fn size(&self) -> usize {
-        MESSAGE_BYTES + self.visit.id.len() + self.visit.body.len()
+        MESSAGE_BYTES + self.call.id.len() + self.call.body.len()
     }
 }

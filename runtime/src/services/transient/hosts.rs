@@ -10,59 +10,59 @@ use crate::actor::{ActorRef, ActorSystem};
 use crate::error::{AskError, Cause};
 use crate::retry::Resolver;
 use crate::services::names::NamedActors;
-use crate::services::transient::words::LobbyApi;
+use crate::services::transient::messages::TransientApi;
 
 /// For how long the same ring is used without a look at the hosts.
-pub(super) const FRESH: Duration = Duration::from_millis(50);
+pub(super) const RING_LIFETIME: Duration = Duration::from_millis(50);
 
 /// The hosts of one kind.
 pub(super) struct Hosts {
     system: ActorSystem,
-    named: NamedActors<LobbyApi>,
+    named: NamedActors<TransientApi>,
     /// Those in reach, by the name of their node.
-    lobbies: Vec<ActorRef<LobbyApi>>,
+    kind_hosts: Vec<ActorRef<TransientApi>>,
     ring: Option<Ring>,
     stale_at: Instant,
 }
 
-/// Resolves an entity's id to the lobby of its host.
+/// Resolves an entity's id to the actor of its host.
 pub(super) struct KeyOwner<'a> {
     pub(super) hosts: &'a Mutex<Hosts>,
     pub(super) id: &'a str,
 }
 
 impl Resolver for KeyOwner<'_> {
-    type Target = ActorRef<LobbyApi>;
+    type Target = ActorRef<TransientApi>;
 
-    async fn resolve(&mut self, _: Instant) -> Result<ActorRef<LobbyApi>, AskError> {
+    async fn resolve(&mut self, _: Instant) -> Result<ActorRef<TransientApi>, AskError> {
         self.hosts.lock().owner(self.id).ok_or(AskError::not_executed(Cause::NoSuchActor))
     }
 }
 
 impl Hosts {
-    pub(super) fn new(system: ActorSystem, named: NamedActors<LobbyApi>) -> Self {
-        Self { system, named, lobbies: Vec::new(), ring: None, stale_at: Instant::now() }
+    pub(super) fn new(system: ActorSystem, named: NamedActors<TransientApi>) -> Self {
+        Self { system, named, kind_hosts: Vec::new(), ring: None, stale_at: Instant::now() }
     }
 
-    /// The lobby on the node that is to run an entity.
-    pub(super) fn owner(&mut self, id: &str) -> Option<ActorRef<LobbyApi>> {
+    /// The kind's actor on the node that is to run an entity.
+    pub(super) fn owner(&mut self, id: &str) -> Option<ActorRef<TransientApi>> {
         if Instant::now() >= self.stale_at {
             self.refresh();
         }
         let owner = self.ring.as_ref()?.owner(id.as_bytes())?;
-        self.lobbies.iter().find(|lobby| lobby.node().as_str() == owner.name).cloned()
+        self.kind_hosts.iter().find(|host| host.node().as_str() == owner.name).cloned()
     }
 
     fn refresh(&mut self) {
-        self.stale_at = Instant::now() + FRESH;
-        let mut lobbies = self.named.present().to_vec();
-        lobbies.retain(|lobby| self.system.is_in_reach(lobby));
-        lobbies.sort_by(|one, other| one.node().cmp(other.node()));
-        lobbies.dedup_by(|one, other| one.node() == other.node());
-        if lobbies != self.lobbies {
-            let nodes = lobbies.iter().map(|lobby| RingNode::new(lobby.node().as_str()));
+        self.stale_at = Instant::now() + RING_LIFETIME;
+        let mut kind_hosts = self.named.present().to_vec();
+        kind_hosts.retain(|host| self.system.is_in_reach(host));
+        kind_hosts.sort_by(|one, other| one.node().cmp(other.node()));
+        kind_hosts.dedup_by(|one, other| one.node() == other.node());
+        if kind_hosts != self.kind_hosts {
+            let nodes = kind_hosts.iter().map(|host| RingNode::new(host.node().as_str()));
             self.ring = Ring::new(nodes, Ring::POINTS).ok();
-            self.lobbies = lobbies;
+            self.kind_hosts = kind_hosts;
         }
     }
 }

@@ -11,9 +11,9 @@ use crate::services::entities::checked_name;
 use crate::services::error::ServiceError;
 use crate::services::names::NameError;
 use crate::services::transient::hosts::Hosts;
-use crate::services::transient::lobby::{Lobby, TransientKind, TransientOptions};
+use crate::services::transient::kind_host::{KindHost, TransientKind, TransientOptions};
+use crate::services::transient::messages::{TransientApi, group_of};
 use crate::services::transient::relay::Relays;
-use crate::services::transient::words::{LobbyApi, group_of};
 
 impl Node {
     /// Runs this node's share of the transient entities of a kind. `make` gets the id when an entity starts, and again after a panic.
@@ -41,8 +41,9 @@ impl Node {
         });
         let relays = I::relays().into_iter().map(|relay| (number_of(relay.id), relay)).collect();
         let kind = Arc::new(TransientKind { system: self.system().clone(), options, hosts, relays, spawn });
-        let lobby = self.spawn(&group, move || Lobby::new(kind.clone())).await.map_err(ServiceError::from)?;
-        self.join_group(&group, &lobby.reference::<LobbyApi>()).await.inspect_err(|_| lobby.stop())
+        let host =
+            self.spawn(&group, move || KindHost::new(kind.clone())).await.map_err(ServiceError::from)?;
+        self.join_group(&group, &host.reference::<TransientApi>()).await.inspect_err(|_| host.stop())
     }
 
     /// The transient entity with this id, on whichever member of the cluster the ring places it. The reference can travel in messages.

@@ -1,4 +1,4 @@
-//! Takes this node's letters to transient entities, in order for each kind.
+//! Takes this node's messages to transient entities, in order for each kind.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -15,30 +15,30 @@ use crate::address::stable_hash;
 use crate::error::{AskError, Cause, outcome_of};
 use crate::node::{Node, Service};
 use crate::retry::{Backoff, Retry};
-use crate::services::transient::hosts::{FRESH, Hosts, KeyOwner};
-use crate::services::transient::words::{LobbyApi, Visit, Visited, group_of};
+use crate::services::transient::hosts::{Hosts, KeyOwner, RING_LIFETIME};
+use crate::services::transient::messages::{TransientApi, TransientCall, TransientReply, group_of};
 
 /// Maximum number of bytes that are on their way to one kind.
 const WAITING_BYTES_MAX: usize = 32 << 20;
 /// What a letter takes besides its message.
-const LETTER_BYTES: usize = 512;
+const ENVELOPE_BYTES: usize = 512;
 /// Maximum number of kinds. References that arrive in messages may name any.
 const KINDS_MAX: usize = 1_024;
 /// A retry waits until the ring is read again. Jitter would reorder the retries.
-const BACKOFF: Backoff = Backoff::between(FRESH, FRESH).jitter(0);
+const BACKOFF: Backoff = Backoff::between(RING_LIFETIME, RING_LIFETIME).jitter(0);
 
 /// The ways to all kinds.
-pub(crate) struct Router {
+pub(crate) struct TransientRouter {
     system: ActorSystem,
     routes: Mutex<BTreeMap<String, KindRoute>>,
 }
 
 struct KindRoute {
-    letters: mpsc::UnboundedSender<(EntityEnvelope, OwnedSemaphorePermit)>,
+    envelopes: mpsc::UnboundedSender<(EntityEnvelope, OwnedSemaphorePermit)>,
     room: Arc<Semaphore>,
 }
 
-impl Router {
+impl TransientRouter {
     pub(crate) fn start(system: &ActorSystem) -> Arc<Self> {
         let router = Arc::new(Self { system: system.clone(), routes: Mutex::default() });
         system.core.transient_router.get_or_init(|| Arc::downgrade(&router) as Weak<dyn EntityRouter>);
@@ -46,40 +46,40 @@ impl Router {
     }
 
     fn open(&self, kind: &str) -> KindRoute {
-        let ((letters, mut queue), group) =
+        let ((envelopes, mut queue), group) =
             (mpsc::unbounded_channel::<(EntityEnvelope, _)>(), group_of(kind));
         let (system, mut known) = (self.system.clone(), None);
         self.system.core.run(stable_hash(kind.as_bytes()) as usize, async move {
-            while let Some((letter, room)) = queue.recv().await {
+            while let Some((envelope, room)) = queue.recv().await {
                 if known.is_none() {
-                    known = timeout_at(letter.until, find(&system, &group)).await.ok().flatten();
+                    known = timeout_at(envelope.until, find(&system, &group)).await.ok().flatten();
                 }
                 match &known {
-                    Some(hosts) => send(&system, hosts, letter, room).await,
-                    None => system.finish_envelope(letter, Err(AskError::not_executed(Cause::Unreachable))),
+                    Some(hosts) => send(&system, hosts, envelope, room).await,
+                    None => system.finish_envelope(envelope, Err(AskError::not_executed(Cause::Unreachable))),
                 }
             }
         });
-        KindRoute { letters, room: Arc::new(Semaphore::new(WAITING_BYTES_MAX)) }
+        KindRoute { envelopes, room: Arc::new(Semaphore::new(WAITING_BYTES_MAX)) }
     }
 }
 
-impl Service for Router {
+impl Service for TransientRouter {
     fn end(&self) {
         self.routes.lock().clear();
     }
 }
 
-impl EntityRouter for Router {
-    fn accept(&self, letter: EntityEnvelope) -> Result<(), EntityEnvelope> {
-        let (kind, mut routes) = (parts(&letter).0, self.routes.lock());
+impl EntityRouter for TransientRouter {
+    fn accept(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
+        let (kind, mut routes) = (parts(&envelope).0, self.routes.lock());
         if !routes.contains_key(kind) && routes.len() < KINDS_MAX {
             routes.insert(kind.to_owned(), self.open(kind));
         }
-        let Some(route) = routes.get(kind) else { return Err(letter) };
-        let bytes = WAITING_BYTES_MAX.min(LETTER_BYTES + letter.body.len());
-        let Ok(room) = route.room.clone().try_acquire_many_owned(bytes as u32) else { return Err(letter) };
-        route.letters.send((letter, room)).map_err(|refused| refused.0.0)
+        let Some(route) = routes.get(kind) else { return Err(envelope) };
+        let bytes = WAITING_BYTES_MAX.min(ENVELOPE_BYTES + envelope.body.len());
+        let Ok(room) = route.room.clone().try_acquire_many_owned(bytes as u32) else { return Err(envelope) };
+        route.envelopes.send((envelope, room)).map_err(|refused| refused.0.0)
     }
 }
 
@@ -93,22 +93,22 @@ async fn find(system: &ActorSystem, group: &str) -> Option<Arc<Mutex<Hosts>>> {
 async fn send(
     system: &ActorSystem,
     hosts: &Arc<Mutex<Hosts>>,
-    letter: EntityEnvelope,
+    envelope: EntityEnvelope,
     room: OwnedSemaphorePermit,
 ) {
-    let (system, hosts, is_ask) = (system.clone(), hosts.clone(), letter.answer.is_some());
+    let (system, hosts, is_ask) = (system.clone(), hosts.clone(), envelope.answer.is_some());
     let mut sending = Box::pin(async move {
         // The last attempt has some time for its answer.
-        let until = letter.until.checked_sub(FRESH).unwrap_or(letter.until);
-        let owner = KeyOwner { hosts: &hosts, id: parts(&letter).1 };
-        let visited = Retry::new(until, BACKOFF.pauses(0)).run(owner, |lobby| attempt(lobby, &letter)).await;
+        let until = envelope.until.checked_sub(RING_LIFETIME).unwrap_or(envelope.until);
+        let owner = KeyOwner { hosts: &hosts, id: parts(&envelope).1 };
+        let visited = Retry::new(until, BACKOFF.pauses(0)).run(owner, |host| attempt(host, &envelope)).await;
         let answer = visited.and_then(|visited| match visited {
-            Visited::Answered { answer } => Ok(answer),
-            Visited::Failed { cause, outcome } => {
+            TransientReply::Answered { answer } => Ok(answer),
+            TransientReply::Failed { cause, outcome } => {
                 Err(AskError { cause: Cause::from_code(cause), outcome: outcome_of(outcome) })
             }
         });
-        system.finish_envelope(letter, answer);
+        system.finish_envelope(envelope, answer);
         drop(room);
     });
     if !is_ask {
@@ -118,23 +118,28 @@ async fn send(
     }
 }
 
-async fn attempt(lobby: ActorRef<LobbyApi>, letter: &EntityEnvelope) -> Result<Visited, AskError> {
-    let left =
-        letter.until.checked_duration_since(Instant::now()).ok_or(AskError::not_executed(Cause::Timeout))?;
-    let patience_ms = letter.answer.as_ref().map(|_| left.as_millis() as u64);
-    let visit = Visit {
-        id: parts(letter).1.to_owned(),
-        message: letter.message,
-        body: letter.body.clone(),
+async fn attempt(
+    host: ActorRef<TransientApi>,
+    envelope: &EntityEnvelope,
+) -> Result<TransientReply, AskError> {
+    let left = envelope
+        .until
+        .checked_duration_since(Instant::now())
+        .ok_or(AskError::not_executed(Cause::Timeout))?;
+    let patience_ms = envelope.answer.as_ref().map(|_| left.as_millis() as u64);
+    let call = TransientCall {
+        id: parts(envelope).1.to_owned(),
+        message: envelope.message,
+        body: envelope.body.clone(),
         patience_ms,
     };
     match patience_ms {
-        Some(_) => lobby.ask(visit).deadline(left).await,
-        None => lobby.tell(visit).await.map(|()| Visited::Answered { answer: Default::default() }),
+        Some(_) => host.ask(call).deadline(left).await,
+        None => host.tell(call).await.map(|()| TransientReply::Answered { answer: Default::default() }),
     }
 }
 
 /// Kind and id.
-fn parts(letter: &EntityEnvelope) -> (&str, &str) {
-    letter.entity.trim_start_matches(TRANSIENT).split_once('/').unwrap_or_default()
+fn parts(envelope: &EntityEnvelope) -> (&str, &str) {
+    envelope.entity.trim_start_matches(TRANSIENT).split_once('/').unwrap_or_default()
 }

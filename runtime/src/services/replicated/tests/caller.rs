@@ -1,4 +1,4 @@
-//! What becomes of requests whose answers are lost.
+//! Tests of requests whose answers are lost.
 
 use std::io::Read;
 use std::sync::{Arc, Mutex};
@@ -12,11 +12,11 @@ use synod_protocols::{ClientId, LogIndex, LogTime, NodeId, Outcome, Term};
 use crate::driver::{Frozen, Host};
 use crate::services::replicated::caller::Caller;
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
-use crate::services::replicated::forward::{Forward, LeaderAnswer};
-use crate::services::replicated::host::ReplicaHost;
+use crate::services::replicated::local::host::ReplicaHost;
+use crate::services::replicated::local::shared::SharedReplica;
 use crate::services::replicated::payload::pack;
 use crate::services::replicated::request::{Execute, Executed, LeaderReply, LeaderRequest};
-use crate::services::replicated::shared::Shared;
+use crate::services::replicated::routing::forward::{Forward, LeaderAnswer};
 use crate::services::state_machine::{Applied, StateMachine};
 
 /// Adds up. With `BLANK` it names a command that changes nothing.
@@ -55,13 +55,13 @@ impl<const BLANK: bool> StateMachine for Sum<BLANK> {
 /// A leader that remembers two clients. The answer to the first addition is lost, and two other clients come before the next request.
 struct Forgetful<const BLANK: bool> {
     state: Mutex<(ReplicaHost<Sum<BLANK>>, u64)>,
-    shared: Arc<Shared<Sum<BLANK>>>,
+    shared: Arc<SharedReplica<Sum<BLANK>>>,
 }
 
 impl<const BLANK: bool> Forgetful<BLANK> {
     fn new() -> Self {
         let limits = SessionLimits { max_sessions: 2, ..SessionLimits::default() };
-        let shared = Arc::new(Shared::new(Sum::default(), limits));
+        let shared = Arc::new(SharedReplica::new(Sum::default(), limits));
         Self { state: Mutex::new((ReplicaHost::new(Arc::clone(&shared), Arc::default()), 0)), shared }
     }
 

@@ -1,4 +1,4 @@
-//! What entries do to a replica's state.
+//! Tests of how entries change a replica's state.
 
 use std::io::{self, Read};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,9 +13,9 @@ use synod_protocols::{ClientId, LogIndex, LogTime, Term};
 
 use crate::driver::{Frozen, Host};
 use crate::services::kv::{self, Expect, Map, Operation, Put, Txn};
-use crate::services::replicated::host::{KEPT_BYTES, MARK, ReplicaHost};
-use crate::services::replicated::payload::{Settled, pack, read};
-use crate::services::replicated::shared::Shared;
+use crate::services::replicated::local::host::{KEPT_BYTES, MARK, ReplicaHost};
+use crate::services::replicated::local::shared::SharedReplica;
+use crate::services::replicated::payload::{LogResult, pack, read};
 use crate::services::state_machine::{Applied, StateMachine};
 
 /// Adds up, and lets the sum fall to zero at a log time.
@@ -66,9 +66,9 @@ impl StateMachine for Sum {
     }
 }
 
-fn host() -> (ReplicaHost<Sum>, Arc<Shared<Sum>>) {
+fn host() -> (ReplicaHost<Sum>, Arc<SharedReplica<Sum>>) {
     let limits = SessionLimits { max_sessions: 2, ..SessionLimits::default() };
-    let shared = Arc::new(Shared::new(Sum::default(), limits));
+    let shared = Arc::new(SharedReplica::new(Sum::default(), limits));
     (ReplicaHost::new(Arc::clone(&shared), Arc::default()), shared)
 }
 
@@ -82,9 +82,13 @@ fn command(client: Option<(u64, u64)>, amount: u64) -> Body {
 }
 
 fn reply(result: &Bytes) -> Option<u64> {
-    match Settled::read(result) {
-        Settled::Reply(reply) => read(&reply),
-        Settled::Unreadable | Settled::Stale | Settled::Expired | Settled::Reused | Settled::NotKept => None,
+    match LogResult::read(result) {
+        LogResult::Reply(reply) => read(&reply),
+        LogResult::Unreadable
+        | LogResult::Stale
+        | LogResult::Expired
+        | LogResult::Reused
+        | LogResult::NotKept => None,
     }
 }
 
@@ -130,7 +134,7 @@ fn another_command_under_a_used_tag_changes_nothing_and_does_not_get_the_first_o
         entry(3, 3, command(Some((7, 1)), 5)),
     ];
     let effected = host.apply(entries.into());
-    assert_eq!(Settled::read(&effected.results[1].1), Settled::Reused);
+    assert_eq!(LogResult::read(&effected.results[1].1), LogResult::Reused);
     assert_eq!(reply(&effected.results[2].1), Some(5));
     assert_eq!(shared.state().machine.sum, 5);
 }
@@ -140,7 +144,7 @@ fn a_forgotten_session_is_refused_and_changes_nothing() {
     let (mut host, shared) = host();
     host.apply((1..=3).map(|client| entry(client, client, command(Some((client, 1)), 1))).collect());
     let effected = host.apply(vec![entry(4, 4, command(Some((1, 2)), 1))].into());
-    assert_eq!(Settled::read(&effected.results[0].1), Settled::Expired);
+    assert_eq!(LogResult::read(&effected.results[0].1), LogResult::Expired);
     assert_eq!(shared.state().machine.sum, 3);
 }
 
@@ -154,17 +158,17 @@ fn put(client: u64, value: usize, expect: Expect) -> Body {
 #[test]
 fn whoever_is_answered_at_length_does_not_push_out_what_others_rely_on() {
     let limits = SessionLimits { max_bytes: 64 << 10, ..SessionLimits::default() };
-    let shared = Arc::new(Shared::new(Map::new(), limits));
+    let shared = Arc::new(SharedReplica::new(Map::new(), limits));
     let mut host = ReplicaHost::new(Arc::clone(&shared), Arc::default());
     let mut index = 0;
     let mut apply = |body: Body| {
         index += 1;
-        Settled::read(&host.apply(vec![entry(index, index, body)].into()).results[0].1)
+        LogResult::read(&host.apply(vec![entry(index, index, body)].into()).results[0].1)
     };
     let first = apply(put(1, 1, Expect::Any));
     apply(put(2, 16 << 10, Expect::Any));
     for client in 10..100 {
-        let Settled::Reply(conflict) = apply(put(client, 1, Expect::Absent)) else {
+        let LogResult::Reply(conflict) = apply(put(client, 1, Expect::Absent)) else {
             panic!("it is answered")
         };
         assert!(conflict.len() > 16 << 10, "with what the key has");
@@ -172,10 +176,10 @@ fn whoever_is_answered_at_length_does_not_push_out_what_others_rely_on() {
     assert_eq!(apply(put(1, 1, Expect::Any)), first, "a retry of the first write");
     assert_eq!(
         apply(put(10, 1, Expect::Absent)),
-        Settled::NotKept,
+        LogResult::NotKept,
         "a retry of one that was answered at length"
     );
-    assert_eq!(apply(put(10, 2, Expect::Absent)), Settled::Reused);
+    assert_eq!(apply(put(10, 2, Expect::Absent)), LogResult::Reused);
     let kv::Answer::Value(value) = shared.state().machine.query(kv::Query::Get("k".into())) else {
         panic!("a get is answered with a value")
     };
@@ -192,7 +196,7 @@ fn reads(client: u64, times: usize) -> Body {
 
 #[test]
 fn short_commands_with_long_replies_take_effect_a_few_at_a_time() {
-    let shared = Arc::new(Shared::new(Map::new(), SessionLimits::default()));
+    let shared = Arc::new(SharedReplica::new(Map::new(), SessionLimits::default()));
     let mut host = ReplicaHost::new(Arc::clone(&shared), Arc::default());
     let mut bodies = vec![put(1, 1 << 20, Expect::Any)];
     bodies.extend((2..10).map(|client| reads(client, 3)));
@@ -215,7 +219,7 @@ fn a_replica_that_nobody_asks_answers_nothing_and_remembers_the_same() {
         [put(1, 3_000, Expect::Any), reads(2, 1), reads(3, 0), put(4, 1, Expect::Absent), reads(2, 1)];
     let entries: Entries = (1..).zip(bodies).map(|(index, body)| entry(index, index, body)).collect();
     let [leads, follows] = [true, false].map(|leads| {
-        let shared = Arc::new(Shared::new(Map::new(), SessionLimits::default()));
+        let shared = Arc::new(SharedReplica::new(Map::new(), SessionLimits::default()));
         let mut host = ReplicaHost::new(shared, Arc::default());
         let effected = if leads { host.apply(entries.clone()) } else { host.apply_unheard(entries.clone()) };
         assert_eq!(effected.results.len(), if leads { entries.len() } else { 0 });
@@ -269,13 +273,13 @@ impl StateMachine for Mute {
 
 #[test]
 fn a_command_whose_reply_cannot_be_encoded_is_said_to_have_taken_effect() {
-    let shared = Arc::new(Shared::new(Mute, SessionLimits::default()));
+    let shared = Arc::new(SharedReplica::new(Mute, SessionLimits::default()));
     let mut host = ReplicaHost::new(shared, Arc::default());
     for index in [1, 2] {
         let session = Some(SessionTag { client: ClientId(1), sequence: 1 });
         let body = Body::Command { session, payload: pack(&()).unwrap() };
         let effected = host.apply(vec![entry(index, index, body)].into());
-        assert_eq!(Settled::read(&effected.results[0].1), Settled::NotKept, "attempt {index}");
+        assert_eq!(LogResult::read(&effected.results[0].1), LogResult::NotKept, "attempt {index}");
     }
 }
 
@@ -352,7 +356,7 @@ fn a_snapshot_of_a_replica_that_remembers_differently_is_refused() {
     let meta =
         SnapshotMeta { index: LogIndex(1), term: Term(1), time: LogTime(1), configuration: Bytes::new() };
     let other = SessionLimits { max_sessions: 9, ..SessionLimits::default() };
-    let second = ReplicaHost::new(Arc::new(Shared::new(Sum::default(), other)), Arc::default());
+    let second = ReplicaHost::new(Arc::new(SharedReplica::new(Sum::default(), other)), Arc::default());
     let refusal = second.thaw().read(&meta, &mut &bytes[..]).expect_err("it is refused").to_string();
     assert!(
         refusal.contains("max_sessions: 9") && refusal.contains("give all members the same"),

@@ -1,4 +1,4 @@
-//! Whom a request asks, and when.
+//! Tests of which node a request goes to, and when.
 
 use std::future::{pending, ready};
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use synod_protocols::{LogIndex, NodeId, Term};
 use tokio::time::{Instant, sleep};
 
 use crate::services::replicated::error::{ReplicaCause, ReplicaError};
-use crate::services::replicated::forward::{Forward, LeaderAnswer};
-use crate::services::replicated::guess::Guess;
+use crate::services::replicated::leader_status::LeaderStatus;
 use crate::services::replicated::request::{LeaderReply, LeaderRequest};
-use crate::services::replicated::search::{Others, Search};
-use crate::services::replicated::standing::Standing;
+use crate::services::replicated::routing::forward::{Forward, LeaderAnswer};
+use crate::services::replicated::routing::leader_cache::LeaderCache;
+use crate::services::replicated::routing::leader_search::{LeaderInquiry, LeaderSearch};
 use crate::services::replicated::watched::Watched;
 
 const ME: NodeId = NodeId(1);
@@ -34,8 +34,8 @@ fn unreached() -> ReplicaError {
     ReplicaError::not_executed(ReplicaCause::Link("it is away".to_owned()))
 }
 
-fn led_by(leader: NodeId, term: u64) -> Standing {
-    Standing { role: Role::Follower, term: Term(term), leader: Some(leader), has_stopped: false }
+fn led_by(leader: NodeId, term: u64) -> LeaderStatus {
+    LeaderStatus { role: Role::Follower, term: Term(term), leader: Some(leader), has_stopped: false }
 }
 
 fn soon() -> Instant {
@@ -45,10 +45,10 @@ fn soon() -> Instant {
 #[tokio::test(start_paused = true)]
 async fn a_member_whose_replica_still_believes_in_a_dead_leader_asks_others() {
     let standing = Watched::new(led_by(FIRST, 1));
-    let guess = Arc::new(Guess::new(vec![FIRST, SECOND]));
+    let cache = Arc::new(LeaderCache::new(vec![FIRST, SECOND]));
     let search = || {
-        let others = Others::new(Arc::new(Led), Arc::clone(&guess));
-        Search::at_member(ME, soon(), standing.watch(), Some(others), 1)
+        let others = LeaderInquiry::new(Arc::new(Led), Arc::clone(&cache));
+        LeaderSearch::at_member(ME, soon(), standing.watch(), Some(others), 1)
     };
     let mut first = search();
     assert_eq!(first.target(), Some(FIRST));
@@ -63,36 +63,36 @@ async fn a_member_whose_replica_still_believes_in_a_dead_leader_asks_others() {
 
 #[tokio::test(start_paused = true)]
 async fn a_member_that_hears_nothing_of_a_leader_asks_others_before_its_link_breaks() {
-    for patience in [Duration::from_secs(5), Duration::from_millis(400)] {
+    for time_limit in [Duration::from_secs(5), Duration::from_millis(400)] {
         let standing = Watched::new(led_by(FIRST, 1));
-        let others = Others::new(Arc::new(Led), Arc::new(Guess::new(vec![FIRST, SECOND])));
-        let until = Instant::now() + patience;
-        let mut search = Search::at_member(ME, until, standing.watch(), Some(others), 1);
+        let others = LeaderInquiry::new(Arc::new(Led), Arc::new(LeaderCache::new(vec![FIRST, SECOND])));
+        let until = Instant::now() + time_limit;
+        let mut search = LeaderSearch::at_member(ME, until, standing.watch(), Some(others), 1);
         let target = search.target();
         assert_eq!(target, Some(FIRST));
         let failure = search.attempt(target, pending::<Result<(), _>>()).await.unwrap_err();
         assert_eq!(failure, ReplicaError::unknown(ReplicaCause::LeadershipMoves));
         assert!(search.goes_on(target, &failure).await, "there is time left");
         assert_eq!(search.target(), Some(SECOND));
-        assert!(search.patience() * 3 > patience, "{:?}", search.patience());
+        assert!(search.time_limit() * 3 > time_limit, "{:?}", search.time_limit());
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_another_leader_ends_the_wait_before_the_next_attempt() {
     let pause = Duration::from_millis(10);
-    let guess = Arc::new(Guess::new(vec![ME, FIRST, SECOND]));
-    guess.learn(FIRST);
-    let mut search = Search::at_client(Arc::clone(&guess), soon(), 1);
+    let cache = Arc::new(LeaderCache::new(vec![ME, FIRST, SECOND]));
+    cache.learn(FIRST);
+    let mut search = LeaderSearch::at_client(Arc::clone(&cache), soon(), 1);
     for failure in [ReplicaError::not_executed(ReplicaCause::Busy), unreached()] {
-        guess.learn(FIRST);
+        cache.learn(FIRST);
         let began = Instant::now();
         let others = async {
             for _ in 0..3 {
                 sleep(Duration::from_millis(1)).await;
-                guess.doubt(FIRST);
+                cache.doubt(FIRST);
                 sleep(Duration::from_millis(1)).await;
-                guess.learn(FIRST);
+                cache.learn(FIRST);
             }
         };
         let (goes_on, ()) = tokio::join!(search.goes_on(Some(FIRST), &failure), others);
@@ -101,7 +101,7 @@ async fn only_another_leader_ends_the_wait_before_the_next_attempt() {
     let (began, failure) = (Instant::now(), unreached());
     let other = async {
         sleep(Duration::from_millis(1)).await;
-        guess.learn(SECOND);
+        cache.learn(SECOND);
     };
     tokio::join!(search.goes_on(Some(FIRST), &failure), other);
     assert!(began.elapsed() < pause, "{:?}", began.elapsed());
@@ -111,7 +111,7 @@ async fn only_another_leader_ends_the_wait_before_the_next_attempt() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_that_is_replaced_before_it_is_waited_for_is_waited_for_no_longer() {
     let standing = Watched::new(led_by(FIRST, 1));
-    let mut search = Search::at_member(ME, soon(), standing.watch(), None, 1);
+    let mut search = LeaderSearch::at_member(ME, soon(), standing.watch(), None, 1);
     let target = search.target();
     assert_eq!(target, Some(FIRST));
     standing.set(led_by(SECOND, 2));

@@ -1,0 +1,128 @@
+//! Lets an operator list the sends and reminders that keep failing, and drop one.
+//!
+//! The shard's log records a dropped send as answered, which every release can apply.
+
+use std::time::Duration;
+
+use actix::{Context, Handler, MessageResult};
+use futures_util::{StreamExt, stream};
+use serde::{Deserialize, Serialize};
+use synod_protocols::Outcome;
+use tokio::time::{Instant, sleep};
+
+use crate::actor::ActorRef;
+use crate::error::{AskError, Cause};
+use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
+use crate::services::entities::hosting::region::Region;
+use crate::services::entities::node::Entities;
+use crate::services::entities::routing::locator::RegionRef;
+use crate::services::entities::routing::messages::{
+    AskFailedSends, DropSend, FailedSend, SendState, ShardApi, ShardStatus,
+};
+
+/// Maximum number of sends that one shard lists.
+const LISTED_MAX: usize = 100;
+/// How long a host may take to answer.
+const TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The sends of a cluster that keep failing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FailedSends {
+    /// At most 100 of each shard. One that is being repeated right now is missing.
+    pub sends: Vec<FailedSend>,
+    /// The shards that did not answer: they have no host, or it runs an earlier release.
+    pub silent: Vec<u32>,
+}
+
+impl Entities {
+    /// The sends and reminders that their receivers could not handle. Only members of the cluster get answers.
+    pub async fn failed_sends(&self) -> FailedSends {
+        let of_shard = |shard| async move {
+            let status = self.shard(shard).await;
+            if status.host.is_some() && status.sending == 0 {
+                return Ok(Vec::new());
+            }
+            let region = self.hosting(&status).await.ok_or(shard)?;
+            region.ask(AskFailedSends).deadline(TIMEOUT).await.ok().flatten().ok_or(shard)
+        };
+        let mut answers = stream::iter(0..self.placements().shards).map(of_shard).buffered(CONCURRENT_MAX);
+        let mut failed = FailedSends::default();
+        while let Some(answer) = answers.next().await {
+            match answer {
+                Ok(sends) => failed.sends.extend(sends),
+                Err(shard) => failed.silent.push(shard),
+            }
+        }
+        failed
+    }
+
+    /// Drops a send that keeps failing, for good. Its sender is not told. `false` if the shard has no such undelivered send.
+    ///
+    /// # Errors
+    /// `Timeout` if the shard has no host within `limit`, or the send has not failed. `Unsupported` if the host runs an earlier release.
+    pub async fn drop_send(&self, shard: u32, number: u64, limit: Duration) -> Result<bool, AskError> {
+        if shard >= self.placements().shards {
+            return Ok(false);
+        }
+        let (until, mut outcome) = (Instant::now() + limit, Outcome::NotExecuted);
+        while Instant::now() < until {
+            if let Some(region) = self.hosting(&self.shard(shard).await).await {
+                match region.ask(DropSend { number }).deadline(TIMEOUT).await {
+                    Ok(SendState::Absent) => return Ok(outcome == Outcome::Unknown),
+                    Ok(SendState::Dropping) | Err(AskError { outcome: Outcome::Unknown, .. }) => {
+                        outcome = Outcome::Unknown;
+                    }
+                    Err(AskError { cause, .. }) if !cause.is_passing() => {
+                        return Err(AskError { cause, outcome });
+                    }
+                    Ok(SendState::Undecided) | Err(_) => {}
+                }
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Err(AskError { cause: Cause::Timeout, outcome })
+    }
+
+    /// The region on a shard's host.
+    async fn hosting(&self, status: &ShardStatus) -> Option<ActorRef<ShardApi>> {
+        match RegionRef::on(self.system(), status.host.as_ref()?, status.shard).await? {
+            RegionRef::Member(region) => Some(region),
+            RegionRef::Client(_) => None,
+        }
+    }
+}
+
+impl Handler<AskFailedSends> for Region {
+    type Result = MessageResult<AskFailedSends>;
+
+    fn handle(&mut self, _: AskFailedSends, _: &mut Context<Self>) -> Self::Result {
+        let failed = self.outbox_sender.queues().flat_map(|queue| queue.failed(self.shard, LISTED_MAX));
+        let mut sends: Vec<_> = failed.take(LISTED_MAX).collect();
+        sends.sort_by_key(|send| send.number);
+        MessageResult(self.owner.tenure().map(|_| sends))
+    }
+}
+
+impl Handler<DropSend> for Region {
+    type Result = MessageResult<DropSend>;
+
+    fn handle(&mut self, DropSend { number }: DropSend, ctx: &mut Context<Self>) -> Self::Result {
+        if self.owner.tenure().is_none() {
+            return MessageResult(SendState::Undecided);
+        }
+        if !self.journal.inspect(|journal| journal.outbox().contains(number)) {
+            return MessageResult(SendState::Absent);
+        }
+        let Some(envelope) = self.outbox_sender.queues().find_map(|queue| queue.take_retrying(number)) else {
+            return MessageResult(SendState::Undecided);
+        };
+        let (node, entity) = (self.host.system.name(), &*envelope.entity);
+        tracing::warn!(%node, shard = self.shard, number, entity, "an operator has dropped a send that failed");
+        self.arrived.push(number);
+        self.gather_arrived();
+        self.work(ctx);
+        MessageResult(SendState::Dropping)
+    }
+}

@@ -1,0 +1,71 @@
+//! The status of shards, and untyped messages from outside the cluster.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout_at};
+
+use crate::actor::{EntityEnvelope, EntityRouter, number_of};
+use crate::error::{AskError, Cause};
+use crate::services::entities::entity::{is_kind, name_of};
+use crate::services::entities::node::Entities;
+use crate::services::entities::routing::locator::status_on;
+use crate::services::entities::routing::messages::ShardStatus;
+
+/// How many shards are asked at a time.
+pub(crate) const CONCURRENT_MAX: usize = 64;
+
+impl Entities {
+    /// How each shard stands on the node that hosts it. A shard without a host is told as one of the nodes that keep it sees it.
+    pub async fn shards(&self) -> Vec<ShardStatus> {
+        let shards = 0..self.placements().shards;
+        stream::iter(shards).map(|shard| self.shard(shard)).buffered(CONCURRENT_MAX).collect().await
+    }
+
+    /// Sends an entity a message from outside the cluster, encoded as a named map, and waits for the answer. Only kinds that are open to clients
+    /// ([`Kinds::open_to_clients`](crate::services::entities::Kinds::open_to_clients)) receive such messages.
+    ///
+    /// # Errors
+    /// [`AskError`] says whether the message may have taken effect.
+    pub async fn call(
+        &self,
+        kind: &str,
+        id: &str,
+        message: &str,
+        body: Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, AskError> {
+        if !is_kind(kind) {
+            return Err(AskError::not_executed(Cause::Denied));
+        }
+        let until = Instant::now() + limit;
+        let (sender, answer) = oneshot::channel();
+        let envelope = EntityEnvelope {
+            entity: name_of(kind, id).ok_or(AskError::not_executed(Cause::TooLarge))?.into(),
+            message: number_of(message),
+            id: "",
+            body,
+            until,
+            is_foreign: true,
+            answer: Some(sender),
+        };
+        self.accept(envelope).map_err(|_| AskError::not_executed(Cause::MailboxFull))?;
+        let answer = timeout_at(until, answer).await.map_err(|_late| AskError::unknown(Cause::Timeout))?;
+        answer.unwrap_or(Err(AskError::unknown(Cause::Cancelled)))
+    }
+
+    pub(crate) async fn shard(&self, shard: u32) -> ShardStatus {
+        let nodes = self.placements().nodes(shard);
+        let mut seen = ShardStatus { shard, nodes: nodes.clone(), ..ShardStatus::default() };
+        for node in nodes {
+            let Some(status) = status_on(self.system(), &node, shard).await else { continue };
+            if status.host == Some(node) {
+                return status;
+            }
+            seen = status;
+        }
+        seen
+    }
+}

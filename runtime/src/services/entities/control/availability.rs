@@ -1,0 +1,109 @@
+//! Watches whether the shards of a host have leaders, for its readiness, and notes in the placement which shards have had one.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, ready};
+use parking_lot::Mutex;
+use synod_protocols::LogIndex;
+use synod_protocols::raft::{Role, Status};
+use synod_protocols::shard::Placement;
+use tokio::time::{Instant, sleep};
+
+use crate::node::{Problem, Service};
+use crate::services::entities::control::local_replicas::LocalReplicas;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a shard may be without a leader once the host has been ready. Elections and handovers take less.
+const GRACE: Duration = Duration::from_secs(5);
+/// Maximum number of shards that a message lists.
+const LISTED_MAX: usize = 8;
+
+/// Why the shards of this host are not ready, if they are not.
+pub(crate) struct Availability(Mutex<Option<String>>);
+
+impl Service for Availability {
+    fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
+        Box::pin(ready(self.0.lock().clone().map_or(Ok(()), |reason| Err(Problem::new("shards", reason)))))
+    }
+}
+
+/// Reports the shards of `replicas` to their node from now on. The future runs until it is dropped.
+pub(crate) fn monitor(replicas: Arc<LocalReplicas>) -> impl Future<Output = ()> {
+    let availability = Arc::new(Availability(Mutex::new(Some("the shards have not started yet".to_owned()))));
+    replicas.node.add_service(availability.clone());
+    async move {
+        let (mut since, mut grace) = (BTreeMap::<u32, Instant>::new(), Duration::ZERO);
+        loop {
+            let ((index, placement), now) = (replicas.host.placements.known(), Instant::now());
+            if index != LogIndex::ZERO || replicas.host.placements.cluster.is_none() {
+                let missing = without_leader(&replicas, &placement);
+                since =
+                    missing.iter().map(|shard| (*shard, since.get(shard).copied().unwrap_or(now))).collect();
+                let late: Vec<u32> =
+                    missing.into_iter().filter(|shard| now >= since[shard] + grace).collect();
+                if late.is_empty() {
+                    grace = GRACE;
+                }
+                *availability.0.lock() = (!late.is_empty()).then(|| explain(&late));
+                mark_founded(&replicas, &placement).await;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// The shards that this node is to keep, and that do not run here or know no leader. One that is moving here or away does not count.
+fn without_leader(replicas: &LocalReplicas, placement: &Placement) -> Vec<u32> {
+    let (own, journals) = (replicas.node.id(), replicas.journals().into_iter().collect::<BTreeMap<_, _>>());
+    let has_leader =
+        |shard| journals.get(&shard).is_some_and(|it| it.replica().shared.standing().get().leader.is_some());
+    let kept = (0..).zip(&placement.shards).filter(|(_, place)| {
+        place
+            .on(own)
+            .is_some_and(|replica| place.moving.is_none() || !replica.leaves && replica.since < place.epoch)
+    });
+    kept.map(|(shard, _)| shard).filter(|shard| !has_leader(*shard)).collect()
+}
+
+fn explain(shards: &[u32]) -> String {
+    let listed: Vec<String> = shards.iter().take(LISTED_MAX).map(ToString::to_string).collect();
+    let more = if shards.len() > LISTED_MAX { ", …" } else { "" };
+    format!(
+        "{} of this node's shards have no host ({}{more}): they are starting, or most of their nodes are down or lost their disks",
+        shards.len(),
+        listed.join(", ")
+    )
+}
+
+/// Keeps empty replicas from founding the shards that this node leads once more.
+async fn mark_founded(replicas: &LocalReplicas, placement: &Placement) {
+    let mut founded = Vec::new();
+    for (shard, journal) in replicas.journals() {
+        if replicas.host.placements.cluster.is_some()
+            && !placement.shards[shard as usize].has_moved
+            && journal.replica().shared.standing().get().role == Role::Leader
+            && journal.status().await.is_ok_and(|status| names_disks(&status))
+        {
+            founded.push(shard as usize);
+        }
+    }
+    if founded.is_empty() {
+        return;
+    }
+    let mark = |placement: &mut Placement| {
+        founded.iter().for_each(|shard| placement.shards[*shard].has_moved = true);
+        Ok(())
+    };
+    if let Err(error) = replicas.host.placements.amend(mark).await {
+        tracing::debug!(node = %replicas.node.name(), %error, "the shards are not marked as founded yet");
+    }
+}
+
+/// Whether a committed configuration names the disks of most voters. From the mark on, only those vote without being added again.
+fn names_disks(status: &Status) -> bool {
+    let members = status.membership.members();
+    let named = members.values().filter(|member| member.votes() && member.store.is_some()).count();
+    status.membership_index <= status.commit && named > status.voters.len() / 2
+}

@@ -1,0 +1,98 @@
+//! Keeps the shards of this node as the placement has them, and the placement as the views of the cluster ask.
+//!
+//! Every host runs it, and the first one that is up also begins moves. Each step is a compare-and-set, so two of those do no harm.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use synod_protocols::NodeId;
+use synod_protocols::shard::{Placement, ShardHost};
+use tokio::time::{Instant, sleep};
+
+use crate::address::node_id;
+use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::entities::error::PlacementError;
+use crate::services::members::{Cluster, MemberState, View};
+
+/// How often the placement is read while shards move, and otherwise.
+const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+/// How long the same hosts have to be reachable before shards move. Nodes that start together get their shards in one go.
+const STABLE_PERIOD: Duration = Duration::from_secs(2);
+
+struct Controller<'a> {
+    replicas: &'a LocalReplicas,
+    cluster: &'a Cluster,
+    /// The hosts that can be reached, and since when.
+    up: (BTreeSet<NodeId>, Instant),
+}
+
+/// Runs until it is dropped.
+pub(crate) async fn control(replicas: &LocalReplicas, cluster: &Cluster) {
+    let (node, mut busy) = (replicas.node.name(), Instant::now());
+    let mut controller = Controller { replicas, cluster, up: (BTreeSet::new(), busy) };
+    loop {
+        match controller.look().await {
+            Ok(true) => busy = Instant::now(),
+            Ok(false) => {}
+            Err(PlacementError::Map(error)) => tracing::debug!(%node, %error, "the placement was not read"),
+            Err(error) => return tracing::error!(%node, %error, "this node takes no shards"),
+        }
+        sleep(if busy.elapsed() < POLL_INTERVALS.1 { POLL_INTERVALS.0 } else { POLL_INTERVALS.1 }).await;
+    }
+}
+
+impl Controller<'_> {
+    /// Says whether shards move.
+    async fn look(&mut self) -> Result<bool, PlacementError> {
+        let Self { replicas, cluster, .. } = *self;
+        let (placements, node, own) = (&replicas.host.placements, replicas.node.name(), replicas.node.id());
+        let placement = placements.amend(|placement| self.decide(placement, &cluster.view())).await?;
+        if let Err(error) = replicas.open_missing(&placement).await {
+            tracing::error!(%node, %error, "a shard does not run on this node");
+        }
+        let mut erased = Vec::new();
+        for shard in placement.hosts.get(&own).map(|host| host.leftovers.clone()).unwrap_or_default() {
+            match replicas.erase(shard).await {
+                Ok(()) => erased.push(shard),
+                Err(error) => {
+                    tracing::warn!(%node, shard, %error, "a shard that has moved away is not erased yet")
+                }
+            }
+        }
+        if !erased.is_empty() {
+            let report = |placement: &mut Placement| {
+                erased.iter().for_each(|shard| placement.erased(own, *shard));
+                Ok(())
+            };
+            placements.amend(report).await?;
+        }
+        Ok(placement.is_moving())
+    }
+
+    fn decide(&mut self, placement: &mut Placement, view: &View) -> Result<(), PlacementError> {
+        let LocalReplicas { node, host, .. } = self.replicas;
+        for (name, member) in &view.members {
+            match member.state {
+                MemberState::Up if name == node.name() => {
+                    let (zone, weight) = (member.zone.clone(), host.options.weight);
+                    placement.enrol(
+                        view.number,
+                        node.id(),
+                        ShardHost { zone, weight, ..ShardHost::new(name.as_str()) },
+                    );
+                }
+                MemberState::Leaving | MemberState::Removed => placement.dismiss(view.number, node_id(name)),
+                MemberState::Up | MemberState::Joining | MemberState::Down => {}
+            }
+        }
+        let mut up = host.placements.reachable()?;
+        up.retain(|node| placement.hosts.contains_key(node));
+        let first = up.iter().find(|node| placement.hosts[node].is_wanted()).copied();
+        if up != self.up.0 {
+            self.up = (up, Instant::now());
+        } else if first == Some(node.id()) && self.up.1.elapsed() >= STABLE_PERIOD {
+            placement.advance(&up, host.options.moves_max);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,114 @@
+//! Finds out whether the shards that a member of a cluster does not keep have hosts. `availability` covers those that it keeps.
+//!
+//! It asks about one shard each second, and again about those that had no host. So a large cluster pays one message for each node.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join_all, ready};
+use parking_lot::Mutex;
+use synod_protocols::LogIndex;
+use synod_protocols::shard::ShardPlace;
+use tokio::time::{Instant, sleep};
+
+use crate::actor::ActorSystem;
+use crate::node::{Node, Problem, Service};
+use crate::services::entities::routing::locator::status_on;
+use crate::services::entities::routing::placement_store::PlacementStore;
+
+/// The pause between two probes until the first one succeeds, and afterwards.
+const INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+/// How long a shard may be without a host. Elections and handovers take less.
+const GRACE: Duration = Duration::from_secs(5);
+/// Maximum number of shards without a host that are followed.
+const FOLLOWED_MAX: usize = 8;
+
+#[derive(Default)]
+struct HostProbe(Mutex<Findings>);
+
+#[derive(Default)]
+struct Findings {
+    /// When this node last kept a shard, or found the host of one.
+    served: Option<Instant>,
+    /// The shards without a host, and since when.
+    hostless: BTreeMap<u32, Instant>,
+}
+
+impl Service for HostProbe {
+    fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
+        let findings = self.0.lock();
+        // Probes of nodes that are down take a while, so the time alone shows nothing.
+        let is_late = |served: Instant| served.elapsed() >= GRACE && !findings.late().is_empty();
+        let text =
+            "this node finds no shard with a host: the hosts are starting, are down or lost their disks";
+        Box::pin(ready(if findings.served.is_none_or(is_late) {
+            Err(Problem::new("shards", text))
+        } else {
+            Ok(())
+        }))
+    }
+
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        let late = self.0.lock().late();
+        let text = format!(
+            "shards on other nodes have no host ({}): most of their nodes are down or lost their disks",
+            late.join(", ")
+        );
+        Box::pin(ready(if late.is_empty() { Vec::new() } else { vec![Problem::new("shards", text)] }))
+    }
+}
+
+impl Findings {
+    fn late(&self) -> Vec<String> {
+        let late = self.hostless.iter().filter(|(_, since)| since.elapsed() >= GRACE);
+        late.map(|(shard, _)| shard.to_string()).collect()
+    }
+}
+
+/// Reports the shards of other nodes to `node` from now on, if it is in a cluster. The future runs until it is dropped.
+pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl Future<Output = ()> + use<> {
+    let (probe, system, own) = (Arc::<HostProbe>::default(), node.system().clone(), node.id());
+    if placements.cluster.is_some() {
+        node.add_service(probe.clone());
+    }
+    // One that is moving here may never arrive.
+    let keeps = move |place: &ShardPlace| {
+        place.on(own).is_some_and(|it| place.moving.is_none() || !it.leaves && it.since < place.epoch)
+    };
+    async move {
+        let mut turn = 0;
+        while placements.cluster.is_some() {
+            let (index, placement) = placements.known();
+            let others: Vec<u32> =
+                (0..).zip(&placement.shards).filter(|(_, it)| !keeps(it)).map(|(shard, _)| shard).collect();
+            let mut hostless = probe.0.lock().hostless.clone();
+            hostless.retain(|shard, _| others.contains(shard));
+            let mut is_served = others.len() < placement.shards.len();
+            if index != LogIndex::ZERO && !others.is_empty() {
+                turn = (turn + 1) % others.len();
+                hostless.entry(others[turn]).or_insert_with(Instant::now);
+                let probes = hostless.keys().map(|&shard| has_host(&system, &placements, shard));
+                let found = join_all(probes).await;
+                is_served |= found.contains(&true);
+                let missing = hostless.into_iter().zip(found).filter(|(_, has_host)| !has_host);
+                let mut missing: Vec<_> = missing.map(|((shard, since), _)| (since, shard)).collect();
+                missing.sort_unstable();
+                hostless =
+                    missing.into_iter().take(FOLLOWED_MAX).map(|(since, shard)| (shard, since)).collect();
+            }
+            let served = is_served.then(Instant::now).or(probe.0.lock().served);
+            *probe.0.lock() = Findings { served, hostless };
+            sleep(if served.is_none() { INTERVALS.0 } else { INTERVALS.1 }).await;
+        }
+    }
+}
+
+async fn has_host(system: &ActorSystem, placements: &PlacementStore, shard: u32) -> bool {
+    for node in placements.nodes(shard) {
+        if status_on(system, &node, shard).await.is_some_and(|status| status.host.as_ref() == Some(&node)) {
+            return true;
+        }
+    }
+    false
+}

@@ -1,0 +1,124 @@
+//! Starts and erases this node's replicas of shards.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::{StreamExt, stream};
+use parking_lot::Mutex;
+use synod_protocols::StoreId;
+use synod_protocols::prng::Prng;
+use synod_protocols::raft::Config;
+use synod_protocols::shard::Placement;
+
+use crate::actor::{ActorRef, Scope};
+use crate::node::{Group, Node};
+use crate::services::entities::hosting::region::{HostContext, Region};
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::paging::page_out;
+use crate::services::entities::routing::messages::{ShardApi, name_on};
+use crate::services::error::ServiceError;
+use crate::services::replicated::{Replicated, SHARD_GROUPS};
+
+/// How many shards are opened at a time. Each is in memory whole until its states are paged out.
+const CONCURRENT_MAX: usize = 8;
+/// Bytes of entries that a replica keeps in memory for members that are a little behind.
+const CACHE_BYTES: usize = 256 << 10;
+
+/// The shards on one node.
+pub(crate) struct LocalReplicas {
+    pub(crate) node: Node,
+    pub(crate) host: Arc<HostContext>,
+    /// `None` for a shard that did not start. It is not tried again before it was erased.
+    shards: Mutex<BTreeMap<u32, Option<LocalReplica>>>,
+}
+
+struct LocalReplica {
+    journal: Replicated<Journal>,
+    region: ActorRef<ShardApi>,
+}
+
+impl LocalReplicas {
+    pub(crate) fn new(node: Node, host: Arc<HostContext>) -> Self {
+        Self { node, host, shards: Mutex::default() }
+    }
+
+    /// The replicas that run.
+    pub(crate) fn journals(&self) -> Vec<(u32, Replicated<Journal>)> {
+        let shards = self.shards.lock();
+        shards.iter().filter_map(|(shard, local)| Some((*shard, local.as_ref()?.journal.clone()))).collect()
+    }
+
+    /// Starts the replicas that this node is to run. Gives the first failure; the others run all the same.
+    pub(crate) async fn open_missing(&self, placement: &Placement) -> Result<(), ServiceError> {
+        let own = self.node.id();
+        let listed = (0..).zip(&placement.shards).filter_map(|(shard, it)| Some((shard, it.on(own)?.since)));
+        let missing: Vec<(u32, u64)> =
+            listed.filter(|(shard, _)| !self.shards.lock().contains_key(shard)).collect();
+        let open = |(shard, since)| async move {
+            self.shards.lock().insert(shard, None);
+            let local = self.open(placement, shard, since).await?;
+            self.shards.lock().insert(shard, Some(local));
+            Ok(())
+        };
+        let opened: Vec<_> = stream::iter(missing).map(open).buffer_unordered(CONCURRENT_MAX).collect().await;
+        opened.into_iter().collect()
+    }
+
+    /// Ends this node's replica of a shard, and deletes what the disk has of it.
+    pub(crate) async fn erase(&self, shard: u32) -> Result<(), ServiceError> {
+        let local = self.shards.lock().remove(&shard).flatten();
+        if let Some(LocalReplica { region, .. }) = local {
+            // It may have ended with the node.
+            let _ = self.node.system().kill(&region);
+            self.node.watch(&region).await;
+        }
+        self.node.erase_replicated(&format!("{SHARD_GROUPS}{shard}")).await
+    }
+
+    async fn open(
+        &self,
+        placement: &Placement,
+        shard: u32,
+        since: u64,
+    ) -> Result<LocalReplica, ServiceError> {
+        let (node, host) = (&self.node, self.host.clone());
+        let (own, shards) = (node.name().as_str(), u64::from(host.options.shards));
+        let place = &placement.shards[shard as usize];
+        let founds = since == 0 && !place.has_moved;
+        let mut entry_bytes_max = 0;
+        let adjust = |config: &mut Config| {
+            entry_bytes_max = config.max_entry_bytes.min(config.max_uncommitted_bytes);
+            // To the group each incarnation of a replica is another disk, so a node that erased its replica is not taken for the voter that it was.
+            config.store = StoreId(config.store.0.wrapping_add(since));
+            // An empty replica of a shard that exists must not found it again.
+            config.rejoin |= !founds;
+            // The placement says who leads.
+            config.priority = 0;
+            config.cache_bytes = CACHE_BYTES;
+            // Each answer that only reads needs a proof.
+            config.lease_reads = true;
+            config.hibernate_after.get_or_insert(config.heartbeat_interval * 20);
+            config.snapshot_bytes = (config.snapshot_bytes / shards).max(4 << 20);
+            config.keep_bytes = (config.keep_bytes / shards).max(1 << 20);
+        };
+        let nodes = placement.names(shard);
+        let group = if founds {
+            Group::of(place.replicas.iter().filter(|it| it.since == 0).map(|it| placement.name_of(it.node)))
+        } else if nodes.len() > 1 {
+            Group::of(nodes.iter().filter(|name| *name != own)).others([own])
+        } else {
+            Group::of(nodes)
+        };
+        let name = format!("{SHARD_GROUPS}{shard}");
+        let journal = node.replicated_with(&name, &group, Journal::default(), adjust).await?;
+        page_out(&host.pages, &journal, host.memory_share()).await;
+        // Each start of the actor makes claims of other names.
+        let (mut seeds, replica) =
+            (Prng::fork(node.env().seed, since << 16 | u64::from(shard)), journal.clone());
+        let region = move |scope: &Scope| {
+            Region::new(scope, shard, host.clone(), replica.clone(), entry_bytes_max, seeds.next_u64())
+        };
+        let region = node.spawn(name_on(own, shard), region).await?.reference();
+        Ok(LocalReplica { journal, region })
+    }
+}

@@ -1,0 +1,7 @@
+//! Background tasks that start, move and check the replicas of shards.
+
+pub(crate) mod availability;
+pub(crate) mod controller;
+pub(crate) mod host_probe;
+pub(crate) mod local_replicas;
+pub(crate) mod reconfiguration;

@@ -1,0 +1,196 @@
+//! Applies the placement to the shards that this node leads: changes the voters, reports that, and hands over to the preferred host.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use synod_protocols::NodeId;
+use synod_protocols::raft::{Flaw, Role, Status};
+use synod_protocols::shard::{Placement, ShardPlace};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::routing::locator::status_on;
+use crate::services::replicated::{Audience, Change, LeaderRequest, Proof, Replicated};
+
+/// How often leaders look while there is something to do, and otherwise.
+const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(500));
+/// How long a request is waited for. A change of members goes on afterwards.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a new leader stays. The time doubles with each attempt to hand over, up to the second one.
+const HANDOVER_DELAYS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(16));
+/// After this time without an attempt, earlier ones no longer count.
+const RESET_AFTER: Duration = Duration::from_secs(30);
+/// Maximum number of entries that a successor has still to apply.
+const BEHIND_MAX: u64 = 64;
+
+/// A shard that this node leads.
+struct LedShard {
+    shard: u32,
+    journal: Replicated<Journal>,
+    status: Status,
+}
+
+/// When leadership of a shard may be handed over.
+struct HandoverTiming {
+    /// When this node last was no leader, or tried.
+    since: Instant,
+    tried: Instant,
+    wait: Duration,
+}
+
+/// Runs until it is dropped.
+pub(crate) async fn reconfigure(replicas: &LocalReplicas) {
+    let (host, mut paces) = (&replicas.host, BTreeMap::<u32, HandoverTiming>::new());
+    let gauge = |name, help| replicas.node.metrics().gauge(name, help);
+    let kept = gauge("synod_shards_kept", "Shards with a replica on this node");
+    let hosted = gauge("synod_shards_hosted", "Shards that this node leads");
+    let moving = gauge("synod_shards_moving", "Shards of the cluster that move");
+    let outbox =
+        gauge("synod_entity_outbox_bytes", "Undelivered sends and reminders in this node's replicas");
+    let receipts =
+        gauge("synod_entity_receipts", "Answers that this node's replicas keep for repeated messages");
+    loop {
+        let (placement, journals, now) = (host.placements.known().1, replicas.journals(), Instant::now());
+        kept.set(journals.len() as i64);
+        moving.set(placement.moves().len() as i64);
+        let sum = |count: fn(&mut Journal) -> usize| {
+            journals.iter().map(|(_, it)| it.inspect(count)).sum::<usize>()
+        };
+        outbox.set(sum(|journal| journal.outbox().bytes()) as i64);
+        receipts.set(sum(|journal| journal.receipts().total()) as i64);
+        let mut leading = Vec::new();
+        for (shard, journal) in journals {
+            let pace = paces.entry(shard).or_insert(HandoverTiming {
+                since: now,
+                tried: now,
+                wait: HANDOVER_DELAYS.0,
+            });
+            let standing = journal.replica().shared.standing().get();
+            if standing.role == Role::Leader {
+                leading.push(async move {
+                    Some(LedShard { shard, status: journal.status().await.ok()?, journal })
+                });
+            } else {
+                pace.since = now;
+                if standing.leader.is_none() && placement.shards[shard as usize].moving.is_some() {
+                    journal.replica().wake();
+                }
+            }
+        }
+        let led: Vec<LedShard> = join_all(leading).await.into_iter().flatten().collect();
+        hosted.set(led.len() as i64);
+        host.hosted.store(led.len(), Ordering::Relaxed);
+        let has_handed_over = hand_over(replicas, &placement, &led, &mut paces).await;
+        change_voters(replicas, &placement, &led).await;
+        sleep(if has_handed_over || placement.is_moving() { POLL_INTERVALS.0 } else { POLL_INTERVALS.1 })
+            .await;
+    }
+}
+
+/// Hands a few shards to the nodes that are to host them. Says whether there were any.
+async fn hand_over(
+    replicas: &LocalReplicas,
+    placement: &Placement,
+    led: &[LedShard],
+    paces: &mut BTreeMap<u32, HandoverTiming>,
+) -> bool {
+    let (now, linked, mut attempts) = (Instant::now(), replicas.node.system().members(), Vec::new());
+    for led in led {
+        let (place, Some(pace)) = (&placement.shards[led.shard as usize], paces.get_mut(&led.shard)) else {
+            continue;
+        };
+        let Some(to) = place.voters().next().filter(|to| led.may_hand_to(*to)) else { continue };
+        if now > pace.tried + RESET_AFTER {
+            pace.wait = HANDOVER_DELAYS.0;
+        }
+        let is_linked = linked.iter().any(|name| name.as_str() == placement.name_of(to));
+        if is_linked && now >= pace.since + pace.wait && attempts.len() < replicas.host.options.moves_max {
+            *pace = HandoverTiming { since: now, tried: now, wait: HANDOVER_DELAYS.1.min(pace.wait * 2) };
+            attempts.push(led.hand_to(replicas, placement, to));
+        }
+    }
+    !join_all(attempts).await.is_empty()
+}
+
+/// Gives shards the voters that the placement names, and reports the moves that have ended.
+async fn change_voters(replicas: &LocalReplicas, known: &Placement, led: &[LedShard]) {
+    let is_due = |led: &&LedShard| {
+        let place = &known.shards[led.shard as usize];
+        place.moving.is_some() || change_for(place, &led.status).is_some()
+    };
+    let (due, placements): (Vec<&LedShard>, _) =
+        (led.iter().filter(is_due).collect(), &replicas.host.placements);
+    if due.is_empty() {
+        return;
+    }
+    // Read after the members, so that it is not older than the last change of them.
+    let Ok(placement) = placements.read().await else { return };
+    let steps = due.into_iter().map(|led| led.follow(replicas, &placement));
+    let ended: Vec<u32> = join_all(steps).await.into_iter().flatten().collect();
+    let report = |present: &mut Placement| {
+        ended.iter().for_each(|shard| present.settle(*shard, placement.shards[*shard as usize].epoch));
+        Ok(())
+    };
+    if !ended.is_empty() && placements.amend(report).await.is_ok() {
+        tracing::info!(node = %replicas.node.name(), shards = ?ended, "shards have moved");
+    }
+}
+
+impl LedShard {
+    /// Takes the next step towards the placement. Gives the shard if its move has ended.
+    async fn follow(&self, replicas: &LocalReplicas, placement: &Placement) -> Option<u32> {
+        let place = &placement.shards[self.shard as usize];
+        if place.voters().all(|voter| voter != self.status.id) {
+            // A leader that removes itself does not learn what became of its last writes, and their senders would wait.
+            let successor = place.voters().find(|to| self.may_hand_to(*to));
+            if let Some(to) = successor
+                && self.hand_to(replicas, placement, to).await
+            {
+                return None;
+            }
+        }
+        if let Some(change) = change_for(place, &self.status) {
+            self.request(LeaderRequest::Change(change)).await?;
+        }
+        // A leader that was replaced may know members that are out of date.
+        self.request(LeaderRequest::ReadIndex(Proof::Round)).await?;
+        let status = self.journal.status().await.ok()?;
+        let has_ended = change_for(place, &status).is_none() && status.membership_index <= status.commit;
+        (has_ended && place.moving.is_some()).then_some(self.shard)
+    }
+
+    fn may_hand_to(&self, to: NodeId) -> bool {
+        let Status { voters, flaws, match_index, commit, .. } = &self.status;
+        let keeps_up = match_index.get(&to).is_some_and(|index| index.0 + BEHIND_MAX >= commit.0);
+        keeps_up && voters.contains(&to) && !flaws.contains_key(&to)
+    }
+
+    /// Hands over if the node answers and is ready. The group takes no writes during an attempt.
+    async fn hand_to(&self, replicas: &LocalReplicas, placement: &Placement, to: NodeId) -> bool {
+        let there = status_on(replicas.node.system(), placement.name_of(to), self.shard).await;
+        there.is_some_and(|there| there.applied + BEHIND_MAX >= self.status.commit.0)
+            && self.request(LeaderRequest::Transfer(Some(to))).await.is_some()
+    }
+
+    async fn request(&self, request: LeaderRequest) -> Option<()> {
+        timeout(REQUEST_TIMEOUT, self.journal.replica().answer(Audience::Members, request))
+            .await
+            .ok()?
+            .ok()
+            .map(drop)
+    }
+}
+
+/// What has to change for a group to be as placed. A voter that came back with an empty disk is filled again.
+fn change_for(place: &ShardPlace, status: &Status) -> Option<Change> {
+    let (voters, membership): (BTreeSet<NodeId>, _) = (place.voters().collect(), &status.membership);
+    let has_other_disk = |node: &NodeId| status.flaws.get(node) == Some(&Flaw::OtherDisk { rejoins: false });
+    let replace: BTreeSet<NodeId> = place.voters().filter(has_other_disk).collect();
+    let rests = !membership.is_joint() && membership.goal().is_none();
+    let is_placed = rests && status.voters == voters && membership.members().len() == voters.len();
+    let since = Some(status.membership_index);
+    (!is_placed || !replace.is_empty()).then(|| Change { voters, replace, since, ..Change::default() })
+}

@@ -1,0 +1,23 @@
+//! Counts the bytes of a region's changes that wait for the log.
+
+use std::collections::VecDeque;
+
+/// Bytes of an entry that are no changes: its header, and the numbers of tenure and round.
+pub(crate) const ROUND_HEAD_BYTES: usize = 128;
+
+/// The sizes of the rounds that were not given to the log yet.
+#[derive(Debug, Default)]
+pub(crate) struct Backlog {
+    /// By number, the oldest first.
+    pub(crate) rounds: VecDeque<(u64, usize)>,
+    pub(crate) bytes: usize,
+}
+
+impl Backlog {
+    /// A round was given to the log.
+    pub(crate) fn written(&mut self, round: u64) {
+        if let Some((_, bytes)) = self.rounds.pop_front_if(|(oldest, _)| *oldest == round) {
+            self.bytes -= bytes;
+        }
+    }
+}

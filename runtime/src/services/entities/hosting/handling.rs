@@ -1,0 +1,258 @@
+//! Handles one message in a region: finds or wakes the entity, runs its handler, and holds the answer back with the changes.
+
+use std::time::UNIX_EPOCH;
+
+use bytes::Bytes;
+use synod_protocols::shard::{Arrival, MessageId, Receipts};
+
+use crate::error::{AskError, Cause};
+use crate::services::entities::entity::{EntityName, EntityTurn, ID_BYTES_MAX, id_of, kind_of};
+use crate::services::entities::hosting::receipts::{STILL_OPEN, is_keeping};
+use crate::services::entities::hosting::region::{CallOrigin, HeldReply, HostContext, Region};
+use crate::services::entities::hosting::reminders::Validity;
+use crate::services::entities::hosting::reply_batch::Ticket;
+use crate::services::entities::hosting::rounds::size_of_all;
+use crate::services::entities::hosting::saving::Saving;
+use crate::services::entities::hosting::turn::{Changed, check_size, run_turn};
+use crate::services::entities::kinds::{Failed, IncomingMessage};
+use crate::services::entities::persistence::annotations::{count_in, counter_of};
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::routing::packing::{CallResult, EntityCall, take_answer};
+
+/// Size of a shard's undelivered messages above which a message that sends fails. Messages between entities may go on to four times as much,
+/// because only they empty outboxes.
+const OUTBOX_BYTES_MAX: usize = 64 << 20;
+
+impl Region {
+    /// Handles a message, unless that has happened before. Gives the size of its answer.
+    pub(crate) fn receive(&mut self, letter: CallOrigin, ticket: Ticket, call: EntityCall) -> usize {
+        let Self { counter, journal, .. } = self;
+        let arrival = if call.flags.is_again {
+            journal.inspect(|journal| counter.arrive(letter.id, true, ticket, journal.receipts()))
+        } else {
+            counter.arrive(letter.id, false, ticket, &Receipts::default())
+        };
+        let (ticket, answered) = match arrival {
+            Arrival::Waits => return 0,
+            Arrival::Handle(ticket) => match self.unrecorded.find(letter.id) {
+                Some(answered) => (ticket, answered.clone()),
+                None if self.unrecorded.is_past(letter.id) => (ticket, CallResult::Unknown),
+                None => return self.handle_call(letter, Some(ticket), call),
+            },
+            Arrival::Answered(ticket, mut answer) => match take_answer(&mut answer) {
+                Some(answered) if is_keeping(letter.id.sender) && answered == STILL_OPEN => {
+                    return self.handle_call(letter, Some(ticket), call);
+                }
+                answered => (ticket, answered.unwrap_or(CallResult::Unknown)),
+            },
+            // Its sender has had the answer. A copy that was never sent again has none waiting.
+            Arrival::Late(ticket) if call.flags.is_again => (ticket, CallResult::Success(Bytes::new())),
+            Arrival::Late(ticket) => (ticket, CallResult::Unknown),
+        };
+        ticket.answer(answered);
+        0
+    }
+
+    /// Handles a message, unless it has to wait for a round. `ticket` is for its answer, unless that is held already.
+    pub(crate) fn handle_call(
+        &mut self,
+        letter: CallOrigin,
+        ticket: Option<Ticket>,
+        call: EntityCall,
+    ) -> usize {
+        let Ok(name) = std::str::from_utf8(&call.entity) else {
+            self.answer(letter.id, ticket, &refused(Cause::Decode));
+            return 0;
+        };
+        if call.flags.is_foreign && !self.host.kinds.is_open(kind_of(name)) {
+            self.answer(letter.id, ticket, &refused(Cause::Denied));
+            return 0;
+        }
+        ticket.into_iter().for_each(|ticket| self.counter.hold(letter.id, ticket));
+        if let Some((_, waiting)) = self.parked.get_mut(name) {
+            waiting.push((letter, call));
+            return 0;
+        }
+        let changed = self.residents.find(name, self.host.system.core.now()).map(|it| it.changed);
+        let after = changed.unwrap_or_default();
+        let handled = match self.validity(letter.id, after) {
+            Validity::After(round) => {
+                self.parked.insert(name.into(), (round, vec![(letter, call)]));
+                return 0;
+            }
+            Validity::Cancelled => Ok((CallResult::Success(Bytes::new()), Changed::default())),
+            Validity::Valid => match changed.map_or_else(|| self.wake(name), |_| Ok(true)) {
+                Ok(true) => self.run(letter, name, &call),
+                Ok(false) => {
+                    // It is read when the message comes again. Later messages of the bundle to this entity go back too.
+                    self.answer(letter.id, None, &CallResult::Elsewhere);
+                    return 0;
+                }
+                Err(cause) => Err(cause),
+            },
+        };
+        let (answer, changed) = handled.unwrap_or_else(|cause| (refused(cause), Changed::default()));
+        self.hold(letter, &call.entity, answer, changed, after)
+    }
+
+    /// Lets an entity that is awake handle a message.
+    fn run(
+        &mut self,
+        letter: CallOrigin,
+        name: &str,
+        call: &EntityCall,
+    ) -> Result<(CallResult, Changed), Cause> {
+        let HostContext { system, kinds, .. } = &*self.host;
+        let resident = self.residents.find(name, system.core.now()).expect("it is awake");
+        let (name, now) = (resident.name.clone(), UNIX_EPOCH + system.env().clock.wall());
+        let turn = EntityTurn {
+            token: self.tenure.map_or(0, |tenure| tenure.0),
+            node: Some(system.core.clone()),
+            ..EntityTurn::new(name.clone(), now, kinds.settings.clone())
+        };
+        let limit = system.core.settings.limits.message_bytes_max;
+        let received =
+            IncomingMessage { message: call.message, body: &call.body, decoder: &mut self.decoder, limit };
+        self.handled += 1;
+        let ran =
+            run_turn(resident, received, turn, self.round_bytes_max).and_then(|(answer, mut changed)| {
+                let is_unread = call.flags.is_silent && changed.actions.is_empty();
+                let answer = CallResult::Success(if is_unread { Bytes::new() } else { answer });
+                if !changed.actions.is_empty() {
+                    changed.actions.push(self.receipt(letter, &answer));
+                    self.admit(letter.id, &changed.actions)?;
+                }
+                if let Some(reason) = &changed.unsaved {
+                    self.complain(&name, "an entity's state is not saved, and its events grow", reason);
+                }
+                Ok((answer, changed))
+            });
+        ran.map_err(|Failed { cause, is_torn, reason }| {
+            if let Some(reason) = reason {
+                self.complain(&name, "a message to an entity fails", &reason);
+            }
+            if is_torn {
+                self.renew(&name);
+            }
+            cause
+        })
+    }
+
+    /// Whether the log and the outbox have room for what a message has changed.
+    fn admit(&self, letter: MessageId, changes: &[ShardChange]) -> Result<(), Failed> {
+        check_size(size_of_all(changes), self.round_bytes_max)?;
+        if !changes
+            .iter()
+            .any(|change| matches!(change, ShardChange::Entity { deed: EntityAction::Send(_), .. }))
+        {
+            return Ok(());
+        }
+        let most = if is_keeping(letter.sender) { 4 * OUTBOX_BYTES_MAX } else { OUTBOX_BYTES_MAX };
+        let bytes = self.journal.inspect(|journal| journal.outbox().bytes());
+        if bytes <= most {
+            return Ok(());
+        }
+        let reason = format!(
+            "its shard has {bytes} bytes of undelivered sends, and the maximum is {most}: see why their receivers fail"
+        );
+        Err(Failed::at_limit(Cause::MailboxFull, reason))
+    }
+
+    /// Writes what a message changed, and holds its answer back until it is true. Gives the size of the answer.
+    ///
+    /// An answer that changes nothing waits for the round `after` and a proof of the tenure, even a failure or one that nobody reads: a replaced
+    /// owner may have handled the message on an old state.
+    fn hold(
+        &mut self,
+        letter: CallOrigin,
+        entity: &Bytes,
+        answer: CallResult,
+        changed: Changed,
+        mut after: u64,
+    ) -> usize {
+        let Changed { actions, state, .. } = changed;
+        let bytes = if let CallResult::Success(answer) = &answer { answer.len() } else { 0 };
+        if !actions.is_empty() {
+            self.record_earlier(letter, entity);
+            after = self.gather(actions);
+            if !state.is_empty() {
+                after = self.gather(state);
+            }
+            let name = std::str::from_utf8(entity).expect("it names an entity");
+            self.residents.find(name, self.host.system.core.now()).expect("it is awake").changed = after;
+            self.gather_arrived();
+        } else if !is_keeping(letter.id.sender) {
+            self.unrecorded.add(letter.id, entity, &answer);
+        } else if matches!(answer, CallResult::Success(_)) {
+            // The next owner of the sender's shard may send it again long after it was answered.
+            after = self.gather([self.receipt(letter, &answer)]);
+        }
+        self.owner.handled(HeldReply { letter: letter.id, answer }, None, after);
+        bytes
+    }
+
+    /// Logs the first complaints, and few of the later ones.
+    fn complain(&mut self, entity: &str, what: &str, reason: &str) {
+        self.complaints += 1;
+        if self.complaints <= 16 || self.complaints.is_multiple_of(256) {
+            let (node, count) = (self.host.system.name(), self.complaints);
+            tracing::warn!(%node, entity, reason, count, "{what}");
+        }
+    }
+
+    /// Answers everyone that waits for the answer to a message.
+    pub(crate) fn answer(&mut self, letter: MessageId, ticket: Option<Ticket>, answered: &CallResult) {
+        for ticket in ticket.into_iter().chain(self.counter.leave(letter)) {
+            ticket.answer(answered.clone());
+        }
+    }
+
+    /// Makes an entity from what is kept of it. Says whether it did: its record may be on the disk.
+    fn wake(&mut self, name: &str) -> Result<bool, Cause> {
+        let host = self.host.clone();
+        let (node, kind) = (host.system.name(), host.kinds.find(kind_of(name)));
+        let Some(kind) = kind else {
+            let reason = "this host has no such kind: check its spelling, or add it to the host's Kinds";
+            self.complain(name, "a message to an entity fails", reason);
+            return Err(Cause::Unsupported);
+        };
+        if id_of(name).len() > ID_BYTES_MAX {
+            return Err(Cause::TooLarge);
+        }
+        let record = match self.fetched.get(name) {
+            Some(Ok(record)) => Some(record.clone()),
+            Some(Err(error)) => {
+                tracing::error!(%node, entity = name, %error, "an entity cannot be read from the disk: restart this node");
+                return Err(Cause::Stopped);
+            }
+            None => self.journal.inspect(|journal| journal.find(name)),
+        };
+        let record = record.as_ref();
+        if record.is_some_and(|record| record.paged_bytes() > 0) {
+            return Ok(false);
+        }
+        let entity = kind.wake(record).map_err(|reason| {
+            tracing::error!(%node, entity = name, reason, "an entity cannot wake up with this version of the program");
+            Cause::Decode
+        })?;
+        let counter = record.filter(|record| record.read().0.is_some()).map(|_| counter_of(name));
+        let counter = counter.and_then(|name| self.journal.inspect(|journal| journal.find(&name)));
+        let saving = Saving::new(&*entity, record, counter.as_ref().map_or(0, count_in));
+        self.residents.add(name.into(), entity, saving, self.host.system.core.now());
+        Ok(true)
+    }
+
+    /// Forgets an entity in memory that may differ from what is kept of it, once that is complete.
+    fn renew(&mut self, name: &EntityName) {
+        let Some(resident) = self.residents.find(name, self.host.system.core.now()) else { return };
+        let changed = resident.changed;
+        self.residents.remove(name);
+        if !self.owner.is_settled(changed) {
+            self.parked.insert(name.clone(), (changed, Vec::new()));
+        }
+    }
+}
+
+const fn refused(cause: Cause) -> CallResult {
+    CallResult::Failure(AskError::not_executed(cause))
+}

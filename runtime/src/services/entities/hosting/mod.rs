@@ -1,0 +1,15 @@
+//! The region: the actor that handles the messages of one shard on the node that owns it.
+
+pub(crate) mod backlog;
+pub(crate) mod delivery;
+pub(crate) mod handling;
+pub(crate) mod owner_effects;
+pub(crate) mod receipts;
+pub(crate) mod region;
+pub(crate) mod reminders;
+pub(crate) mod reply_batch;
+pub(crate) mod resident_entities;
+pub(crate) mod rounds;
+pub(crate) mod saving;
+pub(crate) mod turn;
+pub(crate) mod unrecorded_replies;

@@ -1,0 +1,76 @@
+//! Writes the receipts by which any later owner answers a message without handling it again.
+
+use bytes::{Bytes, BytesMut};
+use synod_protocols::shard::MessageId;
+
+use crate::error::{AskError, Cause};
+use crate::services::entities::hosting::region::{CallOrigin, Region};
+use crate::services::entities::hosting::rounds::size_of_all;
+use crate::services::entities::persistence::change::ShardChange;
+use crate::services::entities::routing::messages::Retrying;
+use crate::services::entities::routing::packing::{CallResult, put_answer};
+
+/// A longer answer is not kept for a sender that asks again: it is told that its message took effect.
+const KEPT_BYTES_MAX: usize = 64 << 10;
+/// How many receipts may gather behind messages that keep failing, before they are dropped.
+const PINNED_MAX: usize = 1024;
+/// In place of a receipt: this message is older than those that were dropped, and has not taken effect. An owner of release dea9174 gives it
+/// as the answer, so the sender keeps the message.
+pub(crate) const STILL_OPEN: CallResult = CallResult::Failure(AskError::not_executed(Cause::Unsupported));
+
+/// Whether the sender is a shard, which sends a message until it takes effect.
+pub(crate) const fn is_keeping(sender: u64) -> bool {
+    sender >= MessageId::KEEPING
+}
+
+impl Region {
+    /// The receipt for a message.
+    pub(crate) fn receipt(&self, CallOrigin { id, first }: CallOrigin, answered: &CallResult) -> ShardChange {
+        let answer = match answered {
+            // Shards drop answers.
+            CallResult::Success(_) if is_keeping(id.sender) => packed(&CallResult::Success(Bytes::new())),
+            CallResult::Success(answer) if answer.len() > KEPT_BYTES_MAX.min(self.round_bytes_max / 4) => {
+                packed(&CallResult::Failure(AskError::unknown(Cause::TooLarge)))
+            }
+            _ => packed(answered),
+        };
+        ShardChange::Answered { letter: id, first, answer }
+    }
+
+    /// Writes receipts for the sender's earlier messages to an entity that `letter` changes.
+    pub(crate) fn record_earlier(&mut self, letter: CallOrigin, entity: &[u8]) {
+        for (number, answered) in self.unrecorded.take(letter.id.sender, entity) {
+            let earlier = CallOrigin { id: MessageId { number, ..letter.id }, ..letter };
+            self.gather([self.receipt(earlier, &answered)]);
+        }
+    }
+
+    /// Drops a shard's receipts that are kept only because earlier messages keep failing.
+    pub(crate) fn drop_pinned(&mut self, sender: u64, Retrying { numbers, next }: &Retrying) {
+        // A message under way may have a receipt that the journal lacks.
+        if !is_keeping(sender) || self.counter.is_waiting(sender) {
+            return;
+        }
+        let changes: Vec<ShardChange> = self.journal.inspect(|journal| {
+            let receipts = journal.receipts();
+            if receipts.count(sender) <= PINNED_MAX + 2 * numbers.len() {
+                return Vec::new();
+            }
+            let kept = numbers.iter().map(|&number| MessageId { sender, number }).filter_map(|letter| {
+                let open = || (!receipts.is_past(letter)).then(|| packed(&STILL_OPEN));
+                let answer = receipts.find(letter).cloned().or_else(open)?;
+                Some(ShardChange::Answered { letter, first: *next, answer })
+            });
+            kept.collect()
+        });
+        if !changes.is_empty() && size_of_all(&changes) <= self.round_bytes_max {
+            self.gather(changes);
+        }
+    }
+}
+
+fn packed(answered: &CallResult) -> Bytes {
+    let mut packed = BytesMut::new();
+    put_answer(&mut packed, answered);
+    packed.freeze()
+}

@@ -1,0 +1,273 @@
+//! One shard on one node: handles the messages to its entities while this node owns it.
+//!
+//! [`Owner`] decides what may be said, and when. Each node that keeps the shard has a region, and only that of the group's leader owns the shard.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use actix::fut::WrapFuture;
+use actix::{Actor, ActorFutureExt, AsyncContext, Context, Handler, MessageResult};
+use synod_protocols::prng::Prng;
+use synod_protocols::raft::Role;
+use synod_protocols::shard::{InFlightMessages, MessageId, Owner, OwnerEpoch};
+
+use crate::actor::{ActorSystem, Backoff, Restarts, Scope};
+use crate::services::entities::entity::EntityName;
+use crate::services::entities::hosting::backlog::{Backlog, ROUND_HEAD_BYTES};
+use crate::services::entities::hosting::reply_batch::Ticket;
+use crate::services::entities::hosting::resident_entities::Residents;
+use crate::services::entities::hosting::unrecorded_replies::Unrecorded;
+use crate::services::entities::kinds::Kinds;
+use crate::services::entities::options::EntityOptions;
+use crate::services::entities::persistence::change::ShardChange;
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::pages::Pages;
+use crate::services::entities::persistence::paging::page_out;
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::routing::messages::{AskStatus, ClientShardApi, ShardApi, ShardStatus};
+use crate::services::entities::routing::outbox_sender::{OutboxSender, sender_of};
+use crate::services::entities::routing::packing::{CallResult, EntityCall};
+use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::replicated::Replicated;
+use crate::wire::Decoder;
+
+/// Bytes of changes that may wait for the next round, and bytes of answers in one batch. What comes then is sent again a little later.
+pub(crate) const HELD_BYTES_MAX: usize = 4 << 20;
+/// Without its region, a node that leads would host nothing.
+const RESTARTS: Restarts =
+    Restarts::without_limit(Backoff::between(Duration::from_millis(100), Duration::from_secs(5)));
+/// How long to wait before something is tried again that failed.
+pub(crate) const PAUSE: Duration = Duration::from_millis(20);
+/// How often idle entities are looked for.
+const TICK: Duration = Duration::from_secs(1);
+/// How many ticks a node that does not lead keeps what it cannot settle.
+const DEPOSED_TICKS_MAX: u32 = 10;
+/// After so many senders a new tenure begins, which remembers none.
+const SENDERS_MAX: usize = 1 << 16;
+
+/// What all regions of a node share.
+pub(crate) struct HostContext {
+    pub(crate) system: ActorSystem,
+    pub(crate) kinds: Kinds,
+    pub(crate) options: EntityOptions,
+    pub(crate) placements: Arc<PlacementStore>,
+    pub(crate) pages: Arc<Pages>,
+    /// How many shards this node leads.
+    pub(crate) hosted: AtomicUsize,
+}
+
+impl HostContext {
+    /// How many entities of one shard may be awake.
+    pub(crate) fn awake_share(&self) -> usize {
+        self.options.awake_max.div_ceil(self.hosted.load(Ordering::Relaxed).max(1))
+    }
+
+    /// How many bytes of one shard's records stay in memory.
+    pub(crate) const fn memory_share(&self) -> usize {
+        self.options.memory_bytes / self.options.shards as usize
+    }
+}
+
+/// The region.
+#[derive(crate::Remote)]
+#[remote(ShardApi, ClientShardApi, clients(ClientShardApi), mailbox = 16384, restarts = RESTARTS)]
+pub(crate) struct Region {
+    pub(crate) shard: u32,
+    pub(crate) host: Arc<HostContext>,
+    pub(crate) journal: Replicated<Journal>,
+    pub(crate) owner: Owner<ShardChange, HeldReply>,
+    /// Draws the names of claims.
+    pub(crate) names: Prng,
+    /// The tenure in which the residents woke up.
+    pub(crate) tenure: Option<OwnerEpoch>,
+    pub(crate) residents: Residents,
+    /// Messages to entities that wait until a round stands in the log.
+    pub(crate) parked: BTreeMap<EntityName, (u64, Vec<(CallOrigin, EntityCall)>)>,
+    /// Records that were read from the disk for the bundle that is being handled.
+    pub(crate) fetched: BTreeMap<EntityName, io::Result<EntityRecord>>,
+    /// Who waits for which answer.
+    pub(crate) counter: InFlightMessages<Ticket>,
+    /// Takes the messages of entities to others.
+    pub(crate) outbox_sender: OutboxSender,
+    /// Messages that were answered, which the log does not say yet.
+    pub(crate) arrived: Vec<u64>,
+    pub(crate) backlog: Backlog,
+    /// Maximum size of the changes in one round.
+    pub(crate) round_bytes_max: usize,
+    pub(crate) unrecorded: Unrecorded,
+    /// The sender of this shard's messages to itself, such as reminders.
+    pub(crate) own_sender: u64,
+    /// The last round that set reminders anew for their dates.
+    pub(crate) redated: u64,
+    /// How often an entity has met a limit or was not saved. Few of these are logged.
+    pub(crate) complaints: u64,
+    pub(crate) decoder: Decoder,
+    pub(crate) handled: u64,
+    /// For how many ticks this node has had a tenure and not led.
+    pub(crate) deposed: u32,
+    /// Whether the shards were founded with another number of them.
+    pub(crate) is_misfit: bool,
+}
+
+/// An answer that is held back.
+#[derive(Debug)]
+pub(crate) struct HeldReply {
+    pub(crate) letter: MessageId,
+    pub(crate) answer: CallResult,
+}
+
+/// A message, and the first one of its sender whose answer may not have arrived.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CallOrigin {
+    pub(crate) id: MessageId,
+    pub(crate) first: u64,
+}
+
+impl Region {
+    pub(crate) fn new(
+        scope: &Scope,
+        shard: u32,
+        host: Arc<HostContext>,
+        journal: Replicated<Journal>,
+        entry_bytes_max: usize,
+        seed: u64,
+    ) -> Self {
+        let mut names = Prng::new(seed);
+        let decoder = Decoder::new(scope.system().core.clone());
+        Self {
+            shard,
+            journal,
+            owner: Owner::new(names.next_u64()),
+            names,
+            tenure: None,
+            residents: Residents::default(),
+            parked: BTreeMap::new(),
+            fetched: BTreeMap::new(),
+            counter: InFlightMessages::default(),
+            outbox_sender: OutboxSender::new(host.system.clone(), shard, host.placements.clone()),
+            arrived: Vec::new(),
+            backlog: Backlog::default(),
+            round_bytes_max: entry_bytes_max.saturating_sub(ROUND_HEAD_BYTES),
+            unrecorded: Unrecorded::default(),
+            own_sender: sender_of(shard, shard),
+            redated: 0,
+            complaints: 0,
+            decoder,
+            handled: 0,
+            deposed: 0,
+            is_misfit: false,
+            host,
+        }
+    }
+
+    /// The group has another leader, or the shard another owner.
+    fn observe(&mut self, ctx: &mut Context<Self>) {
+        let standing = self.journal.replica().shared.standing().get();
+        self.owner.lead(standing.role == Role::Leader && !standing.has_stopped);
+        let Self { owner, journal, .. } = self;
+        let verdicts = journal.inspect(|journal| owner.observe(journal.succession()));
+        self.go_on(verdicts, ctx);
+    }
+
+    /// Looks whenever the leader or the owner changes.
+    fn watch(&self, ctx: &mut Context<Self>) {
+        let mut standing = self.journal.replica().shared.standing();
+        let mut news = self.journal.inspect(|journal| journal.news().watch());
+        let changed = async move {
+            tokio::select! {
+                biased;
+                () = standing.changed() => {}
+                () = news.changed() => {}
+            }
+        };
+        ctx.spawn(changed.into_actor(self).map(|(), region, ctx| {
+            // Before the look, so that no change falls between the two.
+            region.watch(ctx);
+            region.observe(ctx);
+        }));
+    }
+
+    fn tick(&mut self, ctx: &mut Context<Self>) {
+        if !self.arrived.is_empty() && self.owner.tenure().is_some() {
+            self.gather_arrived();
+            self.work(ctx);
+        }
+        self.evict_idle();
+        self.unrecorded.sweep(|sender| self.counter.is_waiting(sender));
+        let owner = &self.owner;
+        self.deposed = if owner.id().is_some() && owner.tenure().is_none() { self.deposed + 1 } else { 0 };
+        if self.deposed >= DEPOSED_TICKS_MAX || self.counter.senders() > SENDERS_MAX {
+            let name = self.names.next_u64();
+            let verdicts = self.owner.resign(name);
+            self.go_on(verdicts, ctx);
+        }
+    }
+
+    /// Whether so many changes wait for the log that further messages are sent back.
+    pub(crate) const fn is_full(&self) -> bool {
+        self.backlog.bytes > HELD_BYTES_MAX
+    }
+
+    /// Lets entities sleep that are idle, or too many.
+    pub(crate) fn evict_idle(&mut self) {
+        let Self { residents, owner, host, .. } = self;
+        residents.sweep(host.system.core.now(), host.options.idle, host.awake_share(), |round| {
+            owner.is_settled(round)
+        });
+    }
+
+    /// The other node that leads the shard's group, if this one knows.
+    pub(crate) fn host_elsewhere(&self) -> Option<String> {
+        let replica = self.journal.replica();
+        let leader = replica.shared.standing().get().leader;
+        if leader.is_none() {
+            // A group that was never used sleeps, and has no leader until it is woken.
+            replica.wake();
+        }
+        let name = self.journal.name_of(leader?)?;
+        (name != *self.host.system.name()).then(|| name.to_string())
+    }
+}
+
+impl Actor for Region {
+    type Context = Context<Self>;
+
+    fn started(&mut self, ctx: &mut Context<Self>) {
+        self.watch(ctx);
+        self.observe(ctx);
+        ctx.run_interval(TICK, Self::tick);
+        let (host, journal) = (self.host.clone(), self.journal.clone());
+        let paging = async move {
+            loop {
+                tokio::time::sleep(TICK).await;
+                page_out(&host.pages, &journal, host.memory_share()).await;
+            }
+        };
+        ctx.spawn(paging.into_actor(self));
+    }
+}
+
+impl Handler<AskStatus> for Region {
+    type Result = MessageResult<AskStatus>;
+
+    fn handle(&mut self, _: AskStatus, _: &mut Context<Self>) -> Self::Result {
+        let is_here = self.owner.tenure().is_some();
+        let host = if is_here { Some(self.host.system.name().to_string()) } else { self.host_elsewhere() };
+        let count = |journal: &mut Journal| (journal.len(), journal.outbox().len());
+        let (entities, sending) = self.journal.inspect(count);
+        MessageResult(ShardStatus {
+            shard: self.shard,
+            host,
+            nodes: self.host.placements.nodes(self.shard),
+            awake: self.residents.len() as u64,
+            entities: entities as u64,
+            handled: self.handled,
+            sending: sending as u64,
+            moves: self.host.placements.known().1.shards[self.shard as usize].epoch,
+            applied: self.journal.query_stale(()).1.0,
+        })
+    }
+}

@@ -1,0 +1,42 @@
+//! Gathers a region's changes into rounds that each fit into one entry of the shard's log.
+
+use crate::services::entities::hosting::backlog::Backlog;
+use crate::services::entities::hosting::region::Region;
+use crate::services::entities::persistence::change::ShardChange;
+
+impl Region {
+    /// Adds changes that take effect together, and fit into one round. Gives the number of their round.
+    pub(crate) fn gather(
+        &mut self,
+        changes: impl AsRef<[ShardChange]> + IntoIterator<Item = ShardChange>,
+    ) -> u64 {
+        let size = size_of_all(changes.as_ref());
+        let Backlog { rounds, bytes } = &mut self.backlog;
+        // The backlog's last round is the open one, because rounds go to the log in order.
+        let round = match rounds.back_mut() {
+            Some((round, gathered)) if *gathered + size <= self.round_bytes_max => {
+                *gathered += size;
+                *round
+            }
+            Some(_) | None => {
+                let round = self.owner.begin_round();
+                rounds.push_back((round, size));
+                round
+            }
+        };
+        *bytes += size;
+        self.owner.change(changes);
+        round
+    }
+
+    /// Adds the messages of entities that were answered.
+    pub(crate) fn gather_arrived(&mut self) {
+        for number in std::mem::take(&mut self.arrived) {
+            self.gather([ShardChange::Arrived(number)]);
+        }
+    }
+}
+
+pub(crate) fn size_of_all(changes: &[ShardChange]) -> usize {
+    changes.iter().map(ShardChange::size).sum()
+}

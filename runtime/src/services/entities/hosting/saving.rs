@@ -1,0 +1,156 @@
+//! Decides when an entity's state replaces its events, and enforces the limits of both.
+//!
+//! A state is not saved if that would lose something: if this version does not know all that is stored, or the state does not read back. The
+//! events stay then, up to a limit.
+
+use bytes::Bytes;
+
+use crate::error::Cause;
+use crate::services::entities::entity::EVENT_BYTES_MAX;
+use crate::services::entities::kinds::{ErasedEntity, Failed};
+use crate::services::entities::persistence::change::EntityAction;
+use crate::services::entities::persistence::record::EntityRecord;
+
+/// After how many events, or bytes of them, the state is saved in their place.
+const INTERVAL: (u32, usize) = (100, 256 << 10);
+/// Maximum number of events, and of their bytes, while the state cannot be saved.
+const UNSAVED_MAX: (u32, usize) = (100_000, 16 << 20);
+/// The state is measured when it would be too large if each byte of an event added so many.
+const GROWTH: usize = 4;
+
+/// What is stored of an entity that is awake.
+#[derive(Debug)]
+pub(crate) struct Saving {
+    /// How many events the saved state replaces.
+    saved: u64,
+    /// How many events follow it, and their bytes.
+    unsaved: (u32, usize),
+    /// At how many the next save is tried.
+    due: (u32, usize),
+    /// The size of the encoded state when it was last measured.
+    size: usize,
+    /// Bytes of events since then.
+    unmeasured: usize,
+    /// A stored field or variant that this version does not know.
+    unknown: Option<Box<str>>,
+}
+
+/// What a message does to the saved state.
+pub(crate) enum Save {
+    NotDue,
+    /// This state replaces the events.
+    State(Bytes),
+    /// The events stay, for this reason.
+    Skipped(String),
+}
+
+impl Saving {
+    /// For an entity that woke up from `record`, whose state replaces `saved` events.
+    pub(crate) fn new(entity: &dyn ErasedEntity, record: Option<&EntityRecord>, saved: u64) -> Self {
+        let unsaved = record.map(EntityRecord::unsaved).unwrap_or_default();
+        let size = match unsaved {
+            (0, _) => record.and_then(|record| record.read().0).map_or(0, <[u8]>::len),
+            _ => entity.size(),
+        };
+        Self { saved, unsaved, due: INTERVAL, size, unmeasured: 0, unknown: entity.unknown().map(Box::from) }
+    }
+
+    pub(crate) const fn saved(&self) -> u64 {
+        self.saved
+    }
+
+    pub(crate) fn unknown(&self) -> Option<&str> {
+        self.unknown.as_deref()
+    }
+
+    pub(crate) fn event_number(&self) -> u64 {
+        self.saved + u64::from(self.unsaved.0)
+    }
+
+    /// Measures the state if the next event causes a save, which then shows whether its message made the state larger.
+    pub(crate) fn prepare(&mut self, entity: &dyn ErasedEntity) {
+        if self.unmeasured > 0 && self.unsaved.0 + 1 >= self.due.0 {
+            (self.size, self.unmeasured) = (entity.size(), 0);
+        }
+    }
+
+    /// Counts what a message did. `room` is the largest state that the shard's log takes. After an error, the entity has to wake up anew.
+    pub(crate) fn count(
+        &mut self,
+        entity: &dyn ErasedEntity,
+        actions: &[EntityAction],
+        room: usize,
+    ) -> Result<Save, Failed> {
+        let before = self.unsaved;
+        for action in actions {
+            match action {
+                EntityAction::Event(event) => {
+                    self.unsaved = (self.unsaved.0.saturating_add(1), self.unsaved.1 + event.len());
+                    self.unmeasured += event.len();
+                }
+                EntityAction::Delete => *self = Self::new_after(0, 0),
+                EntityAction::State(_)
+                | EntityAction::Send(_)
+                | EntityAction::Remind { .. }
+                | EntityAction::Forget(_) => {}
+            }
+        }
+        if self.unmeasured == 0 || (self.unsaved == before && !actions.contains(&EntityAction::Delete)) {
+            return Ok(Save::NotDue);
+        }
+        let is_due = reaches(self.unsaved, self.due) || reaches(self.unsaved, UNSAVED_MAX);
+        if !is_due && self.size + GROWTH * self.unmeasured <= EVENT_BYTES_MAX {
+            return Ok(Save::NotDue);
+        }
+        let state = (is_due && self.unknown.is_none()).then(|| entity.state());
+        let size = if let Some(Ok(state)) = &state { state.len() } else { entity.size() };
+        if size > EVENT_BYTES_MAX && size > self.size {
+            let reason = format!("its state would have {size} bytes, and the maximum is {EVENT_BYTES_MAX}");
+            return Err(Failed::at_limit(Cause::TooLarge, reason));
+        }
+        let shrinks = size < self.size && self.size > EVENT_BYTES_MAX;
+        (self.size, self.unmeasured) = (size, 0);
+        let (cause, reason) = match (state, &self.unknown) {
+            _ if !is_due => return Ok(Save::NotDue),
+            (Some(Ok(state)), _) if size <= room => {
+                self.replace_events(size);
+                return Ok(Save::State(state));
+            }
+            (_, Some(name)) => (
+                Cause::Decode,
+                format!(
+                    "this version does not know the stored field or variant {name:?}: run the version that wrote it, or list it in Entity::REMOVED"
+                ),
+            ),
+            _ if size > EVENT_BYTES_MAX => {
+                (Cause::TooLarge, format!("its state has {size} bytes: make it smaller"))
+            }
+            _ if size > room => {
+                (Cause::TooLarge, format!("its state has {size} bytes: raise raft.max_uncommitted_bytes"))
+            }
+            _ => (
+                Cause::Encode,
+                "its state does not read back: nest it less deeply, or change its serde attributes"
+                    .to_owned(),
+            ),
+        };
+        if reaches(before, UNSAVED_MAX) && !shrinks {
+            return Err(Failed::at_limit(cause, format!("it has too many events, because {reason}")));
+        }
+        self.due = (self.unsaved.0.saturating_add(INTERVAL.0), self.unsaved.1 + INTERVAL.1);
+        Ok(Save::Skipped(reason))
+    }
+
+    /// A state of this size is saved in place of all events.
+    pub(crate) fn replace_events(&mut self, size: usize) {
+        *self = Self::new_after(self.event_number(), size);
+    }
+
+    const fn new_after(saved: u64, size: usize) -> Self {
+        Self { saved, unsaved: (0, 0), due: INTERVAL, size, unmeasured: 0, unknown: None }
+    }
+}
+
+const fn reaches((events, bytes): (u32, usize), limit: (u32, usize)) -> bool {
+    events >= limit.0 || bytes >= limit.1
+}

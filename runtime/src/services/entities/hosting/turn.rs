@@ -1,0 +1,64 @@
+//! One message to an entity that is awake: runs its handler, and turns what it did into changes for the log.
+//!
+//! Hosts and the test kit share it.
+
+use bytes::Bytes;
+
+use crate::error::Cause;
+use crate::services::entities::entity::EntityTurn;
+use crate::services::entities::hosting::resident_entities::Resident;
+use crate::services::entities::hosting::saving::Save;
+use crate::services::entities::kinds::{Failed, IncomingMessage};
+use crate::services::entities::persistence::annotations::{changes_of, set_count};
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+
+/// Maximum size of the events, sends and reminders of one message.
+const DEEDS_BYTES_MAX: usize = 3 << 20;
+/// Bytes that the name, twice, and the count take beside a saved state, at most.
+const STATE_HEAD_BYTES: usize = 2_400;
+
+/// What a message changes, in two parts that may go into different rounds.
+#[derive(Default)]
+pub(crate) struct Changed {
+    pub(crate) actions: Vec<ShardChange>,
+    /// The state that replaces the events, and their count.
+    pub(crate) state: Vec<ShardChange>,
+    /// Why the state is not saved although that is due.
+    pub(crate) unsaved: Option<String>,
+}
+
+/// Lets an entity handle a message, and gives the answer. Its state is saved if that is due and fits into a round of `round_bytes_max`.
+pub(crate) fn run_turn(
+    resident: &mut Resident,
+    call: IncomingMessage<'_>,
+    mut turn: EntityTurn,
+    round_bytes_max: usize,
+) -> Result<(Bytes, Changed), Failed> {
+    let Resident { entity, saving, .. } = resident;
+    saving.prepare(&**entity);
+    turn.event_number = saving.event_number();
+    let (answer, mut changed) = (entity.receive(call, &mut turn)?, Changed::default());
+    let EntityTurn { name, actions, .. } = turn;
+    check_size(actions.iter().map(EntityAction::size).sum(), DEEDS_BYTES_MAX)?;
+    let has_count = saving.saved() > 0 && actions.contains(&EntityAction::Delete);
+    match saving.count(&**entity, &actions, round_bytes_max.saturating_sub(STATE_HEAD_BYTES))? {
+        Save::NotDue => {}
+        Save::State(state) => {
+            changed.state.extend(changes_of(&name, EntityAction::State(state)));
+            changed.state.push(set_count(&name, saving.saved()));
+        }
+        Save::Skipped(reason) => changed.unsaved = Some(reason),
+    }
+    changed.actions.extend(actions.into_iter().flat_map(|action| changes_of(&name, action)));
+    changed.actions.extend(has_count.then(|| set_count(&name, 0)));
+    Ok((answer, changed))
+}
+
+/// Fails if the changes of one message take more than `most` bytes.
+pub(crate) fn check_size(bytes: usize, most: usize) -> Result<(), Failed> {
+    if bytes <= most {
+        return Ok(());
+    }
+    let reason = format!("its events, sends and reminders take {bytes} bytes, and the maximum is {most}");
+    Err(Failed::at_limit(Cause::TooLarge, reason))
+}

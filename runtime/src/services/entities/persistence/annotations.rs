@@ -1,0 +1,52 @@
+//! Log records that release dea9174 does not have: the number of events that a saved state replaces, and the dates of reminders.
+//!
+//! Both are ordinary changes to a name that no entity can have. That release keeps the count without reading it, and ignores the dates.
+
+use bytes::Bytes;
+
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::record::EntityRecord;
+
+/// No kind begins with it, so no message reaches such a record.
+const MARK: char = '#';
+
+/// The name of the record with an entity's count.
+pub(crate) fn counter_of(entity: &str) -> String {
+    format!("{MARK}{entity}")
+}
+
+pub(crate) fn is_counter(name: &str) -> bool {
+    name.starts_with(MARK)
+}
+
+/// The count in such a record. It is too short to be paged out.
+pub(crate) fn count_in(record: &EntityRecord) -> u64 {
+    record.read().0.and_then(|count| count.try_into().ok()).map_or(0, u64::from_le_bytes)
+}
+
+/// Stores the count. Zero takes no record.
+pub(crate) fn set_count(entity: &str, count: u64) -> ShardChange {
+    let action = match count {
+        0 => EntityAction::Delete,
+        _ => EntityAction::State(Bytes::copy_from_slice(&count.to_le_bytes())),
+    };
+    ShardChange::Entity { name: counter_of(entity), deed: action }
+}
+
+/// An action as the log has it. The date of a reminder follows as the cancellation of a reminder that does not exist.
+pub(crate) fn changes_of(entity: &str, action: EntityAction) -> impl Iterator<Item = ShardChange> + use<> {
+    let date = match &action {
+        EntityAction::Remind { name, date_ms: Some(date_ms), .. } => {
+            Some(EntityAction::Forget(format!("{date_ms} {name}")))
+        }
+        _ => None,
+    };
+    let date = date.map(|action| ShardChange::Entity { name: counter_of(entity), deed: action });
+    std::iter::once(ShardChange::Entity { name: entity.to_owned(), deed: action }).chain(date)
+}
+
+/// The entity, the reminder and its date, if the cancellation of `reminder` at `name` says these.
+pub(crate) fn date_in<'a>(name: &'a str, reminder: &'a str) -> Option<(&'a str, &'a str, u64)> {
+    let (entity, (date_ms, reminder)) = (name.strip_prefix(MARK)?, reminder.split_once(' ')?);
+    Some((entity, reminder, date_ms.parse().ok()?))
+}

@@ -1,0 +1,10 @@
+//! The replicated state of a shard: its log commands, the records of its entities, and its outbox.
+
+pub(crate) mod annotations;
+pub(crate) mod change;
+pub(crate) mod journal;
+pub(crate) mod outbox;
+pub(crate) mod pages;
+pub(crate) mod paging;
+pub(crate) mod record;
+pub(crate) mod record_table;

@@ -1,0 +1,214 @@
+//! Messages that entities of a shard have sent and that are not answered yet, and those that are sent later: a part of the shard's log.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use synod_protocols::LogTime;
+
+/// A message on its way from one entity to another.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OutboxMessage {
+    /// The entity to which it goes, as `kind/id`.
+    pub(crate) to: String,
+    /// Which message it is.
+    pub(crate) message: u32,
+    /// The message, encoded.
+    pub(crate) body: Bytes,
+}
+
+/// The messages of a shard.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Outbox {
+    /// The number of the last message that was sent.
+    last: u64,
+    sent: BTreeMap<u64, OutboxMessage>,
+    /// By entity and name.
+    reminders: BTreeMap<(String, String), (LogTime, OutboxMessage)>,
+    /// When each of them is due.
+    due: BTreeSet<(LogTime, String, String)>,
+    #[serde(skip)]
+    notes: ReminderNotes,
+    /// The size of the messages in `sent`.
+    #[serde(skip)]
+    bytes: usize,
+}
+
+/// An entity, and the name of one of its reminders.
+pub(crate) type ReminderKey = (String, String);
+
+/// What release dea9174 does not keep of reminders. Only the owner acts on it, so replicas with and without it stay the same.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReminderNotes {
+    /// The sent messages that are reminders, each with its name until it is cancelled.
+    fired: BTreeMap<u64, Option<String>>,
+    /// The numbers of those that are not cancelled.
+    standing: BTreeMap<ReminderKey, u64>,
+    /// Milliseconds since 1970, for reminders with a date.
+    dates: BTreeMap<ReminderKey, u64>,
+}
+
+impl OutboxMessage {
+    /// About how much memory it takes.
+    fn size(&self) -> usize {
+        96 + self.to.len() + self.body.len()
+    }
+}
+
+impl Outbox {
+    /// Completes an outbox that was read from a snapshot.
+    pub(crate) fn restored(self, notes: ReminderNotes) -> Self {
+        Self { notes, bytes: self.sent.values().map(OutboxMessage::size).sum(), ..self }
+    }
+
+    pub(crate) const fn notes(&self) -> &ReminderNotes {
+        &self.notes
+    }
+
+    /// Sends a message from now on, until it is answered.
+    pub(crate) fn send(&mut self, posted: OutboxMessage) {
+        self.last += 1;
+        self.bytes += posted.size();
+        self.sent.insert(self.last, posted);
+    }
+
+    /// A message was answered.
+    pub(crate) fn answered(&mut self, number: u64) {
+        let Some(posted) = self.sent.remove(&number) else { return };
+        self.bytes -= posted.size();
+        if let Some(Some(name)) = self.notes.fired.remove(&number) {
+            self.notes.standing.remove(&(posted.to, name));
+        }
+    }
+
+    /// Sends an entity a message later, in place of an earlier one of that name.
+    pub(crate) fn remind(&mut self, entity: &str, name: String, due: LogTime, posted: OutboxMessage) {
+        self.forget(entity, &name);
+        self.due.insert((due, entity.to_owned(), name.clone()));
+        self.reminders.insert((entity.to_owned(), name), (due, posted));
+    }
+
+    /// The reminder that was just set is for this date.
+    pub(crate) fn date(&mut self, entity: &str, name: &str, date_ms: u64) {
+        self.notes.dates.insert((entity.to_owned(), name.to_owned()), date_ms);
+    }
+
+    /// The reminders with a date: when each is due, its message, and the date.
+    pub(crate) fn dated(&self) -> impl Iterator<Item = (&ReminderKey, LogTime, &OutboxMessage, u64)> {
+        self.notes.dates.iter().filter_map(|(key, date_ms)| {
+            self.reminders.get(key).map(|(due, posted)| (key, *due, posted, *date_ms))
+        })
+    }
+
+    /// Whether a sent reminder was cancelled; `None` for other messages.
+    pub(crate) fn is_cancelled(&self, number: u64) -> Option<bool> {
+        self.notes.fired.get(&number).map(Option::is_none)
+    }
+
+    /// Does not remind an entity any more.
+    pub(crate) fn forget(&mut self, entity: &str, name: &str) {
+        let key = (entity.to_owned(), name.to_owned());
+        if let Some(number) = self.notes.standing.remove(&key) {
+            self.notes.fired.insert(number, None);
+        }
+        self.notes.dates.remove(&key);
+        if let Some((due, _)) = self.reminders.remove(&key) {
+            self.due.remove(&(due, key.0, key.1));
+        }
+    }
+
+    /// Forgets all reminders of an entity.
+    pub(crate) fn forget_all(&mut self, entity: &str) {
+        let from = (entity.to_owned(), String::new());
+        let is_its = |(of, _): &&ReminderKey| of == entity;
+        let set = self.reminders.range(&from..).map(|(key, _)| key).take_while(is_its);
+        let sent = self.notes.standing.range(&from..).map(|(key, _)| key).take_while(is_its);
+        let names: Vec<String> = set.chain(sent).map(|(_, name)| name.clone()).collect();
+        names.iter().for_each(|name| self.forget(entity, name));
+    }
+
+    /// When the next reminder is due.
+    pub(crate) fn next(&self) -> Option<LogTime> {
+        self.due.first().map(|(due, ..)| *due)
+    }
+
+    /// All reminders with their times, the earliest first.
+    pub(crate) fn reminders(&self) -> impl Iterator<Item = (LogTime, &OutboxMessage)> {
+        let keys = self.due.iter().map(|(_, entity, name)| (entity.clone(), name.clone()));
+        keys.filter_map(|key| self.reminders.get(&key)).map(|(due, posted)| (*due, posted))
+    }
+
+    /// Sends the reminders that are due.
+    pub(crate) fn expire(&mut self, now: LogTime) {
+        while self.next().is_some_and(|due| due <= now) {
+            let (_, entity, name) = self.due.pop_first().expect("one is due");
+            if let Some((key, (_, posted))) = self.reminders.remove_entry(&(entity, name)) {
+                self.send(posted);
+                self.notes.dates.remove(&key);
+                self.notes.fired.insert(self.last, Some(key.1.clone()));
+                self.notes.standing.insert(key, self.last);
+            }
+        }
+    }
+
+    /// The messages with greater numbers than `after`.
+    pub(crate) fn after(&self, after: u64) -> impl Iterator<Item = (u64, &OutboxMessage)> {
+        self.sent.range(after + 1..).map(|(number, posted)| (*number, posted))
+    }
+
+    /// Whether a message was sent and not answered.
+    pub(crate) fn contains(&self, number: u64) -> bool {
+        self.sent.contains_key(&number)
+    }
+
+    /// How many messages were sent and not answered.
+    pub(crate) fn len(&self) -> usize {
+        self.sent.len()
+    }
+
+    /// About how much memory they take.
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
+/// The log time after some milliseconds.
+pub(crate) fn later(now: LogTime, after_ms: u64) -> LogTime {
+    now.after(Duration::from_millis(after_ms))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn to(name: &str, message: u32) -> OutboxMessage {
+        OutboxMessage { to: name.to_owned(), message, body: Bytes::new() }
+    }
+
+    #[test]
+    fn reminders_are_sent_once_in_the_order_of_their_time_unless_they_are_forgotten() {
+        let mut outbox = Outbox::default();
+        let at = |seconds: u64| later(LogTime::default(), seconds * 1000);
+        for (entity, name, due) in
+            [("a", "late", 9), ("a", "x", 5), ("b", "x", 3), ("c", "x", 4), ("a", "x", 2)]
+        {
+            outbox.remind(entity, name.to_owned(), at(due), to(entity, due as u32));
+        }
+        outbox.forget("c", "x");
+        outbox.forget("c", "nothing");
+        assert_eq!(outbox.next(), Some(at(2)));
+        outbox.expire(at(5));
+        outbox.expire(at(5));
+        let sent: Vec<_> = outbox.after(0).map(|(number, posted)| (number, posted.clone())).collect();
+        assert_eq!(sent, [(1, to("a", 2)), (2, to("b", 3))]);
+        outbox.forget_all("a");
+        assert_eq!((outbox.next(), outbox.len()), (None, 2));
+        assert_eq!([1, 2, 3].map(|number| outbox.is_cancelled(number)), [Some(true), Some(false), None]);
+        outbox.answered(1);
+        assert_eq!(outbox.after(0).count(), 1);
+        assert_eq!(outbox.after(2).count(), 0);
+        outbox.answered(2);
+        assert_eq!((outbox.notes(), outbox.bytes()), (&ReminderNotes::default(), 0));
+    }
+}

@@ -1,0 +1,120 @@
+//! Finds the node that owns a shard, among those that keep it.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_transport::Role;
+use tokio::time::{sleep, timeout};
+
+use crate::actor::{ActorRef, ActorSystem};
+use crate::error::AskError;
+use crate::retry::{Backoff, Pauses};
+use crate::services::entities::routing::messages::{
+    AskStatus, ClientShardApi, Deliver, DeliverForClient, DeliverReply, ShardApi, ShardStatus, name_on,
+};
+use crate::services::entities::routing::placement_store::PlacementStore;
+
+/// The first pause between two nodes, and the longest.
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(5), Duration::from_millis(100));
+/// How long a node may take to say where its region is, or who owns the shard.
+const TIMEOUT: Duration = Duration::from_millis(500);
+
+/// Where one node looks for the owner of one shard.
+pub(crate) struct ShardLocator {
+    system: ActorSystem,
+    shard: u32,
+    placements: Arc<PlacementStore>,
+    /// The node that is asked now.
+    node: String,
+    region: Option<RegionRef>,
+    pauses: Pauses,
+}
+
+/// A region, by the interface that this node may call.
+#[derive(Clone)]
+pub(crate) enum RegionRef {
+    Member(ActorRef<ShardApi>),
+    Client(ActorRef<ClientShardApi>),
+}
+
+impl ShardLocator {
+    pub(crate) fn new(system: ActorSystem, shard: u32, placements: Arc<PlacementStore>) -> Self {
+        let node = placements.nodes(shard).into_iter().next().unwrap_or_default();
+        Self { pauses: system.pauses(BACKOFF), system, shard, placements, node, region: None }
+    }
+
+    /// The region of the node that is asked now; `None` if that cannot be reached.
+    pub(crate) async fn region(&mut self) -> Option<RegionRef> {
+        if self.region.is_none() {
+            self.region = RegionRef::on(&self.system, &self.node, self.shard).await;
+        }
+        self.region.clone()
+    }
+
+    /// The node that was asked owns the shard.
+    pub(crate) fn confirm(&mut self) {
+        self.pauses.reset();
+    }
+
+    /// The node that was asked does not own the shard: asks the one it named, or the next one.
+    pub(crate) async fn try_next(&mut self, host: Option<String>) {
+        self.region = None;
+        let (is_first, pause) = (self.pauses.is_reset(), self.pauses.take());
+        match host.filter(|host| *host != self.node) {
+            Some(host) if is_first => self.node = host,
+            // Two that name each other are not asked in a circle without a pause.
+            named => {
+                sleep(pause).await;
+                self.node = named.unwrap_or_else(|| self.next());
+            }
+        }
+    }
+
+    fn next(&self) -> String {
+        let nodes = self.placements.nodes(self.shard);
+        let after = nodes.iter().skip_while(|node| **node != self.node).nth(1);
+        after.or(nodes.first()).cloned().unwrap_or_default()
+    }
+
+    /// Another node that owns the shard by now, as it says itself.
+    pub(crate) async fn other_host(&self) -> Option<String> {
+        for node in self.placements.nodes(self.shard).into_iter().filter(|node| *node != self.node) {
+            let status = status_on(&self.system, &node, self.shard).await;
+            if status.is_some_and(|status| status.host.as_ref() == Some(&node)) {
+                return Some(node);
+            }
+        }
+        None
+    }
+}
+
+impl RegionRef {
+    pub(crate) async fn on(system: &ActorSystem, node: &str, shard: u32) -> Option<Self> {
+        let name = name_on(node, shard);
+        if system.role() == Role::Client {
+            timeout(TIMEOUT, system.lookup_on(node, &name)).await.ok()?.map(Self::Client)
+        } else {
+            timeout(TIMEOUT, system.lookup_on(node, &name)).await.ok()?.map(Self::Member)
+        }
+    }
+
+    pub(crate) async fn deliver(
+        &self,
+        deliver: Deliver,
+        deadline: Duration,
+    ) -> Result<DeliverReply, AskError> {
+        match self {
+            Self::Member(region) => region.ask(deliver).deadline(deadline).await,
+            Self::Client(region) => region.ask(DeliverForClient(deliver)).deadline(deadline).await,
+        }
+    }
+}
+
+/// How a shard stands on a node, if that answers soon.
+pub(crate) async fn status_on(system: &ActorSystem, node: &str, shard: u32) -> Option<ShardStatus> {
+    let ask = match RegionRef::on(system, node, shard).await? {
+        RegionRef::Member(region) => region.ask(AskStatus),
+        RegionRef::Client(region) => region.ask(AskStatus),
+    };
+    ask.deadline(TIMEOUT).await.ok()
+}

@@ -1,0 +1,167 @@
+//! The messages between nodes about entities.
+
+use actix::Message;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use synod_macros::{Wire, interface};
+
+/// Messages for entities of one shard, in order.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "DeliverReply")]
+#[wire(id = "synod.entities.Deliver")]
+pub(crate) struct Deliver {
+    /// Which process of which node sends them.
+    pub(crate) sender: u64,
+    /// The first of its messages whose answer has not arrived.
+    pub(crate) first: u64,
+    /// The calls, packed.
+    #[serde(with = "synod::wire::slice")]
+    pub(crate) calls: Bytes,
+    /// Messages that hold `first` back. Release dea9174 neither sends nor reads this.
+    #[serde(default)]
+    pub(crate) resting: Option<Retrying>,
+}
+
+/// A shard's messages that have failed and are sent again.
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) struct Retrying {
+    pub(crate) numbers: Vec<u64>,
+    /// All other messages before this one were answered.
+    pub(crate) next: u64,
+}
+
+/// The same from a client, which reaches only the kinds that are open to it.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "DeliverReply")]
+#[wire(id = "synod.entities.DeliverForClient")]
+pub(crate) struct DeliverForClient(pub(crate) Deliver);
+
+/// What became of them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub(crate) enum DeliverReply {
+    /// An answer for each call, packed.
+    Here {
+        /// The answers.
+        #[serde(with = "synod::wire::slice")]
+        answers: Bytes,
+    },
+    /// The entities are on another node, and none of the calls had an effect.
+    Elsewhere {
+        /// The node, if it is known.
+        host: Option<String>,
+    },
+}
+
+/// Asks how a shard stands on a node.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "ShardStatus")]
+#[wire(id = "synod.entities.Status")]
+pub(crate) struct AskStatus;
+
+/// How a shard stands on one node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub struct ShardStatus {
+    /// The shard.
+    pub shard: u32,
+    /// The node that hosts its entities, as far as this one knows.
+    pub host: Option<String>,
+    /// The nodes that keep it. The first one hosts it when it can.
+    #[serde(default)]
+    pub nodes: Vec<String>,
+    /// How many entities are awake on this node.
+    pub awake: u64,
+    /// How many entities have a state.
+    pub entities: u64,
+    /// How many messages its entities have handled on this node.
+    pub handled: u64,
+    /// How many messages its entities have sent to others and that are not handled yet.
+    pub sending: u64,
+    /// The last entry of the shard's log that has taken effect on this node.
+    #[serde(default)]
+    pub applied: u64,
+    /// How often the shard has begun to move.
+    #[serde(default)]
+    pub moves: u64,
+}
+
+/// Asks the host of a shard for the sends that fail. `None` if the node is not the host.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<Vec<FailedSend>>")]
+#[wire(id = "synod.entities.FailedSends")]
+pub(crate) struct AskFailedSends;
+
+/// A `send` or reminder that its receiver could not handle, and that is repeated.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+#[non_exhaustive]
+pub struct FailedSend {
+    /// The shard of the entity that sent it.
+    pub shard: u32,
+    /// Its number in that shard.
+    pub number: u64,
+    /// The receiver, as `kind/id`.
+    pub entity: String,
+    /// Why the last attempt failed, such as `panicked`.
+    pub cause: String,
+    /// How often it has failed since the shard's host began.
+    pub attempts: u32,
+}
+
+/// Asks the host of a shard to give up a send that fails.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "SendState")]
+#[wire(id = "synod.entities.DropSend")]
+pub(crate) struct DropSend {
+    pub(crate) number: u64,
+}
+
+/// How that send stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub(crate) enum SendState {
+    /// The shard's log does not have it as undelivered.
+    Absent,
+    /// This request has dropped it, and the log does not say so yet.
+    Dropping,
+    /// Ask again: it is on its way, or the node is not the host.
+    Undecided,
+}
+
+/// Asks where the shards are.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "PlacementReply")]
+#[wire(id = "synod.entities.Placement")]
+pub(crate) struct AskPlacement {
+    /// The index of the placement that the sender has.
+    pub(crate) after: u64,
+}
+
+/// Where the shards are.
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) struct PlacementReply {
+    pub(crate) index: u64,
+    /// Encoded. Empty unless it is newer than the sender's.
+    #[serde(with = "synod::wire::slice")]
+    pub(crate) placement: Bytes,
+    /// Name and address of each host that runs.
+    pub(crate) endpoints: Vec<(String, String)>,
+}
+
+interface!(
+    #[in_quarantine]
+    pub(crate) PlacementApi = "synod.entities.signpost" { AskPlacement }
+);
+
+interface!(
+    #[in_quarantine]
+    pub(crate) ClientShardApi = "synod.entities.clients" { DeliverForClient, AskStatus }
+);
+
+interface!(
+    // Consensus may let a node host entities that this one took for dead.
+    #[in_quarantine]
+    pub(crate) ShardApi = "synod.entities" { Deliver, AskStatus, AskFailedSends, DropSend }
+);
+
+/// The name of the actor that answers for a shard on a node.
+pub(crate) fn name_on(node: &str, shard: u32) -> String {
+    format!("entities/{node}/{shard}")
+}

@@ -1,0 +1,9 @@
+//! Finds the owner of a shard, and sends it the messages for its entities.
+
+pub(crate) mod locator;
+pub(crate) mod messages;
+pub(crate) mod outbox_sender;
+pub(crate) mod packing;
+pub(crate) mod placement_server;
+pub(crate) mod placement_store;
+pub(crate) mod shard_queue;

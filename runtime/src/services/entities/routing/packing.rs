@@ -1,0 +1,151 @@
+//! Messages to entities and their answers, packed into one piece of memory each way.
+//!
+//! A call: number `u64`, marks `u8`, length of the name `u16`, name, message `u32`, length of the body `u32`, body. An answer: its sign `u8`; for a
+//! good one length `u32` and value, for a bad one cause `u8` and outcome `u8`.
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+
+use crate::error::{AskError, Cause, outcome_code, outcome_of};
+
+const TAG_SUCCESS: u8 = 0;
+const TAG_FAILURE: u8 = 1;
+const TAG_ELSEWHERE: u8 = 2;
+const TAG_UNKNOWN: u8 = 3;
+
+/// A message to an entity.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct EntityCall {
+    /// Its number among the messages of its sender.
+    pub(crate) number: u64,
+    pub(crate) flags: CallFlags,
+    /// The entity.
+    pub(crate) entity: Bytes,
+    pub(crate) message: u32,
+    pub(crate) body: Bytes,
+}
+
+/// What is said of a message besides what it is.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct CallFlags {
+    /// It was sent before.
+    pub(crate) is_again: bool,
+    /// Nobody waits for its answer.
+    pub(crate) is_silent: bool,
+    /// It comes from outside the cluster.
+    pub(crate) is_foreign: bool,
+}
+
+/// What became of a message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum CallResult {
+    /// It took effect.
+    Success(Bytes),
+    /// It failed for good.
+    Failure(AskError),
+    /// It had no effect, because the entity is elsewhere.
+    Elsewhere,
+    /// Its owner does not know whether it took effect. The next one will.
+    Unknown,
+}
+
+/// How many bytes a call takes.
+pub(crate) const fn call_bytes(entity: &str, body: &[u8]) -> usize {
+    19 + entity.len() + body.len()
+}
+
+pub(crate) fn put_call(
+    out: &mut BytesMut,
+    (number, flags): (u64, CallFlags),
+    entity: &str,
+    message: u32,
+    body: &[u8],
+) {
+    out.reserve(call_bytes(entity, body));
+    out.put_u64(number);
+    let flags = [flags.is_again, flags.is_silent, flags.is_foreign];
+    out.put_u8((0..).zip(flags).map(|(bit, is_set)| u8::from(is_set) << bit).sum());
+    out.put_u16(u16::try_from(entity.len()).expect("the length of a name is limited"));
+    out.put_slice(entity.as_bytes());
+    out.put_u32(message);
+    out.put_u32(u32::try_from(body.len()).expect("the length of a message is limited"));
+    out.put_slice(body);
+}
+
+/// The next call; `None` when `calls` is empty or holds none.
+pub(crate) fn take_call(calls: &mut Bytes) -> Option<EntityCall> {
+    let (number, flags) = (calls.try_get_u64().ok()?, calls.try_get_u8().ok()?);
+    let flags = CallFlags { is_again: flags & 1 != 0, is_silent: flags & 2 != 0, is_foreign: flags & 4 != 0 };
+    let length = usize::from(calls.try_get_u16().ok()?);
+    let entity = split(calls, length)?;
+    let message = calls.try_get_u32().ok()?;
+    let length = calls.try_get_u32().ok()? as usize;
+    Some(EntityCall { number, flags, entity, message, body: split(calls, length)? })
+}
+
+pub(crate) fn put_answer(out: &mut BytesMut, answered: &CallResult) {
+    match answered {
+        CallResult::Success(answer) => {
+            out.reserve(5 + answer.len());
+            out.put_u8(TAG_SUCCESS);
+            out.put_u32(u32::try_from(answer.len()).expect("the length of an answer is limited"));
+            out.put_slice(answer);
+        }
+        CallResult::Failure(AskError { cause, outcome }) => {
+            out.put_slice(&[TAG_FAILURE, cause.code(), outcome_code(*outcome)]);
+        }
+        CallResult::Elsewhere => out.put_u8(TAG_ELSEWHERE),
+        CallResult::Unknown => out.put_u8(TAG_UNKNOWN),
+    }
+}
+
+/// The next answer; `None` when there is none.
+pub(crate) fn take_answer(answers: &mut Bytes) -> Option<CallResult> {
+    match answers.try_get_u8().ok()? {
+        TAG_SUCCESS => {
+            let length = answers.try_get_u32().ok()? as usize;
+            split(answers, length).map(CallResult::Success)
+        }
+        TAG_ELSEWHERE => Some(CallResult::Elsewhere),
+        TAG_UNKNOWN => Some(CallResult::Unknown),
+        _ => {
+            let cause = Cause::from_code(answers.try_get_u8().ok()?);
+            Some(CallResult::Failure(AskError { cause, outcome: outcome_of(answers.try_get_u8().ok()?) }))
+        }
+    }
+}
+
+fn split(from: &mut Bytes, length: usize) -> Option<Bytes> {
+    (from.len() >= length).then(|| from.split_to(length))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_packed_comes_out_again_and_less_is_nothing() {
+        let mut out = BytesMut::new();
+        let flags = CallFlags { is_again: true, is_silent: false, is_foreign: true };
+        put_call(&mut out, (9, flags), "cart/ä", 7, b"body");
+        let whole = out.freeze();
+        let call = take_call(&mut whole.clone()).unwrap();
+        assert_eq!(
+            (call.number, call.flags, &call.entity[..], call.message),
+            (9, flags, "cart/ä".as_bytes(), 7)
+        );
+        assert_eq!(&call.body[..], b"body");
+        assert!((0..whole.len()).all(|end| take_call(&mut whole.slice(..end)).is_none()));
+
+        let answers = [
+            CallResult::Success(Bytes::from_static(b"five")),
+            CallResult::Failure(AskError::unknown(Cause::Timeout)),
+            CallResult::Elsewhere,
+            CallResult::Unknown,
+        ];
+        let mut out = BytesMut::new();
+        answers.iter().for_each(|answer| put_answer(&mut out, answer));
+        let mut packed = out.freeze();
+        assert_eq!([(); 4].map(|()| take_answer(&mut packed).unwrap()), answers);
+        assert_eq!(take_answer(&mut packed), None);
+    }
+}

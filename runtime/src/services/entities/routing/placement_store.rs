@@ -1,0 +1,115 @@
+//! This node's copy of the placement of shards, and the row of the first map that stores it.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use synod_protocols::raft::Restoration;
+use synod_protocols::shard::Placement;
+use synod_protocols::{LogIndex, NodeId};
+
+use crate::address::node_id;
+use crate::services::entities::error::PlacementError;
+use crate::services::kv::{Consistency, Read};
+use crate::services::members::{Cluster, MemberState};
+use crate::services::replicated::DEADLINE;
+use crate::services::rows::compare_and_set;
+use crate::wire::{decode, encode_body};
+
+/// The row of the first map.
+pub(crate) const PLACEMENT_KEY: &str = "synod/entities/placement";
+
+/// The placement as this node has last seen it.
+pub(crate) struct PlacementStore {
+    /// Without one, this node changes no placement.
+    pub(crate) cluster: Option<Cluster>,
+    pub(crate) shards: u32,
+    /// With the index of its row; zero for the placement of the founders before it is written.
+    known: Mutex<(LogIndex, Arc<Placement>)>,
+}
+
+impl PlacementStore {
+    pub(crate) fn new(founding: Placement, cluster: Option<Cluster>) -> Arc<Self> {
+        let shards = founding.shards.len() as u32;
+        Arc::new(Self { cluster, shards, known: Mutex::new((LogIndex::ZERO, Arc::new(founding))) })
+    }
+
+    pub(crate) fn known(&self) -> (LogIndex, Arc<Placement>) {
+        self.known.lock().clone()
+    }
+
+    /// The nodes that keep a shard, the preferred owner first.
+    pub(crate) fn nodes(&self, shard: u32) -> Vec<String> {
+        self.known().1.names(shard)
+    }
+
+    /// Takes an encoded placement, unless a later one is known.
+    pub(crate) fn learn(&self, index: LogIndex, encoded: &[u8]) -> Result<(), PlacementError> {
+        if index <= self.known().0 {
+            return Ok(());
+        }
+        let placement: Placement = decode(encoded, usize::MAX).map_err(|_| PlacementError::Unreadable)?;
+        if placement.shards.len() != self.shards as usize {
+            return Err(PlacementError::OtherShards { found: placement.shards.len(), told: self.shards });
+        }
+        let mut known = self.known.lock();
+        if index > known.0 {
+            *known = (index, Arc::new(placement));
+        }
+        Ok(())
+    }
+
+    /// The placement with every change that was made before this call.
+    pub(crate) async fn read(&self) -> Result<Arc<Placement>, PlacementError> {
+        if self.cluster.is_some() {
+            self.fetch().await?;
+        }
+        Ok(self.known().1)
+    }
+
+    /// Changes the placement by compare-and-set, and gives the result. `change` runs again after a conflict.
+    pub(crate) async fn amend(
+        &self,
+        mut change: impl FnMut(&mut Placement) -> Result<(), PlacementError>,
+    ) -> Result<Arc<Placement>, PlacementError> {
+        loop {
+            let found = self.fetch().await?;
+            let (index, before) = self.known();
+            let mut after = (*before).clone();
+            change(&mut after)?;
+            if index != LogIndex::ZERO && after == *before {
+                return Ok(before);
+            }
+            let value = Some(encode_body(&after));
+            if compare_and_set(self.cluster()?.map(), PLACEMENT_KEY, found, value, DEADLINE).await? {
+                return self.read().await;
+            }
+        }
+    }
+
+    /// The members that run and have a link with this node, itself included.
+    pub(crate) fn reachable(&self) -> Result<BTreeSet<NodeId>, PlacementError> {
+        let cluster = self.cluster()?;
+        let (view, mut linked) = (cluster.view(), cluster.system().members());
+        linked.push(cluster.system().name().clone());
+        let runs = |state| matches!(state, MemberState::Up | MemberState::Leaving);
+        let up = linked.iter().filter(|name| view.members.get(name).is_some_and(|it| runs(it.state)));
+        Ok(up.map(node_id).collect())
+    }
+
+    /// Reads the row; gives its index.
+    async fn fetch(&self) -> Result<Option<LogIndex>, PlacementError> {
+        let Read { value, index } =
+            self.cluster()?.map().get(PLACEMENT_KEY, Consistency::Linearizable).await?;
+        let Some(row) = value else { return Ok(None) };
+        // A row from before a restore is about the disks of another cluster.
+        if !Restoration::parts(row.index, index) {
+            self.learn(row.index, &row.value)?;
+        }
+        Ok(Some(row.index))
+    }
+
+    fn cluster(&self) -> Result<&Cluster, PlacementError> {
+        self.cluster.as_ref().ok_or(PlacementError::NoCluster)
+    }
+}

@@ -1,0 +1,4 @@
+//! Runs one entity without a node, for the unit tests of applications.
+
+pub(crate) mod sent_message;
+pub(crate) mod test_entity;

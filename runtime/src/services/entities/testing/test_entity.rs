@@ -1,0 +1,316 @@
+//! [`TestEntity`]: one entity without a node, for unit tests.
+//!
+//! Messages go through the handling code of a host, and changes into a real journal. Only replication and delivery are left out.
+
+use std::any::Any;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use bytes::{Bytes, BytesMut};
+use synod_protocols::{LogIndex, LogTime, Timestamp};
+
+use crate::actor::{Accepts, ActorRef, Invocation, Limits, RemoteMessage, number_of};
+use crate::error::{AskError, Cause};
+use crate::services::entities::entity::{Entity, EntityName, EntityTurn, Receive, checked_name, kind_of};
+use crate::services::entities::hosting::resident_entities::Resident;
+use crate::services::entities::hosting::saving::Saving;
+use crate::services::entities::hosting::turn::run_turn;
+use crate::services::entities::kinds::{IncomingMessage, Kinds, Reaches};
+use crate::services::entities::persistence::annotations::{count_in, counter_of, set_count};
+use crate::services::entities::persistence::change::{EntityAction, ShardChange, ShardCommand};
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::testing::sent_message::SentMessage;
+use crate::services::entities::typed::{EntityKind, HostedEntity};
+use crate::services::{Applied, StateMachine};
+use crate::wire::{Decoder, Form, decode, encode};
+
+/// The first of January 2026, at which the clock starts, as in a simulation.
+const START: Duration = Duration::from_secs(1_767_225_600);
+/// Maximum number of reminders that are due at one moment.
+const REMINDERS_AT_ONCE_MAX: u32 = 10_000;
+
+/// One entity without a node, with a clock that the test advances.
+pub struct TestEntity<E: Entity> {
+    name: EntityName,
+    kinds: Kinds,
+    journal: Journal,
+    resident: Resident,
+    /// The index of the last claim, which is also the fencing token.
+    tenure: u64,
+    /// The last round of this tenure.
+    round: u64,
+    elapsed: Duration,
+    events: Vec<E::Event>,
+    sent: Vec<SentMessage>,
+}
+
+/// The stored bytes of an entity cannot be read, or its state cannot be stored.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct StoredStateError(String);
+
+impl<E: HostedEntity> TestEntity<E> {
+    /// A new entity with this id.
+    ///
+    /// # Panics
+    /// If the id is longer than 1,024 bytes.
+    #[must_use]
+    pub fn new(id: &str) -> Self {
+        Self::with_interface::<E::Api>(E::KIND, id)
+    }
+}
+
+impl<E: Entity + EntityKind> TestEntity<E> {
+    /// Calls a method of the entity's client: `cart.call(|it| it.add("apple", 2))`.
+    ///
+    /// # Errors
+    /// What a caller would get from a node. The message has changed nothing then.
+    pub fn call<M: RemoteMessage>(
+        &mut self,
+        method: impl FnOnce(E::Ref) -> Invocation<E::Api, M>,
+    ) -> Result<M::Result, AskError>
+    where
+        E: Receive<M>,
+        E::Api: Accepts<M>,
+    {
+        self.ask(method(ActorRef::entity(self.name.clone(), None).into()).message)
+    }
+}
+
+impl<E: Entity> TestEntity<E> {
+    /// A new entity with a hand-written interface, as [`Kinds::with`] hosts it.
+    ///
+    /// # Panics
+    /// If the kind or the id breaks its limits.
+    #[must_use]
+    pub fn with_interface<I: Reaches<E>>(kind: &str, id: &str) -> Self {
+        let name: EntityName = checked_name(kind, id).unwrap_or_else(|rule| panic!("{rule}")).into();
+        let (kinds, journal) = (Kinds::default().with::<E, I>(kind), Journal::default());
+        let resident = wake(&kinds, &journal, &name).unwrap_or_else(|error| panic!("{error}"));
+        let (events, sent, elapsed) = (Vec::new(), Vec::new(), Duration::ZERO);
+        let mut entity = Self { name, kinds, journal, resident, tenure: 0, round: 0, elapsed, events, sent };
+        entity.claim();
+        entity
+    }
+
+    /// With a value for [`Live::settings`](crate::services::entities::Live::settings).
+    #[must_use]
+    pub fn with_settings<T: Any + Send + Sync>(mut self, settings: T) -> Self {
+        self.kinds = self.kinds.with_settings(Arc::new(settings));
+        self
+    }
+
+    /// Sends a message and gives its answer. Both are encoded and decoded.
+    ///
+    /// # Errors
+    /// What a caller would get from a node. The message has changed nothing if the error says *not executed*.
+    pub fn ask<M: RemoteMessage>(&mut self, message: M) -> Result<M::Result, AskError>
+    where
+        E: Receive<M>,
+    {
+        let mut body = BytesMut::new();
+        encode(&message, Form::Named, &mut body).map_err(|_| AskError::not_executed(Cause::Encode))?;
+        let answer = self.handle(number_of(M::ID), &body.freeze())?;
+        decode(&answer, usize::MAX).map_err(|_| AskError::unknown(Cause::Decode))
+    }
+
+    /// Hands over a message that another entity has sent to this one.
+    ///
+    /// # Errors
+    /// `NoSuchActor` if it is addressed to another entity, else as [`TestEntity::ask`].
+    pub fn deliver(&mut self, message: &SentMessage) -> Result<(), AskError> {
+        if *message.0.to != *self.name {
+            return Err(AskError::not_executed(Cause::NoSuchActor));
+        }
+        self.handle(message.0.message, &message.0.body).map(drop)
+    }
+
+    /// The state in memory.
+    #[must_use]
+    pub fn state(&self) -> &E {
+        self.resident.entity.as_any().downcast_ref().expect("the one kind has this type")
+    }
+
+    /// The events since the last call of this method, as they read back from their bytes.
+    pub fn take_events(&mut self) -> Vec<E::Event> {
+        std::mem::take(&mut self.events)
+    }
+
+    /// The messages that the entity has sent since the last call of this method. None is delivered by itself.
+    pub fn take_sent(&mut self) -> Vec<SentMessage> {
+        std::mem::take(&mut self.sent)
+    }
+
+    /// The pending reminders with the time until they are due, the earliest first.
+    #[must_use]
+    pub fn reminders(&self) -> Vec<(Duration, SentMessage)> {
+        let late = self.due().map(|(_, posted)| (Duration::ZERO, posted));
+        let left = |due: LogTime| Duration::from_nanos(due.0).saturating_sub(self.elapsed);
+        let later = self.journal.outbox().reminders().map(|(due, posted)| (left(due), posted));
+        late.chain(later).map(|(left, posted)| (left, SentMessage(posted.clone()))).collect()
+    }
+
+    /// The time that [`Live::now`](crate::services::entities::Live::now) gives. It starts on 1 January 2026.
+    #[must_use]
+    pub fn now(&self) -> SystemTime {
+        UNIX_EPOCH + START + self.elapsed
+    }
+
+    /// Lets time pass, and handles each reminder at the moment when it is due.
+    ///
+    /// # Errors
+    /// The error of a reminder. The clock stops at its moment, and the next call tries it again.
+    ///
+    /// # Panics
+    /// If the entity keeps reminding itself without a delay.
+    pub fn advance(&mut self, time: Duration) -> Result<(), AskError> {
+        let (until, mut at_once) = (self.elapsed + time, 0);
+        loop {
+            let first = |kit: &Self| kit.due().next().map(|(number, posted)| (number, posted.clone()));
+            while let Some((number, reminder)) = first(self) {
+                self.handle(reminder.message, &reminder.body)?;
+                self.write(vec![ShardChange::Arrived(number)]);
+                at_once += 1;
+            }
+            let next = self.journal.outbox().next().map(|due| Duration::from_nanos(due.0));
+            let Some(next) = next.filter(|next| *next <= until) else { break };
+            if next > self.elapsed {
+                (self.elapsed, at_once) = (next, 0);
+            }
+            assert!(at_once < REMINDERS_AT_ONCE_MAX, "{} keeps reminding itself without a delay", self.name);
+            self.journal.expire(LogIndex(self.tenure), self.log_time());
+        }
+        self.elapsed = until;
+        Ok(())
+    }
+
+    /// Stores the state in place of its events, as a host does after 100 of them. A restart then reads the state.
+    ///
+    /// # Errors
+    /// The state is too large or does not read back, or this version does not know a stored field.
+    pub fn save_state(&mut self) -> Result<(), StoredStateError> {
+        if let Some(name) = self.resident.saving.unknown() {
+            let cure = "list it in Entity::REMOVED if it was removed on purpose";
+            return Err(StoredStateError(format!("the state would lose the stored field {name:?}: {cure}")));
+        }
+        let state = self.resident.entity.state();
+        let state = state.map_err(|cause| StoredStateError(format!("the state cannot be saved: {cause}")))?;
+        self.resident.saving.replace_events(state.len());
+        let count = self.resident.saving.saved();
+        let saved = ShardChange::Entity { name: self.name.to_string(), deed: EntityAction::State(state) };
+        self.write(vec![saved, set_count(&self.name, count)]);
+        Ok(())
+    }
+
+    /// Forgets the state in memory and rebuilds it from the stored bytes, as another host would.
+    ///
+    /// # Errors
+    /// As [`TestEntity::restore`].
+    pub fn restart(&mut self) -> Result<(), StoredStateError> {
+        self.restore(&self.stored())
+    }
+
+    /// The stored state, events and reminders, with the time. Keep them to test that a later version of the entity reads them.
+    #[must_use]
+    pub fn stored(&self) -> Vec<u8> {
+        let (mut journal, mut bytes) = (Vec::new(), BytesMut::new());
+        self.journal.snapshot().write_to(&mut journal).expect("nothing is on a disk");
+        let stored = (&*self.name, self.elapsed, self.tenure, Bytes::from(journal));
+        encode(&stored, Form::Compact, &mut bytes).expect("these types can be encoded");
+        bytes.into()
+    }
+
+    /// Restarts from the bytes that [`TestEntity::stored`] gave for an entity of the same kind and id.
+    ///
+    /// # Errors
+    /// This version of the entity cannot read them. Nothing has changed then.
+    pub fn restore(&mut self, stored: &[u8]) -> Result<(), StoredStateError> {
+        let foreign =
+            |error: String| StoredStateError(format!("these are no bytes of TestEntity::stored: {error}"));
+        let (name, elapsed, tenure, journal): (String, _, _, Bytes) =
+            decode(stored, usize::MAX).map_err(|error| foreign(error.to_string()))?;
+        if *name != *self.name {
+            return Err(StoredStateError(format!("the bytes belong to {name}, not to {}", self.name)));
+        }
+        let journal = Journal::restore(&mut &journal[..]).map_err(|error| foreign(error.to_string()))?;
+        self.resident = wake(&self.kinds, &journal, &self.name)?;
+        (self.journal, self.elapsed, self.tenure) = (journal, elapsed, tenure);
+        self.claim();
+        Ok(())
+    }
+
+    fn handle(&mut self, message: u32, body: &Bytes) -> Result<Bytes, AskError> {
+        let mut turn = EntityTurn::new(self.name.clone(), self.now(), self.kinds.settings.clone());
+        turn.token = self.tenure;
+        // References in messages belong to no node.
+        let (decoder, limit) = (&mut Decoder::new(Arc::new(())), Limits::default().message_bytes_max);
+        let call = IncomingMessage { message, body, decoder, limit };
+        let (answer, changed) = match run_turn(&mut self.resident, call, turn, usize::MAX) {
+            Ok(ran) => ran,
+            Err(failed) => {
+                if failed.is_torn {
+                    let woken = wake(&self.kinds, &self.journal, &self.name);
+                    self.resident = woken.unwrap_or_else(|error| panic!("{error}"));
+                }
+                return Err(AskError::not_executed(failed.cause));
+            }
+        };
+        for change in &changed.actions {
+            if let ShardChange::Entity { deed: EntityAction::Event(event), .. } = change {
+                self.events.push(decode(event, usize::MAX).expect("persist has read it back"));
+            }
+        }
+        self.write([changed.actions, changed.state].concat());
+        self.drain_outbox();
+        Ok(answer)
+    }
+
+    /// The reminders that are due, and neither handled nor cancelled.
+    fn due(&self) -> impl Iterator<Item = (u64, &OutboxMessage)> {
+        let outbox = self.journal.outbox();
+        outbox.after(0).filter(|(number, _)| outbox.is_cancelled(*number) == Some(false))
+    }
+
+    /// Takes sent messages and cancelled reminders out of the outbox.
+    fn drain_outbox(&mut self) {
+        let (outbox, mut arrived) = (self.journal.outbox(), Vec::new());
+        for (number, posted) in outbox.after(0) {
+            match outbox.is_cancelled(number) {
+                Some(false) => continue,
+                Some(true) => {}
+                None => self.sent.push(SentMessage(posted.clone())),
+            }
+            arrived.push(ShardChange::Arrived(number));
+        }
+        self.write(arrived);
+    }
+
+    fn claim(&mut self) {
+        (self.tenure, self.round) = (self.tenure + 1, 0);
+        self.apply(ShardCommand::Claim { owner: self.tenure, shards: 1 });
+    }
+
+    fn write(&mut self, changes: Vec<ShardChange>) {
+        self.round += 1;
+        self.apply(ShardCommand::Write { tenure: self.tenure, round: self.round, changes });
+    }
+
+    fn apply(&mut self, command: ShardCommand) {
+        let at = Applied { index: LogIndex(self.tenure), time: self.log_time(), session: None };
+        self.journal.apply(at, command);
+    }
+
+    fn log_time(&self) -> LogTime {
+        LogTime::default().after(self.elapsed)
+    }
+}
+
+fn wake(kinds: &Kinds, journal: &Journal, name: &EntityName) -> Result<Resident, StoredStateError> {
+    let (kind, record) = (kinds.find(kind_of(name)).expect("it is the one kind"), journal.find(name));
+    let entity = kind.wake(record.as_ref());
+    let entity = entity.map_err(|reason| StoredStateError(format!("{name} cannot wake up: {reason}")))?;
+    let saved = journal.find(&counter_of(name)).as_ref().map_or(0, count_in);
+    let saving = Saving::new(&*entity, record.as_ref(), saved);
+    Ok(Resident::new(name.clone(), entity, saving, Timestamp::ZERO))
+}

@@ -1,0 +1,88 @@
+//! The messages between nodes about the members of their cluster.
+
+use std::collections::BTreeMap;
+
+use actix::Message;
+use serde::{Deserialize, Serialize};
+use synod_macros::{Wire, interface};
+use synod_transport::PeerName;
+
+use crate::node::Founders;
+use crate::services::members::view::{ClusterMember, View};
+
+/// Asks for the members. The answer comes when there is a later view than `after`, or after some seconds.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "MembersReply")]
+#[wire(id = "synod.members.Ask")]
+pub(crate) struct AskMembers {
+    pub(crate) after: u64,
+    /// The node that asks.
+    pub(crate) name: String,
+}
+
+/// Tells which members a node cannot reach: all of them, each time.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "()")]
+#[wire(id = "synod.members.Report")]
+pub(crate) struct ReportUnreachable {
+    /// The node that tells it.
+    pub(crate) name: String,
+    pub(crate) unreachable: Vec<String>,
+}
+
+interface!(
+    // A node that the others took for dead has to learn that, and to come back.
+    #[in_quarantine]
+    pub(crate) Members = "synod.members" { AskMembers, ReportUnreachable }
+);
+
+/// What a node knows of the members.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, Wire)]
+pub(crate) struct MembersReply {
+    /// The number of the view.
+    pub(crate) number: u64,
+    pub(crate) members: BTreeMap<String, ClusterMember>,
+    /// Who founded the first map.
+    pub(crate) founders: MapMembers,
+    /// Who holds the first map now.
+    pub(crate) core: MapMembers,
+    /// Who leads it.
+    pub(crate) leader: Option<String>,
+    /// Where the node that answers reaches the one that asks.
+    pub(crate) seen_at: Option<String>,
+    /// Which members each node cannot reach.
+    pub(crate) unreachable: BTreeMap<String, Vec<String>>,
+}
+
+/// The members of the first map, by duty.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub(crate) struct MapMembers {
+    pub(crate) voters: Vec<String>,
+    pub(crate) witnesses: Vec<String>,
+}
+
+impl MembersReply {
+    /// The view it tells of.
+    pub(crate) fn view(&self) -> View {
+        let member = |(name, member): (&String, &ClusterMember)| Some((PeerName::new(name)?, member.clone()));
+        View { number: self.number, members: self.members.iter().filter_map(member).collect() }
+    }
+}
+
+impl MapMembers {
+    /// The same as a configuration has it.
+    pub(crate) fn founders(&self) -> Founders {
+        let names = |names: &[String]| names.iter().filter_map(|name| PeerName::new(name)).collect();
+        Founders { voters: names(&self.voters), witnesses: names(&self.witnesses) }
+    }
+
+    /// Whether `node` is the only member.
+    pub(crate) fn is_only(&self, node: &PeerName) -> bool {
+        self.voters == [node.as_str()] && self.witnesses.is_empty()
+    }
+
+    pub(crate) fn of(founders: &Founders) -> Self {
+        let names = |names: &[PeerName]| names.iter().map(ToString::to_string).collect();
+        Self { voters: names(&founders.voters), witnesses: names(&founders.witnesses) }
+    }
+}

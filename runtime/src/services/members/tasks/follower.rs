@@ -1,0 +1,95 @@
+//! Follows the views: from this node's replica of the first map where it holds the data, and from other nodes elsewhere.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::StreamExt;
+use synod_protocols::prng::Prng;
+use synod_transport::PeerName;
+use tokio::time::{sleep, timeout};
+
+use crate::address::node_id;
+use crate::services::kv::{Consistency, MEMBER_KEYS};
+use crate::services::members::local_view::LocalView;
+use crate::services::members::rows;
+use crate::services::members::server::ask;
+use crate::services::members::view::{MemberState, View};
+
+/// How long to wait for a change before looking whether this node still receives changes.
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
+/// How often a node that asks others looks whether it is told by itself.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How long to wait when nobody could be asked.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Follows the views until the node ends.
+pub(crate) async fn follow(local: Arc<LocalView>) {
+    let mut rng = Prng::fork(local.system.env().seed, node_id(local.system.name()).0);
+    loop {
+        // Before the look, so that no change falls between the two.
+        let changes = local.map.watch(MEMBER_KEYS, None).ok();
+        let told = match changes {
+            Some(_) => local.receives_changes().await,
+            None => false,
+        };
+        let view = if told {
+            rows::read(&local.map, Consistency::Stale).await.ok()
+        } else {
+            tokio::select! {
+                biased;
+                view = ask_around(&local, &mut rng) => view,
+                // A node that has just started knows no leader yet, and others may take long to answer.
+                () = until_told(&local) => None,
+            }
+        };
+        let found = view.is_some();
+        if let Some(view) = view {
+            local.learn(view);
+            connect(&local);
+        }
+        match changes {
+            Some(mut changes) if told => drop(timeout(POLL_INTERVAL, changes.next()).await),
+            // Whom it asks waits for news.
+            Some(_) | None if found => {}
+            Some(_) | None => sleep(PAUSE).await,
+        }
+    }
+}
+
+/// Completes when this node's replica is told the changes.
+async fn until_told(local: &LocalView) {
+    loop {
+        sleep(RECHECK_INTERVAL).await;
+        if local.receives_changes().await {
+            return;
+        }
+    }
+}
+
+/// Asks a node that holds the first map, or any other one while none of those is known or linked.
+async fn ask_around(local: &LocalView, rng: &mut Prng) -> Option<View> {
+    let (linked, core) = (local.system.members(), local.core());
+    let holds = |name: &&PeerName| core.voters.iter().any(|voter| *voter == name.as_str());
+    let holders: Vec<&PeerName> = linked.iter().filter(holds).collect();
+    let candidates = if holders.is_empty() { linked.iter().collect() } else { holders };
+    let last = candidates.len().checked_sub(1)?;
+    let chosen = candidates[usize::try_from(rng.between(0, last as u64)).unwrap_or_default()];
+    let reply = ask(&local.system, chosen, local.view().number).await?;
+    if !reply.core.voters.is_empty() {
+        local.set_core(reply.core.clone(), reply.leader.clone());
+    }
+    Some(reply.view())
+}
+
+/// Keeps links to all members, and to none that was removed and has gone. An address that was configured stays.
+fn connect(local: &LocalView) {
+    let (view, system) = (local.view(), &local.system);
+    let (links, linked) = (&system.core.links, system.members());
+    for (name, member) in view.members.iter().filter(|(name, _)| *name != system.name()) {
+        if member.state != MemberState::Removed {
+            links.learn(name, &member.endpoint);
+        } else if !linked.contains(name) {
+            links.forget(name);
+        }
+    }
+}

@@ -1,0 +1,200 @@
+//! Agrees on the cluster's identity through a row of the first map, stores it, tells the peers, and stops a node that must not serve.
+//!
+//! The row is a plain put, which earlier versions apply too. So an upgraded cluster gets its identity from its first new leader.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_protocols::raft::{Restoration, Role, Status};
+use tokio::time::{sleep, timeout};
+
+use crate::cluster::{ClusterIdentity, Eviction, GREETING_BYTES_MAX};
+use crate::node::Node;
+use crate::retry::Backoff;
+use crate::services::error::ServiceError;
+use crate::services::kv::{Consistency, Kv, KvError, Read};
+use crate::services::members::founding::new_identity;
+use crate::services::members::labels::{self, STOPPED};
+use crate::services::members::local_view::LocalView;
+use crate::services::replicated::DEADLINE;
+use crate::services::rows::compare_and_set;
+use crate::wire::decode;
+
+/// The key of the identity in the first map.
+pub(crate) const IDENTITY_KEY: &str = "synod/names/cluster/identity";
+
+/// The first and the longest pause between two reads of the row, or of the replica's status.
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(2));
+
+/// Refuses a first map that another member wrote. Only directories of earlier versions lack their node's name.
+///
+/// # Errors
+/// [`ServiceError::Settings`] with both names.
+pub(crate) async fn check_first_map(node: &Node, map: &Kv) -> Result<(), ServiceError> {
+    let (Ok(log), Some(replicated)) = (node.log(), map.replicated()) else { return Ok(()) };
+    let Ok(status) = replicated.status().await else { return Ok(()) };
+    let mut members = status.membership.members().iter();
+    if let Some((&owner, _)) = members.find(|(id, it)| **id != node.id() && it.store == Some(log.store_id()))
+    {
+        let owner = replicated.name_of(owner).map_or_else(|| owner.to_string(), |name| name.to_string());
+        let refusal = labels::belongs_to(&owner, node.name());
+        return Err(ServiceError::Settings(format!("cannot use the directory: {refusal}")));
+    }
+    let name = node.name().clone();
+    let labelled = node.env().on_disk("identity", move |disk| match labels::check_owner(disk, &name)? {
+        true => Ok(()),
+        false => labels::write_owner(disk, &name),
+    });
+    if let Err(error) = labelled.await {
+        tracing::warn!(node = %node.name(), %error, "cannot write the node's name into its directory");
+    }
+    Ok(())
+}
+
+/// Reads the identity from the first map. The leader writes it if the map has none since its founding, restore or recovery.
+pub(crate) async fn agree(local: Arc<LocalView>) {
+    let mut pauses = local.system.pauses(BACKOFF);
+    let agreed = loop {
+        match read_or_propose(&local).await {
+            Ok(Some(identity)) => break identity,
+            Ok(None) => {}
+            Err(error) => {
+                tracing::debug!(node = %local.system.name(), %error, "the identity was not read");
+                // Founders may have waited long for each other. The identity has to follow their first leader at once.
+                let replicated = local.map.replicated();
+                if let Some(replicated) =
+                    replicated.filter(|it| it.replica().shared.standing().get().leader.is_none())
+                {
+                    let _no_leader = timeout(BACKOFF.most, replicated.leader()).await;
+                    pauses.reset();
+                }
+            }
+        }
+        sleep(pauses.take()).await;
+    };
+    let own = local.system.core.greetings.with(|admission| {
+        if admission.origin().identity.is_none() {
+            admission.identify(agreed.clone());
+        }
+        admission.origin().identity.clone()
+    });
+    // Links to earlier versions are not checked.
+    if let Some(own) =
+        own.filter(|own| own.number != agreed.number && !own.predecessors.contains(&agreed.number))
+    {
+        let reason = format!(
+            "its directory belongs to cluster {own}, but the leader that it reaches belongs to cluster {agreed}. \
+             Move the directory aside to join that cluster"
+        );
+        stop(&local, reason).await;
+    }
+}
+
+async fn read_or_propose(local: &LocalView) -> Result<Option<ClusterIdentity>, KvError> {
+    let Read { value: row, index } = local.map.get(IDENTITY_KEY, Consistency::Linearizable).await?;
+    let present = row.as_ref().filter(|row| !Restoration::parts(row.index, index));
+    if let Some(identity) = present.and_then(|row| decode(&row.value, GREETING_BYTES_MAX).ok()) {
+        return Ok(Some(identity));
+    }
+    if local.map.status().await.is_ok_and(|status| status.role == Role::Leader) {
+        let own = local.system.core.greetings.with(|admission| admission.origin().identity.clone());
+        let value = own.unwrap_or_else(|| new_identity(&local.system, index)).encoded();
+        compare_and_set(&local.map, IDENTITY_KEY, row.map(|row| row.index), Some(value), DEADLINE).await?;
+    }
+    Ok(None)
+}
+
+/// Notes when this node's replica is no longer empty.
+pub(crate) async fn await_entries(local: Arc<LocalView>) {
+    let greetings = &local.system.core.greetings;
+    let Some(replicated) = local.map.replicated() else { return };
+    let mut pauses = local.system.pauses(BACKOFF);
+    while !greetings.with(|admission| admission.origin().has_entries) {
+        replicated.leader().await;
+        if replicated.status().await.is_ok_and(|status| knows_disks(&status)) {
+            return greetings.with(|admission| admission.fill());
+        }
+        sleep(pauses.take()).await;
+    }
+}
+
+/// Whether a replica has enough of the log to know if its disk may vote. With less it could still elect another empty one.
+fn knows_disks(status: &Status) -> bool {
+    match status.membership.member(status.id) {
+        Some(member) => member.store.is_some(),
+        None => status.last_index.0 > 0,
+    }
+}
+
+/// Follows the changes of this node's greeting until the node has to stop.
+pub(crate) async fn maintain(local: Arc<LocalView>) {
+    let (system, mut stored) = (&local.system, None);
+    let mut changes = system.core.greetings.changes();
+    loop {
+        system.core.greet_all();
+        let (identity, eviction) =
+            system.core.greetings.with(|it| (it.origin().identity.clone(), it.eviction().cloned()));
+        if let Some(eviction) = eviction {
+            return stop(&local, explain(&eviction, identity.as_ref())).await;
+        }
+        if let Some(identity) = identity.filter(|identity| Some(identity) != stored.as_ref()) {
+            if let Err(error) = store(&local, identity.clone()).await {
+                tracing::debug!(node = %system.name(), %error, "the cluster's identity is not stored yet");
+                // The disk may be full. An eviction does not wait for room.
+                let _unchanged = timeout(BACKOFF.most, changes.changed()).await;
+                continue;
+            }
+            tracing::info!(node = %system.name(), %identity, "the cluster has its identity");
+            stored = Some(identity);
+        }
+        // The sender lives as long as `local`.
+        let _ = changes.changed().await;
+    }
+}
+
+async fn store(local: &LocalView, identity: ClusterIdentity) -> std::io::Result<()> {
+    let store = local.system.env().on_disk("identity", move |disk| {
+        if labels::read_identity(disk)?.as_ref() == Some(&identity) {
+            return Ok(());
+        }
+        labels::write_identity(disk, &identity)
+    });
+    store.await.map(drop)
+}
+
+fn explain(eviction: &Eviction, own: Option<&ClusterIdentity>) -> String {
+    let own = own.map_or_else(|| "its cluster".to_owned(), |own| format!("cluster {own}"));
+    let (cause, at) = match eviction {
+        Eviction::Recovered { peer, at, successor } => (
+            format!("{own} was recovered without this node, and goes on at {peer} as cluster {successor}"),
+            at,
+        ),
+        Eviction::Duplicate { peer, at, other } => {
+            let cause = format!(
+                "this node began {own} on an empty or restored directory, but it is a member of cluster {other} at {peer}"
+            );
+            (cause, at)
+        }
+    };
+    let address = at.map_or_else(|| "HOST:PORT".to_owned(), |at| at.to_string());
+    format!(
+        "{cause}. To join that cluster, move the directory aside, remove [members] and [peers] from the node's file, \
+         and set join = \"{address}\". The directory has the writes that this node accepted meanwhile"
+    )
+}
+
+/// Ends all replicas of this node, keeps it from starting again, and lets `Node::failed` complete.
+async fn stop(local: &LocalView, cause: String) {
+    let Some(node) = Node::around(&local.system) else { return };
+    let reason = format!(
+        "{cause}. To keep using it instead, stop the nodes of the other cluster and delete its file `{STOPPED}`"
+    );
+    tracing::error!(node = %node.name(), reason, "this node stops serving");
+    let Some(drivers) = node.drivers() else { return };
+    let text = reason.clone();
+    let marked = node.env().on_disk("identity", move |disk| labels::write_stopped(disk, &text));
+    if let (Err(error), ()) = tokio::join!(marked, drivers.shutdown()) {
+        tracing::error!(node = %node.name(), %error, "cannot mark the directory: do not start the node on it");
+    }
+    drivers.evict(&reason);
+}

@@ -1,0 +1,87 @@
+//! Takes nodes that leave the cluster out of the replicated groups that this node leads.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use synod_protocols::NodeId;
+use synod_protocols::raft::{Member, Role, Status};
+use synod_protocols::vec_map::VecMap;
+use tokio::time::timeout;
+
+use crate::node::KV;
+use crate::services::replicated::audience::Audience;
+use crate::services::replicated::hosting::replicas::Replicas;
+use crate::services::replicated::membership::change::Change;
+use crate::services::replicated::membership::names::SHARD_GROUPS;
+use crate::services::replicated::request::LeaderRequest;
+use crate::services::replicated::routing::leader_probe::has_other_leader;
+
+/// How long a change of members is waited for. It goes on afterwards, and a later one may have to replace it.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Replicas {
+    /// Lets others take the places of nodes that go, in every group that this node leads. The maps of the command line run on every node, so any
+    /// `free` one can take a place there. Gives the number of groups in which this node has a place itself.
+    pub(crate) async fn replace_leavers(&self, going: &BTreeSet<NodeId>, free: &BTreeSet<NodeId>) -> usize {
+        let mut places = 0;
+        for service in self.services() {
+            // Their placement moves shards, and ends a replica when its group can do without it.
+            if service.starts_with(SHARD_GROUPS) {
+                places += 1;
+                continue;
+            }
+            let Some(replica) = self.replica(&service) else { continue };
+            let Ok(status) = replica.status().await else { continue };
+            // A member that was removed while it was down knows no leader, although there is one.
+            if has_place(&status)
+                && !(going.contains(&status.id)
+                    && status.leader.is_none()
+                    && has_other_leader(&self.system, &self.refs, &service).await)
+            {
+                places += 1;
+            }
+            let runs_everywhere = service.split('/').next() == Some(KV);
+            let free = if runs_everywhere { free } else { &BTreeSet::new() };
+            if status.role == Role::Leader
+                // A change that waits for a node that goes would never end.
+                && status.membership.goal().is_none_or(|goal| goal.keys().any(|node| going.contains(node)))
+                && let Some(change) =
+                    Change::replacing((&status.membership, status.membership_index), going, free)
+            {
+                tracing::info!(node = %self.system.name(), service, "other nodes take the places of those that leave");
+                let changed =
+                    timeout(CHANGE_TIMEOUT, replica.answer(Audience::Members, LeaderRequest::Change(change)));
+                if let Ok(Err(error)) = changed.await {
+                    tracing::warn!(node = %self.system.name(), service, %error, "the members stay as they are");
+                }
+            }
+        }
+        places
+    }
+
+    /// The names of those `nodes` that may still be members of a service. Files and programs go on naming a founder that has left.
+    pub(crate) async fn without_former_members(
+        &self,
+        service: &str,
+        mut nodes: BTreeMap<NodeId, String>,
+    ) -> Vec<String> {
+        let Some(replica) = self.replica(service) else { return Vec::new() };
+        if let Ok(Status { id, membership, .. }) = replica.status().await {
+            // A replica that is no member knows only the founders. In a cluster the members warn for it.
+            let is_member = membership.member(id).is_some();
+            nodes.retain(|node, _| match is_member {
+                true => membership.member(*node).is_some(),
+                false => self.records.get().is_none(),
+            });
+        }
+        nodes.into_values().collect()
+    }
+}
+
+/// Whether a replica is a member, or is needed until its group has left the old members behind. A group that has done so tells it nothing, so
+/// that it knows no leader.
+fn has_place(status: &Status) -> bool {
+    let is_in = |members: &VecMap<NodeId, Member>| members.contains_key(&status.id);
+    let membership = &status.membership;
+    is_in(membership.members()) || status.leader.is_some() && membership.outgoing().is_some_and(is_in)
+}

@@ -1,0 +1,63 @@
+//! Keeps founders that lost their disks from founding a program's own service a second time.
+//!
+//! Each member leaves a record in the cluster, unless it is the only founder and has the service alone. A founder with an empty replica starts
+//! like a node that waits to be added, and becomes a founder only if there is no record. Nodes without a cluster have no records.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_protocols::LogIndex;
+use synod_protocols::raft::{Config, Raft};
+use tokio::time::sleep;
+
+use crate::address::MachineId;
+use crate::driver::DriverHandle;
+use crate::retry::Backoff;
+use crate::services::replicated::error::ReplicaCause;
+use crate::services::replicated::hosting::founding_records::FoundingRecords;
+use crate::services::replicated::hosting::replicas::ErasedReplica;
+
+/// The first and the longest pause between two attempts.
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1));
+
+/// A replica that has started.
+pub(crate) struct Founder {
+    pub(crate) records: Arc<dyn FoundingRecords>,
+    pub(crate) driver: DriverHandle<Raft>,
+    pub(crate) machine: MachineId,
+    /// Names the service and its founders in the records.
+    pub(crate) founding: MachineId,
+    pub(crate) is_founder: bool,
+    pub(crate) replica: Arc<dyn ErasedReplica>,
+    /// The settings with the founders, if the replica was empty and started without them.
+    pub(crate) withheld: Option<Arc<Config>>,
+}
+
+impl Founder {
+    /// Lets the replica found if the service is new, and then writes the record. Ends with the replica at the latest.
+    pub(crate) async fn run(mut self, seed: u64) {
+        let mut pauses = BACKOFF.pauses(seed ^ self.machine.0);
+        while self.step().await.is_none() {
+            sleep(pauses.take()).await;
+        }
+    }
+
+    /// `None` while something is left to do.
+    async fn step(&mut self) -> Option<()> {
+        let status = match self.replica.status().await {
+            Ok(status) => status,
+            Err(error) => return (error.cause == ReplicaCause::Stopped).then_some(()),
+        };
+        if let Some(config) = self.withheld.clone() {
+            if self.records.holders(self.founding).await?.is_empty() {
+                self.driver.reconfigure(self.machine, config);
+            }
+            self.withheld = None;
+        }
+        // The data of an only founder goes with its disk. It starts empty then.
+        if status.commit == LogIndex::ZERO || self.is_founder && status.membership.members().len() < 2 {
+            return None;
+        }
+        self.records.record(self.founding).await
+    }
+}

@@ -1,0 +1,20 @@
+//! The interface to the cluster's records of founded services. `founding` uses it, so that no service is founded twice.
+
+use std::collections::BTreeSet;
+
+use futures_util::future::BoxFuture;
+use synod_protocols::NodeId;
+
+use crate::address::MachineId;
+
+/// The cluster's records of which nodes have had which service. Each call gives `None` if the cluster does not answer.
+pub(crate) trait FoundingRecords: Send + Sync {
+    /// The nodes that have a record of the service.
+    fn holders(&self, machine: MachineId) -> BoxFuture<'_, Option<BTreeSet<NodeId>>>;
+
+    /// Writes this node's record.
+    fn record(&self, machine: MachineId) -> BoxFuture<'_, Option<()>>;
+
+    /// Deletes this node's record.
+    fn forget(&self, machine: MachineId) -> BoxFuture<'_, Option<()>>;
+}

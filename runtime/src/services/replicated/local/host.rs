@@ -1,0 +1,322 @@
+//! The application side of a Raft machine: sessions first, then the state machine, entry by entry.
+//!
+//! A snapshot holds both: the length of the session table, the table, and whatever the state machine writes. What the table
+//! remembers of a request is the mark of its command, then its result, or that it was too long.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use synod_protocols::log::{Body, Entries, Entry};
+use synod_protocols::raft::{Event, Raft, Rejection};
+use synod_protocols::session::{SessionLimits, Sessions, Verdict};
+use synod_protocols::{LogIndex, NodeId};
+
+use crate::driver::{Effected, Frozen, Host, Thaw, Thawed};
+use crate::services::replicated::leader_status::LeaderStatus;
+use crate::services::replicated::local::readback;
+use crate::services::replicated::local::shared::{SharedReplica, State};
+use crate::services::replicated::membership::names::{Names, SHARD_GROUPS};
+use crate::services::replicated::payload::{LogResult, body};
+use crate::services::state_machine::{Applied, StateMachine};
+use crate::wire::{Form, decode, encode};
+
+/// A session table above this was not written by us.
+const SESSIONS_BYTES: u64 = 1 << 30;
+/// Bytes of the mark of a command.
+pub(crate) const MARK: usize = 8;
+/// Of a longer result only that there was one is remembered: whoever asks for much would push out what others rely on. With shorter ones, as
+/// many clients as the table holds by default fit into its bytes.
+pub(crate) const KEPT_BYTES: usize = 2 << 10;
+/// Bytes of results after which the entries that are left wait until those have gone to who asked.
+const RESULTS_BYTES: usize = 4 << 20;
+
+/// Applies a group's entries to one replica's state.
+pub(crate) struct ReplicaHost<S: StateMachine> {
+    shared: Arc<SharedReplica<S>>,
+    names: Arc<Names>,
+    has_stopped: bool,
+    /// Why messages of each peer were rejected last, and how many in a row.
+    rejected: BTreeMap<NodeId, (Rejection, u64)>,
+}
+
+impl<S: StateMachine> ReplicaHost<S> {
+    pub(crate) fn new(shared: Arc<SharedReplica<S>>, names: Arc<Names>) -> Self {
+        Self { shared, names, has_stopped: false, rejected: BTreeMap::new() }
+    }
+
+    /// Lets entries take effect until `hear` wants no more. It is given the result of each command, or that it is not to be had when it is longer
+    /// than `most`.
+    fn run(
+        &self,
+        entries: Entries,
+        most: usize,
+        mut hear: impl FnMut(LogIndex, &[u8]) -> ControlFlow<()>,
+    ) -> Effected {
+        let (mut state, mut scratch) = (self.shared.state(), BytesMut::new());
+        let (mut taken, mut is_stuck) = (0, false);
+        state.is_torn = true;
+        for entry in &entries {
+            let Ok(result) = state.take(entry, most, &mut scratch) else {
+                let Names { node, service, .. } = &*self.names;
+                tracing::error!(
+                    node = &**node, service = &**service, index = %entry.index,
+                    "this version does not know a command that was committed: the replica stops before it, and goes on when the node is upgraded"
+                );
+                is_stuck = true;
+                break;
+            };
+            taken += 1;
+            if result.is_some_and(|result| hear(entry.index, result).is_break()) {
+                break;
+            }
+        }
+        state.is_torn = false;
+        let (wake, applied) = (state.machine.wake(), state.applied);
+        drop(state);
+        self.shared.reach(applied);
+        Effected { results: Vec::new(), wake, left: entries.into_slice(taken..usize::MAX), is_stuck }
+    }
+}
+
+/// A command that this version cannot read, and others can: to go on without it would be to have another state than they.
+struct Unreadable;
+
+impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
+    fn apply(&mut self, entries: Entries) -> Effected {
+        let (mut results, mut bytes) = (Vec::with_capacity(entries.len()), 0);
+        let effected = self.run(entries, usize::MAX, |index, result| {
+            bytes += result.len();
+            results.push((index, Bytes::copy_from_slice(result)));
+            if bytes < RESULTS_BYTES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        });
+        Effected { results, ..effected }
+    }
+
+    /// Of a result only as much is put together as may be remembered.
+    fn apply_unheard(&mut self, entries: Entries) -> Effected {
+        self.run(entries, KEPT_BYTES, |_, _| ControlFlow::Continue(()))
+    }
+
+    fn snapshot(&mut self) -> Frozen {
+        let state = self.shared.state();
+        let (machine, sessions) = (
+            readback::snapshot(&state.machine, &self.names.service, state.unknown.clone()),
+            state.sessions.freeze(),
+        );
+        Frozen::new(move |writer| {
+            let mut table = BytesMut::new();
+            encode(&sessions, Form::Compact, &mut table).map_err(io::Error::other)?;
+            writer.write_all(&(table.len() as u64).to_le_bytes())?;
+            writer.write_all(&table)?;
+            machine.write_to(writer)
+        })
+    }
+
+    fn thaw(&self) -> Thaw {
+        let (shared, limits) = (Arc::clone(&self.shared), self.shared.state().sessions.limits());
+        Thaw::new(move |meta, reader| {
+            let sessions = read_sessions(reader)?;
+            if sessions.limits() != limits {
+                return Err(other_limits(sessions.limits(), limits));
+            }
+            let ((mut machine, unknown), index) = (readback::restore::<S>(reader)?, meta.index);
+            machine.restored(index);
+            Ok(Thawed::new(move || {
+                let previous = shared.state().replace(machine, sessions, index);
+                shared.state().unknown = unknown;
+                shared.reach(index);
+                previous
+            }))
+        })
+    }
+
+    fn failed(&mut self) {
+        self.has_stopped = true;
+        let standing = self.shared.standing().get();
+        self.shared.stand(LeaderStatus { leader: None, has_stopped: true, ..standing });
+        self.shared.state().machine.stopped();
+    }
+
+    fn event(&mut self, event: &Event) {
+        let Names { node, service, .. } = &*self.names;
+        let (node, service) = (&**node, &**service);
+        // A node has hundreds of shards, whose leaders and voters change routinely.
+        let is_shard = service.starts_with(SHARD_GROUPS);
+        match event {
+            Event::RoleChanged { role, term, leader } => {
+                let leader_name = leader.map_or_else(|| "unknown".to_owned(), |leader| self.names.of(leader));
+                if is_shard {
+                    tracing::debug!(
+                        node,
+                        service,
+                        ?role,
+                        term = term.0,
+                        leader = leader_name,
+                        "role changed"
+                    );
+                } else {
+                    tracing::info!(node, service, ?role, term = term.0, leader = leader_name, "role changed");
+                }
+                let has_stopped = self.has_stopped;
+                self.shared.stand(LeaderStatus { role: *role, term: *term, leader: *leader, has_stopped });
+            }
+            Event::Rejected { from, reason } => {
+                let (last, count) = self.rejected.entry(*from).or_insert((*reason, 0));
+                *count = if last == reason { *count + 1 } else { 1 };
+                *last = *reason;
+                // A leader that was left behind is rejected with each heartbeat.
+                if count.is_power_of_two() {
+                    tracing::warn!(node, service, peer = self.names.of(*from), %reason, count, "a peer's message was rejected");
+                }
+            }
+            Event::Reverted { last, acknowledged, named: true } => tracing::error!(
+                node, service, %last, %acknowledged,
+                "this node's disk was set back and bears its name still: it lacks what it had acknowledged, which the group does not tolerate"
+            ),
+            Event::Reverted { last, acknowledged, named: false } => tracing::info!(
+                node, service, %last, %acknowledged,
+                "this node's disk is another one than the one that acknowledged more: it is filled, and counts once the group has taken it in"
+            ),
+            Event::MembershipChanged { index, .. } if is_shard => {
+                tracing::debug!(node, service, %index, "another configuration is in force");
+            }
+            Event::MembershipChanged { index, membership } => {
+                let voters: Vec<_> =
+                    membership.voters().into_iter().map(|voter| self.names.of(voter)).collect();
+                tracing::info!(node, service, %index, ?voters, joint = membership.is_joint(), "another configuration is in force");
+            }
+            Event::Stranger { node: member, store, rejoin } => {
+                let member = self.names.of(*member);
+                tracing::warn!(
+                    node, service, member, %store, rejoin,
+                    "a member speaks from another disk than the group knows and has no vote until it is taken in again (synod member replace)"
+                );
+            }
+            Event::SnapshotInstalled { index } => {
+                tracing::info!(node, service, %index, "the state was replaced by a snapshot")
+            }
+        }
+    }
+}
+
+impl<S: StateMachine> Drop for ReplicaHost<S> {
+    fn drop(&mut self) {
+        self.shared.end();
+        self.shared.state().machine.stopped();
+    }
+}
+
+impl<S: StateMachine> State<S> {
+    /// Puts another state in place, and gives the one before.
+    fn replace(&mut self, machine: S, sessions: Sessions, applied: LogIndex) -> (S, Sessions) {
+        self.is_torn = true;
+        let mut previous = std::mem::replace(&mut self.machine, machine);
+        self.machine.adopt(&mut previous);
+        self.applied = applied;
+        self.is_torn = false;
+        (previous, std::mem::replace(&mut self.sessions, sessions))
+    }
+
+    /// Lets an entry take effect; gives the result of a command, or that it is not to be had when it is longer than `most`. `scratch` is where
+    /// it is put together.
+    fn take<'a>(
+        &mut self,
+        entry: &Entry,
+        most: usize,
+        scratch: &'a mut BytesMut,
+    ) -> Result<Option<&'a [u8]>, Unreadable> {
+        let &Entry { index, time, ref body, .. } = entry;
+        if self.machine.wake().is_some_and(|wake| wake <= time) {
+            self.machine.expire(index, time);
+        }
+        let result = match body {
+            Body::Command { session, payload } => {
+                self.apply(Applied { index, time, session: *session }, payload, most, scratch)?;
+                Some(&scratch[MARK..])
+            }
+            // A machine that holds data is never given what was withheld from it.
+            Body::Noop | Body::Configuration(_) | Body::Withheld => None,
+        };
+        self.machine.settled(index);
+        self.applied = index;
+        Ok(result)
+    }
+
+    /// Puts a mark and the result into `scratch`.
+    fn apply(
+        &mut self,
+        at: Applied,
+        payload: &[u8],
+        most: usize,
+        scratch: &mut BytesMut,
+    ) -> Result<(), Unreadable> {
+        scratch.clear();
+        scratch.extend_from_slice(&at.session.map_or([0; MARK], |_| mark(payload)));
+        match at.session.map_or(Verdict::Fresh, |tag| self.sessions.judge(tag, at.time)) {
+            Verdict::Fresh => return self.execute(at, payload, most, scratch),
+            Verdict::Duplicate(remembered) => scratch.extend_from_slice(&first_result(&remembered, payload)),
+            Verdict::Stale => scratch.extend_from_slice(&LogResult::stale()),
+            Verdict::Expired => scratch.extend_from_slice(&LogResult::expired()),
+        }
+        Ok(())
+    }
+
+    /// Lets a command take effect, puts its result behind the mark, and remembers both if the request bore a tag.
+    fn execute(
+        &mut self,
+        at: Applied,
+        payload: &[u8],
+        most: usize,
+        scratch: &mut BytesMut,
+    ) -> Result<(), Unreadable> {
+        let reply = body(payload).and_then(|command| self.machine.apply_encoded(at, command));
+        LogResult::put_reply(&reply.ok_or(Unreadable)?, most, scratch);
+        if let Some(tag) = at.session {
+            if scratch.len() <= MARK + KEPT_BYTES {
+                self.sessions.record(tag, at.time, scratch);
+            } else {
+                self.sessions.record(tag, at.time, &[&scratch[..MARK], &LogResult::not_kept()].concat());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Checksum and length of a command: enough to notice that a tag was used for another one by mistake.
+fn mark(payload: &[u8]) -> [u8; MARK] {
+    (u64::from(crc32c::crc32c(payload)) << 32 | payload.len() as u64 & 0xFFFF_FFFF).to_le_bytes()
+}
+
+/// The result remembered under a tag, if it is that of this command: its caller must not take another one's for its own.
+fn first_result(remembered: &Bytes, payload: &[u8]) -> Bytes {
+    match remembered.split_first_chunk() {
+        Some((first, _)) if *first == mark(payload) => remembered.slice(MARK..),
+        Some(_) | None => LogResult::reused(),
+    }
+}
+
+/// Replicas that remember differently would answer retries differently, and drift apart.
+fn other_limits(found: SessionLimits, own: SessionLimits) -> io::Error {
+    let reason = format!(
+        "its sessions are limited to {found:?}, those of this node to {own:?}; give all members the same"
+    );
+    io::Error::new(io::ErrorKind::InvalidData, reason)
+}
+
+fn read_sessions(reader: &mut dyn Read) -> io::Result<Sessions> {
+    let mut length = [0; 8];
+    reader.read_exact(&mut length)?;
+    let length = u64::from_le_bytes(length);
+    if length > SESSIONS_BYTES {
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "a session table beyond its limit"));
+    }
+    // Grows with what is really there: a wrong length takes no memory.
+    let mut table = Vec::new();
+    if (reader.take(length).read_to_end(&mut table)? as u64) < length {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    decode(&table, SESSIONS_BYTES as usize).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+}

@@ -1,0 +1,6 @@
+//! One replica on its own node: applies entries, saves snapshots and answers requests.
+
+pub(crate) mod host;
+pub(crate) mod readback;
+pub(crate) mod replica;
+pub(crate) mod shared;

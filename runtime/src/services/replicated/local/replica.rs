@@ -1,0 +1,172 @@
+//! One replica as its own node asks it: one attempt, no forwarding, no retry.
+//!
+//! Serves the handles of its node and, through whoever receives for it, those of others.
+
+use std::sync::Arc;
+
+use synod_protocols::raft::{Command, Raft, Reply, Status};
+use synod_protocols::{LogIndex, Protocol};
+
+use crate::address::MachineId;
+use crate::driver::DriverHandle;
+use crate::services::replicated::audience::Audience;
+use crate::services::replicated::error::{ReplicaCause, ReplicaError};
+use crate::services::replicated::local::shared::SharedReplica;
+use crate::services::replicated::membership::unfit::Unfit;
+use crate::services::replicated::payload::{self, unpack};
+use crate::services::replicated::proof::Proof;
+use crate::services::replicated::request::{Ask, Execute, Executed, LeaderReply, LeaderRequest};
+use crate::services::state_machine::{Objection, StateMachine};
+use crate::storage::{SnapshotFault, SnapshotReader};
+
+/// The replica of a service on this node; clones are the same replica.
+pub struct Replica<S> {
+    driver: DriverHandle<Raft>,
+    machine: MachineId,
+    pub(crate) shared: Arc<SharedReplica<S>>,
+}
+
+impl<S: StateMachine> Replica<S> {
+    pub(crate) fn new(driver: DriverHandle<Raft>, machine: MachineId, shared: Arc<SharedReplica<S>>) -> Self {
+        Self { driver, machine, shared }
+    }
+
+    /// Answers a request, if this node leads. A command is answered when it has taken effect.
+    ///
+    /// # Errors
+    /// [`ReplicaError`].
+    pub async fn answer(
+        &self,
+        from: Audience,
+        request: LeaderRequest,
+    ) -> Result<LeaderReply<(S::Answer, LogIndex)>, ReplicaError> {
+        let unsupported = ReplicaError::not_executed(ReplicaCause::Unsupported);
+        let mut query = None;
+        let command = match request {
+            LeaderRequest::Execute(Execute { session, payload }) => {
+                admit::<S>(from, &payload)?;
+                if from == Audience::Clients {
+                    self.check_client(&payload).await?;
+                }
+                Command::Propose { session, payload }
+            }
+            LeaderRequest::Query(Ask { payload, proof }) => {
+                query = Some(unpack::<S::Query>(&payload).ok_or(unsupported)?);
+                proof.command()
+            }
+            // Who the members are and who leads is the members' business, never a client's.
+            LeaderRequest::Change(_) | LeaderRequest::Transfer(_) if from == Audience::Clients => {
+                return Err(unsupported);
+            }
+            LeaderRequest::Change(change) => match change.listed_twice() {
+                Some(node) => {
+                    return Err(ReplicaError::not_executed(ReplicaCause::Members(Unfit::ListedTwice(node))));
+                }
+                None => change.command(),
+            },
+            LeaderRequest::Transfer(to) => Command::Transfer { to },
+            LeaderRequest::ReadIndex(proof) => proof.command(),
+        };
+        match (self.command(command).await?, query) {
+            (Reply::Applied { index, result, .. }, _) => {
+                Ok(LeaderReply::Executed(Executed { index, result }))
+            }
+            (Reply::ReadReady { .. }, Some(query)) => {
+                let answered = self.shared.ask(query).await;
+                let stopped = |_query| ReplicaError::not_executed(ReplicaCause::Stopped);
+                answered.map(LeaderReply::Queried).map_err(stopped)
+            }
+            (Reply::ReadReady { index } | Reply::MembersChanged { index }, _) => {
+                Ok(LeaderReply::Index(index))
+            }
+            (Reply::Transferred { to }, _) => Ok(LeaderReply::Leader(to)),
+            (reply, _) => Err(unexpected(&reply)),
+        }
+    }
+
+    /// Refuses a client's command that the present state forbids.
+    async fn check_client(&self, payload: &[u8]) -> Result<(), ReplicaError> {
+        let Some((query, decide)) = payload::body(payload).and_then(S::client_check) else { return Ok(()) };
+        let current = self.command(Proof::Either.command()).await;
+        current.map_err(|error| ReplicaError::not_executed(error.cause))?;
+        let answered = self.shared.ask(query).await;
+        let (answer, _) = answered.map_err(|_query| ReplicaError::not_executed(ReplicaCause::Stopped))?;
+        decide(answer).map_err(objected)
+    }
+
+    /// Answers from the state as it is, even if it holds half a change.
+    pub(crate) fn ask_stale(&self, query: S::Query) -> (S::Answer, LogIndex) {
+        let state = self.shared.state();
+        (state.machine.query(query), state.applied)
+    }
+
+    /// How this replica stands.
+    ///
+    /// # Errors
+    /// [`ReplicaError`].
+    pub async fn status(&self) -> Result<Status, ReplicaError> {
+        match self.command(Command::Status).await? {
+            Reply::Status(status) => Ok(*status),
+            reply => Err(unexpected(&reply)),
+        }
+    }
+
+    /// Lets this replica look for a leader, if it sleeps.
+    pub(crate) fn wake(&self) {
+        self.driver.tell(self.machine, Command::Wake);
+    }
+
+    pub(crate) async fn snapshot(&self) -> Result<LogIndex, ReplicaError> {
+        match self.command(Command::Snapshot).await {
+            Ok(Reply::SnapshotTaken { index }) => Ok(index),
+            Ok(reply) => Err(unexpected(&reply)),
+            Err(error) if self.driver.lacks_room_for_snapshot(self.machine) => {
+                Err(ReplicaError { cause: ReplicaCause::NoSpace, ..error })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Opens the newest snapshot of this replica.
+    pub(crate) async fn read_snapshot(&self) -> Result<SnapshotReader, SnapshotFault> {
+        self.driver.read_snapshot(self.machine).await
+    }
+
+    async fn command(&self, command: Command) -> Result<Reply, ReplicaError> {
+        let size = Raft::payload_bytes(&command);
+        match self.driver.command(self.machine, command, size).await? {
+            Reply::Refused(refusal) => Err(ReplicaError::refused(refusal, size)),
+            reply => Ok(reply),
+        }
+    }
+}
+
+impl<S> Clone for Replica<S> {
+    fn clone(&self) -> Self {
+        Self { driver: self.driver.clone(), machine: self.machine, shared: Arc::clone(&self.shared) }
+    }
+}
+
+/// Whether a command may stand in the log.
+fn admit<S: StateMachine>(from: Audience, payload: &[u8]) -> Result<(), ReplicaError> {
+    let admit = |command| match from {
+        Audience::Members => S::admit(command),
+        Audience::Clients => S::admit(command).and_then(|()| S::admit_of_client(command)),
+    };
+    let admitted = payload::body(payload).map_or(Err(Objection::Unreadable), admit);
+    admitted.map_err(objected)
+}
+
+fn objected(objection: Objection) -> ReplicaError {
+    ReplicaError::not_executed(match objection {
+        Objection::Unreadable => ReplicaCause::Unsupported,
+        Objection::Forbidden(rule) => ReplicaCause::Forbidden(rule),
+    })
+}
+
+/// The machine broke its contract; what it did is not known.
+fn unexpected(reply: &Reply) -> ReplicaError {
+    debug_assert!(false, "a reply of another kind than the command: {reply:?}");
+    tracing::error!(?reply, "a reply of another kind than the command");
+    ReplicaError::unknown(ReplicaCause::Stopped)
+}

@@ -1,0 +1,152 @@
+//! The state that a replica's driver shares with its handles: the state machine, the applied index and the leader.
+//!
+//! Written by the driver's thread only; readers on other threads hold it for the length of one query.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::{Mutex, MutexGuard};
+use synod_protocols::raft::Role;
+use synod_protocols::session::{SessionLimits, Sessions};
+use synod_protocols::{LogIndex, NodeId, Term};
+
+use crate::services::replicated::leader_status::LeaderStatus;
+use crate::services::replicated::routing::leader_cache::LeaderCache;
+use crate::services::replicated::watched::{Watched, WatchedReceiver};
+use crate::services::state_machine::StateMachine;
+
+/// The application's state, and what was applied to it.
+pub(crate) struct State<S> {
+    pub(crate) machine: S,
+    pub(crate) sessions: Sessions,
+    /// The last entry whose effect the state contains.
+    pub(crate) applied: LogIndex,
+    /// Whether the state is in the midst of a change: nobody sees that unless the application panicked there.
+    pub(crate) is_torn: bool,
+    /// What the last restored snapshot holds and this version does not know, in words.
+    pub(crate) unknown: Option<Arc<str>>,
+}
+
+/// One replica's state and standing.
+pub(crate) struct SharedReplica<S> {
+    state: Mutex<State<S>>,
+    /// As in the state, for those who wait for it: they must not hold up the replica that is to get there.
+    applied: Watched<LogIndex>,
+    standing: Watched<LeaderStatus>,
+    /// Whether the replica has known a leader since it started.
+    pub(crate) has_had_leader: AtomicBool,
+    /// The highest index that a stale read has shown, also one that the leader answered. Later ones must not go back.
+    pub(crate) shown: AtomicU64,
+    /// Whether there is no replica any more.
+    ended: Watched<bool>,
+    /// Who leads besides what this replica knows, from the first request on.
+    others: OnceLock<Arc<LeaderCache>>,
+}
+
+impl<S: StateMachine> SharedReplica<S> {
+    /// Answers from the state as it is, unless it holds half a change: then the replica is about to stop, and gives the query back once that is
+    /// known to all.
+    pub(crate) async fn ask(&self, query: S::Query) -> Result<(S::Answer, LogIndex), S::Query> {
+        {
+            let state = self.state();
+            if !state.is_torn {
+                return Ok((state.machine.query(query), state.applied));
+            }
+        }
+        self.stopped().await;
+        Err(query)
+    }
+}
+
+impl<S> SharedReplica<S> {
+    pub(crate) fn new(machine: S, limits: SessionLimits) -> Self {
+        let state = State {
+            machine,
+            sessions: Sessions::new(limits),
+            applied: LogIndex::ZERO,
+            is_torn: false,
+            unknown: None,
+        };
+        let standing =
+            LeaderStatus { role: Role::Follower, term: Term::ZERO, leader: None, has_stopped: false };
+        Self {
+            state: Mutex::new(state),
+            applied: Watched::new(LogIndex::ZERO),
+            standing: Watched::new(standing),
+            has_had_leader: AtomicBool::new(false),
+            shown: AtomicU64::new(0),
+            ended: Watched::new(false),
+            others: OnceLock::new(),
+        }
+    }
+
+    /// What this node's handles believe of the other members, who are asked for when that is first needed; `None` if there are none.
+    pub(crate) fn others<I: Iterator<Item = NodeId>>(
+        &self,
+        others: impl FnOnce() -> I,
+    ) -> Option<Arc<LeaderCache>> {
+        if let Some(cache) = self.others.get() {
+            return Some(cache.clone());
+        }
+        // A lone founder gets to know others later.
+        let others: Vec<NodeId> = others().collect();
+        (!others.is_empty()).then(|| self.others.get_or_init(|| Arc::new(LeaderCache::new(others))).clone())
+    }
+
+    /// The state, for as long as the guard lives. A panic of the application does not lock others out.
+    pub(crate) fn state(&self) -> MutexGuard<'_, State<S>> {
+        self.state.lock()
+    }
+
+    /// Tells those who wait how far the state is.
+    pub(crate) fn reach(&self, applied: LogIndex) {
+        self.applied.set(applied);
+    }
+
+    /// Completes when the state contains the effect of the entry at `index`; says whether it does, for the replica may stop before.
+    pub(crate) async fn reached(&self, index: LogIndex) -> bool {
+        let mut applied = self.applied.watch();
+        let applying = async {
+            while applied.see() < index {
+                applied.changed().await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = applying => true,
+            () = self.stopped() => false,
+        }
+    }
+
+    /// Completes when the replica is known to have stopped, or there is none any more.
+    pub(crate) async fn stopped(&self) {
+        let (mut standing, mut ended) = (self.standing.watch(), self.ended.watch());
+        while !standing.see().has_stopped && !ended.see() {
+            tokio::select! {
+                biased;
+                () = standing.changed() => {}
+                () = ended.changed() => {}
+            }
+        }
+    }
+
+    /// Whether nothing is applied here any more.
+    pub(crate) fn has_stopped(&self) -> bool {
+        self.standing.get().has_stopped || self.ended.get()
+    }
+
+    /// There is no replica any more.
+    pub(crate) fn end(&self) {
+        self.ended.set(true);
+    }
+
+    /// The standing and its changes.
+    pub(crate) fn standing(&self) -> WatchedReceiver<LeaderStatus> {
+        self.standing.watch()
+    }
+
+    pub(crate) fn stand(&self, standing: LeaderStatus) {
+        self.has_had_leader.fetch_or(standing.leader.is_some(), Ordering::Relaxed);
+        self.standing.set(standing);
+    }
+}

@@ -1,0 +1,60 @@
+//! The names of a group's members. Protocol machines use only their numbers.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+
+use synod_protocols::NodeId;
+use synod_protocols::raft::Membership;
+use synod_transport::PeerName;
+
+use crate::cluster::Links;
+
+/// How the names of the groups of shards begin.
+pub(crate) const SHARD_GROUPS: &str = "synod/entities/";
+
+/// The names of one replica, its service and its group's members.
+#[derive(Clone, Default)]
+pub struct Names {
+    /// The service.
+    pub service: Arc<str>,
+    /// The node of this replica.
+    pub node: Arc<str>,
+    /// All members that this node was told of.
+    pub members: Arc<BTreeMap<NodeId, PeerName>>,
+    /// Where those stand that came later.
+    pub(crate) links: Arc<Links>,
+}
+
+impl Names {
+    /// The name of a member; its number, if nobody has told it.
+    #[must_use]
+    pub fn of(&self, member: NodeId) -> String {
+        self.find(member).map_or_else(|| member.to_string(), |name| name.to_string())
+    }
+
+    /// The name of a node that is a member, or has been linked with this one.
+    pub(crate) fn find(&self, node: NodeId) -> Option<PeerName> {
+        self.members.get(&node).cloned().or_else(|| self.links.name_of(node))
+    }
+}
+
+/// The sorted names of the members in an encoded configuration. A member whose name is unknown appears by its number.
+pub(crate) fn member_names(configuration: &[u8], find: impl Fn(NodeId) -> Option<PeerName>) -> Vec<String> {
+    let membership = Membership::decode(configuration);
+    let name = |member: &NodeId| find(*member).map_or_else(|| member.to_string(), |name| name.to_string());
+    let mut names: Vec<String> = membership.iter().flat_map(|it| it.members().keys()).map(name).collect();
+    names.sort();
+    names
+}
+
+impl fmt::Debug for Names {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { service, node, members, links: _ } = self;
+        f.debug_struct("Names")
+            .field("service", service)
+            .field("node", node)
+            .field("members", members)
+            .finish_non_exhaustive()
+    }
+}

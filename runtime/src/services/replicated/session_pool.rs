@@ -1,0 +1,128 @@
+//! Sessions that a handle draws for its own requests, so that plain requests take effect once although they are retried.
+//!
+//! Each is a client of the session table with one request at a time. There are no more sessions than requests were ever under
+//! way at once, so that they do not push others out of the table.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+use synod_protocols::ClientId;
+use synod_protocols::log::SessionTag;
+use synod_protocols::prng::Prng;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+/// Requests of one handle and its clones that may be under way.
+pub(crate) const IN_FLIGHT: usize = 4096;
+
+/// The number of a session's first request.
+const FIRST: u64 = 1;
+
+/// The sessions of one handle.
+pub(crate) struct SessionPool {
+    state: Mutex<IdleSessions>,
+    /// From the first request on.
+    permits: OnceLock<Arc<Semaphore>>,
+    jitter_seed: AtomicU64,
+}
+
+struct IdleSessions {
+    idle: Vec<SessionTag>,
+    prng: Prng,
+}
+
+/// The right to one request in a session; the session goes on with the next number when this is dropped.
+pub(crate) struct PooledSession {
+    pool: Arc<SessionPool>,
+    tag: SessionTag,
+    /// Whether it is about to begin with a command that changes nothing.
+    is_beginning: bool,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl SessionPool {
+    /// Sessions whose ids follow from `seed`, which no other handle in the cluster may ever have.
+    pub(crate) fn new(seed: u64) -> Arc<Self> {
+        let state = IdleSessions { idle: Vec::new(), prng: Prng::new(seed) };
+        Arc::new(Self { state: Mutex::new(state), permits: OnceLock::new(), jitter_seed: seed.into() })
+    }
+
+    /// A seed for the backoff of one request.
+    pub(crate) fn jitter_seed(&self) -> u64 {
+        self.jitter_seed.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Takes a session, waiting until fewer than [`IN_FLIGHT`] are taken.
+    pub(crate) async fn take(self: &Arc<Self>) -> PooledSession {
+        let permits = self.permits.get_or_init(|| Arc::new(Semaphore::new(IN_FLIGHT)));
+        let permit = Arc::clone(permits).acquire_owned().await.expect("the semaphore is never closed");
+        let mut state = self.state.lock();
+        // The session used last goes first: few sessions stay in use while few requests are under way.
+        let tag = state.idle.pop().unwrap_or_else(|| state.draw());
+        drop(state);
+        PooledSession { pool: Arc::clone(self), tag, is_beginning: false, _permit: permit }
+    }
+}
+
+impl IdleSessions {
+    fn draw(&mut self) -> SessionTag {
+        SessionTag { client: ClientId(self.prng.next_u64()), sequence: FIRST }
+    }
+}
+
+impl PooledSession {
+    /// The tag of the one request.
+    pub(crate) fn tag(&self) -> SessionTag {
+        self.tag
+    }
+
+    /// Whether no request went through the session, so that the replicas do not know it.
+    pub(crate) fn is_new(&self) -> bool {
+        self.tag.sequence == FIRST
+    }
+
+    /// Its first request changes nothing: until that has succeeded, whoever has the session next sends the same again.
+    pub(crate) fn begin(&mut self) {
+        self.is_beginning = true;
+    }
+
+    /// Goes on to the next request.
+    pub(crate) fn advance(&mut self) {
+        self.is_beginning = false;
+        self.tag.sequence += 1;
+    }
+
+    /// Starts the session anew, for the replicas have forgotten it.
+    pub(crate) fn renew(&mut self) {
+        self.tag = self.pool.state.lock().draw();
+    }
+}
+
+impl Drop for PooledSession {
+    fn drop(&mut self) {
+        if !self.is_beginning {
+            self.advance();
+        }
+        self.pool.state.lock().idle.push(self.tag);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_lane_that_could_not_begin_begins_again() {
+        let pool = SessionPool::new(1);
+        let mut session = pool.take().await;
+        let first = session.tag();
+        session.begin();
+        drop(session);
+        let mut session = pool.take().await;
+        assert_eq!((session.tag(), session.is_new()), (first, true), "no replica may know it");
+        session.begin();
+        session.advance();
+        drop(session);
+        assert_eq!(pool.take().await.tag(), SessionTag { sequence: 3, ..first });
+    }
+}

@@ -1,0 +1,236 @@
+//! Delivers a publication to all subscribers of a node, in order. One task for each topic decodes it once.
+//!
+//! What waits for it is bounded; a subscriber without room misses what is published meanwhile, and nobody waits for it.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::mem;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
+use tokio::sync::mpsc::{Receiver, Sender, channel};
+
+use crate::actor::Core;
+use crate::services::topics::meters::{Dropped, TopicMeters};
+use crate::wire::Decoder;
+
+/// How many publications wait for the task of a topic at most, and how many bytes of those that came from other nodes: how much memory a value
+/// of this node takes is not known.
+const WAITING_MAX: usize = 4096;
+const WAITING_BYTES_MAX: usize = 16 << 20;
+/// After how many of them the task lets others go first.
+const YIELD_AFTER: usize = 16;
+
+/// The subscribers of a topic without the type of its messages.
+pub(super) trait ErasedFanout: Any + Send + Sync {
+    /// Takes a publication of another node. Does not block.
+    fn offer(&self, payload: Bytes);
+
+    /// Ends every subscription.
+    fn end(&self);
+
+    /// Whether nobody subscribes. Does not block.
+    fn is_empty(&self) -> bool;
+
+    /// The subscribers with the type.
+    fn as_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync>;
+}
+
+/// What a subscriber does with a publication; `false` when it has no room.
+pub(super) type SubscriberFn<M> = Arc<dyn Fn(M) -> bool + Send + Sync>;
+
+/// Who a subscriber is among those of its topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum SubscriberId {
+    /// An actor.
+    Actor(u64),
+    /// A subscription of a program, by the order in which they came.
+    Stream(u64),
+    /// The same, for a bridge: it does not get what bridges relay.
+    Bridge(u64),
+}
+
+/// The subscribers of a topic.
+pub(super) struct TopicFanout<M> {
+    meters: TopicMeters,
+    /// Locked for a change or a look only. Whoever hands on a publication, which runs the message's own code, keeps what it has seen, and a
+    /// change is made to a copy then.
+    subscribers: Mutex<Arc<BTreeMap<SubscriberId, SubscriberFn<M>>>>,
+    /// How many there are, for those who may not wait.
+    count: AtomicUsize,
+    waiting: Sender<QueuedPublication<M>>,
+    bytes: AtomicUsize,
+    /// How many programs have ever subscribed.
+    streams: AtomicU64,
+}
+
+enum QueuedPublication<M> {
+    /// From another node.
+    Frame(Bytes),
+    /// From this one.
+    Value(M),
+    /// From a bridge on this one.
+    Relayed(M),
+}
+
+impl<M: DeserializeOwned + Clone + Send + 'static> TopicFanout<M> {
+    /// A topic without subscribers, whose task runs at this place of the node.
+    pub(super) fn start(core: &Arc<Core>, place: usize, meters: TopicMeters) -> Arc<Self> {
+        let (waiting, publications) = channel(WAITING_MAX);
+        meters.topics.inc();
+        let fanout = Arc::new(Self {
+            meters,
+            subscribers: Mutex::default(),
+            count: AtomicUsize::new(0),
+            waiting,
+            bytes: AtomicUsize::new(0),
+            streams: AtomicU64::new(0),
+        });
+        // It ends with the last handle and the last subscriber: nobody can publish or hears anything then.
+        let work = Arc::downgrade(&fanout);
+        let decoder = Decoder::new(core.clone());
+        let limit = core.settings.limits.message_bytes_max;
+        core.run(place, spread(work, publications, decoder, limit));
+        fanout
+    }
+
+    /// Another program, whichever handle of the topic it has.
+    pub(super) fn newcomer(&self) -> u64 {
+        self.streams.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// Adds a subscriber; `false` when it is one.
+    pub(super) fn enter(&self, who: SubscriberId, callback: SubscriberFn<M>) -> bool {
+        let mut subscribers = self.subscribers.lock();
+        if subscribers.contains_key(&who) {
+            return false;
+        }
+        Arc::make_mut(&mut subscribers).insert(who, callback);
+        self.count.store(subscribers.len(), Ordering::Relaxed);
+        self.meters.subscribers.inc();
+        true
+    }
+
+    /// Takes a subscriber out; says whether it was one.
+    pub(super) fn leave(&self, who: SubscriberId) -> bool {
+        let mut subscribers = self.subscribers.lock();
+        if !subscribers.contains_key(&who) {
+            return false;
+        }
+        let gone = Arc::make_mut(&mut subscribers).remove(&who);
+        self.count.store(subscribers.len(), Ordering::Relaxed);
+        drop(subscribers);
+        drop(gone);
+        self.meters.subscribers.dec();
+        true
+    }
+
+    /// Takes a publication of this node. Does not block.
+    pub(super) fn offer_value(&self, message: M) {
+        if self.waiting.try_send(QueuedPublication::Value(message)).is_err() {
+            self.meters.dropped(Dropped::Node).inc();
+        }
+    }
+
+    /// Takes what a bridge relays, if others than bridges subscribe. Does not block.
+    pub(super) fn offer_relayed(&self, message: M) {
+        // Bridges are the last in the order.
+        let is_wanted =
+            !matches!(self.subscribers.lock().keys().next(), None | Some(SubscriberId::Bridge(_)));
+        if is_wanted && self.waiting.try_send(QueuedPublication::Relayed(message)).is_err() {
+            self.meters.dropped(Dropped::Node).inc();
+        }
+    }
+
+    fn hand(&self, publication: QueuedPublication<M>, decoder: &mut Decoder, limit: usize) {
+        let is_relayed = matches!(publication, QueuedPublication::Relayed(_));
+        let message = match publication {
+            QueuedPublication::Value(message) | QueuedPublication::Relayed(message) => message,
+            QueuedPublication::Frame(payload) => {
+                self.bytes.fetch_sub(payload.len(), Ordering::Relaxed);
+                match decoder.decode_guarded(&payload, limit) {
+                    Ok(message) => message,
+                    Err(error) => {
+                        tracing::debug!(%error, kind = std::any::type_name::<M>(), "a publication cannot be read");
+                        self.meters.dropped(Dropped::Unreadable).inc();
+                        return;
+                    }
+                }
+            }
+        };
+        let subscribers = self.subscribers.lock().clone();
+        let (mut heard, mut missed) = (0, 0);
+        let handed = catch_unwind(AssertUnwindSafe(|| {
+            for (_, callback) in
+                subscribers.iter().filter(|(who, _)| !(is_relayed && matches!(who, SubscriberId::Bridge(_))))
+            {
+                if callback(message.clone()) { heard += 1 } else { missed += 1 }
+            }
+        }));
+        if handed.is_err() {
+            tracing::debug!(kind = std::any::type_name::<M>(), "a publication's `Clone` panicked");
+            self.meters.dropped(Dropped::Unreadable).inc();
+        }
+        // The last copy of it.
+        if catch_unwind(AssertUnwindSafe(|| drop(message))).is_err() {
+            tracing::debug!(kind = std::any::type_name::<M>(), "a publication's `Drop` panicked");
+        }
+        self.meters.delivered.inc_by(heard);
+        self.meters.dropped(Dropped::Subscriber).inc_by(missed);
+    }
+}
+
+impl<M: DeserializeOwned + Clone + Send + 'static> ErasedFanout for TopicFanout<M> {
+    fn offer(&self, payload: Bytes) {
+        let bytes = payload.len();
+        let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
+        let has_room = before + bytes <= WAITING_BYTES_MAX;
+        if !has_room || self.waiting.try_send(QueuedPublication::Frame(payload)).is_err() {
+            self.bytes.fetch_sub(bytes, Ordering::Relaxed);
+            self.meters.dropped(Dropped::Node).inc();
+        }
+    }
+
+    fn end(&self) {
+        let mut subscribers = self.subscribers.lock();
+        let gone = mem::take(&mut *subscribers);
+        self.count.store(0, Ordering::Relaxed);
+        drop(subscribers);
+        self.meters.subscribers.dec_by(gone.len() as i64);
+    }
+
+    fn is_empty(&self) -> bool {
+        self.count.load(Ordering::Relaxed) == 0
+    }
+
+    fn as_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync> {
+        self
+    }
+}
+
+impl<M> Drop for TopicFanout<M> {
+    fn drop(&mut self) {
+        self.meters.topics.dec();
+    }
+}
+
+async fn spread<M: DeserializeOwned + Clone + Send + 'static>(
+    fanout: Weak<TopicFanout<M>>,
+    mut publications: Receiver<QueuedPublication<M>>,
+    mut decoder: Decoder,
+    limit: usize,
+) {
+    let mut batch = Vec::new();
+    while publications.recv_many(&mut batch, YIELD_AFTER).await > 0 {
+        let Some(fanout) = fanout.upgrade() else { return };
+        for publication in batch.drain(..) {
+            fanout.hand(publication, &mut decoder, limit);
+        }
+        drop(fanout);
+        tokio::task::yield_now().await;
+    }
+}
