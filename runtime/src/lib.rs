@@ -50,38 +50,38 @@
 //! |---|---|
 //! | [`protocols`] | Raft, Paxos and others as state machines without I/O |
 //! | [`driver`] | runs protocols, also your own |
-//! | [`cluster`] | links to other nodes, and who receives what arrives |
 //! | [`transport`] | QUIC, TLS and certificates |
-//! | [`storage`] | log, snapshots and backups |
 //! | [`wire`] | encoding of messages |
 //! | [`env`](mod@env) | clock, network and disk of a node, which a simulation replaces |
 //! | [`telemetry`] | metrics |
-//! | [`address`] | names and numbers of nodes and protocols |
-//! | [`scope`] | context of a message while it is decoded |
+//!
+//! Internals that stay public for older programs are hidden from these pages.
 //!
 //! `default-features = false` leaves out the feature `sim`. Programs without simulation tests do not need it.
 //!
 //! # Manual
 //!
-//! The manual is in the folder `runtime/docs` of the repository. These links work in documentation built there.
+//! The manual is in the folder `docs` of the repository. These links work in documentation built there.
 //!
 //! | page | |
 //! |---|---|
-//! | [guide](../../../runtime/docs/guide.md) | build an application, step by step |
-//! | [guarantees](../../../runtime/docs/guarantees.md) | what each part promises, and its limits |
-//! | [errors](../../../runtime/docs/errors.md) | what an error means, and what to do |
-//! | [entities](../../../runtime/docs/entities.md) | many small states that survive their nodes |
-//! | [attributes](../../../runtime/docs/attributes.md) | make an `impl` block remote |
-//! | [testing-applications](../../../runtime/docs/testing-applications.md) | test one entity, or a cluster with faults |
-//! | [registers](../../../runtime/docs/registers.md), [cache](../../../runtime/docs/cache.md) | values without a leader, values in memory |
-//! | [own-protocol](../../../runtime/docs/own-protocol.md) | write and simulate a protocol |
-//! | [operations](../../../runtime/docs/operations.md) | run a cluster |
+//! | [guide](../../../docs/guide/guide.md) | build an application, step by step |
+//! | [guarantees](../../../docs/reference/guarantees.md) | what each part promises, and its limits |
+//! | [errors](../../../docs/reference/errors.md) | what an error means, and what to do |
+//! | [entities](../../../docs/guide/entities.md) | many small states that survive their nodes |
+//! | [attributes](../../../docs/guide/attributes.md) | make an `impl` block remote |
+//! | [testing-applications](../../../docs/guide/testing-applications.md) | test one entity, or a cluster with faults |
+//! | [registers](../../../docs/guide/registers.md), [cache](../../../docs/guide/cache.md) | values without a leader, values in memory |
+//! | [own-protocol](../../../docs/guide/own-protocol.md) | write and simulate a protocol |
+//! | [operations](../../../docs/operations/operations.md) | run a cluster |
 
 // Imports go in one direction: from `wire` at the bottom over `storage` and `cluster`, `driver` and `actor`, `inbound`, `node`, `services`
 // and `start` up to `sim`.
 pub mod actor;
+#[doc(hidden)]
 pub mod address;
 pub mod cache;
+#[doc(hidden)]
 pub mod cluster;
 pub mod driver;
 pub mod env;
@@ -90,11 +90,13 @@ mod inbound;
 pub mod node;
 pub mod prelude;
 mod retry;
+#[doc(hidden)]
 pub mod scope;
 pub mod services;
 #[cfg(feature = "sim")]
 pub mod sim;
 mod start;
+#[doc(hidden)]
 pub mod storage;
 pub mod telemetry;
 pub mod wire;
@@ -105,7 +107,9 @@ extern crate self as synod;
 #[doc(hidden)]
 pub use actix;
 pub use node::Node;
+#[doc(hidden)]
 pub use services::queues as delivery;
+#[doc(hidden)]
 pub use services::topics;
 pub use synod_macros::{Remote, Wire, actor, entity, interface};
 pub use synod_protocols as protocols;

@@ -1,5 +1,6 @@
 //! The usual imports of an application: actix's prelude, references, derives, nodes, replicated state machines and protocols.
 
+#[doc(no_inline)]
 pub use actix::prelude::*;
 pub use bytes::Bytes;
 pub use serde::{Deserialize, Serialize};

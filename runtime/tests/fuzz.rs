@@ -1,7 +1,7 @@
-//! Bytes that nobody should send or find on a disk, for every reader of bytes that come from outside.
+//! Fuzz tests of the readers of frames, messages, logs, snapshots, Redis requests and node files.
 //!
 //! Each target says what has to hold for any bytes at all: no panic, memory within a bound that the input's length gives, a typed refusal or
-//! a value that is written back as it was read. `runtime/docs/testing.md` says how to run them for long and what to do with a find.
+//! a value that is written back as it was read. `docs/internals/testing.md` says how to run them for long and what to do with a find.
 
 #[path = "fuzz/configuration.rs"]
 mod configuration;

@@ -3,6 +3,8 @@
 
 pub mod counter;
 mod ground;
+#[cfg(doctest)]
+mod manual;
 pub mod register;
 pub mod rolling;
 mod stage;

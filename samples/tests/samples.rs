@@ -290,7 +290,7 @@ fn the_guide_quotes_the_samples() {
     ];
     let samples = files.map(|file| read(&format!("src/{file}")));
     let pages = ["guide", "entities", "own-protocol"];
-    let guide = pages.map(|page| read(&format!("../runtime/docs/{page}.md"))).concat();
+    let guide = pages.map(|page| read(&format!("../docs/guide/{page}.md"))).concat();
     let excerpts = guide.split("```rust\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
     let mut found = 0;
     for excerpt in excerpts.flat_map(|block| block.split("// …\n")) {

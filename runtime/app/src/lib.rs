@@ -1,7 +1,6 @@
 //! Runs a program as a whole synod node. [`App`] is the place to start.
 //!
-//! The page `runtime/docs/app.md` of the repository describes the options, settings and commands of such a program.
-#![cfg_attr(doctest, doc = include_str!("../../../README.md"))]
+//! The page `docs/guide/app.md` of the repository describes the options, settings and commands of such a program.
 
 mod app;
 #[doc(hidden)]

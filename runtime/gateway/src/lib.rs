@@ -1,7 +1,7 @@
 //! Everything outsiders speak to: the HTTP gateway of a synod node.
 //!
 //! The gateway's own handlers read a request, call the node's [`Service`], and write the answer. A feature adds [`Route`]s, whose
-//! handlers get the node. `runtime/docs/http.md` lists routes, status codes and headers.
+//! handlers get the node. `docs/reference/http.md` lists routes, status codes and headers.
 
 mod auth;
 mod backend;
@@ -19,19 +19,31 @@ mod tls;
 mod tests;
 
 pub use auth::authenticator::TokensError;
+#[doc(hidden)]
 pub use auth::clients::{Client, Clients, Rights, TOKEN_PREFIX, token_hash};
 pub use backend::member::Member;
+#[doc(hidden)]
 pub use backend::roster::{Leads, Members, MembersChanged, Roster, SnapshotTaken};
-pub use backend::service::{Answer, Backup, Map, Service, Unchanged};
+pub use backend::service::Service;
+#[doc(hidden)]
+pub use backend::service::{Answer, Backup, Map, Unchanged};
+#[doc(hidden)]
 pub use backend::status::{Link, Role, Status, StatusReport, Uncounted};
 pub use config::{Config, ConfigError};
 pub use redis::{RedisError, RedisListener, RedisOptions};
+#[doc(hidden)]
 pub use routes::groups::{Founding, Group};
+#[doc(hidden)]
 pub use routes::map::json::{Item, WatchEnd, WatchEvent};
+#[doc(hidden)]
 pub use routes::map::leases::Granted;
+#[doc(hidden)]
 pub use routes::map::txn::{Condition, Found, Step, StepResult, Transacted, Transaction};
+#[doc(hidden)]
 pub use routes::nodes::{MemberNode, Nodes};
+#[doc(hidden)]
 pub use routes::registers::RegisterStore;
+#[doc(hidden)]
 pub use routes::shards::{Shard, Shards};
 pub use routing::{HttpError, HttpResult, Right, Route, RouteRequest};
 pub use server::lifecycle::{Gateway, GatewayError};

@@ -343,9 +343,9 @@ async fn what_the_alerts_and_the_dashboard_read_is_served() {
     for line in lines {
         assert!(text.contains(line), "{line} is missing in\n{text}");
     }
-    let samples = concat!(env!("CARGO_MANIFEST_DIR"), "/../../samples/deploy");
+    let deploy = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy");
     for file in ["prometheus/synod.rules.yml", "grafana/synod.json"] {
-        let read = std::fs::read_to_string(format!("{samples}/{file}")).unwrap();
+        let read = std::fs::read_to_string(format!("{deploy}/{file}")).unwrap();
         let (read, served) = (metrics_in(&read), metrics_in(&text));
         let missing: Vec<_> = read.difference(&served).collect();
         assert!(read.len() > 5 && missing.is_empty(), "{file}: {missing:?}");

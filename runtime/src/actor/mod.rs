@@ -45,12 +45,15 @@ pub use crate::retry::Backoff;
 pub use bonds::bond::BondError;
 pub use dead_letter::{DeadLetter, DeadLetterHook};
 pub use discovery::lookup::LookupError;
-pub use interface::{Accepts, Interface, Remote, Served, Serves};
+#[doc(hidden)]
+pub use interface::Served;
+pub use interface::{Accepts, Interface, Remote, Serves};
 pub use invocation::Invocation;
 pub use lifecycle::factory::{Factory, Scope};
 pub use lifecycle::restarts::{Beyond, Restarts, When};
 pub use lifecycle::spawn::{SpawnError, Spawned};
 pub use lifecycle::terminated::{BondEnded, CutOff, Reason, Terminated};
+#[doc(hidden)]
 pub use mailbox::dispatch::Entry;
 pub use named::{NamedAsk, NamedRef};
 pub use policy::{Callers, Policy};

@@ -1,5 +1,4 @@
-//! A local cache: bounded, concurrent, with expiry and one load for all that ask. It needs no node; the page `cache.md` describes it.
-#![cfg_attr(doctest, doc = include_str!("../../docs/cache.md"))]
+//! A local cache: bounded, concurrent, with expiry and one load for all that ask. It needs no node; the page `docs/guide/cache.md` describes it.
 
 mod backed;
 mod builder;

@@ -464,7 +464,11 @@ mod tests {
 
     #[test]
     fn the_document_has_every_key_with_its_default_and_examples_that_are_taken() {
-        let document = include_str!("../../docs/configuration.md");
+        let document = std::fs::read_to_string(concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../docs/reference/configuration.md"
+        ))
+        .expect("the page");
         let rows: BTreeMap<&str, &str> = document
             .lines()
             .filter_map(|line| line.strip_prefix("| `")?.split_once("` | "))

@@ -31,6 +31,7 @@ pub use crate::services::groups::{GROUP_KEYS, GroupError, Groups, Listed};
 pub use crate::services::offline::{MapFate, MapRemains, Remains};
 pub use crate::services::replicated::Group;
 pub use crate::start::{LinkThread, NodeBuilder, RestingBackup, RestingFault, Restored, StartError};
+pub use crate::storage::LogOptions;
 pub use config::{
     BackupAccess, ConfigError, HttpConfig, KV, KvConfig, LinkConfig, NodeConfig, Override, RaftConfig,
     RedisConfig, TlsConfig,

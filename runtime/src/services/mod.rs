@@ -1,7 +1,7 @@
 //! Services composed of protocols: thin typed handles over machines that a driver hosts.
 //!
-//! Each stands in a folder of its own, with its part of [`Node`](crate::Node), its errors, settings and metrics. A new service needs that folder and a `mod` line
-//! here. It gives itself to the node with [`Node::add_service`](crate::Node::add_service).
+//! Each stands in a folder of its own, with its part of [`Node`](crate::Node), its errors, settings and metrics.
+//! It registers with [`Node::add_service`](crate::Node::add_service). `docs/internals/adding-a-feature.md` lists the steps for a new one.
 
 pub mod caches;
 pub mod entities;
@@ -12,6 +12,7 @@ pub mod kv;
 pub mod locks;
 pub mod members;
 pub mod names;
+#[doc(hidden)]
 pub mod offline;
 pub mod queues;
 pub mod registers;

@@ -13,12 +13,14 @@ mod recovery;
 mod seeds;
 mod simulation;
 mod spawner;
+#[doc(hidden)]
 pub mod study;
 mod trace;
 
 pub use cluster::{Boot, SimCluster};
 pub use network::Medium;
 pub use network_faults::Datagrams;
+#[doc(hidden)]
 pub use noise::{Deaf, gossip, noise, unreachable_term};
 #[doc(hidden)]
 pub use recovery::recover;

@@ -24,13 +24,20 @@ pub(crate) use encoding::gather::{FIELD_BYTES_MIN, Gathered};
 pub use encoding::scan::DEPTH_LIMIT;
 pub(crate) use encoding::scan::{check_nesting, has_hollow};
 pub(crate) use encoding::unknown_fields::{unknown_in, unknown_name};
+#[doc(hidden)]
 pub use envelope::{Call, Grant, Head, Reserved};
+#[doc(hidden)]
 pub use fields::EnvelopeError;
-pub use fingerprint::schema::{Schema, Shape, Wire, WireId, is_first};
+#[doc(hidden)]
+pub use fingerprint::schema::is_first;
+pub use fingerprint::schema::{Schema, Shape, Wire, WireId};
+#[doc(hidden)]
 pub use fingerprint::trace::traced;
 pub use form::Form;
 pub(crate) use frame_row::{FrameRow, FrameRows, SharedSlice};
+#[doc(hidden)]
 pub use load::Load;
+#[doc(hidden)]
 pub use manifest::{
     Agreed, Described, MANIFEST_BYTES_MAX, Manifest, MessageShape, message_number, split_number,
 };

@@ -11,8 +11,9 @@ fn each_excerpt_stands_in_a_test() {
         include_str!("versions.rs"),
     ];
     let sources = flat(&sources.concat());
-    for page in [include_str!("../../docs/attributes.md"), include_str!("../../docs/testing-applications.md")]
-    {
+    for name in ["attributes", "testing-applications"] {
+        let path = format!("{}/../docs/guide/{name}.md", env!("CARGO_MANIFEST_DIR"));
+        let page = std::fs::read_to_string(path).unwrap();
         let blocks: Vec<_> =
             page.split("```rust\n").skip(1).map(|rest| rest.split_once("```").unwrap().0).collect();
         assert!(!blocks.is_empty());

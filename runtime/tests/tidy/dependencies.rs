@@ -117,7 +117,7 @@ pub(crate) const CRATES: &[CrateRules] = &[
     },
     CrateRules {
         package: "synod-samples",
-        layer: 3,
+        layer: 4,
         internal: &["synod", "synod-gateway"],
         external: External::Except(OF_LOWER_LAYERS),
     },

@@ -1,11 +1,11 @@
-//! No package in `Cargo.lock` is below the minimum that `runtime/docs/security.md` names for it.
+//! No package in `Cargo.lock` is below the minimum that `docs/operations/security.md` names for it.
 
 use toml::{Table, Value};
 
 use crate::tree::Tree;
 use crate::workspace::Violation;
 
-const MINIMA: &str = "runtime/docs/security.md";
+const MINIMA: &str = "docs/operations/security.md";
 const LOCK: &str = "Cargo.lock";
 
 /// The first line of the table of minima.
@@ -70,7 +70,8 @@ mod tests {
         let row = "| quinn-proto | 0.11.15 | panic |";
         assert!(lines("0.11.15", row).is_empty());
         assert!(lines("0.12.0+meta", row).is_empty());
-        let wanted = ["runtime/docs/security.md:5: minimum: quinn-proto is locked at 0.11.9, below 0.11.15"];
+        let wanted =
+            ["docs/operations/security.md:5: minimum: quinn-proto is locked at 0.11.9, below 0.11.15"];
         assert_eq!(lines("0.11.9", row), wanted);
     }
 

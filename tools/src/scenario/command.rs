@@ -17,7 +17,7 @@ const FILES: u8 = 74;
 
 /// Runs scenario scripts of protocols, and compares their output with the expected one.
 ///
-/// runtime/docs/scenarios.md describes the language.
+/// docs/internals/scenarios.md describes the language.
 ///
 /// Exits with 1 if an output differs or a rule of the protocol is broken, 64 for a script with an error, 74 for a file that
 /// cannot be read or written.

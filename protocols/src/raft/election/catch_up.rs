@@ -4,7 +4,7 @@
 //! but those of one hub are down, and the hub's log is behind) it has no leader for as long as the partition lasts. Here the hub P,
 //! whose pre-votes are refused by voters that hear no leader either but whose logs are ahead, takes over the log of one of them, V,
 //! as Paxos and Viewstamped Replication select a log, and then stands for election like anybody else. Off unless
-//! [`crate::raft::Config::catch_up`]; the model check of it is in `runtime/docs/testing.md`.
+//! [`crate::raft::Config::catch_up`]; the model check of it is in `docs/internals/testing.md`.
 //!
 //! **The protocol.** V, when it refuses a pre-vote for its log alone and hears no leader, says where its log ends (`Ahead`). When P's
 //! rounds have been refused repeatedly, and a quorum of voters, P among them, hears no leader, then P (a) enters a term above every one

@@ -1,4 +1,4 @@
-//! The signals of a command that runs until it is stopped. `docs/configuration.md` has the table.
+//! The signals of a command that runs until it is stopped. `docs/reference/configuration.md` has the table.
 
 use std::fs::{self, File};
 use std::future::pending;

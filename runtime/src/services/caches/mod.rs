@@ -1,8 +1,7 @@
-//! Caches that the nodes of a cluster share. `runtime/docs/cluster-cache.md` says what they promise.
+//! Caches that the nodes of a cluster share. `docs/guide/cluster-cache.md` says what they promise.
 //!
 //! [`synod_protocols::coherence`] decides. `engine` holds that machine, `traffic` carries its messages, and `roster` keeps its list of hosts
 //! in the first map. [`ByteCache`] and [`ClusterCache`] are the handles.
-#![cfg_attr(doctest, doc = include_str!("../../../docs/cluster-cache.md"))]
 
 mod engine;
 mod error;

@@ -25,7 +25,9 @@ pub use admin::plan::{PlannedMove, PlannedNode, ShardPlan};
 pub(crate) use entity::checked_name;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
 pub use error::PlacementError;
-pub use kinds::{Kinds, Reaches, Receiver};
+#[doc(hidden)]
+pub use kinds::Receiver;
+pub use kinds::{Kinds, Reaches};
 pub use node::Entities;
 pub use options::EntityOptions;
 pub use routing::messages::{FailedSend, ShardStatus};

@@ -23,17 +23,20 @@ mod tests;
 mod uncounted;
 mod watch;
 
+#[doc(hidden)]
 pub use command::{Answer, Command, Query, Reply};
 pub use error::{BadKey, KvCause, KvError};
 pub use handle::Kv;
 pub(crate) use handle::receives_changes;
 pub use limits::KvLimits;
 pub use map::{Map, RANGE_BYTES, TXN_READ_BYTES};
+#[doc(hidden)]
+pub use model::system_prefix;
 pub(crate) use model::{CACHE_KEYS, MEMBER_KEYS};
 pub use model::{
     Call, Compare, Consistency, DeleteOutcome, Event, EventKind, Expect, GROUP_KEYS, KEY_LIMIT, KeyValue,
     LeaseId, LeaseState, Leased, Operation, OperationResult, Put, PutOutcome, Range, Read, Txn, TxnOutcome,
-    VALUE_LIMIT, Versioned, system_prefix,
+    VALUE_LIMIT, Versioned,
 };
 pub use owner::LeaseOwner;
 pub use watch::WatchStream;

@@ -3,7 +3,6 @@
 //! All of it is agreed on in rows of the cluster's first map. There is no second quorum. Each node follows the views (`follower`), keeps its own
 //! row (`announcer`) and probes others (`prober`). The leader of the map lets nodes in and ends those that others do not reach
 //! (`coordinator`).
-#![cfg_attr(doctest, doc = include_str!("../../../docs/cluster.md"))]
 
 mod departure;
 mod founded_services;

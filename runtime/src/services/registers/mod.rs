@@ -1,7 +1,6 @@
 //! Stores of registers: single values on which a majority of nodes agrees, without a leader and without a log.
 //!
 //! The rules are those of [`synod_protocols::paxos::registers`]. A member asks its own proposer; other nodes and clients ask any member.
-#![cfg_attr(doctest, doc = include_str!("../../../docs/registers.md"))]
 
 mod error;
 mod founding;

@@ -27,12 +27,15 @@ mod tests;
 mod watched;
 
 pub use crate::address::idempotency_tag;
+#[doc(hidden)]
 pub use audience::Audience;
 pub use backup::Backup;
 pub(crate) use backup::CATCH_UP_TIMEOUT;
 pub use caller::Caller as Remote;
 pub use error::{ReplicaCause, ReplicaError};
-pub use handle::{DEADLINE, Replicated, Start};
+#[doc(hidden)]
+pub use handle::Start;
+pub use handle::{DEADLINE, Replicated};
 pub(crate) use hosting::founding_records::FoundingRecords;
 pub(crate) use hosting::replicas::Replicas;
 #[doc(hidden)]
@@ -42,6 +45,7 @@ pub use local::replica::Replica;
 pub(crate) use local::shared::SharedReplica;
 pub use membership::change::Change;
 pub use membership::group::Group;
+#[doc(hidden)]
 pub use membership::names::Names;
 pub(crate) use membership::names::SHARD_GROUPS;
 pub(crate) use membership::names::member_names;
@@ -50,9 +54,12 @@ pub use membership::unfit::Unfit;
 pub use overview::Overview;
 pub(crate) use payload::{pack, reply_in};
 pub use proof::Proof;
+#[doc(hidden)]
 pub use request::{Ask, Execute, Executed, LeaderReply, LeaderRequest, Queried};
 #[doc(hidden)]
 pub use routing::actor_forwarder::ActorForwarder as Doors;
+#[doc(hidden)]
 pub use routing::actor_forwarder::{ActorForwarder, ReplicaApi};
+#[doc(hidden)]
 pub use routing::forward::{Forward, LeaderAnswer};
 pub(crate) use watched::Watched;

@@ -12,5 +12,7 @@ mod relay;
 mod router;
 
 pub use kind_host::TransientOptions;
-pub use relay::{Relay, Relays};
+#[doc(hidden)]
+pub use relay::Relay;
+pub use relay::Relays;
 pub(crate) use router::TransientRouter;
