@@ -5,9 +5,11 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
-use futures_util::future::LocalBoxFuture;
-use synod::node::{Groups, HttpConfig, Node, NodeConfig, Profile};
+use futures_util::future::{BoxFuture, LocalBoxFuture};
+use synod::node::{Drain, Groups, HttpConfig, Node, NodeConfig, Profile, Service};
 use synod::services::ServiceError;
 use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::kv::KvLimits;
@@ -43,10 +45,23 @@ pub(crate) struct Services {
     pub(crate) groups: Groups,
 }
 
+/// Keeps a leaving node in its cluster until the program has started. A service that starts later may have data to move.
+#[derive(Default)]
+struct StartupGuard {
+    has_started: AtomicBool,
+}
+
+impl Service for StartupGuard {
+    fn drain<'a>(&'a self, _: &'a Drain) -> BoxFuture<'a, bool> {
+        Box::pin(async { self.has_started.load(Ordering::Acquire) })
+    }
+}
+
 impl Services {
     /// Enters the cluster. A node that joins waits until a member answers.
     pub(crate) async fn enter(node: &Node, entry: Entry) -> Result<Self, Failure> {
         let (others, limits) = (entry.others.clone(), entry.limits);
+        node.add_service(Arc::<StartupGuard>::default());
         let cluster = Cluster::enter(node, entry).await.map_err(Failure::of)?;
         let registers = registers(node, &cluster).await?;
         let groups = Groups::start(node, cluster.map().clone(), others, limits);
@@ -75,6 +90,9 @@ impl Program {
         }
         for Step { action, run } in self.steps {
             run(node.clone()).await.map_err(|error| Failure::new(format!("cannot {action}: {error}")))?;
+        }
+        if let Some(guard) = node.service::<StartupGuard>() {
+            guard.has_started.store(true, Ordering::Release);
         }
         Ok(())
     }

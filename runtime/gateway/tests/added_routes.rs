@@ -59,6 +59,7 @@ async fn start(directory: &Path) -> Served {
         Route::get("/tickets/{queue}", Right::read("tickets/{queue}/"), draw),
         Route::put("/tickets/{queue}/size", Right::client(), draw),
         Route::post("/tickets/{queue}", Right::write("tickets/{queue}/"), draw),
+        Route::post("/queues/{queue:.*}", Right::write("tickets/{queue}"), draw),
         Route::delete("/tickets/{queue}", Right::administer(), draw),
     ];
     Served::with_routes(&directory.join("data"), &["only"], config, routes).await
@@ -126,6 +127,9 @@ async fn an_added_route_has_options_a_deadline_and_errors_of_its_own() {
     served.node.add_service(Arc::<Tickets>::default());
     assert_eq!(failure("POST /tickets/a jam").await, "502 unknown");
     assert_eq!(failure("POST /tickets/a?own=1&timeout_ms=1000 hang").await, "503 unknown");
-    assert_eq!(ask(&served, "writer", None, "POST /tickets/a%2Fb%20c").await, (200, "a/b c".to_owned()));
+    assert_eq!(ask(&served, "writer", None, "POST /queues/a/b%2Fc%20d").await, (200, "a/b/c d".to_owned()));
+    for queue in ["a%2Fb", "a%2F..%2Fb", "a%00", "%FF", "%%36%31"] {
+        assert_eq!(ask(&served, "writer", None, &format!("POST /tickets/{queue}")).await.0, 400, "{queue}");
+    }
     served.stop().await;
 }

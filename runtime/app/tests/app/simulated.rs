@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use synod::services::members::MemberState;
 use synod::services::singletons::Schedule;
 use synod::sim::SimCluster;
 use synod_app::prelude::*;
@@ -97,4 +98,25 @@ fn all_parts_start_and_start_again_after_a_kill() {
         assert_eq!(tallies.get("other").total().deadline(DEADLINE).await, Ok(7));
     });
     assert_eq!(hooks.load(Ordering::Relaxed), 4 * 7);
+}
+
+#[test]
+fn a_leaving_node_stays_until_its_program_has_started() {
+    let slow = async |node: Node| {
+        if node.name().as_str() == "c" {
+            actix_rt::time::sleep(Duration::from_secs(60)).await;
+        }
+        Ok(())
+    };
+    let start = move |boot| App::new("test").on_start(slow).start_simulated(boot, "");
+    SimCluster::run(1, &["a", "b", "c"], start, async |cluster| {
+        let members = cluster.node("a").await.cluster().unwrap();
+        let state = || members.view().members.iter().find(|it| it.0.as_str() == "c").map(|it| it.1.state);
+        cluster.sleep(Duration::from_secs(10)).await;
+        members.drain("c").await.unwrap();
+        cluster.sleep(Duration::from_secs(30)).await;
+        assert_eq!(state(), Some(MemberState::Leaving));
+        cluster.sleep(Duration::from_secs(40)).await;
+        assert_eq!(state(), Some(MemberState::Removed));
+    });
 }

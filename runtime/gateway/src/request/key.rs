@@ -74,10 +74,17 @@ pub(crate) fn check_prefix(prefix: &str) -> Result<(), Fault> {
     Ok(())
 }
 
-/// A parameter of the path. The router has decoded all escapes but those of `%`, `/` and `+`.
+/// A parameter of the path. It has no control character, and a `/` only if its pattern is `{name:…}`: a right's key would shift otherwise.
 pub(crate) fn parameter(request: &HttpRequest, name: &str) -> Result<String, Fault> {
     let found = request.match_info().get(name).ok_or("the path has no such parameter");
-    found.and_then(text).map_err(|reason| Fault::Malformed(format!("bad {name}: {reason}")))
+    let spans_segments = || request.match_pattern().is_some_and(|it| it.contains(&format!("{{{name}:")));
+    // The router has decoded all escapes but those of `%`, `/` and `+`, and has replaced what is not UTF-8.
+    let checked = text(request.uri().path()).and(found).and_then(text).and_then(|value| match value {
+        _ if value.contains(char::is_control) => Err("it has a control character"),
+        _ if value.contains('/') && !spans_segments() => Err("it has a /"),
+        _ => Ok(value),
+    });
+    checked.map_err(|reason| Fault::Malformed(format!("bad {name}: {reason}")))
 }
 
 /// The UTF-8 text that is spelt.

@@ -45,7 +45,7 @@ impl RouteRequest {
     /// A parameter of the path, decoded as it was for the check of the right.
     ///
     /// # Errors
-    /// Status 400 if it is not encoded properly, or the path has no such parameter.
+    /// Status 400 if it is not encoded properly, has a control character, or has a `/` although its pattern is not `{name:…}`.
     pub fn parameter(&self, name: &str) -> HttpResult<String> {
         Ok(key::parameter(&self.http, name)?)
     }
