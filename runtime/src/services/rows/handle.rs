@@ -98,7 +98,8 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
 
     /// Replaces a row atomically with the result of `change`, and returns that result. `None` is an absent row, so returning it deletes.
     ///
-    /// After a conflict with another writer, `change` runs again with the new value, for five seconds at most. An unchanged value is not written.
+    /// After a conflict with another writer, `change` runs again with the new value. No attempt begins after five seconds, and its read and its
+    /// write have five seconds each. An unchanged value is not written.
     ///
     /// # Errors
     /// [`RowsError`]. If its outcome is unknown, the last result of `change` may be written once, also after the call.

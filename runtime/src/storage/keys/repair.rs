@@ -19,6 +19,7 @@ use crate::storage::keys::open::{FoundKeys, Tail, find, io_error};
 use crate::storage::keys::options::{KeysReport, OpenKeys};
 use crate::storage::keys::segment::directory;
 use crate::storage::keys::walk::CHUNK;
+use crate::storage::keys::watermark::Flush;
 use crate::storage::log::{DamagedLog, OpenError, SetAside};
 
 /// Opens the store of a disk. One that is damaged is replaced, if the request says so.
@@ -89,6 +90,7 @@ fn take_up(appender: &mut Appender, found: FoundKeys, view: &Mutex<KeysView>) ->
     view.lock().index = found.index;
     appender.mark()?;
     appender.sync(view)?;
+    appender.write_watermark(Flush::Eventually);
     Ok(found.report)
 }
 
