@@ -9,7 +9,7 @@ use synod::sim::{Simulation, simulate};
 use synod::transport::PeerName;
 use tokio::time::{Instant, sleep};
 
-use super::cluster::found;
+use super::cluster::{found, join};
 use crate::setup::start;
 
 const MEMBERS: [&str; 3] = ["a", "b", "c"];
@@ -246,5 +246,64 @@ fn a_lone_founder_on_an_empty_disk_does_not_found_its_stores_again() {
         assert!(alone.get("k").await.is_err() && others[0].1.put("k", "w").await.is_err());
         let problems = format!("{:?}", node.problems().await);
         assert!(problems.contains("alone do not answer") && !problems.contains("grown"), "{problems}");
+    });
+}
+
+/// Joins the cluster of `a`, and runs a store whose founders have no vote there.
+async fn non_voter(simulation: &Simulation, name: &PeerName) -> (Node, Registers) {
+    let (node, _) = join(simulation, name, &simulation.names()[0], simulation.boot(name)).await;
+    let store = node.registers("locks", ["b", "c", "d"]).await.expect("it begins");
+    (node, store)
+}
+
+/// Starts all four nodes, and writes the register `k`.
+async fn store_outside_the_voters(simulation: &Simulation) -> Vec<Node> {
+    let names = simulation.names();
+    let mut nodes = vec![found(simulation, &names[..1], &names[0], simulation.boot(&names[0])).await.0];
+    for name in &names[1..] {
+        nodes.push(non_voter(simulation, name).await.0);
+    }
+    sleep(Duration::from_secs(5)).await;
+    nodes[0].remote_registers("locks").put("k", "v").await.expect("it is founded");
+    sleep(Duration::from_secs(5)).await;
+    nodes
+}
+
+#[test]
+fn two_founders_on_empty_disks_do_not_found_a_store_again_while_the_third_is_down() {
+    simulate(6, &["a", "b", "c", "d"], |simulation| async move {
+        let names = simulation.names();
+        let _nodes = store_outside_the_voters(&simulation).await;
+        let start = |name| non_voter(&simulation, name);
+
+        assert!(simulation.kill(&names[3]));
+        for name in &names[1..3] {
+            assert!(simulation.kill(name) && simulation.replace_disk(name));
+        }
+        // The second start finds the record that the first one has stored.
+        for _ in 0..2 {
+            let emptied = [start(&names[1]).await, start(&names[2]).await];
+            sleep(Duration::from_secs(15)).await;
+            let read = emptied[0].1.get("k").await;
+            assert!(read.is_err(), "{read:?}");
+            let problems = format!("{:?}", emptied[0].0.problems().await);
+            assert!(problems.contains("locks do not answer"), "{problems}");
+            assert!(names[1..3].iter().all(|name| simulation.kill(name)));
+        }
+    });
+}
+
+#[test]
+fn one_of_several_recorded_founders_gets_its_vote_back_after_a_lost_disk() {
+    simulate(7, &["a", "b", "c", "d"], |simulation| async move {
+        let names = simulation.names();
+        let _nodes = store_outside_the_voters(&simulation).await;
+        let start = |name| non_voter(&simulation, name);
+
+        assert!(simulation.kill(&names[1]) && simulation.replace_disk(&names[1]));
+        let (_node, store) = start(&names[1]).await;
+        sleep(Duration::from_secs(15)).await;
+        assert_eq!(store.status().await.expect("it runs").standing, Some(Standing::Voter));
+        assert_eq!(store.get("k").await.expect("it answers").value, Some("v".into()));
     });
 }

@@ -1,6 +1,4 @@
-//! Keeps the only founder of a store from founding it again on an empty disk: a row of the first map records the founding.
-//!
-//! Several founders need no row, because they know each other's disks.
+//! Keeps the founders of a store from founding it again on empty disks: a row of the first map records the founding.
 
 use std::time::Duration;
 
@@ -24,8 +22,8 @@ pub(super) struct FoundingRow {
 }
 
 impl FoundingRow {
-    pub(super) fn new(map: Kv, founder: &str, store: &str) -> Self {
-        Self { map, key: format!("{FOUNDED}{founder}/{store}") }
+    pub(super) fn new(map: Kv, founders: &str, store: &str) -> Self {
+        Self { map, key: format!("{FOUNDED}{founders}/{store}") }
     }
 
     /// Whether the store was founded since the first map was founded or restored. Waits for the map; `None` if it has stopped.

@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use synod_protocols::paxos::registers::{Config, Event, Registers as Machines};
 use synod_protocols::{NodeId, Protocol};
+use synod_transport::PeerName;
 use tokio::time::timeout;
 
-use crate::address::MachineId;
+use crate::address::{MachineId, node_id};
 use crate::driver::Host;
 use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
+use crate::services::members::Cluster;
 use crate::services::registers::founding::FoundingRow;
 use crate::services::registers::handle::Registers;
 use crate::services::registers::server::{RegisterApi, RegisterServer, server_name};
@@ -20,8 +22,16 @@ use crate::services::registers::status::LOST_FOUNDER;
 use crate::services::registers::stores::Stores;
 use crate::services::replicated::Replicas;
 
-/// How long the only founder of a store waits for the first map. After that the store begins in the background.
+/// How long an empty founder of a store waits for the first map. After that the store begins in the background.
 const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The founders that have to confirm that an empty one is new, before it votes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Confirmers {
+    Majority,
+    /// The store exists, so a majority may consist of lost disks.
+    All,
+}
 
 /// What a node does about the news of its store.
 struct StoreHost {
@@ -70,8 +80,8 @@ impl Node {
     /// which the store begins; three or five are usual. A node that is not among them reads and writes, and may become a member later
     /// ([`Registers::set_members`]).
     ///
-    /// A store begins once all members have met, or a majority has and the others were silent for three seconds. In a cluster, a store with
-    /// one member begins once the first map has confirmed that it is new.
+    /// A store begins once all members have met, or a majority has and the others were silent for three seconds. In a cluster, it begins
+    /// once the first map has confirmed that it is new, unless its members are the cluster's several founders.
     ///
     /// # Errors
     /// [`ServiceError`]; nothing of the store runs on this node then.
@@ -80,29 +90,36 @@ impl Node {
         name: &str,
         members: impl IntoIterator<Item = impl AsRef<str>>,
     ) -> Result<Registers, ServiceError> {
-        let members: BTreeSet<NodeId> = members_by_id(members)?.into_keys().collect();
-        let is_alone = members == BTreeSet::from([self.id()]);
-        let Some(cluster) = self.cluster().ok().filter(|_| is_alone) else {
-            return self.host_registers(name, members).await;
+        let named = members_by_id(members)?;
+        let members: BTreeSet<NodeId> = named.keys().copied().collect();
+        // The founders of the cluster wait for each other anyway.
+        let needs_row = |cluster: &Cluster| {
+            let founders: BTreeSet<NodeId> = cluster.founders().voters.iter().map(node_id).collect();
+            members.contains(&self.id()) && (members.len() == 1 || members != founders)
         };
-        let row = FoundingRow::new(cluster.map().clone(), self.name().as_str(), name);
-        if self.keys().await?.len(MachineId::of(Machines::NAME, name)) > 0 {
-            return self.found_registers(name, row).await;
+        let Some(cluster) = self.cluster().ok().filter(needs_row) else {
+            return self.host_registers(name, members, Confirmers::Majority).await;
+        };
+        let founders: BTreeSet<&str> = named.values().map(PeerName::as_str).collect();
+        let row = FoundingRow::new(cluster.map().clone(), &Vec::from_iter(founders).join(","), name);
+        // One of several founders stores a record before it has a vote.
+        if self.keys().await?.len(MachineId::of(Machines::NAME, name)) > usize::from(members.len() > 1) {
+            return self.found_registers(name, members, row).await;
         }
         if let Ok(Some(was_founded)) = timeout(FIRST_READ_TIMEOUT, row.exists()).await {
             return if was_founded {
-                self.rejoin_registers(name).await
+                self.rejoin_registers(name, members).await
             } else {
-                self.found_registers(name, row).await
+                self.found_registers(name, members, row).await
             };
         }
         let (system, store) = (self.system().clone(), name.to_owned());
         self.system().core.run(0, async move {
             let Some((was_founded, node)) = row.exists().await.zip(Node::around(&system)) else { return };
             let hosted = if was_founded {
-                node.rejoin_registers(&store).await
+                node.rejoin_registers(&store, members).await
             } else {
-                node.found_registers(&store, row).await
+                node.found_registers(&store, members, row).await
             };
             if let Err(error) = hosted {
                 tracing::error!(node = %node.name(), store, %error, "the store does not run on this node");
@@ -112,26 +129,46 @@ impl Node {
         Ok(self.remote_registers(name))
     }
 
-    /// Runs a store of which this node is the only founder.
-    async fn found_registers(&self, name: &str, row: FoundingRow) -> Result<Registers, ServiceError> {
-        let registers = self.host_registers(name, [self.id()].into()).await?;
+    /// Runs a store that is new, or of which this node has its data, and records the founding.
+    async fn found_registers(
+        &self,
+        name: &str,
+        members: BTreeSet<NodeId>,
+        row: FoundingRow,
+    ) -> Result<Registers, ServiceError> {
+        let registers = self.host_registers(name, members, Confirmers::Majority).await?;
         self.system().core.run(0, row.write(registers.clone()));
         Ok(registers)
     }
 
-    /// Runs a store that this node founded alone on a disk that it has lost.
-    async fn rejoin_registers(&self, name: &str) -> Result<Registers, ServiceError> {
+    /// Runs a store that exists, and of which this founder has no register.
+    async fn rejoin_registers(
+        &self,
+        name: &str,
+        members: BTreeSet<NodeId>,
+    ) -> Result<Registers, ServiceError> {
+        if members.len() > 1 {
+            return self.host_registers(name, members, Confirmers::All).await;
+        }
         tracing::warn!(
             node = %self.name(), store = name,
             "this node founded the store alone and has lost that disk: the store answers only if it has other members"
         );
-        self.host_registers(name, [LOST_FOUNDER].into()).await
+        self.host_registers(name, [LOST_FOUNDER].into(), Confirmers::All).await
     }
 
-    async fn host_registers(&self, name: &str, members: BTreeSet<NodeId>) -> Result<Registers, ServiceError> {
+    async fn host_registers(
+        &self,
+        name: &str,
+        members: BTreeSet<NodeId>,
+        confirmers: Confirmers,
+    ) -> Result<Registers, ServiceError> {
         let (store, stores) = (self.keys().await?.store(), Stores::of(self));
         let host = StoreHost { node: self.name().to_string(), name: name.to_owned(), stores: stores.clone() };
-        let config = Config::lan(self.id(), members, store);
+        let mut config = Config::lan(self.id(), members, store);
+        if confirmers == Confirmers::All {
+            config.introduction = Duration::MAX;
+        }
         let machine = self.host::<Machines>(name, config, move || Box::new(host)).await?;
         let server = machine.clone();
         self.system()

@@ -4,6 +4,7 @@
 //! would come back. It stays for one epoch more, so that a proposer finds out what became of its change.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -26,6 +27,9 @@ const PAGE: usize = 256;
 /// Maximum number of keys that are worked on at a time.
 const WINDOW: usize = 64;
 
+/// Maximum pause before a member that lost its disk asks for its vote. `Config::introduction` may be endless.
+const RETURN_PAUSE_MAX: Duration = Duration::from_secs(3);
+
 impl Registers {
     /// Finds out what this node has to do in the present epoch.
     pub(crate) fn begin_maintenance(&mut self, now: Timestamp, out: &mut Outbox<Self>) {
@@ -44,7 +48,7 @@ impl Registers {
             Some(Standing::DiskLost) | None if is_used && self.members.epoch() > 0 => {
                 return self.begin_scan(now, ScanKind::Wipe, out);
             }
-            Some(Standing::DiskLost) => self.config.introduction,
+            Some(Standing::DiskLost) => self.config.introduction.min(RETURN_PAUSE_MAX),
             Some(Standing::Newcomer | Standing::Stranger) | None => return,
         };
         self.maintenance.next_at = Some(now.after(wait));
@@ -78,7 +82,7 @@ impl Registers {
                 self.begin_scan(now, ScanKind::Count, out);
             }
             Some(Standing::DiskLost) => {
-                self.maintenance.next_at = Some(now.after(self.config.introduction));
+                self.maintenance.next_at = Some(now.after(self.config.introduction.min(RETURN_PAUSE_MAX)));
                 self.begin_transition(now, Purpose::Return, out);
             }
             Some(Standing::Newcomer | Standing::Stranger) | None => {}
