@@ -13,7 +13,7 @@ const SHARED: [&str; 11] = [
     "prng",
     "exact_growth",
     "timer",
-    "vec_root",
+    "vec_map",
     "protocol",
     "interpreter",
     "quorum",
