@@ -3,8 +3,8 @@
 //! Each is a client of the session table with one request at a time. There are no more sessions than requests were ever under
 //! way at once, so that they do not push others out of the table.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use synod_protocols::ClientId;
@@ -21,14 +21,14 @@ const FIRST: u64 = 1;
 /// The sessions of one handle.
 pub(crate) struct SessionPool {
     state: Mutex<IdleSessions>,
-    /// From the first request on.
-    permits: OnceLock<Arc<Semaphore>>,
     jitter_seed: AtomicU64,
 }
 
 struct IdleSessions {
     idle: Vec<SessionTag>,
     prng: Prng,
+    /// From the first request on.
+    permits: Option<Arc<Semaphore>>,
 }
 
 /// The right to one request in a session; the session goes on with the next number when this is dropped.
@@ -43,8 +43,8 @@ pub(crate) struct PooledSession {
 impl SessionPool {
     /// Sessions whose ids follow from `seed`, which no other handle in the cluster may ever have.
     pub(crate) fn new(seed: u64) -> Arc<Self> {
-        let state = IdleSessions { idle: Vec::new(), prng: Prng::new(seed) };
-        Arc::new(Self { state: Mutex::new(state), permits: OnceLock::new(), jitter_seed: seed.into() })
+        let state = IdleSessions { idle: Vec::new(), prng: Prng::new(seed), permits: None };
+        Arc::new(Self { state: Mutex::new(state), jitter_seed: seed.into() })
     }
 
     /// A seed for the backoff of one request.
@@ -54,8 +54,8 @@ impl SessionPool {
 
     /// Takes a session, waiting until fewer than [`IN_FLIGHT`] are taken.
     pub(crate) async fn take(self: &Arc<Self>) -> PooledSession {
-        let permits = self.permits.get_or_init(|| Arc::new(Semaphore::new(IN_FLIGHT)));
-        let permit = Arc::clone(permits).acquire_owned().await.expect("the semaphore is never closed");
+        let permits = self.state.lock().permits();
+        let permit = permits.acquire_owned().await.expect("the semaphore is never closed");
         let mut state = self.state.lock();
         // The session used last goes first: few sessions stay in use while few requests are under way.
         let tag = state.idle.pop().unwrap_or_else(|| state.draw());
@@ -65,6 +65,10 @@ impl SessionPool {
 }
 
 impl IdleSessions {
+    fn permits(&mut self) -> Arc<Semaphore> {
+        Arc::clone(self.permits.get_or_insert_with(|| Arc::new(Semaphore::new(IN_FLIGHT))))
+    }
+
     fn draw(&mut self) -> SessionTag {
         SessionTag { client: ClientId(self.prng.next_u64()), sequence: FIRST }
     }
