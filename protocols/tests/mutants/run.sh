@@ -43,7 +43,7 @@ tests() {
     local level=0
     [[ $by != *sweep* ]] || level=1
     env -u RUSTC_WORKSPACE_WRAPPER CARGO_INCREMENTAL=1 CARGO_PROFILE_DEV_DEBUG=0 \
-        cargo test --quiet --locked --workspace --config "profile.test.package.synod-protocols.opt-level=$level" "$@"
+        cargo test --quiet --locked --workspace --config "profile.dev.package.synod-protocols.opt-level=$level" "$@"
 }
 
 # A name for the unit tests of one crate. `--package` would build dependencies again, with other features.
