@@ -223,5 +223,5 @@ fn happenings_name_what_a_step_changed() {
     run_until(&mut world, at(100));
     let token = world.submit(NodeId(1), 3).expect("up");
     assert_eq!(world.step(), Ok(Some(Step::Node(0))));
-    assert_eq!(world.view(0).happenings, [Happening::Asked(token)]);
+    assert_eq!(world.scene(0).happenings, [Happening::Asked(token)]);
 }

@@ -166,7 +166,7 @@ impl<'a> RaftRun<'a> {
         self.workload.stop();
         self.operator.stop();
         self.rest()?;
-        let view = self.world.view(0);
+        let view = self.world.scene(0);
         self.suite.finish(&view)?;
         let core = self.world.nodes().iter().filter(|node| self.holds_data(node));
         core.into_iter()
@@ -231,7 +231,7 @@ impl<'a> RaftRun<'a> {
         while self.world.next_time().is_some_and(|next| next <= until) {
             match self.world.step()? {
                 Some(Step::Node(node)) => {
-                    self.suite.check(&self.world.view(node))?;
+                    self.suite.check(&self.world.scene(node))?;
                     self.workload.hear(&mut self.world)?;
                 }
                 Some(Step::Alarm(OPERATOR)) => self.operator.act(&mut self.world),

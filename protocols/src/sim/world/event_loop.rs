@@ -170,7 +170,7 @@ impl<P: Subject, A: Application> World<P, A> {
 
     /// What the last step looks like to invariants; `actor` is the node of [`Step::Node`].
     #[must_use]
-    pub fn view(&self, actor: usize) -> StepView<'_, P, A> {
+    pub fn scene(&self, actor: usize) -> StepView<'_, P, A> {
         StepView {
             now: self.now,
             actor,

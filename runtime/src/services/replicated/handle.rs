@@ -215,8 +215,7 @@ impl<S: StateMachine> Replicated<S> {
         let wanted: BTreeSet<NodeId> = change.voters.union(&change.witnesses).copied().collect();
         let newcomers: BTreeSet<NodeId> = wanted.difference(&present).copied().collect();
         if !newcomers.is_empty() && !present.is_empty() {
-            let introducing =
-                timeout_at(until, self.caller.forward().check_reachability(wanted, newcomers)).await;
+            let introducing = timeout_at(until, self.caller.forward().introduce(wanted, newcomers)).await;
             let introduced =
                 introducing.map_err(|_late| ReplicaError::not_executed(ReplicaCause::Timeout))?;
             introduced.map_err(|unfit| ReplicaError::not_executed(ReplicaCause::Members(unfit)))?;

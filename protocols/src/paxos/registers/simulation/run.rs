@@ -169,7 +169,7 @@ impl<'a> RegisterRun<'a> {
         while self.world.next_time().is_some_and(|next| next <= until) {
             match self.world.step()? {
                 Some(Step::Node(node)) => {
-                    self.rules.check(&self.world.view(node))?;
+                    self.rules.check(&self.world.scene(node))?;
                     self.clients.hear(&self.world);
                 }
                 Some(Step::Alarm(alarm)) => self.clients.alarm(alarm, &mut self.world),

@@ -172,7 +172,7 @@ impl Forward for ActorForwarder {
         node == node_id(self.system.name()) || seen.is_some_and(|(.., is_linked)| is_linked)
     }
 
-    fn check_reachability(
+    fn introduce(
         &self,
         voters: BTreeSet<NodeId>,
         newcomers: BTreeSet<NodeId>,

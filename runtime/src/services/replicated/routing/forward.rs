@@ -94,7 +94,7 @@ pub trait Forward: Send + Sync + 'static {
     }
 
     /// Lets nodes that are to vote find the newcomers among them; says who does not reach whom.
-    fn check_reachability(
+    fn introduce(
         &self,
         _voters: BTreeSet<NodeId>,
         _newcomers: BTreeSet<NodeId>,
