@@ -213,12 +213,20 @@ impl Fleet {
         sleep(Duration::from_secs(10)).await;
         self.stray.set(Some("a"));
         self.start("a", Disk::Lost, &[]);
-        let member = self.member("a").await;
-        if member.cluster.identity() != identity {
-            let failure = timeout(TIMEOUT, member.node.failed()).await.expect("it stops").to_string();
-            assert!(failure.contains(identity.as_ref().unwrap()) && failure.contains("join ="), "{failure}");
+        let explains = |text: &str| text.contains(identity.as_ref().unwrap()) && text.contains("join =");
+        // It may stop before it has started everything.
+        let member = self.started("a").await.ok();
+        if member.as_ref().is_none_or(|member| member.cluster.identity() != identity) {
+            match member {
+                Some(member) => {
+                    let failure = timeout(TIMEOUT, member.node.failed()).await.expect("it stops").to_string();
+                    assert!(explains(&failure), "{failure}");
+                }
+                None => sleep(Duration::from_secs(1)).await,
+            }
             self.start("a", Disk::Own, &[]);
             let refusal = self.started("a").await.err().expect("it stays stopped");
+            assert!(explains(&refusal), "{refusal}");
             assert!(refusal.contains("delete its file `stopped`"), "{refusal}");
         }
         // With an address it asks first, whatever its file says about founders.
