@@ -1,5 +1,6 @@
 //! Entities on three nodes in virtual time: what they keep, and what becomes of messages while nodes fail.
 
+mod backup;
 mod duplicates;
 pub(crate) mod ledger;
 mod limits;

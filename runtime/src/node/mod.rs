@@ -2,6 +2,7 @@
 //!
 //! What a node does stands in the services it runs ([`crate::services`]).
 
+mod backup_part;
 mod config;
 mod drivers;
 mod error;
@@ -28,10 +29,11 @@ pub(crate) use liveness::NAME as PAIRS;
 
 pub use crate::services::ServiceError;
 pub use crate::services::groups::{GROUP_KEYS, GroupError, Groups, Listed};
-pub use crate::services::offline::{MapFate, MapRemains, Remains};
+pub use crate::services::offline::{MapFate, MapRemains, Remains, RestoreOptions};
 pub use crate::services::replicated::Group;
 pub use crate::start::{LinkThread, NodeBuilder, RestingBackup, RestingFault, Restored, StartError};
 pub use crate::storage::LogOptions;
+pub use backup_part::{BackupError, BackupPart};
 pub use config::{
     BackupAccess, ConfigError, HttpConfig, KV, KvConfig, LinkConfig, NodeConfig, Override, RaftConfig,
     RedisConfig, TlsConfig,

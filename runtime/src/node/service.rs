@@ -11,6 +11,7 @@ use serde_json::Value;
 use synod_protocols::NodeId;
 use tokio::time::{Instant, timeout};
 
+use crate::node::backup_part::{BackupError, BackupPart};
 use crate::node::health::Problem;
 
 /// How long a service may take to report its problems or its status.
@@ -50,6 +51,23 @@ pub trait Service: Any + Send + Sync {
     /// services wait. A leaving node is removed after all its services returned `true` three times in a row.
     fn drain<'a>(&'a self, _drain: &'a Drain) -> BoxFuture<'a, bool> {
         Box::pin(ready(true))
+    }
+
+    /// The names of the service's parts in a backup of the whole cluster. List those that other nodes hold too, so that none is missed.
+    fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {
+        Box::pin(ready(Ok(Vec::new())))
+    }
+
+    /// Prepares a listed part, with everything that was acknowledged before this call. The backup asks the nodes that list it until one does.
+    ///
+    /// Return [`BackupError::Elsewhere`] for the parts of other services. One name may stand for several parts that have to be taken together.
+    fn backup<'a>(&'a self, _part: &'a str) -> BoxFuture<'a, Result<Vec<BackupPart>, BackupError>> {
+        Box::pin(ready(Err(BackupError::Elsewhere)))
+    }
+
+    /// Whether the service has stored this part, which it got from [`Node::restored_part`](crate::Node::restored_part). All nodes then delete it.
+    fn has_restored<'a>(&'a self, _part: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(ready(false))
     }
 
     /// The node has ended, by a shutdown or without one. The service releases everybody who waits for it.

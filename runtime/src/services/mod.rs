@@ -3,6 +3,7 @@
 //! Each stands in a folder of its own, with its part of [`Node`](crate::Node), its errors, settings and metrics.
 //! It registers with [`Node::add_service`](crate::Node::add_service). `docs/internals/adding-a-feature.md` lists the steps for a new one.
 
+pub mod backup;
 pub mod caches;
 pub mod entities;
 mod error;

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 
 use crate::node::Node;
+use crate::services::backup::RestoreMonitor;
+use crate::services::entities::EntityBackup;
 use crate::services::queues::Queues;
 use crate::services::replicated::Replicas;
 use crate::services::topics::TopicRegistry;
@@ -15,5 +17,7 @@ pub(crate) async fn start_all(node: &Node, open: BTreeSet<String>) {
     node.add_service(Queues::start(system));
     node.add_service(TopicRegistry::start(system));
     node.add_service(TransientRouter::start(system));
+    node.add_service(EntityBackup::start(system));
+    RestoreMonitor::start(node);
     node.resume_queues().await;
 }

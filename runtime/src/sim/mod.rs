@@ -23,7 +23,7 @@ pub use network_faults::Datagrams;
 #[doc(hidden)]
 pub use noise::{Deaf, gossip, noise, unreachable_term};
 #[doc(hidden)]
-pub use recovery::recover;
+pub use recovery::{recover, restore};
 pub use seeds::{for_each_seed, seeds};
 pub use simulation::{Outcome, Simulation, simulate, simulate_on};
 pub use trace::{Roll, Trace};

@@ -1,6 +1,7 @@
-//! `synod recover` on the disk of a simulated node that does not run.
+//! `synod recover` and `synod restore` on the disk of a simulated node that does not run.
 
 use std::error::Error;
+use std::path::Path;
 
 use synod_transport::PeerName;
 use tokio::sync::oneshot;
@@ -9,7 +10,7 @@ use crate::address::node_id;
 use crate::cluster::ClusterIdentity;
 use crate::env::Env;
 use crate::services::members::{read_identity, write_identity};
-use crate::services::offline::{self, Remains};
+use crate::services::offline::{self, Remains, RestoreOptions};
 use crate::storage::{DamagedLog, Keys, KeysOptions, LogOptions, OpenKeys, OpenStore, Store};
 use crate::telemetry::Metrics;
 
@@ -52,4 +53,29 @@ pub async fn recover(env: &Env, node: &PeerName, registers: &str) -> Result<Rema
     write_identity(&*disk, &offline::recover(&store, node, &remains, identities).await?)?;
     store.close().await?;
     Ok(remains)
+}
+
+/// Restores a backup on the empty disk of `node`, for a new cluster that `voters` found.
+///
+/// # Errors
+/// As the command.
+pub async fn restore(
+    env: &Env,
+    (node, voters): (&PeerName, &[PeerName]),
+    mut backup: &[u8],
+    options: &RestoreOptions,
+) -> Result<(), Box<dyn Error>> {
+    let worker = env.spawner.worker("restore")?;
+    let (store, _) = Store::opened(OpenStore {
+        disk: env.disk.clone().ok_or("the node has no disk")?,
+        log_worker: worker.clone(),
+        snapshot_worker: worker,
+        options: LogOptions::sim(),
+        damaged: DamagedLog::Refuse,
+        seed: env.seed,
+        metrics: Metrics::default(),
+    })
+    .await?;
+    offline::restore_cluster(&store, (node, voters), (&mut backup, Path::new("backup")), options).await?;
+    Ok(store.close().await?)
 }

@@ -12,8 +12,12 @@ mod offline;
 mod origin;
 mod production;
 mod recovery;
+mod resting_fault;
+mod restored;
 
 pub use builder::NodeBuilder;
 pub use error::StartError;
 pub use link_thread::LinkThread;
-pub use offline::{RestingBackup, RestingFault, Restored};
+pub use offline::RestingBackup;
+pub use resting_fault::RestingFault;
+pub use restored::Restored;

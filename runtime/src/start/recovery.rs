@@ -12,8 +12,8 @@ use crate::env::Clock;
 use crate::node::NodeConfig;
 use crate::services::members::{read_identity, write_identity};
 use crate::services::offline::{self, OfflineFault, Remains};
-use crate::start::offline::{RestingFault, refused};
 use crate::start::production::{SystemClock, entropy};
+use crate::start::resting_fault::{RestingFault, refused};
 use crate::storage::{Keys, KeysOptions, OpenKeys, RealDisk, ThreadWorker};
 use crate::telemetry::Metrics;
 

@@ -22,6 +22,8 @@ mod thread_worker;
 mod traced;
 mod worker;
 
+pub use backup::{ArchiveContents, ArchiveHeader, ArchivePart, ArchiveReader, RestoredPart, is_archive};
+pub(crate) use backup::{ArchiveEncoder, SectionHeader};
 pub use backup::{BackupFault, BackupHeader, BackupReader, write_backup};
 pub use disk::{Disk, DiskFile};
 pub(crate) use incarnation::next_incarnation;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use synod_protocols::LogIndex;
 
 use crate::address::MachineId;
+use crate::storage::backup::RestoredParts;
 use crate::storage::disk::Disk;
 use crate::storage::log::{Beside, DamagedLog, Log, LogOpener, LogOptions, OpenError, OpenReport, Write};
 use crate::storage::removed::{RemovedMachines, book};
@@ -118,8 +119,13 @@ fn open(request: OpenStore) -> Result<(Store, OpenReport), OpenError> {
     for machine in found.damaged.into_keys() {
         report.snapshots_set_aside.push(set_aside(&*disk, machine).map_err(open_error)?);
     }
+    let restored = RestoredParts::find(disk.clone()).map_err(|source| OpenError::Io {
+        operation: "list",
+        path: directory().into(),
+        source,
+    })?;
     let snapshots = Snapshots::new(disk, snapshot_worker, log.clone(), found.whole, found.partial, &metrics);
-    Ok((Store::new(log, snapshots), report))
+    Ok((Store::new(log, snapshots, restored), report))
 }
 
 /// Does not begin empty where a restore was to put a state and was interrupted: the log is what it puts in place last.

@@ -9,6 +9,7 @@ use synod_protocols::log::SnapshotMeta;
 use tokio::sync::watch;
 
 use crate::address::MachineId;
+use crate::storage::backup::RestoredParts;
 use crate::storage::log::{Log, LogFailure, ReadFault, RecoveredLog, Write, WriteFault};
 use crate::storage::removed::{Removal, RemovedMachines};
 use crate::storage::snapshot::{Snapshots, snapshot_path};
@@ -19,6 +20,7 @@ pub struct Store {
     log: Log,
     snapshots: Snapshots,
     removed: RemovedMachines,
+    restored: Arc<RestoredParts>,
     /// The first replica or driver that could not go on although the log does.
     lost: Arc<watch::Sender<Option<StoreFailure>>>,
 }
@@ -102,9 +104,9 @@ pub enum RecoverError {
 }
 
 impl Store {
-    pub(super) fn new(log: Log, snapshots: Snapshots) -> Self {
+    pub(super) fn new(log: Log, snapshots: Snapshots, restored: RestoredParts) -> Self {
         let removed = RemovedMachines::open(&log);
-        Self { log, snapshots, removed, lost: Arc::default() }
+        Self { log, snapshots, removed, restored: Arc::new(restored), lost: Arc::default() }
     }
 
     /// The log.
@@ -117,6 +119,21 @@ impl Store {
     #[must_use]
     pub fn snapshots(&self) -> &Snapshots {
         &self.snapshots
+    }
+
+    /// The parts of a backup that wait for their services.
+    pub(crate) fn restored(&self) -> &RestoredParts {
+        &self.restored
+    }
+
+    /// Runs a job on them where it may block. `None` if the worker has stopped.
+    pub(crate) async fn with_restored<T: Send + 'static>(
+        &self,
+        job: impl FnOnce(&RestoredParts) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (restored, (sender, done)) = (self.restored.clone(), tokio::sync::oneshot::channel());
+        self.snapshots.submit(move || drop(sender.send(job(&restored))));
+        done.await.ok()
     }
 
     /// Completes when the log has failed for good, or a replica has, or a driver.

@@ -14,14 +14,14 @@ use tokio::time::sleep;
 use crate::entities::sweep::{seeds, trouble, trouble_while_shards_move};
 use crate::entities::world::{NAMES, TIMEOUT, World, run, run_cluster};
 
-const PURSES: [&str; 4] = ["ann", "bob", "cid", "dot"];
+pub(crate) const PURSES: [&str; 4] = ["ann", "bob", "cid", "dot"];
 
 /// Sends the next coin to another purse; gives its number.
 #[derive(Clone, Debug, Message, Wire, Serialize, Deserialize)]
 #[rtype(result = "u32")]
 #[wire(id = "test.purse.Pay")]
 pub(crate) struct Pay {
-    to: String,
+    pub(crate) to: String,
 }
 
 /// Arrives from another purse.
@@ -52,7 +52,7 @@ interface!(pub(crate) Purses = "test.purses" { Pay, Coin, Audit, Open });
 #[derive(Clone, Debug, Default, PartialEq, Eq, Wire, Serialize, Deserialize)]
 pub(crate) struct Purse {
     /// Number of coins sent so far, and to whom each went.
-    sent: Vec<String>,
+    pub(crate) sent: Vec<String>,
     got: Vec<(String, u32)>,
     audits: Vec<u32>,
 }
@@ -115,7 +115,7 @@ async fn pay(world: World, seed: u64, payer: usize, pace: Duration, is_over: Rc<
     }
 }
 
-async fn open(world: &World) -> BTreeMap<&'static str, Purse> {
+pub(crate) async fn open(world: &World) -> BTreeMap<&'static str, Purse> {
     let mut purses = BTreeMap::new();
     for id in PURSES {
         let purse = world.entity::<Purses>("writer", "purse", id).ask(Open).deadline(TIMEOUT).await;
@@ -130,6 +130,21 @@ fn coins(purses: &BTreeMap<&str, Purse>, from: &str, to: &str) -> (Vec<u32>, Vec
         (0..).zip(&purses[from].sent).filter(|(_, receiver)| *receiver == to).map(|(number, _)| number);
     let got = purses[to].got.iter().filter(|(sender, _)| sender == from).map(|(_, number)| *number);
     (sent.collect(), got.collect())
+}
+
+/// Each coin and each reminder has arrived once, and coins in order. Gives the number of coins.
+pub(crate) fn check(purses: &BTreeMap<&str, Purse>, seed: u64) -> usize {
+    for from in PURSES {
+        for to in PURSES {
+            let (sent, got) = coins(purses, from, to);
+            assert_eq!(sent, got, "SYNOD_SEEDS={seed}..{} replays this: {from} to {to}", seed + 1);
+        }
+        let mut audits = purses[from].audits.clone();
+        audits.sort_unstable();
+        let all: Vec<u32> = (0..purses[from].sent.len() as u32).collect();
+        assert_eq!(audits, all, "SYNOD_SEEDS={seed}..{} replays this: reminders of {from}", seed + 1);
+    }
+    purses.values().map(|purse| purse.sent.len()).sum()
 }
 
 #[test]
@@ -158,17 +173,7 @@ fn each_coin_arrives_once_and_in_order_and_each_reminder_too() {
             open(&world).await
         };
         let purses = if moves { run_cluster(&NAMES, seed, story) } else { run(seed, story) };
-        for from in PURSES {
-            for to in PURSES {
-                let (sent, got) = coins(&purses, from, to);
-                assert_eq!(sent, got, "SYNOD_SEEDS={seed}..{} replays this: {from} to {to}", seed + 1);
-            }
-            let mut audits = purses[from].audits.clone();
-            audits.sort_unstable();
-            let all: Vec<u32> = (0..purses[from].sent.len() as u32).collect();
-            assert_eq!(audits, all, "SYNOD_SEEDS={seed}..{} replays this: reminders of {from}", seed + 1);
-            paid += all.len();
-        }
+        paid += check(&purses, seed);
         println!("seed {seed}: {paid} coins so far");
     }
     assert!(paid > 100, "{paid} coins");

@@ -9,7 +9,7 @@ use std::time::Duration;
 use synod::Node;
 use synod::actor::Interface;
 use synod::env::Env;
-use synod::node::RaftConfig;
+use synod::node::{RaftConfig, RestoreOptions};
 use synod::prelude::*;
 use synod::protocols::shard::shard_of;
 use synod::services::entities::{Entities, EntityOptions, Kinds};
@@ -125,6 +125,49 @@ impl World {
         for name in self.hosts {
             self.start(name).await;
         }
+    }
+
+    /// Replaces the cluster by one that `hosts` found. The directories of `restored` are made from a backup, and the others are empty.
+    pub(crate) async fn restore(
+        &self,
+        hosts: &'static [&'static str],
+        restored: &[&str],
+        backup: &[u8],
+        options: &RestoreOptions,
+    ) -> Self {
+        self.restore_apart(hosts, hosts, restored, backup, options).await
+    }
+
+    /// The same with other founders for the first map than for the shards.
+    pub(crate) async fn restore_apart(
+        &self,
+        core: &'static [&'static str],
+        hosts: &'static [&'static str],
+        restored: &[&str],
+        backup: &[u8],
+        options: &RestoreOptions,
+    ) -> Self {
+        self.nodes.borrow_mut().clear();
+        for name in self.simulation.names() {
+            self.simulation.kill(name);
+            self.simulation.replace_disk(name);
+        }
+        let (world, voters) =
+            (Self { hosts, core, ..self.clone() }, Vec::from_iter(core.iter().copied().map(named)));
+        for name in restored.iter().copied().map(named) {
+            let env = self.simulation.boot(&name);
+            synod::sim::restore(&env, (&name, &voters), backup, options).await.expect("it is restored");
+            self.simulation.kill(&name);
+        }
+        for name in core.iter().chain(hosts.iter().filter(|name| !core.contains(name))).chain(&["writer"]) {
+            world.start(name).await;
+        }
+        world
+    }
+
+    /// The nodes that run.
+    pub(crate) fn running(&self) -> Vec<Node> {
+        self.nodes.borrow().values().cloned().collect()
     }
 
     /// Starts a node on the disk that it left.

@@ -7,6 +7,7 @@
 //! The placement stands in the first map (`routing`). On each host, `control` starts and erases replicas and changes their voters.
 
 mod admin;
+mod backup;
 mod control;
 mod entity;
 mod error;
@@ -15,6 +16,7 @@ mod kinds;
 mod node;
 mod options;
 mod persistence;
+mod pool;
 mod routing;
 mod settings;
 mod testing;
@@ -22,6 +24,7 @@ mod typed;
 
 pub use admin::failed_sends::FailedSends;
 pub use admin::plan::{PlannedMove, PlannedNode, ShardPlan};
+pub(crate) use backup::cut::EntityBackup;
 pub(crate) use entity::checked_name;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
 pub use error::PlacementError;
@@ -30,8 +33,8 @@ pub use kinds::Receiver;
 pub use kinds::{Kinds, Reaches};
 pub use node::Entities;
 pub use options::EntityOptions;
+pub(crate) use pool::PLACEMENT_KEY;
 pub use routing::messages::{FailedSend, ShardStatus};
-pub(crate) use routing::placement_store::PLACEMENT_KEY;
 pub use testing::sent_message::SentMessage;
 pub use testing::test_entity::{StoredStateError, TestEntity};
 pub use typed::{EntitiesOf, EntityKind, HostedEntity};

@@ -23,6 +23,7 @@ use crate::services::entities::hosting::region::HostContext;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::options::EntityOptions;
 use crate::services::entities::persistence::pages::Pages;
+use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::locator::ShardLocator;
 use crate::services::entities::routing::placement_server::{PLACEMENT_SERVER, PlacementServer, follow};
 use crate::services::entities::routing::placement_store::PlacementStore;
@@ -86,6 +87,11 @@ impl Node {
         }
         if cluster.is_none() && !founding.hosts.contains_key(&self.id()) {
             return Err(ServiceError::NotMember(self.name().to_string()));
+        }
+        let restored = store.restored().count(&placements.pool.backup_part());
+        if restored != 0 && restored != options.shards as usize {
+            let other = PlacementError::OtherShards { found: restored, told: options.shards };
+            return Err(ServiceError::Settings(other.to_string()));
         }
         // Founders start before the first map has a majority. Without an answer, the controller makes this check later.
         if let Ok(Err(error @ (PlacementError::OtherShards { .. } | PlacementError::Unreadable))) =
@@ -169,7 +175,11 @@ impl Node {
             return Err(ServiceError::Settings(rule.to_owned()));
         }
         let founders = founders.into_iter().map(|(node, name)| (node, name.to_string()));
-        Ok(PlacementStore::new(Placement::founding(founders, options.shards), self.cluster().ok()))
+        Ok(PlacementStore::new(
+            PoolName::default(),
+            Placement::founding(founders, options.shards),
+            self.cluster().ok(),
+        ))
     }
 
     fn begin_entities(

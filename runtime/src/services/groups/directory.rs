@@ -74,11 +74,16 @@ impl Listed {
         Some(Self { name: name.to_owned(), founders, index })
     }
 
+    /// The step that writes its row.
+    pub(crate) fn row(&self) -> Result<Operation, GroupError> {
+        Ok(Operation::Put { key: Self::key(&self.name), value: written(&self.founders)?, lease: None })
+    }
+
     /// The steps after which the list has a group of the same name that `founder` alone has founded, and `founder` removes what it has of this
     /// one.
     pub(crate) fn refounded(&self, founder: &PeerName) -> Result<[Operation; 2], GroupError> {
         let founders = Founders { voters: vec![founder.clone()], witnesses: Vec::new() };
-        let listed = Operation::Put { key: Self::key(&self.name), value: written(&founders)?, lease: None };
+        let listed = Self { founders, ..self.clone() }.row()?;
         let key = ended(founder, &self.service());
         Ok([listed, Operation::Put { key, value: Bytes::new(), lease: None }])
     }
@@ -191,7 +196,7 @@ impl Directory {
 }
 
 /// Whether a service was that of a group in the list. A row about another one is nobody's order: to remove a service is for good.
-fn is_of_group(service: &str) -> bool {
+pub(crate) fn is_of_group(service: &str) -> bool {
     let group = service.strip_prefix(KV).and_then(|rest| rest.strip_prefix('/')?.rsplit_once('/'));
     group.is_some_and(|(name, index)| !name.is_empty() && index.parse::<u64>().is_ok())
 }

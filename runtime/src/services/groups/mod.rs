@@ -11,7 +11,7 @@ mod handle;
 mod running;
 
 pub use crate::services::kv::GROUP_KEYS;
-pub(crate) use directory::FOUNDED;
 pub use directory::Listed;
+pub(crate) use directory::{FOUNDED, is_of_group};
 pub use error::GroupError;
 pub use handle::Groups;

@@ -1,6 +1,6 @@
 //! The rows of the first map that say which nodes have had which of a program's own replicated services.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -9,8 +9,10 @@ use synod_protocols::raft::Restoration;
 use synod_transport::PeerName;
 
 use crate::address::{MachineId, node_id};
-use crate::services::kv::{Call, Consistency, Expect, Kv, Put, Range, Read};
+use crate::services::backup::read_pending_row;
+use crate::services::kv::{Call, Consistency, Expect, Kv, KvError, Put, Range, Read};
 use crate::services::replicated::FoundingRecords;
+use crate::services::rows::list;
 
 /// A row's key goes on with a number for the service and its founders, and the node's name. Its value is empty.
 pub(crate) const FOUNDER_KEYS: &str = "synod/names/founders/";
@@ -27,11 +29,15 @@ impl FoundingRecords for FoundedServices {
             let prefix = prefix(machine);
             let range = Range { prefix: prefix.clone(), after: None, limit: usize::MAX };
             let Read { value: rows, index } = self.map.range(range, Consistency::Linearizable).await.ok()?;
-            // A restored cluster begins without the program's services.
+            // The rows from before a restore are about the disks of another cluster.
             let rows = rows.iter().filter(|row| !Restoration::parts(row.index, index));
             let names = rows.filter_map(|row| PeerName::new(row.key.strip_prefix(&prefix)?));
             Some(names.map(|name| node_id(&name)).collect())
         })
+    }
+
+    fn is_pending<'a>(&'a self, part: &'a str) -> BoxFuture<'a, Option<bool>> {
+        Box::pin(async move { Some(read_pending_row(&self.map, part).await.ok()?.is_some()) })
     }
 
     fn record(&self, machine: MachineId) -> BoxFuture<'_, Option<()>> {
@@ -54,6 +60,19 @@ impl FoundedServices {
     fn key(&self, machine: MachineId) -> String {
         format!("{}{}", prefix(machine), self.own)
     }
+}
+
+/// For each service with a record, the nodes that have had it.
+pub(crate) async fn holders_of_services(map: &Kv) -> Result<Vec<Vec<String>>, KvError> {
+    let rows = list(map, FOUNDER_KEYS).await?;
+    let index = map.get(FOUNDER_KEYS, Consistency::Linearizable).await?.index;
+    let mut services = BTreeMap::<&str, Vec<String>>::new();
+    for row in rows.iter().filter(|row| !Restoration::parts(row.index, index)) {
+        if let Some((service, node)) = row.key.rsplit_once('/') {
+            services.entry(service).or_default().push(node.to_owned());
+        }
+    }
+    Ok(services.into_values().collect())
 }
 
 fn prefix(MachineId(number): MachineId) -> String {

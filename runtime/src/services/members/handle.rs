@@ -8,12 +8,14 @@ use tokio::sync::watch;
 
 use crate::actor::ActorSystem;
 use crate::node::{Founders, Node, Problem, Profile, Service};
+use crate::services::backup::Exports;
 use crate::services::error::ServiceError;
-use crate::services::kv::Kv;
+use crate::services::kv::{Consistency, Kv, KvError};
 use crate::services::members::founded_services::FoundedServices;
 use crate::services::members::founding::prepare_for;
 use crate::services::members::local_view::LocalView;
 use crate::services::members::problems::{foreign_members, readiness, remind};
+use crate::services::members::rows;
 use crate::services::members::saved_members::remember;
 use crate::services::members::server::{MembersServer, name_on};
 use crate::services::members::tasks::announcer::announce;
@@ -70,6 +72,7 @@ impl Cluster {
         let local = Arc::new(LocalView::new(system.clone(), map, founders));
         let (detector, registrar) = (host(node).await?, local.clone());
         node.spawn(name_on(node.name()), move || MembersServer(registrar.clone())).await?;
+        Exports::start(node).await?;
         let cluster = Self { local: local.clone() };
         node.add_service(Arc::new(cluster.clone()));
         let run = |task: std::pin::Pin<Box<dyn Future<Output = ()> + Send>>| {
@@ -129,6 +132,11 @@ impl Cluster {
     #[must_use]
     pub fn view(&self) -> Arc<View> {
         self.local.view()
+    }
+
+    /// The members with every change that was made before this call.
+    pub(crate) async fn read_view(&self) -> Result<View, KvError> {
+        rows::read(self.map(), Consistency::Linearizable).await
     }
 
     /// The members from now on: every node sees the same views in the same order, and may miss some between two.

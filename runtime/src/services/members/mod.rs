@@ -22,7 +22,7 @@ mod tasks;
 mod view;
 
 pub use departure::DepartureError;
-pub(crate) use founded_services::FOUNDER_KEYS;
+pub(crate) use founded_services::{FOUNDER_KEYS, holders_of_services};
 pub use handle::Cluster;
 pub use joining::Entry;
 pub(crate) use labels::{belongs_to, check_owner, check_stopped, read_identity, write_identity, write_owner};

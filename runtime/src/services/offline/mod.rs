@@ -4,9 +4,11 @@
 
 mod at_rest;
 mod error;
+mod first_map;
 mod recover;
 mod registers;
 mod restore;
+mod restore_cluster;
 #[cfg(test)]
 mod tests;
 
@@ -17,3 +19,5 @@ pub use recover::{MapFate, MapRemains, Remains};
 pub(crate) use recover::{recover, survey};
 pub(crate) use registers::recover_registers;
 pub use restore::restore;
+pub(crate) use restore::{is_unused, put_running, restoration_of, restore_state};
+pub use restore_cluster::{RestoreOptions, restore_cluster};

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::BytesMut;
-use synod_protocols::log::{Body, Entry, Position, SnapshotMeta};
+use synod_protocols::log::Position;
 use synod_protocols::quorum::Tally;
 use synod_protocols::raft::{Membership, Raft, Restoration, Voice};
 use synod_protocols::session::SessionLimits;
@@ -15,17 +15,14 @@ use synod_transport::PeerName;
 
 use crate::address::{MachineId, node_id};
 use crate::cluster::{ClusterIdentity, GREETING_BYTES_MAX};
-use crate::driver::Host;
 use crate::node::KV;
 use crate::services::entities::PLACEMENT_KEY;
 use crate::services::groups::{FOUNDED, Listed};
-use crate::services::kv::{Answer, Command, KeyValue, MEMBER_KEYS, Map, Operation, Query, Range, Txn};
+use crate::services::kv::{KeyValue, MEMBER_KEYS, Map, Operation};
 use crate::services::members::{ClusterMember, FOUNDER_KEYS, IDENTITY_KEY, MemberState};
 use crate::services::offline::at_rest::{Replayed, replay};
 use crate::services::offline::error::OfflineFault;
-use crate::services::offline::restore::put;
-use crate::services::replicated::pack;
-use crate::services::state_machine::StateMachine;
+use crate::services::offline::first_map::{change, groups, place, rows};
 use crate::storage::{RecoverError, Store};
 use crate::wire::{Form, decode, encode};
 
@@ -176,32 +173,10 @@ fn restoration(store: &Store, own: &PeerName, found: &Replayed<Map>) -> Restorat
     Restoration::of_survivor(node_id(own), store, found.term, end, found.meta.time)
 }
 
-async fn place(
-    store: &Store,
-    machine: MachineId,
-    restoration: Restoration,
-    mut found: Replayed<Map>,
-) -> Result<(), OfflineFault> {
-    let state = found.host.snapshot();
-    put(store, machine, restoration, move |out| state.write_to(out)).await
-}
-
 /// The operator was shown this very state.
 fn check(shown: &MapRemains, found: &Replayed<Map>) -> Result<(), OfflineFault> {
     let is_shown = shown.end == Some((found.meta.position(), found.meta.time));
     is_shown.then_some(()).ok_or(OfflineFault::Changed)
-}
-
-/// Changes the state as by a command at the index at which the group goes on.
-fn change(found: &mut Replayed<Map>, meta: &SnapshotMeta, then: Vec<Operation>) -> Result<(), OfflineFault> {
-    let command = Command::Txn(Txn { then, ..Txn::default() });
-    let payload = pack(&command).map_err(|error| OfflineFault::Record(error.to_string()))?;
-    let body = Body::Command { session: None, payload };
-    let entry = Entry { term: meta.term, index: meta.index, time: meta.time, body };
-    let is_done = found.host.apply_unheard(vec![entry].into()).left.is_empty();
-    is_done
-        .then_some(())
-        .ok_or_else(|| OfflineFault::Record("the lists of the cluster are too long".to_owned()))
 }
 
 /// The members of the cluster as they go on: rows from before would be those of another one. The lost ones are down.
@@ -230,26 +205,6 @@ fn foundings(first: &Replayed<Map>) -> impl Iterator<Item = Operation> {
     let rows = [FOUNDED, FOUNDER_KEYS, PLACEMENT_KEY].into_iter().flat_map(|prefix| rows(first, prefix));
     let present = rows.filter(|row| !Restoration::parts(row.index, first.meta.index));
     present.map(|KeyValue { key, value, .. }| Operation::Put { key, value, lease: None })
-}
-
-fn groups(first: &Replayed<Map>) -> Vec<Listed> {
-    let prefix = Listed::key("");
-    let listed = |row: KeyValue| Listed::read(row.key.strip_prefix(&prefix)?, &row.value, row.index);
-    rows(first, &prefix).into_iter().filter_map(listed).collect()
-}
-
-/// All rows below `prefix`.
-fn rows(found: &Replayed<Map>, prefix: &str) -> Vec<KeyValue> {
-    let state = found.shared.state();
-    let mut rows: Vec<KeyValue> = Vec::new();
-    loop {
-        let after = rows.last().map(|row| row.key.clone());
-        let range = Range { prefix: prefix.to_owned(), after, limit: usize::MAX };
-        match state.machine.query(Query::Range(range)) {
-            Answer::Rows(page) if !page.is_empty() => rows.extend(page),
-            Answer::Rows(_) | Answer::Value(_) | Answer::Several(_) | Answer::Count(_) => return rows,
-        }
-    }
 }
 
 impl Survivor<'_> {

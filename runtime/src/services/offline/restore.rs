@@ -2,18 +2,19 @@
 //!
 //! The state is not understood here, only carried: sessions and leases go along with it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
+use std::path::Path;
 
 use synod_protocols::log::Position;
 use synod_protocols::raft::{Raft, Restoration};
-use synod_protocols::{NodeId, Protocol};
+use synod_protocols::{LogIndex, LogTime, NodeId, Protocol};
 use tokio::sync::oneshot;
 
 use crate::address::MachineId;
 use crate::driver::encode_records;
 use crate::services::offline::error::OfflineFault;
-use crate::storage::{BackupReader, Store, Write};
+use crate::storage::{BackupHeader, BackupReader, RecoveredLog, RestoredPart, Store, Write};
 
 /// Puts the state on an empty disk, as that of `service`, whatever its name was. All members of the group get the same, and none starts before all have it.
 ///
@@ -29,13 +30,64 @@ pub async fn restore<R: Read + Send + 'static>(
     let machine = MachineId::of(Raft::NAME, service);
     let position = Position { term: header.term, index: header.index };
     let restoration = Restoration::new(voters, position, header.time);
-    let copy = move |out: &mut dyn io::Write| {
-        while let Some(chunk) = backup.next_chunk().map_err(io::Error::other)? {
-            out.write_all(&chunk)?;
-        }
-        Ok(())
-    };
-    put(store, machine, restoration, copy).await
+    put(store, machine, restoration, move |out| io::copy(&mut backup, out).map(drop)).await
+}
+
+/// The same for a part of a restored backup, also on a node that runs.
+pub(crate) async fn restore_state(
+    store: &Store,
+    service: &str,
+    voters: BTreeSet<NodeId>,
+    part: RestoredPart,
+) -> Result<(), OfflineFault> {
+    let floor = part.header().floor;
+    let mut state = store.with_restored(|_| open_state(part)).await.ok_or(OfflineFault::Stopped)??;
+    let BackupHeader { term, index, time, .. } = *state.header();
+    let restoration = restoration_of(voters, Position { term, index }, time, floor);
+    let copy = move |out: &mut dyn io::Write| io::copy(&mut state, out).map(drop);
+    put_running(store, MachineId::of(Raft::NAME, service), restoration, copy).await
+}
+
+/// Reads the header of a part that holds a replicated state. Blocks.
+pub(super) fn open_state(part: RestoredPart) -> Result<BackupReader<RestoredPart>, OfflineFault> {
+    BackupReader::open(part, Path::new("the backup")).map_err(|fault| OfflineFault::Record(fault.to_string()))
+}
+
+/// The beginning of a restored group whose indexes lie above `floor` too.
+pub(crate) fn restoration_of(
+    voters: BTreeSet<NodeId>,
+    at: Position,
+    time: LogTime,
+    floor: u64,
+) -> Restoration {
+    Restoration::new(voters, Position { index: at.index.max(LogIndex(floor)), ..at }, time)
+}
+
+/// Whether a machine that has not started never had a state on this disk. A log that replaces a damaged one cannot tell.
+pub(crate) fn is_unused(store: &Store, machine: MachineId) -> bool {
+    store.snapshots().newest(machine).is_none()
+        && store.last_found(machine) == LogIndex::ZERO
+        && !store.has_removed(machine)
+        && store.log().replaces().is_none()
+}
+
+/// As [`put`], for a machine that starts before the store is opened again.
+pub(crate) async fn put_running(
+    store: &Store,
+    machine: MachineId,
+    restoration: Restoration,
+    copy: impl FnOnce(&mut dyn io::Write) -> io::Result<()> + Send + 'static,
+) -> Result<(), OfflineFault> {
+    let writes = encode_records::<Raft>(&restoration.cells.clone().into()).map_err(OfflineFault::Record)?;
+    let cell = |write| if let Write::Cell { key, body } = write { Some((key, body)) } else { None };
+    let cells: BTreeMap<u64, _> = writes.into_iter().filter_map(cell).collect();
+    let index = restoration.meta.index;
+    put(store, machine, restoration, copy).await?;
+    store.log().add_recovered(
+        machine,
+        RecoveredLog { cells: cells.into_iter().collect(), compacted: index, last: index },
+    );
+    Ok(())
 }
 
 /// Puts the state that `copy` writes in place of what the disk has of a machine. If it is interrupted, the disk has the one or the other.

@@ -36,11 +36,12 @@ pub use error::{ReplicaCause, ReplicaError};
 #[doc(hidden)]
 pub use handle::Start;
 pub use handle::{DEADLINE, Replicated};
+pub(crate) use hosting::backup_parts::{part_of_service, service_of_part, without_variant};
 pub(crate) use hosting::founding_records::FoundingRecords;
 pub(crate) use hosting::replicas::Replicas;
 #[doc(hidden)]
 pub use legacy::lobby::Lobby;
-pub(crate) use local::host::ReplicaHost;
+pub(crate) use local::host::{ReplicaHost, write_no_sessions};
 pub use local::replica::Replica;
 pub(crate) use local::shared::SharedReplica;
 pub use membership::change::Change;

@@ -21,6 +21,7 @@ use crate::services::hosting::members_by_id;
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::caller::Caller;
 use crate::services::replicated::handle::{Replicated, Start};
+use crate::services::replicated::hosting::backup_parts::part_of_service;
 use crate::services::replicated::hosting::founding::Founder;
 use crate::services::replicated::hosting::replicas::Replicas;
 use crate::services::replicated::membership::group::Group;
@@ -68,6 +69,9 @@ impl Node {
         initial: S,
     ) -> Result<Replicated<S>, ServiceError> {
         let (replicas, machine) = (self.replicas(), MachineId::of(Raft::NAME, name));
+        if self.has_restored_part(&part_of_service(name)) {
+            self.restore_replica(name, group).await?;
+        }
         let Some(records) = replicas.records.get().cloned() else {
             return self.replicated_with(name, group, initial, |_| ()).await;
         };
@@ -86,7 +90,8 @@ impl Node {
         let founding = MachineId::of(name, &founders.join(" "));
         replicas.own.lock().insert(name.into(), (is_founder, founding));
         let (driver, replica) = (self.driver()?, Arc::new(replicated.replica().clone()));
-        let founder = Founder { records, driver, machine, founding, is_founder, replica, withheld };
+        let part = part_of_service(name);
+        let founder = Founder { records, driver, machine, founding, part, is_founder, replica, withheld };
         self.system().core.run(0, founder.run(self.env().seed));
         Ok(replicated)
     }

@@ -16,7 +16,7 @@ pub(super) const VERSION: u32 = 1;
 /// The size of what stands before the map.
 pub(super) const PREFIX: usize = 20;
 
-const MAGIC: &[u8; 8] = b"synodbak";
+pub(super) const MAGIC: &[u8; 8] = b"synodbak";
 /// Names of a few members and little else.
 const LENGTH_MAX: usize = 1 << 20;
 

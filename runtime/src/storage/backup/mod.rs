@@ -1,16 +1,24 @@
-//! A backup of one replicated state: a file that stands by itself, away from the cluster it was taken from.
+//! The files of backups.
 //!
-//! A header that says what it is, then a snapshot as it stands in a node's directory. Who writes one, and who makes directories
-//! of it, is not decided here.
+//! That of one replicated state is a header, then a snapshot as it stands in a node's directory. That of a whole cluster is an archive of
+//! named parts. Who writes one, and who makes directories of it, is not decided here.
 
+mod archive;
+mod archive_reader;
 mod fault;
 mod header;
 mod reader;
+mod restored_parts;
 #[cfg(test)]
 mod tests;
 mod writer;
 
+pub use archive::{ArchiveContents, ArchiveHeader, ArchivePart};
+pub(crate) use archive::{ArchiveEncoder, SectionHeader};
+pub use archive_reader::{ArchiveReader, is_archive};
 pub use fault::BackupFault;
 pub use header::BackupHeader;
 pub use reader::BackupReader;
+pub use restored_parts::RestoredPart;
+pub(crate) use restored_parts::RestoredParts;
 pub use writer::write_backup;

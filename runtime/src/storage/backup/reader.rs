@@ -3,7 +3,7 @@
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 
 use crate::storage::backup::fault::BackupFault;
 use crate::storage::backup::header::{self, BackupHeader, PREFIX, Prefix, PrefixFault};
@@ -15,12 +15,14 @@ pub struct BackupReader<R> {
     header: BackupHeader,
     chain: Chain,
     whole: bool,
+    /// The rest of the chunk that [`Read`] has begun.
+    rest: Bytes,
 }
 
-struct BackupSource<R> {
+pub(super) struct BackupSource<R> {
     reader: R,
-    path: PathBuf,
-    offset: u64,
+    pub(super) path: PathBuf,
+    pub(super) offset: u64,
 }
 
 impl<R: Read> BackupReader<R> {
@@ -29,7 +31,7 @@ impl<R: Read> BackupReader<R> {
     /// # Errors
     /// [`BackupFault`] when it cannot be read, or is not that of a backup this program can read.
     pub fn open(reader: R, path: &Path) -> Result<Self, BackupFault> {
-        let mut source = BackupSource { reader, path: path.to_owned(), offset: 0 };
+        let mut source = BackupSource::new(reader, path);
         let foreign = || BackupFault::Foreign { path: path.to_owned() };
         let start = match source.array::<PREFIX>() {
             // What is shorter than any backup may be anything.
@@ -46,7 +48,7 @@ impl<R: Read> BackupReader<R> {
         let map = source.bytes(prefix.length)?;
         let header = prefix.header(&map).ok_or_else(|| source.damaged_header())?;
         let chain = Chain::read(&source.array::<PROLOGUE>()?).map_err(BackupFault::format(path))?;
-        Ok(Self { source, header, chain, whole: false })
+        Ok(Self { source, header, chain, whole: false, rest: Bytes::new() })
     }
 
     /// What the backup says of itself.
@@ -90,14 +92,33 @@ impl<R: Read> BackupReader<R> {
     }
 }
 
+/// Reads the state.
+impl<R: Read> Read for BackupReader<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.rest.is_empty() {
+            match self.next_chunk().map_err(io::Error::other)? {
+                Some(chunk) => self.rest = chunk,
+                None => return Ok(0),
+            }
+        }
+        let size = buffer.len().min(self.rest.len());
+        self.rest.copy_to_slice(&mut buffer[..size]);
+        Ok(size)
+    }
+}
+
 impl<R: Read> BackupSource<R> {
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], BackupFault> {
+    pub(super) fn new(reader: R, path: &Path) -> Self {
+        Self { reader, path: path.to_owned(), offset: 0 }
+    }
+
+    pub(super) fn array<const N: usize>(&mut self) -> Result<[u8; N], BackupFault> {
         let bytes = self.bytes(N)?;
         Ok(bytes.try_into().expect("as many bytes as were asked for"))
     }
 
     /// So many bytes, of which only what is really there takes memory.
-    fn bytes(&mut self, length: usize) -> Result<Vec<u8>, BackupFault> {
+    pub(super) fn bytes(&mut self, length: usize) -> Result<Vec<u8>, BackupFault> {
         let mut bytes = Vec::new();
         let read = (&mut self.reader).take(length as u64).read_to_end(&mut bytes);
         self.offset += bytes.len() as u64;
@@ -109,7 +130,7 @@ impl<R: Read> BackupSource<R> {
     }
 
     /// Nothing comes after the manifest.
-    fn end(&mut self) -> Result<(), FormatFault> {
+    pub(super) fn end(&mut self) -> Result<(), FormatFault> {
         let mut more = [0];
         loop {
             match self.reader.read(&mut more) {

@@ -88,6 +88,11 @@ impl Log {
         recovered.remove(&machine).unwrap_or_default()
     }
 
+    /// Lets [`Log::recover`] hand over a machine that was written after the log was opened.
+    pub(crate) fn add_recovered(&self, machine: MachineId, found: RecoveredLog) {
+        self.shared.recovered.lock().insert(machine, found);
+    }
+
     /// The last entry found of a machine that was not handed over, or the last one compacted away.
     pub(in crate::storage) fn recovered_last(&self, machine: MachineId) -> LogIndex {
         let recovered = self.shared.recovered.lock();

@@ -87,7 +87,9 @@ impl Entities {
 
     /// The region on a shard's host.
     async fn hosting(&self, status: &ShardStatus) -> Option<ActorRef<ShardApi>> {
-        match RegionRef::on(self.system(), status.host.as_ref()?, status.shard).await? {
+        match RegionRef::on(self.system(), &self.placements().pool, status.host.as_ref()?, status.shard)
+            .await?
+        {
             RegionRef::Member(region) => Some(region),
             RegionRef::Client(_) => None,
         }

@@ -60,7 +60,9 @@ impl Entities {
         let nodes = self.placements().nodes(shard);
         let mut seen = ShardStatus { shard, nodes: nodes.clone(), ..ShardStatus::default() };
         for node in nodes {
-            let Some(status) = status_on(self.system(), &node, shard).await else { continue };
+            let Some(status) = status_on(self.system(), &self.placements().pool, &node, shard).await else {
+                continue;
+            };
             if status.host == Some(node) {
                 return status;
             }

@@ -10,6 +10,7 @@ use synod_protocols::shard::{Placement, ShardHost};
 use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
+use crate::services::backup::pending_part;
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::error::PlacementError;
 use crate::services::members::{Cluster, MemberState, View};
@@ -29,6 +30,17 @@ struct Controller<'a> {
 /// Runs until it is dropped.
 pub(crate) async fn control(replicas: &LocalReplicas, cluster: &Cluster) {
     let (node, mut busy) = (replicas.node.name(), Instant::now());
+    // Before the placement is read: a part stops being pending only after all its shards are marked as founded.
+    let placements = &replicas.host.placements;
+    let Ok(pending) = pending_part(cluster.map(), &placements.pool.backup_part()).await else { return };
+    if let Some(pending) = pending {
+        if pending.sections != placements.shards {
+            let error =
+                PlacementError::OtherShards { found: pending.sections as usize, told: placements.shards };
+            return tracing::error!(%node, %error, "this node takes no shards");
+        }
+        replicas.pending.get_or_init(|| pending);
+    }
     let mut controller = Controller { replicas, cluster, up: (BTreeSet::new(), busy) };
     loop {
         match controller.look().await {

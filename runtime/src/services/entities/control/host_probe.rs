@@ -106,7 +106,10 @@ pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl 
 
 async fn has_host(system: &ActorSystem, placements: &PlacementStore, shard: u32) -> bool {
     for node in placements.nodes(shard) {
-        if status_on(system, &node, shard).await.is_some_and(|status| status.host.as_ref() == Some(&node)) {
+        if status_on(system, &placements.pool, &node, shard)
+            .await
+            .is_some_and(|status| status.host.as_ref() == Some(&node))
+        {
             return true;
         }
     }

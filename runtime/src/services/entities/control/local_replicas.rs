@@ -1,23 +1,25 @@
 //! Starts and erases this node's replicas of shards.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
 use synod_protocols::StoreId;
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::Config;
-use synod_protocols::shard::Placement;
+use synod_protocols::shard::{Placement, ShardPlace};
 
 use crate::actor::{ActorRef, Scope};
 use crate::node::{Group, Node};
+use crate::services::backup::PendingPart;
+use crate::services::entities::backup::restore::restore_shard;
 use crate::services::entities::hosting::region::{HostContext, Region};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::paging::page_out;
-use crate::services::entities::routing::messages::{ShardApi, name_on};
+use crate::services::entities::routing::messages::ShardApi;
 use crate::services::error::ServiceError;
-use crate::services::replicated::{Replicated, SHARD_GROUPS};
+use crate::services::replicated::Replicated;
 
 /// How many shards are opened at a time. Each is in memory whole until its states are paged out.
 const CONCURRENT_MAX: usize = 8;
@@ -28,6 +30,8 @@ const CACHE_BYTES: usize = 256 << 10;
 pub(crate) struct LocalReplicas {
     pub(crate) node: Node,
     pub(crate) host: Arc<HostContext>,
+    /// Set if the shards begin from a backup.
+    pub(crate) pending: OnceLock<PendingPart>,
     /// `None` for a shard that did not start. It is not tried again before it was erased.
     shards: Mutex<BTreeMap<u32, Option<LocalReplica>>>,
 }
@@ -39,7 +43,7 @@ struct LocalReplica {
 
 impl LocalReplicas {
     pub(crate) fn new(node: Node, host: Arc<HostContext>) -> Self {
-        Self { node, host, shards: Mutex::default() }
+        Self { node, host, pending: OnceLock::new(), shards: Mutex::default() }
     }
 
     /// The replicas that run.
@@ -72,7 +76,18 @@ impl LocalReplicas {
             let _ = self.node.system().kill(&region);
             self.node.watch(&region).await;
         }
-        self.node.erase_replicated(&format!("{SHARD_GROUPS}{shard}")).await
+        self.node.erase_replicated(&self.host.placements.pool.group(shard)).await
+    }
+
+    /// Gives a founder the shard's data from the backup, if there is one. Says whether it may found the shard.
+    async fn restore(&self, place: &ShardPlace, shard: u32) -> bool {
+        let Some(pending) = self.pending.get() else { return true };
+        let voters = place.replicas.iter().filter(|it| it.since == 0).map(|it| it.node).collect();
+        let restored = restore_shard(&self.node, (&self.host.placements.pool, shard), voters, *pending).await;
+        if let Err(error) = &restored {
+            tracing::error!(node = %self.node.name(), shard, %error, "a shard has to get its data from other nodes");
+        }
+        restored.is_ok()
     }
 
     async fn open(
@@ -84,7 +99,7 @@ impl LocalReplicas {
         let (node, host) = (&self.node, self.host.clone());
         let (own, shards) = (node.name().as_str(), u64::from(host.options.shards));
         let place = &placement.shards[shard as usize];
-        let founds = since == 0 && !place.has_moved;
+        let founds = since == 0 && !place.has_moved && self.restore(place, shard).await;
         let mut entry_bytes_max = 0;
         let adjust = |config: &mut Config| {
             entry_bytes_max = config.max_entry_bytes.min(config.max_uncommitted_bytes);
@@ -109,7 +124,7 @@ impl LocalReplicas {
         } else {
             Group::of(nodes)
         };
-        let name = format!("{SHARD_GROUPS}{shard}");
+        let name = host.placements.pool.group(shard);
         let journal = node.replicated_with(&name, &group, Journal::default(), adjust).await?;
         page_out(&host.pages, &journal, host.memory_share()).await;
         // Each start of the actor makes claims of other names.
@@ -118,7 +133,7 @@ impl LocalReplicas {
         let region = move |scope: &Scope| {
             Region::new(scope, shard, host.clone(), replica.clone(), entry_bytes_max, seeds.next_u64())
         };
-        let region = node.spawn(name_on(own, shard), region).await?.reference();
+        let region = node.spawn(self.host.placements.pool.region(own, shard), region).await?.reference();
         Ok(LocalReplica { journal, region })
     }
 }

@@ -170,7 +170,13 @@ impl LedShard {
 
     /// Hands over if the node answers and is ready. The group takes no writes during an attempt.
     async fn hand_to(&self, replicas: &LocalReplicas, placement: &Placement, to: NodeId) -> bool {
-        let there = status_on(replicas.node.system(), placement.name_of(to), self.shard).await;
+        let there = status_on(
+            replicas.node.system(),
+            &replicas.host.placements.pool,
+            placement.name_of(to),
+            self.shard,
+        )
+        .await;
         there.is_some_and(|there| there.applied + BEHIND_MAX >= self.status.commit.0)
             && self.request(LeaderRequest::Transfer(Some(to))).await.is_some()
     }

@@ -36,6 +36,7 @@ impl Region {
             let HostContext { system, placements, .. } = &*self.host;
             self.outbox_sender = OutboxSender::new(system.clone(), self.shard, placements.clone());
             self.arrived.clear();
+            self.holds.clear();
             if self.tenure.is_some() {
                 self.redate();
             }
@@ -60,12 +61,12 @@ impl Region {
 
     /// Sends the messages of entities that stand in the log.
     fn post(&mut self, ctx: &mut Context<Self>) {
-        if self.owner.tenure().is_none() {
-            return;
-        }
+        let Some(tenure) = self.owner.tenure().filter(|_| self.holds.is_empty()) else { return };
         let last = self.outbox_sender.last();
         let posted: Vec<_> = self.journal.inspect(|journal| {
-            journal.outbox().after(last).map(|(number, posted)| (number, posted.clone())).collect()
+            // The next owner may hold its outbox.
+            let posted = journal.outbox().after(last).take_while(|_| journal.succession().tenure() == tenure);
+            posted.map(|(number, posted)| (number, posted.clone())).collect()
         });
         for (number, posted) in posted {
             let (answer, tenure) = (self.outbox_sender.take(number, posted), self.tenure);

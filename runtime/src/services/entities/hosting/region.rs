@@ -2,7 +2,7 @@
 //!
 //! [`Owner`] decides what may be said, and when. Each node that keeps the shard has a region, and only that of the group's leader owns the shard.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -94,6 +94,8 @@ pub(crate) struct Region {
     pub(crate) outbox_sender: OutboxSender,
     /// Messages that were answered, which the log does not say yet.
     pub(crate) arrived: Vec<u64>,
+    /// The cuts for which the outbox is held in this tenure: nothing more is sent, or recorded as delivered.
+    pub(crate) holds: BTreeSet<u64>,
     pub(crate) backlog: Backlog,
     /// Maximum size of the changes in one round.
     pub(crate) round_bytes_max: usize,
@@ -149,6 +151,7 @@ impl Region {
             counter: InFlightMessages::default(),
             outbox_sender: OutboxSender::new(host.system.clone(), shard, host.placements.clone()),
             arrived: Vec::new(),
+            holds: BTreeSet::new(),
             backlog: Backlog::default(),
             round_bytes_max: entry_bytes_max.saturating_sub(ROUND_HEAD_BYTES),
             unrecorded: Unrecorded::default(),

@@ -29,8 +29,11 @@ impl Region {
         round
     }
 
-    /// Adds the messages of entities that were answered.
+    /// Adds the messages of entities that were answered, unless a cut holds the outbox.
     pub(crate) fn gather_arrived(&mut self) {
+        if !self.holds.is_empty() {
+            return;
+        }
         for number in std::mem::take(&mut self.arrived) {
             self.gather([ShardChange::Arrived(number)]);
         }

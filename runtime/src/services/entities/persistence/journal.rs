@@ -1,6 +1,6 @@
 //! The replicated state of a shard: who owns it, and what happened to its entities.
 
-use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 
 use bytes::BytesMut;
 use serde::de::DeserializeOwned;
@@ -24,6 +24,9 @@ const NAME_BYTES_MAX: u32 = 64 << 10;
 /// A record above this was never written by us: it holds one state and the events until the next one.
 const RECORD_BYTES_MAX: u32 = 1 << 30;
 
+/// A piece of a snapshot ends after the record that takes it beyond this size.
+const PIECE_BYTES: usize = 128 << 10;
+
 /// One replica of it.
 pub(crate) struct Journal {
     succession: OwnershipHistory,
@@ -36,6 +39,47 @@ pub(crate) struct Journal {
     time: LogTime,
     /// Counts what the owner on this node has to hear of: tenures that begin, and reminders that are due.
     news: Watched<u64>,
+}
+
+/// A copy of a journal that is written out as a snapshot, piece by piece.
+pub(crate) struct FrozenJournal {
+    shards: u32,
+    table: RecordTable,
+    /// `None` once it is written.
+    head: Option<(OwnershipHistory, Receipts, Outbox)>,
+    /// `None` once it is written, which is the end.
+    notes: Option<ReminderNotes>,
+    /// The last record that was written.
+    last: Option<String>,
+}
+
+impl FrozenJournal {
+    /// `None` after the last. Blocks if records are on the disk.
+    pub(crate) fn next_piece(&mut self) -> io::Result<Option<Vec<u8>>> {
+        let (Some(notes), mut piece) = (&self.notes, Vec::new()) else { return Ok(None) };
+        if let Some(head) = self.head.take() {
+            let mut encoded = BytesMut::new();
+            encode(&head, Form::Compact, &mut encoded).map_err(io::Error::other)?;
+            piece.extend_from_slice(MAGIC);
+            piece.extend_from_slice(&self.shards.to_le_bytes());
+            put(&mut piece, &encoded)?;
+            piece
+                .extend_from_slice(&u32::try_from(self.table.len()).map_err(io::Error::other)?.to_le_bytes());
+        }
+        for (name, record) in self.table.after(self.last.take().as_deref()) {
+            put(&mut piece, name.as_bytes())?;
+            put(&mut piece, record.whole()?.bytes())?;
+            if piece.len() >= PIECE_BYTES {
+                self.last = Some(name.to_owned());
+                return Ok(Some(piece));
+            }
+        }
+        if *notes != ReminderNotes::default() {
+            put(&mut piece, &encode_body(notes))?;
+        }
+        (self.notes, self.table) = Default::default();
+        Ok(Some(piece))
+    }
 }
 
 impl Default for Journal {
@@ -90,6 +134,13 @@ impl Journal {
     /// Changes when a tenure begins or a reminder is due.
     pub(crate) const fn news(&self) -> &Watched<u64> {
         &self.news
+    }
+
+    /// A copy that shares the records until they change.
+    pub(crate) fn freeze(&self) -> FrozenJournal {
+        let head = Some((self.succession.clone(), self.receipts.clone(), self.outbox.clone()));
+        let notes = Some(self.outbox.notes().clone());
+        FrozenJournal { shards: self.shards, table: self.table.freeze(), head, notes, last: None }
     }
 
     fn tell(&self) {
@@ -184,22 +235,10 @@ impl StateMachine for Journal {
     fn query(&self, (): ()) {}
 
     fn snapshot(&self) -> Frozen {
-        let (shards, table) = (self.shards, self.table.freeze());
-        let head = (self.succession.clone(), self.receipts.clone(), self.outbox.clone());
+        let mut frozen = self.freeze();
         Frozen::new(move |writer| {
-            let (mut writer, mut encoded) = (BufWriter::new(writer), BytesMut::new());
-            encode(&head, Form::Compact, &mut encoded).map_err(io::Error::other)?;
-            writer.write_all(MAGIC)?;
-            writer.write_all(&shards.to_le_bytes())?;
-            put(&mut writer, &encoded)?;
-            let length = u32::try_from(table.len()).map_err(io::Error::other)?;
-            writer.write_all(&length.to_le_bytes())?;
-            for (name, record) in table.iter() {
-                put(&mut writer, name.as_bytes())?;
-                put(&mut writer, record.whole()?.bytes())?;
-            }
-            if *head.2.notes() != ReminderNotes::default() {
-                put(&mut writer, &encode_body(head.2.notes()))?;
+            while let Some(piece) = frozen.next_piece()? {
+                writer.write_all(&piece)?;
             }
             writer.flush()
         })

@@ -1,6 +1,7 @@
 //! The records of a shard's entities, in buckets that a snapshot shares until they change.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound;
 use std::sync::Arc;
 
 use crate::address::stable_hash;
@@ -129,9 +130,13 @@ impl RecordTable {
         Self { buckets: self.buckets.clone(), queue: VecDeque::new(), ..*self }
     }
 
-    /// All records, in no order that means anything.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &EntityRecord)> {
-        self.buckets.iter().flat_map(|bucket| bucket.iter()).map(|(entity, (record, _))| (&**entity, record))
+    /// The records that follow that of `last`, which need not exist, or all. The order is the same on all replicas, and means nothing.
+    pub(crate) fn after(&self, last: Option<&str>) -> impl Iterator<Item = (&str, &EntityRecord)> {
+        let (bucket, from) =
+            last.map_or((0, Bound::Unbounded), |last| (bucket_of(last), Bound::Excluded(last)));
+        let rest = self.buckets[bucket].range::<str, _>((from, Bound::Unbounded));
+        let later = self.buckets[bucket + 1..].iter().flat_map(|bucket| bucket.iter());
+        rest.chain(later).map(|(entity, (record, _))| (&**entity, record))
     }
 }
 

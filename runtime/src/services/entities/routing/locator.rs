@@ -9,8 +9,9 @@ use tokio::time::{sleep, timeout};
 use crate::actor::{ActorRef, ActorSystem};
 use crate::error::AskError;
 use crate::retry::{Backoff, Pauses};
+use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::messages::{
-    AskStatus, ClientShardApi, Deliver, DeliverForClient, DeliverReply, ShardApi, ShardStatus, name_on,
+    AskStatus, ClientShardApi, Deliver, DeliverForClient, DeliverReply, ShardApi, ShardStatus,
 };
 use crate::services::entities::routing::placement_store::PlacementStore;
 
@@ -46,7 +47,7 @@ impl ShardLocator {
     /// The region of the node that is asked now; `None` if that cannot be reached.
     pub(crate) async fn region(&mut self) -> Option<RegionRef> {
         if self.region.is_none() {
-            self.region = RegionRef::on(&self.system, &self.node, self.shard).await;
+            self.region = RegionRef::on(&self.system, &self.placements.pool, &self.node, self.shard).await;
         }
         self.region.clone()
     }
@@ -79,7 +80,7 @@ impl ShardLocator {
     /// Another node that owns the shard by now, as it says itself.
     pub(crate) async fn other_host(&self) -> Option<String> {
         for node in self.placements.nodes(self.shard).into_iter().filter(|node| *node != self.node) {
-            let status = status_on(&self.system, &node, self.shard).await;
+            let status = status_on(&self.system, &self.placements.pool, &node, self.shard).await;
             if status.is_some_and(|status| status.host.as_ref() == Some(&node)) {
                 return Some(node);
             }
@@ -89,8 +90,8 @@ impl ShardLocator {
 }
 
 impl RegionRef {
-    pub(crate) async fn on(system: &ActorSystem, node: &str, shard: u32) -> Option<Self> {
-        let name = name_on(node, shard);
+    pub(crate) async fn on(system: &ActorSystem, pool: &PoolName, node: &str, shard: u32) -> Option<Self> {
+        let name = pool.region(node, shard);
         if system.role() == Role::Client {
             timeout(TIMEOUT, system.lookup_on(node, &name)).await.ok()?.map(Self::Client)
         } else {
@@ -111,8 +112,13 @@ impl RegionRef {
 }
 
 /// How a shard stands on a node, if that answers soon.
-pub(crate) async fn status_on(system: &ActorSystem, node: &str, shard: u32) -> Option<ShardStatus> {
-    let ask = match RegionRef::on(system, node, shard).await? {
+pub(crate) async fn status_on(
+    system: &ActorSystem,
+    pool: &PoolName,
+    node: &str,
+    shard: u32,
+) -> Option<ShardStatus> {
+    let ask = match RegionRef::on(system, pool, node, shard).await? {
         RegionRef::Member(region) => region.ask(AskStatus),
         RegionRef::Client(region) => region.ask(AskStatus),
     };

@@ -125,6 +125,30 @@ pub(crate) enum SendState {
     Undecided,
 }
 
+/// Asks the owner of a shard for its next step in the cut `id`. The answer is `false` if it is not the owner, or the cut is void.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "bool")]
+#[wire(id = "synod.entities.CutStep")]
+pub(crate) struct TakeCutStep {
+    pub(crate) id: u64,
+    pub(crate) step: CutStep,
+}
+
+/// The steps of a consistent cut, in order.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, Wire)]
+pub(crate) enum CutStep {
+    Prepare,
+    /// Holds the outbox, for so long at most.
+    Hold {
+        lease_ms: u64,
+    },
+    /// Keeps a copy of the journal as this export of the node.
+    Freeze {
+        slot: u64,
+    },
+    Release,
+}
+
 /// Asks where the shards are.
 #[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "PlacementReply")]
@@ -158,10 +182,5 @@ interface!(
 interface!(
     // Consensus may let a node host entities that this one took for dead.
     #[in_quarantine]
-    pub(crate) ShardApi = "synod.entities" { Deliver, AskStatus, AskFailedSends, DropSend }
+    pub(crate) ShardApi = "synod.entities" { Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep }
 );
-
-/// The name of the actor that answers for a shard on a node.
-pub(crate) fn name_on(node: &str, shard: u32) -> String {
-    format!("entities/{node}/{shard}")
-}

@@ -10,28 +10,27 @@ use synod_protocols::{LogIndex, NodeId};
 
 use crate::address::node_id;
 use crate::services::entities::error::PlacementError;
+use crate::services::entities::pool::PoolName;
 use crate::services::kv::{Consistency, Read};
 use crate::services::members::{Cluster, MemberState};
 use crate::services::replicated::DEADLINE;
 use crate::services::rows::compare_and_set;
 use crate::wire::{decode, encode_body};
 
-/// The row of the first map.
-pub(crate) const PLACEMENT_KEY: &str = "synod/entities/placement";
-
 /// The placement as this node has last seen it.
 pub(crate) struct PlacementStore {
     /// Without one, this node changes no placement.
     pub(crate) cluster: Option<Cluster>,
+    pub(crate) pool: PoolName,
     pub(crate) shards: u32,
     /// With the index of its row; zero for the placement of the founders before it is written.
     known: Mutex<(LogIndex, Arc<Placement>)>,
 }
 
 impl PlacementStore {
-    pub(crate) fn new(founding: Placement, cluster: Option<Cluster>) -> Arc<Self> {
+    pub(crate) fn new(pool: PoolName, founding: Placement, cluster: Option<Cluster>) -> Arc<Self> {
         let shards = founding.shards.len() as u32;
-        Arc::new(Self { cluster, shards, known: Mutex::new((LogIndex::ZERO, Arc::new(founding))) })
+        Arc::new(Self { cluster, pool, shards, known: Mutex::new((LogIndex::ZERO, Arc::new(founding))) })
     }
 
     pub(crate) fn known(&self) -> (LogIndex, Arc<Placement>) {
@@ -81,7 +80,9 @@ impl PlacementStore {
                 return Ok(before);
             }
             let value = Some(encode_body(&after));
-            if compare_and_set(self.cluster()?.map(), PLACEMENT_KEY, found, value, DEADLINE).await? {
+            if compare_and_set(self.cluster()?.map(), &self.pool.placement_key(), found, value, DEADLINE)
+                .await?
+            {
                 return self.read().await;
             }
         }
@@ -100,7 +101,7 @@ impl PlacementStore {
     /// Reads the row; gives its index.
     async fn fetch(&self) -> Result<Option<LogIndex>, PlacementError> {
         let Read { value, index } =
-            self.cluster()?.map().get(PLACEMENT_KEY, Consistency::Linearizable).await?;
+            self.cluster()?.map().get(&self.pool.placement_key(), Consistency::Linearizable).await?;
         let Some(row) = value else { return Ok(None) };
         // A row from before a restore is about the disks of another cluster.
         if !Restoration::parts(row.index, index) {

@@ -15,7 +15,7 @@ use crate::driver::DriverHandle;
 use crate::retry::Backoff;
 use crate::services::replicated::error::ReplicaCause;
 use crate::services::replicated::hosting::founding_records::FoundingRecords;
-use crate::services::replicated::hosting::replicas::ErasedReplica;
+use crate::services::replicated::hosting::server::ErasedReplica;
 
 /// The first and the longest pause between two attempts.
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1));
@@ -27,6 +27,8 @@ pub(crate) struct Founder {
     pub(crate) machine: MachineId,
     /// Names the service and its founders in the records.
     pub(crate) founding: MachineId,
+    /// The name of the service's part in a backup.
+    pub(crate) part: String,
     pub(crate) is_founder: bool,
     pub(crate) replica: Arc<dyn ErasedReplica>,
     /// The settings with the founders, if the replica was empty and started without them.
@@ -49,7 +51,10 @@ impl Founder {
             Err(error) => return (error.cause == ReplicaCause::Stopped).then_some(()),
         };
         if let Some(config) = self.withheld.clone() {
-            if self.records.holders(self.founding).await?.is_empty() {
+            // In this order: a part stops being pending only after its service has a record.
+            if !self.records.is_pending(&self.part).await?
+                && self.records.holders(self.founding).await?.is_empty()
+            {
                 self.driver.reconfigure(self.machine, config);
             }
             self.withheld = None;

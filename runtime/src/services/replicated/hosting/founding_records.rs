@@ -12,6 +12,9 @@ pub(crate) trait FoundingRecords: Send + Sync {
     /// The nodes that have a record of the service.
     fn holders(&self, machine: MachineId) -> BoxFuture<'_, Option<BTreeSet<NodeId>>>;
 
+    /// Whether a part of a restored backup waits for its service.
+    fn is_pending<'a>(&'a self, part: &'a str) -> BoxFuture<'a, Option<bool>>;
+
     /// Writes this node's record.
     fn record(&self, machine: MachineId) -> BoxFuture<'_, Option<()>>;
 

@@ -1,43 +1,37 @@
-//! The replicas of a node, and the few actors through which others ask them: so few for all services, not one each.
-//!
-//! Decides nothing: an actor hands requests to the replica of the service they name, and answers back.
+//! The replicas of a node as one service: their health, gauges, handover and parts in backups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use actix::{Actor, Context, Handler, ResponseFuture, Supervised};
-use bytes::BytesMut;
 use futures_util::StreamExt;
-use futures_util::future::{BoxFuture, join, join_all};
+use futures_util::future::{BoxFuture, join, join_all, ready};
 use parking_lot::Mutex;
-use serde::Serialize;
+use synod_protocols::NodeId;
 use synod_protocols::raft::{Config, Role, Status};
-use synod_protocols::{LogIndex, NodeId};
 use synod_transport::PeerName;
 use tokio::time::timeout;
 
-use crate::actor::{ActorSystem, Remote, Served, SpawnError};
-use crate::address::MachineId;
-use crate::node::{Drain, KV, Problem, Service};
+use crate::actor::{ActorSystem, SpawnError};
+use crate::address::{MachineId, node_id};
+use crate::node::{BackupError, BackupPart, Drain, KV, Problem, Service};
 use crate::services::replicated::audience::Audience;
-use crate::services::replicated::error::{ReplicaCause, ReplicaError};
+use crate::services::replicated::error::ReplicaError;
+use crate::services::replicated::hosting::backup_parts::{VARIANT, part_of_service, service_of_part};
 use crate::services::replicated::hosting::founding_records::FoundingRecords;
 use crate::services::replicated::hosting::gauges::ReplicaGauges;
 use crate::services::replicated::hosting::problems;
-use crate::services::replicated::interner::Interner;
-use crate::services::replicated::leader_status::LeaderStatus;
-use crate::services::replicated::local::replica::Replica;
-use crate::services::replicated::membership::names::SHARD_GROUPS;
-use crate::services::replicated::request::{Executed, LeaderReply, LeaderRequest, Queried};
-use crate::services::replicated::routing::actor_forwarder::{
-    ChangeHere, ExecuteHere, QueryHere, ReadIndexHere, ReplicaApi, ServerRefs, TransferHere, server_name,
+use crate::services::replicated::hosting::server::{
+    ErasedReplica, HEAD_BYTES, OpenReplica, OpenReplicas, ReplicaServer,
 };
-use crate::services::replicated::routing::forward::LeaderAnswer;
+use crate::services::replicated::interner::Interner;
+use crate::services::replicated::local::replica::Replica;
+use crate::services::replicated::membership::names::{Names, SHARD_GROUPS};
+use crate::services::replicated::request::LeaderRequest;
+use crate::services::replicated::routing::actor_forwarder::{ServerRefs, server_name};
 use crate::services::replicated::routing::leader_probe::finds_leader;
 use crate::services::state_machine::StateMachine;
-use crate::wire::{Form, encode};
 
 /// Maximum number of services that hand leadership over at the same time.
 const HANDOVERS_MAX: usize = 256;
@@ -67,22 +61,6 @@ pub(crate) struct Replicas {
     pub(crate) records: OnceLock<Arc<dyn FoundingRecords>>,
     /// The services that the program has started since, each with whether this node is a founder, and the number of its records.
     pub(crate) own: Mutex<BTreeMap<Arc<str>, (bool, MachineId)>>,
-}
-
-#[derive(Default)]
-struct OpenReplicas(Mutex<BTreeMap<Arc<str>, OpenReplica>>);
-
-#[derive(Clone)]
-struct OpenReplica {
-    audience: Audience,
-    replica: Arc<dyn ErasedReplica>,
-}
-
-/// A replica without its type.
-pub(crate) trait ErasedReplica: Send + Sync {
-    fn answer(&self, from: Audience, request: LeaderRequest) -> LeaderAnswer;
-    fn status(&self) -> BoxFuture<'static, Result<Status, ReplicaError>>;
-    fn standing(&self) -> LeaderStatus;
 }
 
 impl Replicas {
@@ -252,149 +230,53 @@ impl Service for Replicas {
         Box::pin(async move { self.replace_leavers(&drain.leaving, &drain.up).await == 0 })
     }
 
+    fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {
+        let own = self.own.lock().clone();
+        // Other founders may have another service of the same name.
+        let part = |service: String| match own.get(&*service) {
+            Some((_, founding)) => format!("{}{VARIANT}{}", part_of_service(&service), founding.0),
+            None => part_of_service(&service),
+        };
+        let services = self.services().into_iter().filter(|service| !service.starts_with(SHARD_GROUPS));
+        Box::pin(ready(Ok(services.map(part).collect())))
+    }
+
+    fn backup<'a>(&'a self, part: &'a str) -> BoxFuture<'a, Result<Vec<BackupPart>, BackupError>> {
+        Box::pin(async move {
+            let service = service_of_part(part).ok_or(BackupError::Elsewhere)?;
+            let (replica, core) = (self.replica(service).ok_or(BackupError::Elsewhere)?, &self.system.core);
+            let members = Arc::new([(node_id(self.system.name()), self.system.name().clone())].into());
+            let names = Names {
+                service: service.into(),
+                node: self.own_name.clone(),
+                members,
+                links: core.links.clone(),
+            };
+            Ok(vec![replica.backup(core.settings.cluster.clone(), names).await?])
+        })
+    }
+
+    fn has_restored<'a>(&'a self, part: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let Some((service, replica)) = service_of_part(part).and_then(|it| Some((it, self.replica(it)?)))
+            else {
+                return false;
+            };
+            let Ok(status) = replica.status().await else { return false };
+            // A majority has the snapshot once it has committed an entry after it.
+            if status.snapshot_index.0 == 0 || status.commit <= status.snapshot_index {
+                return false;
+            }
+            let founding = self.own.lock().get(service).map(|(_, founding)| *founding);
+            match self.records.get().zip(founding).filter(|_| status.membership.members().len() > 1) {
+                Some((records, founding)) => records.holders(founding).await.is_some_and(|it| !it.is_empty()),
+                None => true,
+            }
+        })
+    }
+
     fn hand_over(&self) -> BoxFuture<'_, ()> {
         let hand_over = move |service: String| async move { self.yield_leadership(&service).await };
         Box::pin(futures_util::stream::iter(self.services()).for_each_concurrent(HANDOVERS_MAX, hand_over))
-    }
-}
-
-impl OpenReplicas {
-    /// The replica of a service that this audience may ask.
-    fn find(&self, service: &str, audience: Audience) -> Result<Arc<dyn ErasedReplica>, ReplicaError> {
-        let services = self.0.lock();
-        let found = services.get(service).filter(|found| match audience {
-            Audience::Members => true,
-            Audience::Clients => found.audience == Audience::Clients,
-        });
-        match found {
-            Some(found) => Ok(found.replica.clone()),
-            // It may be on its way, as at the start of a node.
-            None => {
-                let what = format!("{service} is not served there");
-                Err(ReplicaError::not_executed(ReplicaCause::Link(what)))
-            }
-        }
-    }
-}
-
-impl<S: StateMachine> ErasedReplica for Replica<S> {
-    fn answer(&self, from: Audience, request: LeaderRequest) -> LeaderAnswer {
-        let replica = self.clone();
-        Box::pin(async move { Self::answer(&replica, from, request).await?.try_map(encoded) })
-    }
-
-    fn status(&self) -> BoxFuture<'static, Result<Status, ReplicaError>> {
-        let replica = self.clone();
-        Box::pin(async move { Self::status(&replica).await })
-    }
-
-    fn standing(&self) -> LeaderStatus {
-        self.shared.standing().get()
-    }
-}
-
-/// Answers for replicas of one node, to members of the cluster; with `CLIENTS`, to its clients.
-struct ReplicaServer<const CLIENTS: bool> {
-    services: Arc<OpenReplicas>,
-    /// An answer to a query that has more does not travel.
-    answer_bytes_max: usize,
-}
-
-/// What stands around an answer takes less.
-const HEAD_BYTES: usize = 64;
-
-impl<const CLIENTS: bool> ReplicaServer<CLIENTS> {
-    const AUDIENCE: Audience = if CLIENTS { Audience::Clients } else { Audience::Members };
-
-    /// Lets the replica of a service answer; `read` takes the answer to the message out of the reply.
-    fn answer<T: 'static>(
-        &self,
-        service: &str,
-        request: LeaderRequest,
-        read: fn(LeaderReply) -> Result<T, ReplicaError>,
-    ) -> ResponseFuture<Result<T, ReplicaError>> {
-        let (replica, limit) = (self.services.find(service, Self::AUDIENCE), self.answer_bytes_max);
-        Box::pin(async move {
-            read(replica?.answer(Self::AUDIENCE, request).await?.try_map(|queried| within(queried, limit))?)
-        })
-    }
-}
-
-impl<const CLIENTS: bool> Actor for ReplicaServer<CLIENTS> {
-    type Context = Context<Self>;
-}
-
-impl<const CLIENTS: bool> Supervised for ReplicaServer<CLIENTS> {}
-
-/// By hand, for the derive does not know an interface that is open to clients in one place and closed in another.
-impl<const CLIENTS: bool> Remote for ReplicaServer<CLIENTS> {
-    const MAILBOX: usize = 16_384;
-
-    fn serves() -> Vec<Served<Self>> {
-        if CLIENTS {
-            vec![Served::to_clients::<ReplicaApi>()]
-        } else {
-            vec![Served::to_members::<ReplicaApi>()]
-        }
-    }
-}
-
-impl<const CLIENTS: bool> Handler<ExecuteHere> for ReplicaServer<CLIENTS> {
-    type Result = ResponseFuture<Result<Executed, ReplicaError>>;
-
-    fn handle(&mut self, message: ExecuteHere, _context: &mut Context<Self>) -> Self::Result {
-        self.answer(&message.service, LeaderRequest::Execute(message.request), LeaderReply::executed)
-    }
-}
-
-impl<const CLIENTS: bool> Handler<QueryHere> for ReplicaServer<CLIENTS> {
-    type Result = ResponseFuture<Result<Queried, ReplicaError>>;
-
-    fn handle(&mut self, message: QueryHere, _context: &mut Context<Self>) -> Self::Result {
-        self.answer(&message.service, LeaderRequest::Query(message.query), LeaderReply::queried)
-    }
-}
-
-impl<const CLIENTS: bool> Handler<ChangeHere> for ReplicaServer<CLIENTS> {
-    type Result = ResponseFuture<Result<LogIndex, ReplicaError>>;
-
-    fn handle(&mut self, message: ChangeHere, _context: &mut Context<Self>) -> Self::Result {
-        self.answer(&message.service, LeaderRequest::Change(message.change), LeaderReply::index)
-    }
-}
-
-impl<const CLIENTS: bool> Handler<TransferHere> for ReplicaServer<CLIENTS> {
-    type Result = ResponseFuture<Result<NodeId, ReplicaError>>;
-
-    fn handle(&mut self, message: TransferHere, _context: &mut Context<Self>) -> Self::Result {
-        self.answer(&message.service, LeaderRequest::Transfer(message.successor), LeaderReply::leader)
-    }
-}
-
-impl<const CLIENTS: bool> Handler<ReadIndexHere> for ReplicaServer<CLIENTS> {
-    type Result = ResponseFuture<Result<LogIndex, ReplicaError>>;
-
-    fn handle(&mut self, message: ReadIndexHere, _context: &mut Context<Self>) -> Self::Result {
-        self.answer(&message.service, LeaderRequest::ReadIndex(message.proof), LeaderReply::index)
-    }
-}
-
-/// The answer to a query as it travels.
-pub(crate) fn encoded<A: Serialize>((answer, index): (A, LogIndex)) -> Result<Queried, ReplicaError> {
-    let mut out = BytesMut::new();
-    encode(&answer, Form::Compact, &mut out).map_err(|error| {
-        tracing::error!(%error, "an answer cannot be encoded");
-        ReplicaError::not_executed(ReplicaCause::Unsupported)
-    })?;
-    Ok(Queried { index, answer: out.freeze() })
-}
-
-/// An answer, if it can be sent: whoever asks is told how large it is, and does not ask again.
-fn within(queried: Queried, limit: usize) -> Result<Queried, ReplicaError> {
-    let size = queried.answer.len();
-    if size <= limit {
-        Ok(queried)
-    } else {
-        Err(ReplicaError::not_executed(ReplicaCause::TooLarge { size, limit }))
     }
 }

@@ -7,7 +7,7 @@ use synod_protocols::{LogIndex, NodeId};
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::caller::Caller;
 use crate::services::replicated::error::ReplicaError;
-use crate::services::replicated::hosting::replicas::encoded;
+use crate::services::replicated::hosting::server::encoded;
 use crate::services::replicated::local::replica::Replica;
 use crate::services::replicated::membership::change::Change;
 use crate::services::replicated::proof::Proof;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use synod_protocols::log::{Body, Entries, Entry};
 use synod_protocols::raft::{Event, Raft, Rejection};
-use synod_protocols::session::{SessionLimits, Sessions, Verdict};
+use synod_protocols::session::{FrozenSessions, SessionLimits, Sessions, Verdict};
 use synod_protocols::{LogIndex, NodeId};
 
 use crate::driver::{Effected, Frozen, Host, Thaw, Thawed};
@@ -107,10 +107,7 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
             state.sessions.freeze(),
         );
         Frozen::new(move |writer| {
-            let mut table = BytesMut::new();
-            encode(&sessions, Form::Compact, &mut table).map_err(io::Error::other)?;
-            writer.write_all(&(table.len() as u64).to_le_bytes())?;
-            writer.write_all(&table)?;
+            write_sessions(&sessions, writer)?;
             machine.write_to(writer)
         })
     }
@@ -304,6 +301,18 @@ fn other_limits(found: SessionLimits, own: SessionLimits) -> io::Error {
         "its sessions are limited to {found:?}, those of this node to {own:?}; give all members the same"
     );
     io::Error::new(io::ErrorKind::InvalidData, reason)
+}
+
+/// Begins the snapshot of a service whose commands have no sessions.
+pub(crate) fn write_no_sessions(writer: &mut dyn io::Write) -> io::Result<()> {
+    write_sessions(&Sessions::new(SessionLimits::default()).freeze(), writer)
+}
+
+fn write_sessions(sessions: &FrozenSessions, writer: &mut dyn io::Write) -> io::Result<()> {
+    let mut table = BytesMut::new();
+    encode(sessions, Form::Compact, &mut table).map_err(io::Error::other)?;
+    writer.write_all(&(table.len() as u64).to_le_bytes())?;
+    writer.write_all(&table)
 }
 
 fn read_sessions(reader: &mut dyn Read) -> io::Result<Sessions> {

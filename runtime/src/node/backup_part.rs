@@ -1,0 +1,50 @@
+//! The data that a service gives to a backup of the whole cluster, and the error of a backup or restore.
+
+use std::fmt;
+use std::io;
+
+use bytes::Bytes;
+use futures_util::stream::BoxStream;
+use futures_util::{Stream, StreamExt};
+
+/// One service's data in a backup. After a restore, [`Node::restored_part`](crate::Node::restored_part) gives the same bytes.
+pub struct BackupPart {
+    pub(crate) name: String,
+    pub(crate) section: u32,
+    pub(crate) data: BoxStream<'static, io::Result<Bytes>>,
+}
+
+impl BackupPart {
+    /// A part whose bytes come from `data`. The stream is read later and perhaps slowly, so it must not keep the service waiting.
+    pub fn new(
+        name: impl Into<String>,
+        data: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
+    ) -> Self {
+        Self { name: name.into(), section: 0, data: data.boxed() }
+    }
+}
+
+impl fmt::Debug for BackupPart {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BackupPart").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+/// Why a backup was not taken, or a part of it not restored. A backup changes no data.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum BackupError {
+    /// This node cannot give the part now, for example because it does not lead. The backup asks another node.
+    #[error("no node that answers has its current data: most of its members may be down")]
+    Elsewhere,
+    /// Anything else, in one sentence.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl BackupError {
+    /// A failure with this cause.
+    pub fn of(cause: impl fmt::Display) -> Self {
+        Self::Failed(cause.to_string())
+    }
+}

@@ -1,0 +1,255 @@
+//! Takes a backup of the whole cluster: asks every member for its parts, and encodes one after the other as a stream.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use futures_util::stream::BoxStream;
+use tokio::time::{Instant, sleep};
+
+use crate::node::{BackupError, KV, Node};
+use crate::retry::Backoff;
+use crate::services::backup::exports::Exports;
+use crate::services::backup::messages::{ExportPiece, ListParts, OpenExport};
+use crate::services::backup::pending::pending_parts;
+use crate::services::backup::remote_export::{RemoteExports, server};
+use crate::services::members::{Cluster, MemberState, holders_of_services};
+use crate::services::replicated::{part_of_service, without_variant};
+use crate::storage::{ArchiveEncoder, ArchiveHeader, SectionHeader};
+
+/// How long a member may take to list its parts.
+const LIST_TIMEOUT: Duration = Duration::from_secs(6);
+/// The pauses between two rounds of the nodes that know a part.
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(50), Duration::from_secs(1));
+
+/// The settings of [`Node::backup_all`].
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct ClusterBackupOptions {
+    /// Maximum time until some node has prepared a part. Raise it for maps of several gigabytes. Default 60 s.
+    pub timeout: Duration,
+    /// Parts to leave out, such as `service/stock` after it has lost its majority for good.
+    pub skip: BTreeSet<String>,
+}
+
+impl Default for ClusterBackupOptions {
+    fn default() -> Self {
+        Self { timeout: Duration::from_secs(60), skip: BTreeSet::new() }
+    }
+}
+
+/// A backup of the whole cluster that is being taken. Dropping it ends the backup.
+pub struct ClusterBackup {
+    node: Node,
+    options: ClusterBackupOptions,
+    header: ArchiveHeader,
+    first: Option<Bytes>,
+    /// `None` after the end, or a failure.
+    encoder: Option<ArchiveEncoder>,
+    /// The part that is being read, and its pieces.
+    reading: Option<(String, BoxStream<'static, io::Result<ExportPiece>>)>,
+    listing: PartListing,
+}
+
+/// The parts that the members know.
+#[derive(Default)]
+struct PartListing {
+    /// Those that are still to be read, each with the nodes that know it.
+    parts: VecDeque<(String, Vec<PartSource>)>,
+    left_out: Vec<String>,
+    silent: Vec<String>,
+}
+
+/// A node, and the name under which it has listed a part.
+type PartSource = (String, String);
+
+impl Node {
+    /// Begins a backup of the whole cluster. It contains everything that was acknowledged before this call. Any member can take one.
+    ///
+    /// Entities and the messages between them are of one consistent cut. Each map, service and store of registers is consistent by itself.
+    ///
+    /// # Errors
+    /// [`BackupError`] if the node is no member of a cluster, or the first map or all members of a service do not answer.
+    pub async fn backup_all(&self, options: ClusterBackupOptions) -> Result<ClusterBackup, BackupError> {
+        let cluster = self.cluster().map_err(BackupError::of)?;
+        let header = ArchiveHeader {
+            id: Exports::new_id(self),
+            cluster: self.system().core.settings.cluster.clone(),
+            node: self.name().to_string(),
+            program: env!("CARGO_PKG_VERSION").to_owned(),
+            taken_ms: u64::try_from(self.env().clock.wall().as_millis()).unwrap_or(u64::MAX),
+            floor: 0,
+        };
+        let listing = list(self, &cluster, &options).await?;
+        let (encoder, first) = ArchiveEncoder::begin(&header);
+        let (node, first, encoder) = (self.clone(), Some(first), Some(encoder));
+        Ok(ClusterBackup { node, options, header, first, encoder, reading: None, listing })
+    }
+}
+
+impl ClusterBackup {
+    /// Where and when it was taken.
+    #[must_use]
+    pub fn header(&self) -> &ArchiveHeader {
+        &self.header
+    }
+
+    /// The next bytes of the file; `None` after the last. Do not cancel the call and go on.
+    ///
+    /// # Errors
+    /// [`BackupError`] names the part that no node gave in time, or whose node failed. The bytes so far are no backup, so take another.
+    pub async fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
+        if let Some(first) = self.first.take() {
+            return Ok(Some(first));
+        }
+        let Some(mut encoder) = self.encoder.take() else { return Ok(None) };
+        loop {
+            let Some((part, pieces)) = &mut self.reading else {
+                let Some((part, sources)) = self.listing.parts.pop_front() else {
+                    let PartListing { mut left_out, silent, .. } = std::mem::take(&mut self.listing);
+                    left_out.retain(|part| !encoder.contains(part));
+                    return Ok(Some(encoder.finish(left_out, silent)));
+                };
+                let pieces = self.open(&sources).await.map_err(|error| failed(&part, &error))?;
+                self.reading = Some((part, pieces));
+                continue;
+            };
+            let bytes = match pieces.next().await.transpose().map_err(|error| failed(part, &error))? {
+                Some(ExportPiece::Section { part: name, section: 0 }) if encoder.contains(&name) => {
+                    return Err(failed(part, &format!("two services give a part called {name}")));
+                }
+                Some(ExportPiece::Section { part, section }) => {
+                    encoder.section(&SectionHeader { part, section })
+                }
+                Some(ExportPiece::Data { bytes }) => encoder.data(&bytes),
+                Some(ExportPiece::End) | None => {
+                    self.reading = None;
+                    continue;
+                }
+            };
+            self.encoder = Some(encoder);
+            return Ok(Some(bytes));
+        }
+    }
+
+    /// Asks the nodes in turn until one has prepared the part.
+    async fn open(
+        &mut self,
+        sources: &[PartSource],
+    ) -> Result<BoxStream<'static, io::Result<ExportPiece>>, BackupError> {
+        let (node, until) = (self.node.clone(), Instant::now() + self.options.timeout);
+        let (mut pauses, mut failure) = (node.system().pauses(BACKOFF), BackupError::Elsewhere);
+        while Instant::now() < until {
+            for source in sources {
+                match open_at(&node, source, until).await {
+                    Ok(exports) => {
+                        for other in sources.iter().filter(|other| other.1 != source.1) {
+                            if open_at(&node, other, until).await.is_ok() {
+                                let (one, two) = (&source.0, &other.0);
+                                let reason =
+                                    format!("{one} and {two} run different services of this name: skip it");
+                                return Err(BackupError::Failed(reason));
+                            }
+                        }
+                        return Ok(exports.pieces(&source.0, 0).boxed());
+                    }
+                    Err(BackupError::Elsewhere) => {}
+                    Err(error) => failure = error,
+                }
+            }
+            sleep(pauses.take()).await;
+        }
+        Err(failure)
+    }
+}
+
+impl fmt::Debug for ClusterBackup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ClusterBackup").field("header", &self.header).finish_non_exhaustive()
+    }
+}
+
+async fn open_at(
+    own: &Node,
+    (node, part): &PartSource,
+    until: Instant,
+) -> Result<RemoteExports, BackupError> {
+    let left = until.saturating_duration_since(Instant::now());
+    if left.is_zero() || !is_linked(own, node) {
+        return Err(BackupError::Elsewhere);
+    }
+    let exports = RemoteExports::new(own, [node.clone()].into());
+    let request = OpenExport { id: exports.id, part: part.clone() };
+    match server(own.system(), node).ask(request).deadline(left).await {
+        Ok(Ok(true)) => Ok(exports),
+        Ok(Ok(false)) => Err(BackupError::Elsewhere),
+        Ok(Err(reason)) => Err(BackupError::Failed(format!("{reason} (at {node})"))),
+        Err(error) if error.outcome == synod_protocols::Outcome::NotExecuted => Err(BackupError::Elsewhere),
+        Err(error) => Err(BackupError::Failed(format!("{node} did not prepare it: {}", error.cause))),
+    }
+}
+
+/// Asks all members. The first map comes first, because a restore needs it for the groups.
+async fn list(
+    node: &Node,
+    cluster: &Cluster,
+    options: &ClusterBackupOptions,
+) -> Result<PartListing, BackupError> {
+    let no_map = |error| BackupError::Failed(format!("the first map does not answer: {error}"));
+    let mut listing = PartListing::default();
+    listing.left_out.extend(pending_parts(cluster.map()).await.map_err(no_map)?.into_keys());
+    let (view, own) = (cluster.read_view().await.map_err(no_map)?, node.name().to_string());
+    let others =
+        view.members.iter().filter(|(name, it)| it.state != MemberState::Removed && *name != node.name());
+    let members: Vec<String> =
+        std::iter::once(own.clone()).chain(others.map(|(name, _)| name.to_string())).collect();
+    let mut parts: BTreeMap<String, Vec<PartSource>> = BTreeMap::new();
+    for (member, listed) in members.iter().zip(join_all(members.iter().map(|it| parts_at(node, it))).await) {
+        match listed {
+            Ok(names) => names.into_iter().for_each(|name| {
+                parts.entry(without_variant(&name).to_owned()).or_default().push((member.clone(), name));
+            }),
+            Err(reason) if *member == own => return Err(BackupError::Failed(reason)),
+            Err(_) => listing.silent.push(member.clone()),
+        }
+    }
+    for holders in holders_of_services(cluster.map()).await.map_err(no_map)? {
+        let is_gone = |name: &String| listing.silent.contains(name) || !members.contains(name);
+        if holders.iter().all(is_gone) && holders.iter().any(|name| members.contains(name)) {
+            return Err(BackupError::Failed(format!(
+                "{} run a replicated service, and do not answer: start them, upgrade them, or remove them from the cluster",
+                holders.join(", ")
+            )));
+        }
+    }
+    let first = parts.remove_entry(&part_of_service(KV));
+    let first = first.ok_or_else(|| BackupError::of("no node that answers has a first map called kv"))?;
+    if let Some(unknown) = options.skip.iter().find(|name| !parts.contains_key(*name)) {
+        let known = parts.into_keys().collect::<Vec<_>>().join(", ");
+        return Err(BackupError::Failed(format!("cannot skip {unknown:?}: the parts to skip are {known}")));
+    }
+    parts.retain(|name, _| !options.skip.contains(name));
+    listing.left_out.extend(options.skip.iter().cloned());
+    listing.parts = std::iter::once(first).chain(parts).collect();
+    Ok(listing)
+}
+
+async fn parts_at(own: &Node, node: &str) -> Result<Vec<String>, String> {
+    if !is_linked(own, node) {
+        return Err("no link".to_owned());
+    }
+    let listed = server(own.system(), node).ask(ListParts).deadline(LIST_TIMEOUT).repeatable().await;
+    listed.unwrap_or_else(|error| Err(error.to_string()))
+}
+
+fn is_linked(own: &Node, node: &str) -> bool {
+    own.name().as_str() == node || own.system().members().iter().any(|name| name.as_str() == node)
+}
+
+fn failed(part: &str, cause: &dyn fmt::Display) -> BackupError {
+    BackupError::Failed(format!("cannot back up {part}: {cause}"))
+}

@@ -1,0 +1,62 @@
+//! The messages by which the node that takes a backup reads the parts of other nodes.
+
+use actix::Message;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use synod_macros::{Wire, interface};
+
+/// Asks for the names of the parts that a node knows.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Result<Vec<String>, String>")]
+#[wire(id = "synod.backup.List")]
+pub(crate) struct ListParts;
+
+/// Asks a node to prepare a part as the export `(id, 0)`. The answer is `false` if another node has to give it.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Result<bool, String>")]
+#[wire(id = "synod.backup.Open")]
+pub(crate) struct OpenExport {
+    pub(crate) id: u64,
+    pub(crate) part: String,
+}
+
+/// Asks for the piece with this number, from 1 on. The last one may be asked for again.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Result<ExportPiece, String>")]
+#[wire(id = "synod.backup.Read")]
+pub(crate) struct ReadExport {
+    pub(crate) id: u64,
+    pub(crate) slot: u64,
+    pub(crate) number: u64,
+}
+
+/// Renews the lease of all exports with this id, or drops them.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "()")]
+#[wire(id = "synod.backup.Lease")]
+pub(crate) struct LeaseExports {
+    pub(crate) id: u64,
+    pub(crate) is_needed: bool,
+}
+
+/// The next piece of an export.
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) enum ExportPiece {
+    /// The data that follows belongs to this section.
+    Section {
+        part: String,
+        section: u32,
+    },
+    Data {
+        #[serde(with = "synod::wire::slice")]
+        bytes: Bytes,
+    },
+    End,
+}
+
+interface!(pub(crate) ExportApi = "synod.backup" { ListParts, OpenExport, ReadExport, LeaseExports });
+
+/// The name of the actor on a node.
+pub(crate) fn server_on(node: &str) -> String {
+    format!("synod/backup/{node}")
+}

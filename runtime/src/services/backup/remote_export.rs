@@ -1,0 +1,76 @@
+//! Reads the exports of one id from their nodes, and renews their leases meanwhile.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use futures_util::{Stream, TryStreamExt, stream};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use crate::actor::{ActorSystem, NamedRef};
+use crate::node::Node;
+use crate::services::backup::exports::{Exports, LEASE};
+use crate::services::backup::messages::{ExportApi, ExportPiece, LeaseExports, ReadExport, server_on};
+
+/// How long a node may take for one piece.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The exports with one id on some nodes. They are dropped with the last clone of this.
+#[derive(Clone)]
+pub(crate) struct RemoteExports {
+    system: ActorSystem,
+    pub(crate) id: u64,
+    _lease: Arc<oneshot::Sender<()>>,
+}
+
+impl RemoteExports {
+    /// Draws an id for exports on these nodes.
+    pub(crate) fn new(node: &Node, nodes: BTreeSet<String>) -> Self {
+        let system = node.system();
+        let (id, (lease, mut dropped)) = (Exports::new_id(node), oneshot::channel());
+        let servers: Vec<_> = nodes.iter().map(|node| server(system, node)).collect();
+        system.core.run(0, async move {
+            let mut is_needed = true;
+            while is_needed {
+                is_needed = timeout(LEASE / 4, &mut dropped).await.is_err();
+                let renewal = LeaseExports { id, is_needed };
+                join_all(servers.iter().map(|it| it.ask(renewal.clone()).deadline(LEASE / 8).into_future()))
+                    .await;
+            }
+        });
+        Self { system: system.clone(), id, _lease: Arc::new(lease) }
+    }
+
+    /// The pieces of one export, without the last.
+    pub(super) fn pieces(
+        &self,
+        node: &str,
+        slot: u64,
+    ) -> impl Stream<Item = io::Result<ExportPiece>> + use<> {
+        let state = (self.clone(), server(&self.system, node), node.to_owned(), 1);
+        stream::try_unfold(state, move |(exports, server, node, number)| async move {
+            let asked =
+                server.ask(ReadExport { id: exports.id, slot, number }).deadline(READ_TIMEOUT).repeatable();
+            match asked.await.unwrap_or_else(|error| Err(error.cause.to_string())) {
+                Ok(ExportPiece::End) => Ok(None),
+                Ok(piece) => Ok(Some((piece, (exports, server, node, number + 1)))),
+                Err(reason) => Err(io::Error::other(format!("{node} stopped sending: {reason}"))),
+            }
+        })
+    }
+
+    /// The data of an export that has one section.
+    pub(crate) fn data(&self, node: &str, slot: u64) -> impl Stream<Item = io::Result<Bytes>> + use<> {
+        self.pieces(node, slot).try_filter_map(|piece| {
+            std::future::ready(Ok(if let ExportPiece::Data { bytes } = piece { Some(bytes) } else { None }))
+        })
+    }
+}
+
+pub(super) fn server(system: &ActorSystem, node: &str) -> NamedRef<ExportApi> {
+    system.named(&server_on(node))
+}

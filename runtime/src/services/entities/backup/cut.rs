@@ -1,0 +1,187 @@
+//! Takes a consistent cut of all shards of all pools, without stopping their entities.
+//!
+//! 1. Each owner *holds*: it sends no further message from its outbox, and records no further one as delivered.
+//! 2. Once all hold, each *freezes* a copy of its journal.
+//! 3. Once all have frozen, each *releases*, and proves that its tenure has lasted. Otherwise the cut is void and begins again.
+//!
+//! A message with an effect in some copy was sent before its sender held, so the sender's copy knows it: none is doubled. A message that a
+//! copy records as delivered was handled before its sender held, so the receiver's copy has its effect: none is lost. All other messages
+//! are sent again after a restore, and the receipts remove duplicates.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join_all};
+use synod_protocols::raft::Restoration;
+use synod_protocols::shard::Placement;
+use tokio::time::sleep;
+
+use crate::actor::{ActorRef, ActorSystem};
+use crate::error::Cause;
+use crate::node::{BackupError, BackupPart, Node, Service};
+use crate::services::backup::RemoteExports;
+use crate::services::entities::pool::{PLACEMENT_KEY, PoolName};
+use crate::services::entities::routing::locator::RegionRef;
+use crate::services::entities::routing::messages::{CutStep, ShardApi, TakeCutStep};
+use crate::services::kv::{Consistency, Kv};
+use crate::services::rows::list;
+use crate::wire::decode;
+
+/// The name under which nodes list all pools.
+const PART: &str = "entities";
+/// How long all owners may take to hold, or to freeze, in the first attempt. It doubles with each further one.
+const STEP_TIMEOUT: Duration = Duration::from_millis(100);
+const ATTEMPTS: u32 = 6;
+/// How long an owner may take for a step that holds no message back.
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum number of shards that an error lists.
+const LISTED_MAX: usize = 8;
+
+/// Gives the entities of a cluster to backups. It needs only the first map, so it runs on every node.
+pub(crate) struct EntityBackup(pub(crate) ActorSystem);
+
+/// A shard, and the region that owns it.
+struct ShardOwner {
+    pool: PoolName,
+    shard: u32,
+    node: String,
+    region: ActorRef<ShardApi>,
+}
+
+impl Service for EntityBackup {
+    fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {
+        Box::pin(async {
+            let has_pools = !placements(&self.context()?.1).await?.is_empty();
+            Ok(has_pools.then(|| PART.to_owned()).into_iter().collect())
+        })
+    }
+
+    fn backup<'a>(&'a self, part: &'a str) -> BoxFuture<'a, Result<Vec<BackupPart>, BackupError>> {
+        Box::pin(async move {
+            let (node, map) = self.context().ok().filter(|_| part == PART).ok_or(BackupError::Elsewhere)?;
+            let mut failure = BackupError::Elsewhere;
+            for attempt in 0..ATTEMPTS {
+                let limit = STEP_TIMEOUT * (1 << attempt);
+                match cut(&node, &map, limit).await {
+                    Ok(parts) => return Ok(parts),
+                    Err(error) => failure = error,
+                }
+                tracing::debug!(node = %node.name(), %failure, "a cut of the shards is void");
+                sleep(limit.min(Duration::from_millis(500))).await;
+            }
+            Err(failure)
+        })
+    }
+
+    fn has_restored<'a>(&'a self, part: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move {
+            let (true, Ok((_, map))) = (part.starts_with(PART), self.context()) else { return false };
+            let pools = placements(&map).await.unwrap_or_default();
+            let found = pools.iter().find(|(pool, _)| pool.backup_part() == part);
+            found.is_some_and(|(_, placement)| placement.shards.iter().all(|place| place.has_moved))
+        })
+    }
+}
+
+impl EntityBackup {
+    pub(crate) fn start(system: &ActorSystem) -> Arc<Self> {
+        Arc::new(Self(system.clone()))
+    }
+
+    fn context(&self) -> Result<(Node, Kv), BackupError> {
+        let node = Node::around(&self.0).ok_or(BackupError::Elsewhere)?;
+        let map = node.cluster().map_err(BackupError::of)?.map().clone();
+        Ok((node, map))
+    }
+}
+
+/// One attempt. Gives a section for each shard.
+async fn cut(node: &Node, map: &Kv, limit: Duration) -> Result<Vec<BackupPart>, BackupError> {
+    let pools = placements(map).await?;
+    let owners = find_owners(node.system(), &pools).await?;
+    let exports = RemoteExports::new(node, owners.iter().map(|owner| owner.node.clone()).collect());
+    let all = |step: fn(u64, Duration) -> CutStep, deadline| {
+        let ask = move |(slot, owner): (u64, &ShardOwner)| {
+            owner
+                .region
+                .ask(TakeCutStep { id: exports.id, step: step(slot, limit) })
+                .deadline(deadline)
+                .into_future()
+        };
+        let answers = join_all((0..).zip(&owners).map(ask));
+        async { answers.await.into_iter().all(|answer| answer == Ok(true)) }
+    };
+    let is_frozen = all(|_, limit| CutStep::Hold { lease_ms: 3 * limit.as_millis() as u64 }, limit).await
+        && all(|slot, _| CutStep::Freeze { slot }, limit).await;
+    let has_lasted = all(|_, _| CutStep::Release, TIMEOUT).await;
+    // A pool that began meanwhile may have received messages.
+    if !is_frozen || !has_lasted || !placements(map).await?.keys().eq(pools.keys()) {
+        return Err(BackupError::of("the hosts of the shards kept changing, or answered too slowly"));
+    }
+    let section = |(slot, ShardOwner { pool, shard, node, .. }): (u64, &ShardOwner)| BackupPart {
+        section: *shard,
+        ..BackupPart::new(pool.backup_part(), exports.data(node, slot))
+    };
+    Ok((0..).zip(&owners).map(section).collect())
+}
+
+/// The owners of all shards, in order.
+async fn find_owners(
+    system: &ActorSystem,
+    pools: &BTreeMap<PoolName, Placement>,
+) -> Result<Vec<ShardOwner>, BackupError> {
+    let mut linked: Vec<String> = system.members().iter().map(ToString::to_string).collect();
+    linked.push(system.name().to_string());
+    let mut searches = Vec::new();
+    for (pool, placement) in pools {
+        for shard in 0..placement.shards.len() as u32 {
+            let nodes = placement.names(shard).into_iter().filter(|node| linked.contains(node)).collect();
+            searches.push(find_owner(system, pool, shard, nodes));
+        }
+    }
+    let (mut owners, mut missing) = (Vec::new(), Vec::new());
+    for found in join_all(searches).await {
+        found.map(|owner| owners.push(owner)).unwrap_or_else(|reason| missing.push(reason));
+    }
+    if missing.is_empty() {
+        return Ok(owners);
+    }
+    let (count, listed) = (missing.len(), missing[..missing.len().min(LISTED_MAX)].join(", "));
+    Err(BackupError::Failed(format!("{count} shards have no host that answers: {listed}")))
+}
+
+/// The error names the shard.
+async fn find_owner(
+    system: &ActorSystem,
+    pool: &PoolName,
+    shard: u32,
+    nodes: Vec<String>,
+) -> Result<ShardOwner, String> {
+    let mut hint = String::new();
+    for node in nodes {
+        let Some(RegionRef::Member(region)) = RegionRef::on(system, pool, &node, shard).await else {
+            continue;
+        };
+        match region.ask(TakeCutStep { id: 0, step: CutStep::Prepare }).deadline(TIMEOUT).await {
+            Ok(true) => return Ok(ShardOwner { pool: pool.clone(), shard, node, region }),
+            Err(error) if error.cause == Cause::Unsupported => hint = format!(" (upgrade {node})"),
+            Ok(false) | Err(_) => {}
+        }
+    }
+    Err(format!("{pool}/{shard}{hint}"))
+}
+
+/// The placements of all pools.
+async fn placements(map: &Kv) -> Result<BTreeMap<PoolName, Placement>, BackupError> {
+    let rows = list(map, PLACEMENT_KEY).await.map_err(BackupError::of)?;
+    let index = map.get(PLACEMENT_KEY, Consistency::Linearizable).await.map_err(BackupError::of)?.index;
+    let mut pools = BTreeMap::new();
+    // A row from before a restore is about the disks of another cluster.
+    for row in rows.into_iter().filter(|row| !Restoration::parts(row.index, index)) {
+        if let Some(pool) = PoolName::of_placement_key(&row.key) {
+            pools.insert(pool, decode(&row.value, usize::MAX).map_err(BackupError::of)?);
+        }
+    }
+    Ok(pools)
+}

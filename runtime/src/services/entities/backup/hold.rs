@@ -1,0 +1,83 @@
+//! The steps of a shard's owner in a consistent cut. `cut` says why they are enough.
+
+use std::future::ready;
+use std::time::Duration;
+
+use actix::{AsyncContext, Context, Handler, ResponseFuture};
+use synod_protocols::shard::OwnerEpoch;
+
+use crate::node::{BackupPart, Node};
+use crate::services::backup::Exports;
+use crate::services::entities::backup::export::export;
+use crate::services::entities::hosting::region::Region;
+use crate::services::entities::persistence::change::ShardCommand;
+use crate::services::entities::routing::messages::{CutStep, TakeCutStep};
+use crate::services::replicated::{Audience, Execute, LeaderRequest, Proof, pack};
+
+impl Handler<TakeCutStep> for Region {
+    type Result = ResponseFuture<bool>;
+
+    fn handle(&mut self, TakeCutStep { id, step }: TakeCutStep, ctx: &mut Context<Self>) -> Self::Result {
+        let is_done = match (step, self.owner.tenure()) {
+            (CutStep::Prepare, Some(tenure)) => return self.prepare(tenure),
+            (CutStep::Hold { lease_ms }, Some(_)) => {
+                ctx.run_later(Duration::from_millis(lease_ms), move |region, ctx| {
+                    region.release(id, ctx);
+                });
+                self.holds.insert(id)
+            }
+            (CutStep::Freeze { slot }, Some(_)) => self.holds.contains(&id) && self.freeze(id, slot),
+            (CutStep::Release, tenure) => match tenure.filter(|_| self.holds.contains(&id)) {
+                Some(tenure) => {
+                    self.release(id, ctx);
+                    return self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Round));
+                }
+                None => {
+                    self.release(id, ctx);
+                    false
+                }
+            },
+            (CutStep::Prepare | CutStep::Hold { .. } | CutStep::Freeze { .. }, None) => {
+                // Wakes a group that sleeps.
+                self.host_elsewhere();
+                false
+            }
+        };
+        Box::pin(ready(is_done))
+    }
+}
+
+impl Region {
+    /// Reminders are due by the log's time, which the journal learns from commands. A round of no tenure has no other effect.
+    fn prepare(&self, tenure: OwnerEpoch) -> ResponseFuture<bool> {
+        if self.journal.inspect(|journal| journal.outbox().next()).is_none() {
+            return Box::pin(ready(true));
+        }
+        let command = ShardCommand::Write { tenure: 0, round: 0, changes: Vec::new() };
+        let payload = pack(&command).expect("numbers can be encoded");
+        self.confirm(tenure, LeaderRequest::Execute(Execute { session: None, payload }))
+    }
+
+    fn freeze(&self, id: u64, slot: u64) -> bool {
+        let Some(exports) = Node::around(&self.host.system).and_then(|node| node.service::<Exports>()) else {
+            return false;
+        };
+        exports.insert(id, slot, vec![BackupPart::new("", export(&self.journal, self.host.pages.clone()))]);
+        true
+    }
+
+    fn release(&mut self, id: u64, ctx: &mut Context<Self>) {
+        if self.holds.remove(&id) {
+            self.go_on(Vec::new(), ctx);
+        }
+    }
+
+    /// Whether the group answers a request that only its leader can, and the tenure lasts afterwards.
+    fn confirm(&self, tenure: OwnerEpoch, request: LeaderRequest) -> ResponseFuture<bool> {
+        let journal = self.journal.clone();
+        Box::pin(async move {
+            journal.replica().answer(Audience::Members, request).await.is_ok()
+                && journal.inspect(|journal| journal.succession().tenure()) == tenure
+        })
+    }
+}

@@ -1,0 +1,6 @@
+//! Backs all shards up in one consistent cut, and founds shards from such a backup.
+
+pub(crate) mod cut;
+pub(crate) mod export;
+pub(crate) mod hold;
+pub(crate) mod restore;

@@ -1,0 +1,61 @@
+//! Reads and changes the rows of a map that does not run.
+
+use synod_protocols::log::{Body, Entry, SnapshotMeta};
+use synod_protocols::raft::Restoration;
+
+use crate::address::MachineId;
+use crate::driver::Host;
+use crate::services::groups::Listed;
+use crate::services::kv::{Answer, Command, KeyValue, Map, Operation, Query, Range, Txn};
+use crate::services::offline::at_rest::Replayed;
+use crate::services::offline::error::OfflineFault;
+use crate::services::offline::restore::put;
+use crate::services::replicated::pack;
+use crate::services::state_machine::StateMachine;
+use crate::storage::Store;
+
+pub(super) async fn place(
+    store: &Store,
+    machine: MachineId,
+    restoration: Restoration,
+    mut found: Replayed<Map>,
+) -> Result<(), OfflineFault> {
+    let state = found.host.snapshot();
+    put(store, machine, restoration, move |out| state.write_to(out)).await
+}
+
+/// Changes the state as by a command at the index at which the group goes on.
+pub(super) fn change(
+    found: &mut Replayed<Map>,
+    meta: &SnapshotMeta,
+    then: Vec<Operation>,
+) -> Result<(), OfflineFault> {
+    let command = Command::Txn(Txn { then, ..Txn::default() });
+    let payload = pack(&command).map_err(|error| OfflineFault::Record(error.to_string()))?;
+    let body = Body::Command { session: None, payload };
+    let entry = Entry { term: meta.term, index: meta.index, time: meta.time, body };
+    let is_done = found.host.apply_unheard(vec![entry].into()).left.is_empty();
+    is_done
+        .then_some(())
+        .ok_or_else(|| OfflineFault::Record("the lists of the cluster are too long".to_owned()))
+}
+
+pub(super) fn groups(first: &Replayed<Map>) -> Vec<Listed> {
+    let prefix = Listed::key("");
+    let listed = |row: KeyValue| Listed::read(row.key.strip_prefix(&prefix)?, &row.value, row.index);
+    rows(first, &prefix).into_iter().filter_map(listed).collect()
+}
+
+/// All rows below `prefix`.
+pub(super) fn rows(found: &Replayed<Map>, prefix: &str) -> Vec<KeyValue> {
+    let state = found.shared.state();
+    let mut rows: Vec<KeyValue> = Vec::new();
+    loop {
+        let after = rows.last().map(|row| row.key.clone());
+        let range = Range { prefix: prefix.to_owned(), after, limit: usize::MAX };
+        match state.machine.query(Query::Range(range)) {
+            Answer::Rows(page) if !page.is_empty() => rows.extend(page),
+            Answer::Rows(_) | Answer::Value(_) | Answer::Several(_) | Answer::Count(_) => return rows,
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! Writes a backup of a whole cluster, or of one map, onto the empty disk of one node of a new cluster.
+//!
+//! The first map and its groups are put in place. All other parts wait in the directory until the program starts their services.
+
+use std::collections::BTreeSet;
+use std::io::Read;
+use std::path::Path;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_protocols::log::{Position, SnapshotMeta};
+use synod_protocols::raft::{Raft, Restoration};
+use synod_protocols::session::SessionLimits;
+use synod_protocols::{LogIndex, Protocol};
+use synod_transport::PeerName;
+
+use crate::address::{MachineId, node_id};
+use crate::driver::Host;
+use crate::node::{Founders, KV};
+use crate::services::backup::restore_rows;
+use crate::services::groups::{Listed, is_of_group};
+use crate::services::kv::Map;
+use crate::services::offline::at_rest::Replayed;
+use crate::services::offline::error::OfflineFault;
+use crate::services::offline::first_map::{change, groups, place};
+use crate::services::offline::restore::{open_state, restoration_of, restore_state};
+use crate::services::replicated::{ReplicaHost, SharedReplica, part_of_service, service_of_part};
+use crate::storage::{
+    ArchiveHeader, ArchivePart, ArchiveReader, BackupFault, SectionHeader, Store, is_archive,
+};
+
+/// The settings of a restore. Give the same ones on all machines.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct RestoreOptions {
+    /// Indexes, fencing tokens and versions begin above this, and above those in the backup. Maximum 2^52.
+    pub floor: u64,
+    /// Parts to leave out, such as `service/stock`.
+    pub skip: BTreeSet<String>,
+}
+
+impl RestoreOptions {
+    /// Leaves room for thousands of restores below 2^53, up to which the numbers of any program are exact.
+    pub const FLOOR_MAX: u64 = 1 << 52;
+}
+
+/// Restores `backup` on the empty store of `own`. The `voters` found the first map and all groups. Blocks. `path` names the backup in errors.
+///
+/// # Errors
+/// [`OfflineFault`]; the disk must not be used then.
+pub async fn restore_cluster(
+    store: &Store,
+    (own, voters): (&PeerName, &[PeerName]),
+    (backup, path): (&mut dyn Read, &Path),
+    options: &RestoreOptions,
+) -> Result<(), OfflineFault> {
+    if options.floor > RestoreOptions::FLOOR_MAX {
+        return Err(OfflineFault::Record(format!("the maximum floor is {}", RestoreOptions::FLOOR_MAX)));
+    }
+    let (header, parts) = unpack(store, backup, path, options).map_err(unusable)?;
+    let is_map =
+        |part: &ArchivePart| service_of_part(&part.name).is_some_and(|it| it == KV || is_of_group(it));
+    let (maps, pending): (Vec<_>, Vec<_>) = parts.into_iter().partition(is_map);
+    if voters.contains(own) {
+        restore_maps(store, voters, &header, &maps, &pending).await?;
+    }
+    let kept = store.restored().retain(pending.iter().map(|part| &*part.name));
+    kept.and_then(|()| store.restored().sync()).map_err(|error| OfflineFault::Record(error.to_string()))
+}
+
+/// Writes each section into its file. The backup of one map becomes the first map.
+fn unpack(
+    store: &Store,
+    backup: &mut dyn Read,
+    path: &Path,
+    options: &RestoreOptions,
+) -> Result<(ArchiveHeader, Vec<ArchivePart>), BackupFault> {
+    let (first_map, unread) =
+        (part_of_service(KV), |source| BackupFault::Read { path: path.to_owned(), source });
+    let mut beginning = Vec::new();
+    (&mut *backup).take(12).read_to_end(&mut beginning).map_err(unread)?;
+    let mut backup = beginning.chain(backup);
+    if !is_archive(backup.get_ref().0) {
+        let header = ArchiveHeader { floor: options.floor, ..ArchiveHeader::default() };
+        store.restored().write((&header, &SectionHeader { part: first_map, section: 0 }), || {
+            let mut chunk = Vec::new();
+            (&mut backup).take(1 << 20).read_to_end(&mut chunk).map_err(unread)?;
+            Ok((!chunk.is_empty()).then(|| Bytes::from(chunk)))
+        })?;
+        return Ok((header, Vec::new()));
+    }
+    let mut archive = ArchiveReader::open(backup, path)?;
+    let header = ArchiveHeader { floor: options.floor, ..archive.header().clone() };
+    let is_kept = |part: &String| !options.skip.contains(part) || *part == first_map;
+    while let Some(section) = archive.next_section()? {
+        if is_kept(&section.part) {
+            store.restored().write((&header, &section), || archive.next_chunk())?;
+        }
+    }
+    Ok((header, archive.verify()?.parts.into_iter().filter(|part| is_kept(&part.name)).collect()))
+}
+
+/// Puts the first map in place, with the rows of the `pending` parts. Its groups become new ones of the same names, which the voters found.
+async fn restore_maps(
+    store: &Store,
+    voters: &[PeerName],
+    header: &ArchiveHeader,
+    maps: &[ArchivePart],
+    pending: &[ArchivePart],
+) -> Result<(), OfflineFault> {
+    let ids = || voters.iter().map(node_id).collect();
+    let (mut first, restoration) = load_first_map(store, ids())?;
+    let mut steps = if pending.is_empty() { Vec::new() } else { restore_rows(header, pending) };
+    let mut founders = Founders { voters: voters.to_vec(), witnesses: Vec::new() };
+    founders.voters.sort();
+    for group in groups(&first) {
+        let is_its = |part: &&ArchivePart| {
+            let service = service_of_part(&part.name).and_then(|service| service.rsplit_once('/'));
+            service.is_some_and(|(name, _)| {
+                name.strip_prefix(KV).and_then(|it| it.strip_prefix('/')) == Some(&group.name)
+            })
+        };
+        let part = maps.iter().find(is_its);
+        let has_founders =
+            group.founders.voters.iter().chain(&group.founders.witnesses).all(|it| voters.contains(it));
+        if part.is_none() && has_founders {
+            continue;
+        }
+        let group = Listed { founders: founders.clone(), index: restoration.meta.index, ..group };
+        if let Some(part) = part {
+            let section = store.restored().open(&part.name, 0).map_err(unusable)?;
+            restore_state(store, &group.service(), ids(), section).await?;
+        }
+        steps.push(group.row().map_err(|error| OfflineFault::Record(error.to_string()))?);
+    }
+    if !steps.is_empty() {
+        change(&mut first, &restoration.meta, steps)?;
+    }
+    place(store, MachineId::of(Raft::NAME, KV), restoration, first).await
+}
+
+fn load_first_map(
+    store: &Store,
+    voters: BTreeSet<synod_protocols::NodeId>,
+) -> Result<(Replayed<Map>, Restoration), OfflineFault> {
+    let section = store.restored().open(&part_of_service(KV), 0).map_err(unusable)?;
+    let floor = section.header().floor;
+    let mut state = open_state(section)?;
+    let (term, index, time): (_, LogIndex, _) =
+        (state.header().term, state.header().index, state.header().time);
+    let shared = Arc::new(SharedReplica::new(Map::default(), SessionLimits::default()));
+    let host = ReplicaHost::new(shared.clone(), Arc::default());
+    let meta = SnapshotMeta { index, term, time, configuration: Bytes::new() };
+    drop(host.thaw().read(&meta, &mut state).map_err(OfflineFault::Application)?.put());
+    state.verify().map_err(unusable)?;
+    let restoration = restoration_of(voters, Position { term, index }, time, floor);
+    Ok((Replayed { shared, host, meta, term }, restoration))
+}
+
+fn unusable(fault: BackupFault) -> OfflineFault {
+    OfflineFault::Record(fault.to_string())
+}

@@ -1,0 +1,61 @@
+//! Gives replicated services to backups of the whole cluster. The leader of each gives its snapshot, in the format of a single backup.
+
+use std::io;
+use std::time::Duration;
+
+use futures_util::stream;
+use synod_protocols::raft::Role;
+
+use crate::node::{BackupError, BackupPart};
+use crate::services::replicated::audience::Audience;
+use crate::services::replicated::backup::Backup;
+use crate::services::replicated::local::replica::Replica;
+use crate::services::replicated::membership::names::Names;
+use crate::services::replicated::proof::Proof;
+use crate::services::replicated::request::{LeaderReply, LeaderRequest};
+use crate::services::state_machine::StateMachine;
+
+const PREFIX: &str = "service/";
+/// Stands between the name of a part and the number that tells two services of that name apart.
+pub(crate) const VARIANT: char = '\0';
+/// The node that takes the backup has the real limit.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(3_600);
+
+/// The name of a service's part.
+pub(crate) fn part_of_service(service: &str) -> String {
+    format!("{PREFIX}{service}")
+}
+
+/// The service of such a part.
+pub(crate) fn service_of_part(part: &str) -> Option<&str> {
+    without_variant(part).strip_prefix(PREFIX)
+}
+
+/// The name of a part as backups and operators have it.
+pub(crate) fn without_variant(part: &str) -> &str {
+    part.split_once(VARIANT).map_or(part, |(name, _)| name)
+}
+
+/// The part of a service that this replica leads.
+pub(crate) async fn part_of<S: StateMachine>(
+    replica: Replica<S>,
+    cluster: String,
+    names: Names,
+) -> Result<BackupPart, BackupError> {
+    if replica.shared.standing().get().role != Role::Leader {
+        // A group that sleeps has no leader.
+        replica.wake();
+        return Err(BackupError::Elsewhere);
+    }
+    let Ok(LeaderReply::Index(seen)) =
+        replica.answer(Audience::Members, LeaderRequest::ReadIndex(Proof::Round)).await
+    else {
+        return Err(BackupError::Elsewhere);
+    };
+    let backup =
+        Backup::of(&replica, seen, &cluster, &names, SNAPSHOT_TIMEOUT).await.map_err(BackupError::of)?;
+    let data = stream::try_unfold(backup, |mut backup| async move {
+        Ok(backup.next().await.map_err(io::Error::other)?.map(|piece| (piece, backup)))
+    });
+    Ok(BackupPart::new(part_of_service(&names.service), data))
+}

@@ -1,0 +1,144 @@
+//! The file format of a backup of a whole cluster: named parts in compressed frames. `docs/internals/disk-format.md` has the bytes.
+//!
+//! Each frame's checksum continues that of the frame before, so frames cannot be dropped, swapped or taken from another file.
+
+use bytes::{BufMut, Bytes, BytesMut};
+use serde::{Deserialize, Serialize};
+
+use crate::storage::backup::header::MAGIC;
+use crate::wire::{Form, encode};
+
+/// Far from the formats of single maps, which share the magic. Earlier releases then ask for a newer version.
+pub(super) const FORMAT: u32 = 101;
+/// Kind, length and checksum.
+pub(super) const FRAME_HEAD_BYTES: usize = 9;
+/// Maximum size of the data in one frame, before compression.
+pub(super) const CHUNK_BYTES_MAX: usize = 1 << 20;
+
+/// The kinds of frames. A file is a header, then each part with its data, then the contents.
+pub(super) mod kind {
+    pub(in crate::storage::backup) const HEADER: u8 = 1;
+    pub(in crate::storage::backup) const PART: u8 = 2;
+    pub(in crate::storage::backup) const DATA: u8 = 3;
+    pub(in crate::storage::backup) const CONTENTS: u8 = 4;
+}
+
+/// Where and when a backup of a whole cluster was taken.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ArchiveHeader {
+    /// A random number that names this backup.
+    pub id: u64,
+    /// The name of the cluster.
+    pub cluster: String,
+    /// The node that wrote it.
+    pub node: String,
+    /// That node's version.
+    pub program: String,
+    /// When it began, in milliseconds since 1970.
+    pub taken_ms: u64,
+    /// Fencing tokens and versions continue above this. Only a restore sets it.
+    #[serde(default)]
+    pub floor: u64,
+}
+
+/// The contents of a backup of a whole cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ArchiveContents {
+    /// Its parts, in the order of the file.
+    pub parts: Vec<ArchivePart>,
+    /// The parts that it lacks on purpose: they were skipped, or an earlier restore has not started them yet.
+    pub left_out: Vec<String>,
+    /// The members that did not answer. A service that runs only on these may be missing.
+    pub silent: Vec<String>,
+}
+
+/// One part of such a backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ArchivePart {
+    /// Its name, such as `service/kv`, `registers/default` or `entities/default`.
+    pub name: String,
+    /// The number of its sections. Entities have one for each shard, and other parts have one.
+    pub sections: u32,
+    /// Its size before compression.
+    pub bytes: u64,
+}
+
+/// The beginning of one section of a part.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SectionHeader {
+    pub(crate) part: String,
+    pub(crate) section: u32,
+}
+
+/// Encodes a file piece by piece, without I/O.
+pub(crate) struct ArchiveEncoder {
+    checksum: u32,
+    parts: Vec<ArchivePart>,
+}
+
+impl ArchiveEncoder {
+    /// Gives the first bytes too.
+    pub(crate) fn begin(header: &ArchiveHeader) -> (Self, Bytes) {
+        let (mut encoder, mut out) = (Self { checksum: 0, parts: Vec::new() }, BytesMut::new());
+        out.put_slice(MAGIC);
+        out.put_u32_le(FORMAT);
+        encoder.frame(kind::HEADER, &named(header), &mut out);
+        (encoder, out.freeze())
+    }
+
+    /// Begins a section. The sections of a part follow each other.
+    pub(crate) fn section(&mut self, header: &SectionHeader) -> Bytes {
+        match self.parts.last_mut().filter(|part| part.name == header.part) {
+            Some(part) => part.sections += 1,
+            None => self.parts.push(ArchivePart { name: header.part.clone(), sections: 1, bytes: 0 }),
+        }
+        let mut out = BytesMut::new();
+        self.frame(kind::PART, &named(header), &mut out);
+        out.freeze()
+    }
+
+    /// Adds data to the last section.
+    pub(crate) fn data(&mut self, data: &[u8]) -> Bytes {
+        self.parts.last_mut().expect("data follows a section's header").bytes += data.len() as u64;
+        let mut out = BytesMut::new();
+        for chunk in data.chunks(CHUNK_BYTES_MAX) {
+            self.frame(kind::DATA, &lz4_flex::compress_prepend_size(chunk), &mut out);
+        }
+        out.freeze()
+    }
+
+    /// Whether a part of this name was begun.
+    pub(crate) fn contains(&self, part: &str) -> bool {
+        self.parts.iter().any(|found| found.name == part)
+    }
+
+    /// Gives the last bytes.
+    pub(crate) fn finish(mut self, left_out: Vec<String>, silent: Vec<String>) -> Bytes {
+        let contents = ArchiveContents { parts: std::mem::take(&mut self.parts), left_out, silent };
+        let mut out = BytesMut::new();
+        self.frame(kind::CONTENTS, &named(&contents), &mut out);
+        out.freeze()
+    }
+
+    fn frame(&mut self, kind: u8, body: &[u8], out: &mut BytesMut) {
+        self.checksum = checksum(self.checksum, kind, body);
+        out.put_u8(kind);
+        out.put_u32_le(body.len() as u32);
+        out.put_u32_le(self.checksum);
+        out.put_slice(body);
+    }
+}
+
+pub(super) fn checksum(before: u32, kind: u8, body: &[u8]) -> u32 {
+    let length = (body.len() as u32).to_le_bytes();
+    [&[kind][..], &length, body].into_iter().fold(before, crc32c::crc32c_append)
+}
+
+fn named(value: &impl Serialize) -> BytesMut {
+    let mut out = BytesMut::new();
+    encode(value, Form::Named, &mut out).expect("text and numbers can be encoded");
+    out
+}

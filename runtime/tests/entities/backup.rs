@@ -1,0 +1,256 @@
+//! Backups of a whole cluster, restored into other nodes: every coin arrives once, and maps, groups and services have their data.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+
+use synod::Node;
+use synod::node::{Groups, RestoreOptions};
+use synod::protocols::prng::Prng;
+use synod::protocols::sim::NetworkConfig;
+use synod::services::backup::{ArchiveContents, ArchiveReader, BackupError, ClusterBackupOptions};
+use synod::services::kv::{Call, Consistency, Kv, KvLimits, Put};
+use tokio::time::{Instant, sleep};
+
+use crate::entities::ledger::{Add, Count, Note};
+use crate::entities::sweep::{seeds, trouble_while_shards_move};
+use crate::entities::transfers::{PURSES, Pay, Purses, check, open};
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, run_cluster};
+
+/// For each purse, the number of coins that it was known to have sent.
+type Acknowledged = BTreeMap<&'static str, usize>;
+
+/// The clusters into which backups are restored.
+const TARGETS: [&[&str]; 3] = [&["e"], &["d", "e"], &["b", "c", "d", "e"]];
+/// Delays that differ enough for messages between shards to overtake the steps of a cut.
+const UNEVEN: NetworkConfig = NetworkConfig {
+    delay_mean: Duration::from_millis(3),
+    delay_max: Duration::from_millis(20),
+    ..NetworkConfig::calm()
+};
+
+pub(crate) async fn back_up(node: &Node, options: ClusterBackupOptions) -> Result<Vec<u8>, BackupError> {
+    let (mut backup, mut file) = (node.backup_all(options).await?, Vec::new());
+    while let Some(piece) = backup.next().await? {
+        file.extend_from_slice(&piece);
+    }
+    Ok(file)
+}
+
+fn within(seconds: u64) -> ClusterBackupOptions {
+    let mut options = ClusterBackupOptions::default();
+    options.timeout = Duration::from_secs(seconds);
+    options
+}
+
+fn contents(file: &[u8]) -> ArchiveContents {
+    ArchiveReader::open(file, Path::new("backup")).and_then(ArchiveReader::verify).expect("it is whole")
+}
+
+/// Clients that let the purses pay each other.
+#[derive(Clone, Default)]
+struct Payers {
+    acknowledged: Rc<RefCell<Acknowledged>>,
+    longest: Rc<Cell<Duration>>,
+    is_over: Rc<Cell<bool>>,
+}
+
+impl Payers {
+    fn start(world: &World, pace: Duration) -> Self {
+        let payers = Self::default();
+        for (number, id) in (100..).zip(PURSES) {
+            let (payers, mut rng) = (payers.clone(), Prng::fork(world.simulation.seed(), number));
+            let purse = world.entity::<Purses>("writer", "purse", id);
+            actix::spawn(async move {
+                while !payers.is_over.get() {
+                    let (to, begun) =
+                        ((*rng.pick(&PURSES).expect("there are some")).to_owned(), Instant::now());
+                    if let Ok(coin) = purse.ask(Pay { to }).await {
+                        payers.acknowledged.borrow_mut().insert(id, coin as usize + 1);
+                    }
+                    payers.longest.set(payers.longest.get().max(begun.elapsed()));
+                    sleep(rng.duration(Duration::ZERO, pace)).await;
+                }
+            });
+        }
+        payers
+    }
+
+    async fn back_up(&self, world: &World) -> Result<(Acknowledged, Vec<u8>), BackupError> {
+        let before = self.acknowledged.borrow().clone();
+        Ok((before, back_up(&world.node("writer"), within(10)).await?))
+    }
+}
+
+/// Restores each backup, and checks the purses once all messages have arrived.
+async fn check_all(world: &World, backups: Vec<(Acknowledged, Vec<u8>)>) {
+    world.simulation.weather(NetworkConfig::calm());
+    for ((acknowledged, file), hosts) in backups.into_iter().zip(TARGETS.into_iter().cycle()) {
+        let restored = world.restore(hosts, hosts, &file, &RestoreOptions::default()).await;
+        open(&restored).await;
+        sleep(Duration::from_secs(4)).await;
+        let purses = open(&restored).await;
+        check(&purses, world.simulation.seed());
+        for (id, coins) in acknowledged {
+            assert!(purses[id].sent.len() >= coins, "{id} had sent {coins} coins before the backup");
+        }
+    }
+}
+
+#[test]
+fn a_backup_under_load_loses_and_doubles_no_coin_and_keeps_no_client_waiting() {
+    for seed in seeds() {
+        run_cluster(&NAMES, seed, |world| async move {
+            world.rest().await;
+            open(&world).await;
+            world.simulation.weather(UNEVEN);
+            let (payers, mut backups) = (Payers::start(&world, Duration::from_millis(2)), Vec::new());
+            for _ in 0..6 {
+                sleep(Duration::from_millis(100)).await;
+                backups.push(payers.back_up(&world).await.expect("nothing fails"));
+            }
+            payers.is_over.set(true);
+            // In virtual time, and with the usual wait.
+            assert!(payers.longest.get() < Duration::from_millis(200), "{:?}", payers.longest);
+            assert!(backups[5].0.values().sum::<usize>() > 50, "{:?}", backups[5].0);
+            check_all(&world, backups).await;
+        });
+    }
+}
+
+#[test]
+fn each_backup_restores_every_coin_while_nodes_fail_and_shards_move() {
+    for seed in crate::seeds::seeds_or(0..1) {
+        run_cluster(&NAMES, seed, |world| async move {
+            world.rest().await;
+            let (payers, mut backups) = (Payers::start(&world, Duration::from_millis(120)), Vec::new());
+            let troubled = async {
+                trouble_while_shards_move(&world, seed).await;
+                payers.is_over.set(true);
+            };
+            let backing_up = async {
+                while !payers.is_over.get() {
+                    sleep(Duration::from_secs(3)).await;
+                    backups.extend(payers.back_up(&world).await);
+                }
+            };
+            tokio::join!(biased; troubled, backing_up);
+            assert!(backups.len() >= 2, "seed {seed}: {} backups", backups.len());
+            check_all(&world, backups).await;
+        });
+    }
+}
+
+/// The first map, the group `orders` and the service `stock` of each host.
+async fn maps(world: &World, hosts: &[&str]) -> [Kv; 3] {
+    let mut started = Vec::new();
+    for node in hosts.iter().map(|name| world.node(name)) {
+        let first = node.cluster().unwrap().map().clone();
+        let groups = Groups::start(&node, first.clone(), [], KvLimits::default());
+        started.push((first, groups, node.kv("stock", hosts).await.expect("the service starts")));
+    }
+    let (first, groups, stock) = started.swap_remove(0);
+    world.rest().await;
+    if groups.list().await.unwrap().is_empty() {
+        groups.add("orders", None, TIMEOUT).await.unwrap();
+    }
+    [first, groups.find("orders", TIMEOUT).await.unwrap().expect("it is listed"), stock]
+}
+
+async fn put(map: &Kv, key: &str) -> u64 {
+    map.put(Put::new(key, key.to_owned()), Call { deadline: TIMEOUT, ..Call::default() }).await.unwrap();
+    index_of(map, key).await.expect("it was written")
+}
+
+async fn index_of(map: &Kv, key: &str) -> Option<u64> {
+    map.get_within(TIMEOUT, key, Consistency::Linearizable).await.unwrap().value.map(|it| it.index.0)
+}
+
+/// A backup of a cluster with one key in each map, and one note.
+async fn filled(world: &World) -> Vec<u8> {
+    for map in maps(world, &NAMES).await {
+        put(&map, "old").await;
+    }
+    world.ledger("writer", "one").ask(Add(Note { writer: 1, number: 1 })).await.unwrap();
+    back_up(&world.node("writer"), within(10)).await.expect("nothing fails")
+}
+
+async fn restore_problems(world: &World) -> Vec<String> {
+    sleep(Duration::from_secs(12)).await;
+    let mut texts = Vec::new();
+    for node in world.running() {
+        texts
+            .extend(node.problems().await.into_iter().filter(|it| it.service == "restore").map(|it| it.text));
+    }
+    texts
+}
+
+#[test]
+fn maps_groups_and_services_come_back_on_other_nodes_above_the_floor_and_survive_a_restart() {
+    run_cluster(&NAMES, 1, |world| async move {
+        let (file, hosts) = (filled(&world).await, TARGETS[1]);
+        let listed = contents(&file).parts.into_iter().map(|it| (it.name, it.sections)).collect::<Vec<_>>();
+        assert_eq!(listed[..2], [("service/kv".to_owned(), 1), ("entities/default".to_owned(), SHARDS)]);
+        assert!(
+            listed[2].0.starts_with("service/kv/orders/") && listed[3].0 == "service/stock",
+            "{listed:?}"
+        );
+
+        let mut options = RestoreOptions::default();
+        options.floor = 5 << 40;
+        let world = world.restore(hosts, hosts, &file, &options).await;
+        let waiting = restore_problems(&world).await;
+        assert!(
+            waiting.len() == 2 && waiting[0].contains("data of service/stock is not in use"),
+            "{waiting:?}"
+        );
+        let early = back_up(&world.node("writer"), within(10)).await.unwrap();
+        assert_eq!(contents(&early).left_out, ["service/stock"]);
+
+        for key in ["new", "newer"] {
+            for map in maps(&world, hosts).await {
+                assert!(index_of(&map, "old").await.is_some() && put(&map, key).await > options.floor);
+                assert!(index_of(&map, "new").await.is_some());
+            }
+            assert_eq!(world.ledger("writer", "one").ask(Count).deadline(TIMEOUT).await, Ok(1));
+            assert!(world.entities().shards().await.iter().all(|shard| shard.applied > options.floor));
+            assert_eq!(restore_problems(&world).await, [""; 0]);
+            world.restart(None).await;
+        }
+    });
+}
+
+#[test]
+fn hosts_that_were_not_restored_found_nothing_empty() {
+    run_cluster(&NAMES, 2, |world| async move {
+        let file = filled(&world).await;
+        let world = world.restore_apart(&["e"], &["d"], &["e"], &file, &RestoreOptions::default()).await;
+        let stock = world.node("d").kv("stock", ["d"]).await.unwrap();
+        let waiting = restore_problems(&world).await;
+        assert!(waiting[0].contains("entities/default, service/stock"), "{waiting:?}");
+        assert!(world.ledger("writer", "one").ask(Count).await.is_err());
+        assert!(stock.get("old", Consistency::Linearizable).await.is_err());
+    });
+}
+
+#[test]
+fn a_backup_fails_without_a_part_unless_that_is_skipped() {
+    run_cluster(&NAMES, 3, |world| async move {
+        world.rest().await;
+        let mut stores = Vec::new();
+        for name in ["b", "c"] {
+            stores.push(world.node(name).kv("stock", ["b", "c"]).await.unwrap());
+        }
+        put(&stores[0], "old").await;
+        world.kill("c");
+        sleep(Duration::from_secs(5)).await;
+        let failure = back_up(&world.node("writer"), within(5)).await.unwrap_err().to_string();
+        assert!(failure.starts_with("cannot back up service/stock: no node"), "{failure}");
+        let mut options = within(10);
+        options.skip.insert("service/stock".to_owned());
+        let found = contents(&back_up(&world.node("writer"), options).await.unwrap());
+        assert_eq!((found.left_out, found.silent), (vec!["service/stock".to_owned()], vec!["c".to_owned()]));
+    });
+}
