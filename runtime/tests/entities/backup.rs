@@ -2,15 +2,22 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::io::Read;
 use std::path::Path;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+use futures_util::stream;
+use parking_lot::Mutex;
 use synod::Node;
-use synod::node::{Groups, RestoreOptions};
+use synod::node::{Groups, RestoreOptions, Service};
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::NetworkConfig;
-use synod::services::backup::{ArchiveContents, ArchiveReader, BackupError, ClusterBackupOptions};
+use synod::services::backup::{
+    ArchiveContents, ArchiveReader, BackupError, BackupPart, ClusterBackupOptions,
+};
 use synod::services::kv::{Call, Consistency, Kv, KvLimits, Put};
 use tokio::time::{Instant, sleep};
 
@@ -206,8 +213,13 @@ fn maps_groups_and_services_come_back_on_other_nodes_above_the_floor_and_survive
             waiting.len() == 2 && waiting[0].contains("data of service/stock is not in use"),
             "{waiting:?}"
         );
-        let early = back_up(&world.node("writer"), within(10)).await.unwrap();
-        assert_eq!(contents(&early).left_out, ["service/stock"]);
+        // No node runs the groups yet.
+        let (group, mut early) = (format!("service/kv/orders/{}", 6u64 << 40), within(3));
+        let failure = back_up(&world.node("writer"), early.clone()).await.unwrap_err().to_string();
+        assert!(failure.starts_with(&format!("cannot back up {group}")), "{failure}");
+        early.skip.insert(group.clone());
+        let early = back_up(&world.node("writer"), early).await.unwrap();
+        assert_eq!(contents(&early).left_out, ["service/stock", &group]);
 
         for key in ["new", "newer"] {
             for map in maps(&world, hosts).await {
@@ -252,5 +264,80 @@ fn a_backup_fails_without_a_part_unless_that_is_skipped() {
         options.skip.insert("service/stock".to_owned());
         let found = contents(&back_up(&world.node("writer"), options).await.unwrap());
         assert_eq!((found.left_out, found.silent), (vec!["service/stock".to_owned()], vec!["c".to_owned()]));
+
+        // Both answer now, and have not started the service.
+        world.kill("b");
+        world.start("b").await;
+        world.start("c").await;
+        world.rest().await;
+        let failure = back_up(&world.node("writer"), within(5)).await.unwrap_err().to_string();
+        assert!(failure.starts_with("no node that answers runs a replicated service of b, c"), "{failure}");
+        let mut options = within(10);
+        options.skip.extend(failure.rsplit(' ').next().map(str::to_owned));
+        assert_eq!(contents(&back_up(&world.node("writer"), options).await.unwrap()).left_out.len(), 1);
+    });
+}
+
+/// A service with data of its own.
+struct Tickets(Mutex<Option<Vec<u8>>>);
+
+impl Service for Tickets {
+    fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {
+        Box::pin(async { Ok(vec!["tickets".to_owned()]) })
+    }
+
+    fn backup<'a>(&'a self, part: &'a str) -> BoxFuture<'a, Result<Vec<BackupPart>, BackupError>> {
+        let data = self.0.lock().clone().filter(|_| part == "tickets").ok_or(BackupError::Elsewhere);
+        Box::pin(async move { Ok(vec![BackupPart::new(part, stream::iter([Ok(data?.into())]))]) })
+    }
+
+    fn has_restored<'a>(&'a self, part: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(async move { part == "tickets" && self.0.lock().is_some() })
+    }
+}
+
+#[test]
+fn a_service_of_the_program_gets_the_bytes_that_it_gave_until_it_has_stored_them() {
+    run_cluster(&NAMES, 4, |world| async move {
+        let data: Vec<u8> = (0..700_000u32).map(|number| (number % 251) as u8).collect();
+        world.rest().await;
+        assert!(world.node("a").restored_part("tickets").await.unwrap().is_none());
+        world.node("a").add_service(Arc::new(Tickets(None.into())));
+        world.node("b").add_service(Arc::new(Tickets(Some(data.clone()).into())));
+        let file = back_up(&world.node("writer"), within(10)).await.unwrap();
+
+        let world = world.restore(&["e"], &["e"], &file, &RestoreOptions::default()).await;
+        let unrestored =
+            world.node("writer").restored_part("tickets").await.err().expect("it lacks the part");
+        assert!(unrestored.to_string().contains("this node was not"), "{unrestored}");
+        let (node, mut read) = (world.node("e"), Vec::new());
+        node.restored_part("tickets").await.unwrap().expect("it waits").read_to_end(&mut read).unwrap();
+        assert!(read == data);
+        node.add_service(Arc::new(Tickets(Some(read).into())));
+        assert_eq!(restore_problems(&world).await, [""; 0]);
+        assert!(node.restored_part("tickets").await.unwrap().is_none());
+    });
+}
+
+#[test]
+fn a_skipped_group_is_empty_above_the_floor_and_voters_that_skip_other_parts_found_nothing() {
+    run_cluster(&NAMES, 5, |world| async move {
+        let (file, mut options) = (filled(&world).await, RestoreOptions::default());
+        options.skip.insert(contents(&file).parts[2].name.clone());
+        options.floor = 3 << 40;
+        let world = world.restore(TARGETS[1], TARGETS[1], &file, &options).await;
+        let [_, group, _] = maps(&world, TARGETS[1]).await;
+        assert!(index_of(&group, "old").await.is_none() && put(&group, "new").await > options.floor);
+
+        world.kill("writer");
+        for name in TARGETS[1] {
+            world.restore_disk(name, &file, &options).await;
+            options.skip.insert("service/stock".to_owned());
+        }
+        for name in TARGETS[1] {
+            world.start(name).await;
+        }
+        let first = world.node("d").cluster().unwrap().map().clone();
+        assert!(first.get_within(TIMEOUT, "old", Consistency::Linearizable).await.is_err());
     });
 }

@@ -152,17 +152,24 @@ impl World {
             self.simulation.kill(name);
             self.simulation.replace_disk(name);
         }
-        let (world, voters) =
-            (Self { hosts, core, ..self.clone() }, Vec::from_iter(core.iter().copied().map(named)));
-        for name in restored.iter().copied().map(named) {
-            let env = self.simulation.boot(&name);
-            synod::sim::restore(&env, (&name, &voters), backup, options).await.expect("it is restored");
-            self.simulation.kill(&name);
+        let world = Self { hosts, core, ..self.clone() };
+        for name in restored {
+            world.restore_disk(name, backup, options).await;
         }
         for name in core.iter().chain(hosts.iter().filter(|name| !core.contains(name))).chain(&["writer"]) {
             world.start(name).await;
         }
         world
+    }
+
+    /// Ends a node, and gives it a new disk that is made from a backup.
+    pub(crate) async fn restore_disk(&self, name: &str, backup: &[u8], options: &RestoreOptions) {
+        let (name, voters) = (named(name), Vec::from_iter(self.core.iter().copied().map(named)));
+        self.simulation.kill(&name);
+        self.simulation.replace_disk(&name);
+        let env = self.simulation.boot(&name);
+        synod::sim::restore(&env, (&name, &voters), backup, options).await.expect("it is restored");
+        self.simulation.kill(&name);
     }
 
     /// The nodes that run.

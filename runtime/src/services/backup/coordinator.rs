@@ -1,28 +1,23 @@
-//! Takes a backup of the whole cluster: asks every member for its parts, and encodes one after the other as a stream.
+//! Takes a backup of the whole cluster: reads one part after the other from the members, and encodes them as a stream.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::StreamExt;
-use futures_util::future::join_all;
 use futures_util::stream::BoxStream;
 use tokio::time::{Instant, sleep};
 
-use crate::node::{BackupError, KV, Node};
+use crate::node::{BackupError, Node};
 use crate::retry::Backoff;
 use crate::services::backup::exports::Exports;
-use crate::services::backup::messages::{ExportPiece, ListParts, OpenExport};
-use crate::services::backup::pending::pending_parts;
+use crate::services::backup::listing::{PartListing, PartSource, ambiguous, is_linked, list};
+use crate::services::backup::messages::{ExportPiece, OpenExport};
 use crate::services::backup::remote_export::{RemoteExports, server};
-use crate::services::members::{Cluster, MemberState, holders_of_services};
-use crate::services::replicated::{part_of_service, without_variant};
 use crate::storage::{ArchiveEncoder, ArchiveHeader, SectionHeader};
 
-/// How long a member may take to list its parts.
-const LIST_TIMEOUT: Duration = Duration::from_secs(6);
 /// The pauses between two rounds of the nodes that know a part.
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(50), Duration::from_secs(1));
 
@@ -55,18 +50,6 @@ pub struct ClusterBackup {
     listing: PartListing,
 }
 
-/// The parts that the members know.
-#[derive(Default)]
-struct PartListing {
-    /// Those that are still to be read, each with the nodes that know it.
-    parts: VecDeque<(String, Vec<PartSource>)>,
-    left_out: Vec<String>,
-    silent: Vec<String>,
-}
-
-/// A node, and the name under which it has listed a part.
-type PartSource = (String, String);
-
 impl Node {
     /// Begins a backup of the whole cluster. It contains everything that was acknowledged before this call. Any member can take one.
     ///
@@ -84,7 +67,7 @@ impl Node {
             taken_ms: u64::try_from(self.env().clock.wall().as_millis()).unwrap_or(u64::MAX),
             floor: 0,
         };
-        let listing = list(self, &cluster, &options).await?;
+        let listing = list(self, &cluster, &options.skip).await?;
         let (encoder, first) = ArchiveEncoder::begin(&header);
         let (node, first, encoder) = (self.clone(), Some(first), Some(encoder));
         Ok(ClusterBackup { node, options, header, first, encoder, reading: None, listing })
@@ -150,9 +133,7 @@ impl ClusterBackup {
                         for other in sources.iter().filter(|other| other.1 != source.1) {
                             if open_at(&node, other, until).await.is_ok() {
                                 let (one, two) = (&source.0, &other.0);
-                                let reason =
-                                    format!("{one} and {two} run different services of this name: skip it");
-                                return Err(BackupError::Failed(reason));
+                                return Err(BackupError::Failed(ambiguous(one, two)));
                             }
                         }
                         return Ok(exports.pieces(&source.0, 0).boxed());
@@ -191,63 +172,6 @@ async fn open_at(
         Err(error) if error.outcome == synod_protocols::Outcome::NotExecuted => Err(BackupError::Elsewhere),
         Err(error) => Err(BackupError::Failed(format!("{node} did not prepare it: {}", error.cause))),
     }
-}
-
-/// Asks all members. The first map comes first, because a restore needs it for the groups.
-async fn list(
-    node: &Node,
-    cluster: &Cluster,
-    options: &ClusterBackupOptions,
-) -> Result<PartListing, BackupError> {
-    let no_map = |error| BackupError::Failed(format!("the first map does not answer: {error}"));
-    let mut listing = PartListing::default();
-    listing.left_out.extend(pending_parts(cluster.map()).await.map_err(no_map)?.into_keys());
-    let (view, own) = (cluster.read_view().await.map_err(no_map)?, node.name().to_string());
-    let others =
-        view.members.iter().filter(|(name, it)| it.state != MemberState::Removed && *name != node.name());
-    let members: Vec<String> =
-        std::iter::once(own.clone()).chain(others.map(|(name, _)| name.to_string())).collect();
-    let mut parts: BTreeMap<String, Vec<PartSource>> = BTreeMap::new();
-    for (member, listed) in members.iter().zip(join_all(members.iter().map(|it| parts_at(node, it))).await) {
-        match listed {
-            Ok(names) => names.into_iter().for_each(|name| {
-                parts.entry(without_variant(&name).to_owned()).or_default().push((member.clone(), name));
-            }),
-            Err(reason) if *member == own => return Err(BackupError::Failed(reason)),
-            Err(_) => listing.silent.push(member.clone()),
-        }
-    }
-    for holders in holders_of_services(cluster.map()).await.map_err(no_map)? {
-        let is_gone = |name: &String| listing.silent.contains(name) || !members.contains(name);
-        if holders.iter().all(is_gone) && holders.iter().any(|name| members.contains(name)) {
-            return Err(BackupError::Failed(format!(
-                "{} run a replicated service, and do not answer: start them, upgrade them, or remove them from the cluster",
-                holders.join(", ")
-            )));
-        }
-    }
-    let first = parts.remove_entry(&part_of_service(KV));
-    let first = first.ok_or_else(|| BackupError::of("no node that answers has a first map called kv"))?;
-    if let Some(unknown) = options.skip.iter().find(|name| !parts.contains_key(*name)) {
-        let known = parts.into_keys().collect::<Vec<_>>().join(", ");
-        return Err(BackupError::Failed(format!("cannot skip {unknown:?}: the parts to skip are {known}")));
-    }
-    parts.retain(|name, _| !options.skip.contains(name));
-    listing.left_out.extend(options.skip.iter().cloned());
-    listing.parts = std::iter::once(first).chain(parts).collect();
-    Ok(listing)
-}
-
-async fn parts_at(own: &Node, node: &str) -> Result<Vec<String>, String> {
-    if !is_linked(own, node) {
-        return Err("no link".to_owned());
-    }
-    let listed = server(own.system(), node).ask(ListParts).deadline(LIST_TIMEOUT).repeatable().await;
-    listed.unwrap_or_else(|error| Err(error.to_string()))
-}
-
-fn is_linked(own: &Node, node: &str) -> bool {
-    own.name().as_str() == node || own.system().members().iter().any(|name| name.as_str() == node)
 }
 
 fn failed(part: &str, cause: &dyn fmt::Display) -> BackupError {

@@ -5,6 +5,7 @@
 
 mod coordinator;
 mod exports;
+mod listing;
 mod messages;
 mod pending;
 mod remote_export;

@@ -8,8 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::{Stream, TryStreamExt, stream};
+use parking_lot::Mutex;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::actor::{ActorSystem, NamedRef};
 use crate::node::Node;
@@ -18,12 +19,16 @@ use crate::services::backup::messages::{ExportApi, ExportPiece, LeaseExports, Re
 
 /// How long a node may take for one piece.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
+/// Leases run out after so long without a read, because frozen states take memory and room on the disk.
+const IDLE_MAX: Duration = Duration::from_secs(600);
 
 /// The exports with one id on some nodes. They are dropped with the last clone of this.
 #[derive(Clone)]
 pub(crate) struct RemoteExports {
     system: ActorSystem,
     pub(crate) id: u64,
+    /// When a piece was last asked for.
+    used: Arc<Mutex<Instant>>,
     _lease: Arc<oneshot::Sender<()>>,
 }
 
@@ -33,16 +38,21 @@ impl RemoteExports {
         let system = node.system();
         let (id, (lease, mut dropped)) = (Exports::new_id(node), oneshot::channel());
         let servers: Vec<_> = nodes.iter().map(|node| server(system, node)).collect();
+        let used = Arc::new(Mutex::new(Instant::now()));
+        let last_used = used.clone();
         system.core.run(0, async move {
             let mut is_needed = true;
             while is_needed {
                 is_needed = timeout(LEASE / 4, &mut dropped).await.is_err();
+                if is_needed && last_used.lock().elapsed() > IDLE_MAX {
+                    continue;
+                }
                 let renewal = LeaseExports { id, is_needed };
                 join_all(servers.iter().map(|it| it.ask(renewal.clone()).deadline(LEASE / 8).into_future()))
                     .await;
             }
         });
-        Self { system: system.clone(), id, _lease: Arc::new(lease) }
+        Self { system: system.clone(), id, used, _lease: Arc::new(lease) }
     }
 
     /// The pieces of one export, without the last.
@@ -53,6 +63,7 @@ impl RemoteExports {
     ) -> impl Stream<Item = io::Result<ExportPiece>> + use<> {
         let state = (self.clone(), server(&self.system, node), node.to_owned(), 1);
         stream::try_unfold(state, move |(exports, server, node, number)| async move {
+            *exports.used.lock() = Instant::now();
             let asked =
                 server.ask(ReadExport { id: exports.id, slot, number }).deadline(READ_TIMEOUT).repeatable();
             match asked.await.unwrap_or_else(|error| Err(error.cause.to_string())) {

@@ -62,7 +62,7 @@ async fn step(node: &Node, map: &Kv, store: &Store) -> Option<Option<String>> {
         Err(fault) => return Some(Some(fault.to_string())),
     };
     if !read_pending_row(map, "").await.ok()?.is_some_and(|row| row.is_of(&header)) {
-        let text = "this node was restored from another backup or with another floor than the voters: stop it, empty its directory, and restore it like them";
+        let text = "this node was restored from another backup or with other options than the voters: stop it, empty its directory, and restore it like them";
         return Some(Some(text.to_owned()));
     }
     let mut waiting = Vec::new();

@@ -46,7 +46,7 @@ impl Node {
         let opened = store.with_restored(move |parts| parts.open(&name, section)).await;
         let part = opened.ok_or_else(|| BackupError::of("the node shuts down"))?.map_err(BackupError::of)?;
         if pending.is_some_and(|pending| !pending.is_of(part.header())) {
-            return Err(unrestored("from another backup or with another floor"));
+            return Err(unrestored("from another backup or with other options"));
         }
         Ok(part)
     }

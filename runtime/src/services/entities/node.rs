@@ -89,6 +89,10 @@ impl Node {
             return Err(ServiceError::NotMember(self.name().to_string()));
         }
         let restored = store.restored().count(&placements.pool.backup_part());
+        if restored != 0 && cluster.is_none() {
+            let rule = "this node was restored from a backup: call Cluster::found or Cluster::join before host_entities";
+            return Err(ServiceError::Settings(rule.to_owned()));
+        }
         if restored != 0 && restored != options.shards as usize {
             let other = PlacementError::OtherShards { found: restored, told: options.shards };
             return Err(ServiceError::Settings(other.to_string()));

@@ -109,6 +109,8 @@ impl Directory {
             PutOutcome::Conflict { present: Some(Versioned { value, index }), .. } => {
                 match Listed::read(name, &value, index) {
                     Some(group) if group.founders == *founders => Ok((group, false)),
+                    // A restore or recovery has given it other founders than the program did.
+                    Some(group) if Restoration::parts(LogIndex(index.0 - 1), index) => Ok((group, false)),
                     _ => Err(GroupError::Taken(name.to_owned())),
                 }
             }
@@ -193,6 +195,11 @@ impl Directory {
         let rows = rows::list(&self.first, prefix).await?;
         Ok(rows.into_iter().map(|row| (row.key[prefix.len()..].to_owned(), row)).collect())
     }
+}
+
+/// All groups of a cluster, in the order of their names.
+pub(crate) async fn listed_groups(first: &Kv) -> Result<Vec<Listed>, KvError> {
+    Directory::new(first.clone()).groups().await
 }
 
 /// Whether a service was that of a group in the list. A row about another one is nobody's order: to remove a service is for good.

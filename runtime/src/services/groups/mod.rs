@@ -12,6 +12,6 @@ mod running;
 
 pub use crate::services::kv::GROUP_KEYS;
 pub use directory::Listed;
-pub(crate) use directory::{FOUNDED, is_of_group};
+pub(crate) use directory::{FOUNDED, is_of_group, listed_groups};
 pub use error::GroupError;
 pub use handle::Groups;

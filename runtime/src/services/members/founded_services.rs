@@ -63,16 +63,18 @@ impl FoundedServices {
 }
 
 /// For each service with a record, the nodes that have had it.
-pub(crate) async fn holders_of_services(map: &Kv) -> Result<Vec<Vec<String>>, KvError> {
+pub(crate) async fn holders_of_services(map: &Kv) -> Result<BTreeMap<MachineId, Vec<String>>, KvError> {
     let rows = list(map, FOUNDER_KEYS).await?;
     let index = map.get(FOUNDER_KEYS, Consistency::Linearizable).await?.index;
-    let mut services = BTreeMap::<&str, Vec<String>>::new();
+    let mut services = BTreeMap::<_, Vec<String>>::new();
     for row in rows.iter().filter(|row| !Restoration::parts(row.index, index)) {
-        if let Some((service, node)) = row.key.rsplit_once('/') {
-            services.entry(service).or_default().push(node.to_owned());
+        if let Some((service, node)) = row.key[FOUNDER_KEYS.len()..].split_once('/')
+            && let Ok(founding) = u64::from_str_radix(service, 16)
+        {
+            services.entry(MachineId(founding)).or_default().push(node.to_owned());
         }
     }
-    Ok(services.into_values().collect())
+    Ok(services)
 }
 
 fn prefix(MachineId(number): MachineId) -> String {

@@ -6,15 +6,16 @@ use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use synod_protocols::log::{Position, SnapshotMeta};
 use synod_protocols::raft::{Raft, Restoration};
 use synod_protocols::session::SessionLimits;
-use synod_protocols::{LogIndex, Protocol};
+use synod_protocols::{NodeId, Protocol};
 use synod_transport::PeerName;
 
-use crate::address::{MachineId, node_id};
+use crate::address::{MachineId, node_id, stable_hash};
 use crate::driver::Host;
 use crate::node::{Founders, KV};
 use crate::services::backup::restore_rows;
@@ -26,8 +27,9 @@ use crate::services::offline::first_map::{change, groups, place};
 use crate::services::offline::restore::{open_state, restoration_of, restore_state};
 use crate::services::replicated::{ReplicaHost, SharedReplica, part_of_service, service_of_part};
 use crate::storage::{
-    ArchiveHeader, ArchivePart, ArchiveReader, BackupFault, SectionHeader, Store, is_archive,
+    ArchiveHeader, ArchivePart, ArchiveReader, BackupFault, BackupHeader, SectionHeader, Store, is_archive,
 };
+use crate::wire::encode_body;
 
 /// The settings of a restore. Give the same ones on all machines.
 #[derive(Clone, Debug, Default)]
@@ -35,7 +37,7 @@ use crate::storage::{
 pub struct RestoreOptions {
     /// Indexes, fencing tokens and versions begin above this, and above those in the backup. Maximum 2^52.
     pub floor: u64,
-    /// Parts to leave out, such as `service/stock`.
+    /// Parts to leave out, such as `service/stock`. Their services begin anew, and so do their fencing tokens.
     pub skip: BTreeSet<String>,
 }
 
@@ -90,7 +92,9 @@ fn unpack(
         return Ok((header, Vec::new()));
     }
     let mut archive = ArchiveReader::open(backup, path)?;
-    let header = ArchiveHeader { floor: options.floor, ..archive.header().clone() };
+    // Directories that lack other parts are not of the same backup.
+    let id = options.skip.iter().fold(archive.header().id, |id, part| id ^ stable_hash(part.as_bytes()));
+    let header = ArchiveHeader { id, floor: options.floor, ..archive.header().clone() };
     let is_kept = |part: &String| !options.skip.contains(part) || *part == first_map;
     while let Some(section) = archive.next_section()? {
         if is_kept(&section.part) {
@@ -109,31 +113,28 @@ async fn restore_maps(
     pending: &[ArchivePart],
 ) -> Result<(), OfflineFault> {
     let ids = || voters.iter().map(node_id).collect();
-    let (mut first, restoration) = load_first_map(store, ids())?;
+    let (mut first, mut restoration) = load_first_map(store, ids())?;
     let mut steps = if pending.is_empty() { Vec::new() } else { restore_rows(header, pending) };
     let mut founders = Founders { voters: voters.to_vec(), witnesses: Vec::new() };
     founders.voters.sort();
     for group in groups(&first) {
-        let is_its = |part: &&ArchivePart| {
-            let service = service_of_part(&part.name).and_then(|service| service.rsplit_once('/'));
-            service.is_some_and(|(name, _)| {
-                name.strip_prefix(KV).and_then(|it| it.strip_prefix('/')) == Some(&group.name)
-            })
-        };
-        let part = maps.iter().find(is_its);
-        let has_founders =
-            group.founders.voters.iter().chain(&group.founders.witnesses).all(|it| voters.contains(it));
-        if part.is_none() && has_founders {
-            continue;
-        }
+        let part = part_of_service(&group.service());
         let group = Listed { founders: founders.clone(), index: restoration.meta.index, ..group };
-        if let Some(part) = part {
-            let section = store.restored().open(&part.name, 0).map_err(unusable)?;
+        if maps.iter().any(|map| map.name == part) {
+            let section = store.restored().open(&part, 0).map_err(unusable)?;
             restore_state(store, &group.service(), ids(), section).await?;
+        } else {
+            // It is empty, and its indexes still continue above the old ones.
+            let (machine, empty) =
+                (MachineId::of(Raft::NAME, &group.service()), empty_map(first.meta.clone()));
+            place(store, machine, restoration.clone(), empty).await?;
         }
         steps.push(group.row().map_err(|error| OfflineFault::Record(error.to_string()))?);
     }
     if !steps.is_empty() {
+        // Voters found a cluster only if their snapshots have the same time. So those that were restored differently do not.
+        let variant = stable_hash(&[&encode_body(&steps)[..], &header.id.to_le_bytes()].concat());
+        restoration.meta.time = restoration.meta.time.after(Duration::from_micros(1 + variant % 10_000));
         change(&mut first, &restoration.meta, steps)?;
     }
     place(store, MachineId::of(Raft::NAME, KV), restoration, first).await
@@ -141,20 +142,21 @@ async fn restore_maps(
 
 fn load_first_map(
     store: &Store,
-    voters: BTreeSet<synod_protocols::NodeId>,
+    voters: BTreeSet<NodeId>,
 ) -> Result<(Replayed<Map>, Restoration), OfflineFault> {
     let section = store.restored().open(&part_of_service(KV), 0).map_err(unusable)?;
     let floor = section.header().floor;
     let mut state = open_state(section)?;
-    let (term, index, time): (_, LogIndex, _) =
-        (state.header().term, state.header().index, state.header().time);
-    let shared = Arc::new(SharedReplica::new(Map::default(), SessionLimits::default()));
-    let host = ReplicaHost::new(shared.clone(), Arc::default());
-    let meta = SnapshotMeta { index, term, time, configuration: Bytes::new() };
-    drop(host.thaw().read(&meta, &mut state).map_err(OfflineFault::Application)?.put());
+    let BackupHeader { term, index, time, .. } = *state.header();
+    let map = empty_map(SnapshotMeta { index, term, time, configuration: Bytes::new() });
+    drop(map.host.thaw().read(&map.meta, &mut state).map_err(OfflineFault::Application)?.put());
     state.verify().map_err(unusable)?;
-    let restoration = restoration_of(voters, Position { term, index }, time, floor);
-    Ok((Replayed { shared, host, meta, term }, restoration))
+    Ok((map, restoration_of(voters, Position { term, index }, time, floor)))
+}
+
+fn empty_map(meta: SnapshotMeta) -> Replayed<Map> {
+    let shared = Arc::new(SharedReplica::new(Map::default(), SessionLimits::default()));
+    Replayed { host: ReplicaHost::new(shared.clone(), Arc::default()), shared, term: meta.term, meta }
 }
 
 fn unusable(fault: BackupFault) -> OfflineFault {

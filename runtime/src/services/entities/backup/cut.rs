@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
+use synod_protocols::LogIndex;
 use synod_protocols::raft::Restoration;
 use synod_protocols::shard::Placement;
 use tokio::time::sleep;
@@ -22,7 +23,7 @@ use crate::error::Cause;
 use crate::node::{BackupError, BackupPart, Node, Service};
 use crate::services::backup::RemoteExports;
 use crate::services::entities::pool::{PLACEMENT_KEY, PoolName};
-use crate::services::entities::routing::locator::RegionRef;
+use crate::services::entities::routing::locator::{RegionRef, status_on};
 use crate::services::entities::routing::messages::{CutStep, ShardApi, TakeCutStep};
 use crate::services::kv::{Consistency, Kv};
 use crate::services::rows::list;
@@ -79,7 +80,22 @@ impl Service for EntityBackup {
             let (true, Ok((_, map))) = (part.starts_with(PART), self.context()) else { return false };
             let pools = placements(&map).await.unwrap_or_default();
             let found = pools.iter().find(|(pool, _)| pool.backup_part() == part);
-            found.is_some_and(|(_, placement)| placement.shards.iter().all(|place| place.has_moved))
+            let Some((pool, placement)) =
+                found.filter(|(_, it)| it.shards.iter().all(|place| place.has_moved))
+            else {
+                return false;
+            };
+            // An earlier release founds shards without their parts.
+            let is_restored = |shard| async move {
+                for node in placement.names(shard) {
+                    let status = status_on(&self.0, pool, &node, shard).await;
+                    if status.is_some_and(|it| Restoration::parts(LogIndex::ZERO, LogIndex(it.applied))) {
+                        return true;
+                    }
+                }
+                false
+            };
+            join_all((0..placement.shards.len() as u32).map(is_restored)).await.into_iter().all(|it| it)
         })
     }
 }

@@ -138,8 +138,9 @@ impl Journal {
 
     /// A copy that shares the records until they change.
     pub(crate) fn freeze(&self) -> FrozenJournal {
-        let head = Some((self.succession.clone(), self.receipts.clone(), self.outbox.clone()));
-        let notes = Some(self.outbox.notes().clone());
+        let mut outbox = self.outbox.clone();
+        let notes = Some(outbox.take_notes());
+        let head = Some((self.succession.clone(), self.receipts.clone(), outbox));
         FrozenJournal { shards: self.shards, table: self.table.freeze(), head, notes, last: None }
     }
 

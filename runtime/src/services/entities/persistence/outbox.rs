@@ -62,8 +62,9 @@ impl Outbox {
         Self { notes, bytes: self.sent.values().map(OutboxMessage::size).sum(), ..self }
     }
 
-    pub(crate) const fn notes(&self) -> &ReminderNotes {
-        &self.notes
+    /// Takes the part that a snapshot stores apart.
+    pub(crate) fn take_notes(&mut self) -> ReminderNotes {
+        std::mem::take(&mut self.notes)
     }
 
     /// Sends a message from now on, until it is answered.
@@ -209,6 +210,6 @@ mod tests {
         assert_eq!(outbox.after(0).count(), 1);
         assert_eq!(outbox.after(2).count(), 0);
         outbox.answered(2);
-        assert_eq!((outbox.notes(), outbox.bytes()), (&ReminderNotes::default(), 0));
+        assert_eq!((outbox.take_notes(), outbox.bytes()), (ReminderNotes::default(), 0));
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::stream;
 use synod_protocols::raft::Role;
 
+use crate::address::MachineId;
 use crate::node::{BackupError, BackupPart};
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::backup::Backup;
@@ -28,12 +29,12 @@ pub(crate) fn part_of_service(service: &str) -> String {
 
 /// The service of such a part.
 pub(crate) fn service_of_part(part: &str) -> Option<&str> {
-    without_variant(part).strip_prefix(PREFIX)
+    split_variant(part).0.strip_prefix(PREFIX)
 }
 
-/// The name of a part as backups and operators have it.
-pub(crate) fn without_variant(part: &str) -> &str {
-    part.split_once(VARIANT).map_or(part, |(name, _)| name)
+/// The name of a part as backups and operators have it, and the number of its service's records.
+pub(crate) fn split_variant(part: &str) -> (&str, Option<MachineId>) {
+    part.split_once(VARIANT).map_or((part, None), |(name, number)| (name, number.parse().ok().map(MachineId)))
 }
 
 /// The part of a service that this replica leads.

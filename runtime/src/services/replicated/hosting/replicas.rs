@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::{BoxFuture, join, join_all, ready};
 use parking_lot::Mutex;
-use synod_protocols::NodeId;
-use synod_protocols::raft::{Config, Role, Status};
+use synod_protocols::raft::{Config, Restoration, Role, Status};
+use synod_protocols::{LogIndex, NodeId};
 use synod_transport::PeerName;
 use tokio::time::timeout;
 
@@ -264,7 +264,9 @@ impl Service for Replicas {
             };
             let Ok(status) = replica.status().await else { return false };
             // A majority has the snapshot once it has committed an entry after it.
-            if status.snapshot_index.0 == 0 || status.commit <= status.snapshot_index {
+            if !Restoration::parts(LogIndex::ZERO, status.snapshot_index)
+                || status.commit <= status.snapshot_index
+            {
                 return false;
             }
             let founding = self.own.lock().get(service).map(|(_, founding)| *founding);
