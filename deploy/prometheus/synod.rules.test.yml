@@ -86,3 +86,18 @@ tests:
             exp_annotations:
               summary: "A certificate of b:8080 (node) ends in 11d 13h 46m 40s"
               action: "Replace the files. Then send the node SIGUSR1, or restart it if the purpose is http, http_clients or redis."
+  - interval: 1m
+    input_series:
+      - { series: 'synod_backup_interval_seconds{instance="a:8080"}', values: "600x60" }
+      - { series: 'synod_backup_last_success_timestamp_seconds{instance="a:8080"}', values: "0x9 600x50" }
+      - { series: 'synod_backup_interval_seconds{instance="b:8080"}', values: "600x60" }
+      - { series: 'synod_backup_last_success_timestamp_seconds{instance="b:8080"}', values: "0x19 1200x19 2400x20" }
+    alert_rule_test:
+      - { eval_time: 40m, alertname: SynodBackupOld, exp_alerts: [] }
+      - eval_time: 50m
+        alertname: SynodBackupOld
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: "a:8080" }
+            exp_annotations:
+              summary: "a:8080 has written no backup for two intervals"
+              action: "synod status names the cause of a failure. If there is none, a backup takes longer than backup.interval_ms."

@@ -104,3 +104,11 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} ({{ $labels.purpose }}) ends in {{ $value | humanizeDuration }}"
           action: "Replace the files. Then send the node SIGUSR1, or restart it if the purpose is http, http_clients or redis."
+
+      - alert: SynodBackupOld
+        expr: time() - synod_backup_last_success_timestamp_seconds > 2 * synod_backup_interval_seconds
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has written no backup for two intervals"
+          action: "synod status names the cause of a failure. If there is none, a backup takes longer than backup.interval_ms."

@@ -16,6 +16,7 @@ use synod::services::locks::Ownership;
 use synod::services::singletons::{Schedule, ScheduledRun};
 use synod_gateway::Route;
 
+use crate::backup_schedule;
 use crate::feature::{self, Feature, Prepare};
 use crate::server::Server;
 use crate::settings::{self, Reader, Settings, Source};
@@ -139,8 +140,10 @@ impl App {
     }
 
     /// Adds a feature: reads its section of the node's file, starts it on every node, and serves its routes on `listen.http`.
+    ///
+    /// A feature called `backup` replaces the built-in schedule of backups.
     pub fn feature<F: Feature>(mut self) -> Self {
-        if self.sections().contains(&F::NAME) {
+        if self.has_feature(F::NAME) {
             self.mistake = Some("App::feature: two features have the same name");
         }
         self.features.push((F::NAME, feature::prepare::<F>));
@@ -198,14 +201,23 @@ impl App {
 
     /// The sections of the node's file that features read.
     pub(crate) fn sections(&self) -> Vec<&'static str> {
-        self.features.iter().map(|(name, _)| *name).collect()
+        let built_in = (!self.has_feature(backup_schedule::SECTION)).then_some(backup_schedule::SECTION);
+        self.features.iter().map(|(name, _)| *name).chain(built_in).collect()
     }
 
     /// Reads all settings, and puts the starts of the features before the other steps. Gives the program's own settings. Call it once.
     pub(crate) fn read_settings(&mut self, source: Source<'_>) -> Result<Arc<dyn Settings>, ConfigError> {
         let starts = self.features.iter().map(|(_, prepare)| prepare(source));
         self.program.steps.splice(..0, starts.collect::<Result<Vec<_>, _>>()?);
+        if !self.has_feature(backup_schedule::SECTION) {
+            // Last, because a backup lacks the services that have not started.
+            self.program.steps.extend(backup_schedule::prepare(source)?);
+        }
         (self.settings)(source)
+    }
+
+    fn has_feature(&self, name: &str) -> bool {
+        self.features.iter().any(|(other, _)| *other == name)
     }
 
     fn route<H, Args>(self, method: Method, path: &'static str, handler: H) -> Self

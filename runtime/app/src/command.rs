@@ -1,12 +1,12 @@
-//! The command line of an application: one node, a cluster for development, or an offline command.
+//! The command line of an application: one node, a cluster for development, or an operator's command.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::app::App;
-use crate::cli::backup::BackupOptions;
+use crate::cli::backup::BackupCommand;
 use crate::cli::exit::finish;
 use crate::cli::failure::Failure;
 use crate::cli::output::Form;
@@ -35,19 +35,9 @@ struct Arguments {
 
 #[derive(Subcommand, Debug)]
 enum Offline {
-    Backup(OfflineBackup),
+    Backup(BackupCommand),
     Restore(RestoreCommand),
     Recover(RecoverCommand),
-}
-
-/// Saves a map of a stopped node to a file, or checks such a file.
-#[derive(Args, Debug)]
-struct OfflineBackup {
-    #[command(flatten)]
-    options: BackupOptions,
-    /// Name of a group. Default: the first map.
-    #[arg(long, value_name = "NAME")]
-    group: Option<String>,
 }
 
 impl App {
@@ -71,13 +61,7 @@ impl Arguments {
         let form = if self.json { Form::Programs } else { Form::People };
         let sections = app.sections();
         match (self.offline, self.config) {
-            (Some(Offline::Backup(backup)), _) => {
-                backup.options.skipping(sections).run(form, backup.group.as_deref(), |_| {
-                    let advice =
-                        "give --config FILE of a stopped node, or use `synod backup` for a running cluster";
-                    Err(Failure::new(advice))
-                })
-            }
+            (Some(Offline::Backup(backup)), _) => backup.skipping(sections).run(form),
             (Some(Offline::Restore(restore)), _) => restore.skipping(sections).run(form),
             (Some(Offline::Recover(recover)), _) => recover.skipping(sections).run(form),
             (None, Some(config)) => run_node(app, config, self.node),

@@ -34,7 +34,11 @@ pub(crate) type Prepare = fn(Source<'_>) -> Result<Step, ConfigError>;
 
 /// The [`Prepare`] of `F`.
 pub(crate) fn prepare<F: Feature>(source: Source<'_>) -> Result<Step, ConfigError> {
-    let settings = source.read(F::NAME)?;
+    source.read(F::NAME).map(step::<F>)
+}
+
+/// The step that starts `F` with these settings.
+pub(crate) fn step<F: Feature>(settings: F::Settings) -> Step {
     let action = format!("start the feature {}", F::NAME);
-    Ok(Step { action, run: Box::new(move |node| Box::pin(F::start(node, settings))) })
+    Step { action, run: Box::new(move |node| Box::pin(F::start(node, settings))) }
 }

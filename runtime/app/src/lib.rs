@@ -3,6 +3,7 @@
 //! The page `docs/guide/app.md` of the repository describes the options, settings and commands of such a program.
 
 mod app;
+mod backup_schedule;
 #[doc(hidden)]
 pub mod cli;
 mod command;

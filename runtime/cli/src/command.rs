@@ -4,6 +4,7 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
+use synod_app::process::SECTIONS;
 
 use crate::backup::BackupCommand;
 use crate::ca::CaCommand;
@@ -113,9 +114,9 @@ impl Cli {
             Command::Ca(ca) => ca.run(form),
             Command::Token(token) => token.run(form),
             Command::Snapshot(snapshot) => snapshot.run(form),
-            Command::Backup(backup) => backup.run(form),
-            Command::Restore(restore) => restore.run(form),
-            Command::Recover(recover) => recover.run(form),
+            Command::Backup(backup) => backup.skipping(SECTIONS.into()).run(form),
+            Command::Restore(restore) => restore.skipping(SECTIONS.into()).run(form),
+            Command::Recover(recover) => recover.skipping(SECTIONS.into()).run(form),
             Command::Tool(tool) => tool.run(form),
         }
     }

@@ -32,6 +32,8 @@ pub use backend::status::{Link, Role, Status, StatusReport, Uncounted};
 pub use config::{Config, ConfigError};
 pub use redis::{RedisError, RedisListener, RedisOptions};
 #[doc(hidden)]
+pub use routes::backup_frames::BackupFrameReader;
+#[doc(hidden)]
 pub use routes::groups::{Founding, Group};
 #[doc(hidden)]
 pub use routes::map::json::{Item, WatchEnd, WatchEvent};

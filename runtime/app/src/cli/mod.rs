@@ -1,6 +1,8 @@
 //! The parts that an application's command line shares with the command `synod`. Not a supported API: any release may change it.
 
 pub mod backup;
+pub mod connection;
+pub mod duration;
 pub mod ends;
 pub mod exit;
 pub mod failure;

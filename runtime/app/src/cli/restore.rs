@@ -1,16 +1,18 @@
 //! `synod restore`: the directories of a new cluster, made of a backup.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, File};
-use std::io::BufReader;
+use std::fs;
+use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use indicatif::{ProgressBar, ProgressBarIter};
-use synod::node::{KV, NodeConfig};
-use synod::storage::{BackupHeader, BackupReader};
+use serde_json::json;
+use synod::node::{KV, NodeConfig, RestoreOptions};
 
-use crate::cli::backup::{bar, described, left_out, reading};
+use crate::cli::backup::{
+    Description, STANDARD_STREAM, described, is_cluster_file, left_out, open, parts_table, utc, verify_file,
+    warn_of_gaps,
+};
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json};
 
@@ -19,8 +21,8 @@ const SMALL_BYTES: u64 = 16 << 20;
 
 /// Creates the data directories of a new cluster from a backup.
 ///
-/// The directories must be absent or empty. Give the configuration files of all members, and start the nodes after the command
-/// has ended.
+/// The directories must be absent or empty. Give the configuration files of all voters, and of the nodes that join and found
+/// entities or services. Start the nodes after the command has ended.
 ///
 /// The backup includes leases and the answers to recent requests. If a client retries a write that the backup contains, it does
 /// not take effect again.
@@ -38,6 +40,13 @@ pub struct RestoreCommand {
     /// start any node.
     #[arg(long)]
     partly: bool,
+    /// Indexes, fencing tokens and versions go on above this number, and above those in the backup. Give the same on all
+    /// machines.
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=RestoreOptions::FLOOR_MAX))]
+    floor: u64,
+    /// Leave this part out, as `backup --check` names it. Repeat this option for each part, and give the same on all machines.
+    #[arg(long, value_name = "PART")]
+    skip: Vec<String>,
     #[arg(skip)]
     sections: Vec<&'static str>,
 }
@@ -54,35 +63,62 @@ impl RestoreCommand {
     /// # Errors
     /// One sentence on what is wrong with the backup, a node file or a directory; every directory is as it was then, or whole.
     pub fn run(self, form: Form) -> Result<(), Failure> {
+        let is_pipe = fs::metadata(&self.file).is_ok_and(|file| file.file_type().is_fifo());
+        if is_pipe || (self.file == Path::new(STANDARD_STREAM) && !self.file.exists()) {
+            let rule = "a restore verifies the whole backup before it writes, so save it to a file first";
+            return Err(Failure::new(format!("{}: {rule}", self.file.display())));
+        }
         let nodes = self.nodes()?;
         if let Some(fault) = nodes.iter().find_map(|node| node.has_room_for_restore().err()) {
             // What is wrong with the backup is told first where it takes no time to find out.
             if fs::metadata(&self.file).is_ok_and(|file| file.len() <= SMALL_BYTES) {
-                verified(&self.file)?;
+                verify_file(&self.file)?;
             }
             return Err(Failure::new(fault.to_string()));
         }
-        let header = verified(&self.file)?;
-        // That of a group is a map as well, and becomes the first one here.
-        if header.service.split('/').next() != Some(KV) {
-            let file = self.file.display();
-            return Err(Failure::new(format!(
-                "{file}: it holds the service {:?}, and nodes of the command line serve maps only",
-                header.service
-            )));
-        }
+        let (description, _) = verify_file(&self.file)?;
+        let options = self.options(&description)?;
         let runtime = actix_rt::System::new();
         let mut restored = Vec::new();
         for node in &nodes {
-            let Opened { backup, bar } = Opened::new(&self.file, "restoring")?;
-            let made = runtime.block_on(node.restore(KV, backup));
+            let (mut backup, bar) = open(&self.file, "restoring")?;
+            let made = runtime.block_on(node.restore_cluster(&mut backup, &self.file, &options));
             bar.finish_and_clear();
             restored.push(made.map_err(|fault| Failure::new(fault.to_string()))?);
         }
         for directory in restored {
             directory.keep().map_err(|fault| Failure::new(fault.to_string()))?;
         }
-        tell(form, &header, &nodes)
+        tell(form, &description, &options, &nodes)?;
+        warn_of_gaps(&description);
+        Ok(())
+    }
+
+    /// The options, if they fit this backup.
+    fn options(&self, description: &Description) -> Result<RestoreOptions, Failure> {
+        let file = self.file.display();
+        let optional: Vec<&str> = match description {
+            // That of a group is a map as well, and becomes the first one here.
+            Description::Map(header) if header.service.split('/').next() != Some(KV) => {
+                return Err(Failure::new(format!(
+                    "{file}: it holds the service {:?}, and nodes of the command line serve maps only",
+                    header.service
+                )));
+            }
+            Description::Map(_) => Vec::new(),
+            // The first part is the first map, which every cluster needs.
+            Description::Cluster(_, contents) => contents.parts.iter().skip(1).map(|it| &*it.name).collect(),
+        };
+        if let Some(unknown) = self.skip.iter().find(|name| !optional.contains(&name.as_str())) {
+            let known = match &*optional {
+                [] => "it holds one map only".to_owned(),
+                parts => format!("the parts to skip are {}", parts.join(", ")),
+            };
+            return Err(Failure::new(format!("{file}: cannot skip {unknown:?}: {known}")));
+        }
+        let mut options = RestoreOptions::default();
+        (options.floor, options.skip) = (self.floor, self.skip.iter().cloned().collect());
+        Ok(options)
     }
 
     /// The nodes, which are members of one cluster.
@@ -92,29 +128,34 @@ impl RestoreCommand {
         for path in &self.config {
             let wrong = |what: String| Failure::new(format!("{}: {what}", path.display()));
             let node = NodeConfig::from_file_skipping(&self.sections, path, &[]).map_err(Failure::of)?;
-            // Such a node would be restored as the only voter of a cluster of its own.
-            if !node.join.is_empty() && node.founders.voters.is_empty() {
+            // A backup of one map has nothing for such a node.
+            if joins(&node) && !is_cluster_file(&self.file)? {
                 let rule = "it has join and no members.voters: name the voters of the new cluster";
                 return Err(wrong(rule.to_owned()));
             }
             if let Some(before) = told.insert(node.node.to_string(), path) {
                 return Err(wrong(format!("{} is the node {}, too", before.display(), node.node)));
             }
-            if let Some(first) = nodes.first() {
-                if first.cluster != node.cluster {
-                    return Err(wrong(format!("its cluster is {:?}, not {:?}", node.cluster, first.cluster)));
-                }
-                if members(first) != members(&node) {
-                    let (first, own) = (members(first).join(", "), members(&node).join(", "));
-                    return Err(wrong(format!("its members are {own}, and those of the first node {first}")));
-                }
+            if let Some(first) = nodes.first().filter(|first| first.cluster != node.cluster) {
+                return Err(wrong(format!("its cluster is {:?}, not {:?}", node.cluster, first.cluster)));
+            }
+            if let Some(first) = nodes.iter().find(|first| !joins(first))
+                && !joins(&node)
+                && members(first) != members(&node)
+            {
+                let (first, own) = (members(first).join(", "), members(&node).join(", "));
+                return Err(wrong(format!("its members are {own}, and those of the first node {first}")));
             }
             nodes.push(node);
         }
-        let here: BTreeSet<String> = told.into_keys().collect();
-        let first = nodes.first().ok_or_else(|| Failure::new("--config: no node is given"))?;
-        let missing: Vec<String> = members(first).into_iter().filter(|name| !here.contains(name)).collect();
-        if missing.is_empty() || self.partly {
+        if self.partly {
+            return Ok(nodes);
+        }
+        let no_voter = "--config: all these nodes join; give the files of the voters too, or --partly if they are restored on other machines";
+        let first = nodes.iter().find(|node| !joins(node)).ok_or_else(|| Failure::new(no_voter))?;
+        let missing: Vec<String> =
+            members(first).into_iter().filter(|name| !told.contains_key(name)).collect();
+        if missing.is_empty() {
             return Ok(nodes);
         }
         Err(Failure::new(format!(
@@ -122,6 +163,11 @@ impl RestoreCommand {
             missing.join(", ")
         )))
     }
+}
+
+/// Whether the node's file names no founders, so that it finds its cluster through `join`.
+fn joins(node: &NodeConfig) -> bool {
+    !node.join.is_empty() && node.founders.voters.is_empty()
 }
 
 /// Those who will be the members: the founding voters, or everybody where none are named.
@@ -133,47 +179,50 @@ fn members(node: &NodeConfig) -> Vec<String> {
     names.into_iter().collect()
 }
 
-fn verified(file: &Path) -> Result<BackupHeader, Failure> {
-    let Opened { backup, bar } = Opened::new(file, "verifying")?;
-    let header = backup.verify();
-    bar.finish_and_clear();
-    header.map_err(|fault| Failure::new(fault.to_string()))
-}
-
-/// A backup that is being read, and the bar that shows how far it is.
-struct Opened {
-    backup: BackupReader<ProgressBarIter<BufReader<File>>>,
-    bar: ProgressBar,
-}
-
-impl Opened {
-    fn new(file: &Path, verb: &'static str) -> Result<Self, Failure> {
-        let unread = |error| Failure::at(file, "read it", error);
-        let opened = File::open(file).map_err(unread)?;
-        let bar = bar(Some(opened.metadata().map_err(unread)?.len()), verb);
-        let backup = BackupReader::open(reading(BufReader::new(opened), &bar), file);
-        Ok(Self { backup: backup.map_err(|fault| Failure::new(fault.to_string()))?, bar })
-    }
-}
-
-fn tell(form: Form, header: &BackupHeader, nodes: &[NodeConfig]) -> Result<(), Failure> {
-    let name = |node: &NodeConfig| node.node.to_string();
-    let names: Vec<String> = nodes.iter().map(name).collect();
-    match form {
-        Form::People => {
-            let mut text = format!("{} is restored:\n", described(header));
-            for node in nodes {
-                text.push_str(&format!("  {}  {}\n", node.node, node.directory.display()));
-            }
-            text.push_str(&format!(
-                "Not restored: {}.\nThe new cluster begins without them, and versions of registers begin at 1 again.\n",
-                left_out(header).join(", ")
-            ));
-            print(text)
+fn tell(
+    form: Form,
+    description: &Description,
+    options: &RestoreOptions,
+    nodes: &[NodeConfig],
+) -> Result<(), Failure> {
+    let names: Vec<String> = nodes.iter().map(|node| node.node.to_string()).collect();
+    let places: Vec<String> =
+        nodes.iter().map(|it| format!("  {}  {}\n", it.node, it.directory.display())).collect();
+    let (mut text, absent, mut object) = match description {
+        Description::Map(header) => (
+            format!("{} is restored:\n{}", described(header), places.concat()),
+            left_out(header),
+            json!({ "service": header.service, "index": header.index.0, "from": header.cluster }),
+        ),
+        Description::Cluster(header, contents) => {
+            let mut parts = contents.parts.clone();
+            parts.retain(|part| !options.skip.contains(&part.name));
+            let (cluster, time) = (&header.cluster, utc(header.taken_ms / 1000));
+            (
+                format!(
+                    "the cluster {cluster} of {time} is restored:\n{}\n{}",
+                    places.concat(),
+                    parts_table(&parts)
+                ),
+                contents.left_out.iter().chain(&options.skip).map(String::as_str).collect(),
+                json!({ "from": cluster, "taken_ms": header.taken_ms, "parts": parts, "silent": contents.silent }),
+            )
         }
-        Form::Programs => print_json(&serde_json::json!({
-            "service": header.service, "index": header.index.0, "from": header.cluster, "nodes": names,
-            "left_out": left_out(header),
-        })),
+    };
+    if !absent.is_empty() {
+        text.push_str(&format!(
+            "Not restored: {}.\nThe new cluster begins without them.\n",
+            absent.join(", ")
+        ));
+    }
+    text.push_str("Indexes, fencing tokens and versions of registers go on above the old ones.\n");
+    if matches!(description, Description::Cluster(..)) && !absent.is_empty() {
+        text.push_str("Those of the parts that are not restored may begin anew.\n");
+    }
+    (object["nodes"], object["left_out"], object["floor"]) =
+        (json!(names), json!(absent), json!(options.floor));
+    match form {
+        Form::People => print(text),
+        Form::Programs => print_json(&object),
     }
 }

@@ -17,6 +17,9 @@ use crate::process::options::{NodeFile, NodeOptions};
 use crate::settings::{Settings, Source};
 use crate::startup::{Program, Services, entry};
 
+/// The sections of features in the file of a program that adds none.
+pub const SECTIONS: [&str; 1] = [crate::backup_schedule::SECTION];
+
 /// How long each phase of an end may take.
 const GRACE: Duration = Duration::from_secs(2);
 

@@ -28,6 +28,21 @@ struct Arguments {
     options: NodeOptions,
 }
 
+/// A program's own feature with the name of the built-in one.
+#[derive(Deserialize)]
+struct OwnBackup {
+    bucket: String,
+}
+
+impl synod_app::Feature for OwnBackup {
+    const NAME: &'static str = "backup";
+    type Settings = Self;
+
+    async fn start(_: Node, settings: Self) -> Result<(), Box<dyn std::error::Error>> {
+        Err(settings.bucket.into())
+    }
+}
+
 async fn greet(node: Data<Node>, settings: Data<Settings>) -> String {
     format!("{} from {}", settings.greeting.repeat(settings.times), node.name())
 }
@@ -41,6 +56,7 @@ fn program() {
     let app = match program.as_str() {
         "routes" => app.get("/greet", greet),
         "feature" => app.feature::<Greeter>(),
+        "backup" => app.feature::<OwnBackup>(),
         "own" => app.serve(async |node, listener| {
             let (stream, _) = actix_rt::net::TcpListener::from_std(listener)?.accept().await?;
             stream.writable().await?;
@@ -124,6 +140,21 @@ fn a_feature_reads_its_section_and_serves_its_route_on_the_operators_port() {
 }
 
 #[test]
+fn the_metrics_of_backups_that_the_alerts_read_are_served() {
+    let mut process = Process::start("routes", "greeting = ''\n[backup]\ndirectory = 'backups'", &[]);
+    let request = "GET /metrics HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
+    let served = process.exchange_with("serving HTTP address=", request);
+    let deploy = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy");
+    let read = ["prometheus/synod.rules.yml", "grafana/synod.json"]
+        .map(|file| std::fs::read_to_string(format!("{deploy}/{file}")).unwrap())
+        .concat();
+    let words = read.split(|letter: char| !letter.is_ascii_lowercase() && letter != '_');
+    let names: Vec<_> = words.filter(|word| word.starts_with("synod_backup_")).collect();
+    assert!(!names.is_empty() && names.iter().all(|name| served.contains(&format!("\n{name} "))), "{served}");
+    assert!(process.succeeds());
+}
+
+#[test]
 fn a_server_of_the_program_gets_the_port_and_its_end_stops_the_node() {
     let mut process = Process::start("own", "greeting = ''", &[]);
     assert_eq!(process.exchange(""), "node-1");
@@ -146,6 +177,9 @@ fn a_wrong_setting_or_a_failed_hook_ends_the_process_with_its_cause() {
         ("feature", "greeting = ''\n[greeter]\nwort = ''", &[], "node.toml: greeter.wort: unknown field"),
         ("feature", "greeting = ''", &["--set", "greter.word=x"], "there is no key \"greter.word\""),
         ("routes", "greeting = ''\n[greeter]", &[], "unknown field `greeter`"),
+        ("routes", "greeting = ''\n[backup]\nkeep = 3", &[], "node.toml: backup.directory: is missing"),
+        ("routes", "greeting = ''\n[backup]\nbucket = 'b'", &[], "backup.bucket: unknown field"),
+        ("backup", "greeting = ''\n[backup]\nbucket = 'b'", &[], "cannot start the feature backup: b"),
         ("hook", "greeting = ''", &[], "greeter: cannot run the start hook: no database"),
     ] {
         let mut process = Process::start(program, section, options);

@@ -4,7 +4,7 @@
 
 pub mod client;
 pub mod delimited;
-pub mod duration;
 pub mod text;
 
+pub use synod_app::cli::duration;
 pub(crate) use synod_app::cli::{failure, output, table};

@@ -1,8 +1,6 @@
-//! `synod backup`: the state of a cluster, or of a stopped node, in one file that verifies itself.
+//! `synod backup`. Applications have the same command, so it is in `synod_app`.
 
-mod command;
-mod online;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use command::BackupCommand;
+pub(crate) use synod_app::cli::backup::BackupCommand;

@@ -123,3 +123,30 @@ fn a_node_is_told_to_take_no_longer_than_the_command_may() {
         assert!(told.is_some_and(|told| told <= 500), "{asked:?}");
     }
 }
+
+#[test]
+fn a_node_of_an_earlier_release_gives_no_map_in_place_of_everything() {
+    let old = FakeNode::start(|asked| match asked.line.split([' ', '?']).nth(1) {
+        Some("/backup") => FakeReply::Answer(200, Vec::new(), whole()),
+        _ => FakeReply::Answer(404, Vec::new(), br#"{"error":"there is nothing at /backup/all"}"#.to_vec()),
+    });
+    let confused = FakeNode::start(|_| FakeReply::Answer(200, Vec::new(), whole()));
+    let place = Place::new();
+    for (node, cause) in [(old, "upgrade the node"), (confused, "no backup of a whole cluster")] {
+        let refusal = run(&[place.file().to_str().unwrap(), "--all", "--addr", &node.address]).unwrap_err();
+        assert!(refusal.contains(cause) && place.names().is_empty(), "{refusal}");
+    }
+}
+
+#[test]
+fn a_full_backup_that_breaks_off_begins_again_and_ends_with_the_cause() {
+    let cause = b"cannot back up service/stock";
+    let frames = [&[0; 5][..], &[0, 3, 0, 0, 0], b"syn", &[1, cause.len() as u8, 0, 0, 0], cause].concat();
+    let cut = frames.clone();
+    let failing = FakeNode::start(move |_| FakeReply::Answer(200, Vec::new(), frames.clone()));
+    let dying = FakeNode::start(move |_| FakeReply::Cut(cut.clone(), 12));
+    let (place, addresses) = (Place::new(), format!("{},{}", failing.address, dying.address));
+    let refusal = run(&[place.file().to_str().unwrap(), "--all", "--addr", &addresses]).unwrap_err();
+    assert!(refusal.ends_with("cannot back up service/stock") && place.names().is_empty(), "{refusal}");
+    assert_eq!((failing.asked().len(), dying.asked().len()), (2, 1));
+}

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use synod_app::cli::connection::Connection;
 use synod_cli_core::client::{Answer, Endpoint, Refusals, Request, attempt};
 use ureq::Agent;
 
-use super::connection::Connection;
 use crate::failure::Failure;
 
 /// What a node is told to take at most, so that it answers before the attempt is given up.

@@ -29,7 +29,7 @@ const PARAMETERS: &[&str] = &["timeout_ms"];
 const NO_ROOM: &str =
     "this node's disk has no room for the snapshot that a backup is made of: free some, or ask another node";
 /// A node may be given so long to write a large map's snapshot.
-const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
+pub(super) const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
 /// For how long a backup is kept for somebody who takes nothing of it. While it is read, a snapshot that another one has replaced keeps its room on
 /// the disk.
 const IDLE: Duration = Duration::from_secs(60);
@@ -54,7 +54,7 @@ pub(crate) async fn backup(request: HttpRequest, state: Data<GatewayState>) -> R
 }
 
 /// A backup that ends when nobody has taken a piece of it for too long.
-struct BackupStream(Rc<RefCell<BackupProgress>>);
+pub(super) struct BackupStream(Rc<RefCell<BackupProgress>>);
 
 struct BackupProgress {
     /// `None` when it was given up.

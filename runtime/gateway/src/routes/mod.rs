@@ -1,6 +1,8 @@
 //! The gateway's own routes: their `table`, and a file of handlers for each path.
 
 pub(crate) mod backup;
+pub(crate) mod backup_frames;
+pub(crate) mod cluster_backup;
 pub(crate) mod entities;
 pub(crate) mod groups;
 pub(crate) mod health;

@@ -5,7 +5,7 @@ use actix_web::http::Method;
 use crate::auth::clients::Need;
 use crate::request::key::KEYS;
 use crate::routes::map::{kv, leases, txn};
-use crate::routes::{backup, entities, groups, health};
+use crate::routes::{backup, cluster_backup, entities, groups, health};
 use crate::routes::{leader, members, nodes, registers, sends, shards, snapshot};
 use crate::routing::{Right, Route};
 
@@ -19,6 +19,7 @@ pub(crate) fn built_in() -> Vec<Route> {
     // First, as a fixed beginning costs less to compare than the patterns of the others.
     let mut routes = Vec::from(of_registers().map(|route| route.below("/registers")));
     routes.extend(of_a_map());
+    routes.push(Route::new(GET, "/backup/all", Right::BACKUP, cluster_backup::get));
     routes.extend(of_groups());
     routes.extend(of_a_map().map(|route| route.below("/groups/{group}")));
     routes.extend(of_the_cluster());

@@ -685,6 +685,11 @@ async fn a_backup_goes_to_whom_the_configuration_says() {
         }
     }
     let open = Config { backup: BackupAccess::Anybody, ..Config::loopback(0) };
+    for (access, from) in [(BackupAccess::Loopback, far), (BackupAccess::Nobody, near)] {
+        let node = Node::of(Config { backup: access, ..Config::loopback(0) });
+        let answer = node.ask(asked(from).uri("/backup/all")).await;
+        assert!(answer.json()["error"].as_str().unwrap().contains("http.backup"), "{access:?}");
+    }
     let unknown = Node::of(open).get("/backup?from=1").await;
     assert_eq!(unknown.status, StatusCode::BAD_REQUEST);
 }

@@ -115,6 +115,7 @@ async fn each_request_needs_its_rights() {
         ("PUT /registers/r/a", "v", [403, 403, 404, 403, 403, 403]),
         ("DELETE /registers/r/a", "", [403, 403, 404, 403, 403, 403]),
         ("GET /backup", "", [403, 403, 403, 403, 0, 403]),
+        ("GET /backup/all", "", [403, 403, 403, 403, 503, 403]),
         ("PUT /snapshot", "", [403, 403, 403, 403, 0, 403]),
         ("PUT /leader", "", [403, 403, 403, 403, 0, 403]),
         ("PUT /members", r#"{"voters":["a"]}"#, [403, 403, 403, 403, 0, 403]),

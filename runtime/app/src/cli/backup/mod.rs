@@ -1,11 +1,14 @@
-//! The command `backup`, without the part that asks running nodes.
+//! The command `backup`, and the reading and writing of its files.
 
-mod options;
+mod cluster;
+mod command;
+mod description;
+mod online;
 mod progress;
 mod report;
 mod target;
 
-pub use options::BackupOptions;
-pub use progress::{bar, reading};
-pub(crate) use report::{described, left_out};
-pub use target::Target;
+pub use command::BackupCommand;
+pub(crate) use description::{Description, STANDARD_STREAM, is_cluster_file, open, verify_file};
+pub(crate) use report::{described, left_out, parts_table, utc, warn_of_gaps};
+pub(crate) use target::Target;

@@ -5,12 +5,21 @@ use std::time::Duration;
 
 use indicatif::HumanBytes;
 use serde::Serialize;
+use serde_json::json;
 use synod::node::KV;
+use synod::services::backup::{ArchiveContents, ArchiveHeader, ArchivePart};
 use synod::storage::BackupHeader;
+use time::OffsetDateTime;
+use time::format_description::well_known::Rfc3339;
 
-/// What is told of a backup.
+use super::description::Description;
+use crate::cli::failure::Failure;
+use crate::cli::output::{Form, warn};
+use crate::cli::table::{Align, Table};
+
+/// The summary of a backup of one map.
 #[derive(Debug, Serialize)]
-pub(super) struct Report {
+struct Report {
     file: String,
     bytes: u64,
     #[serde(flatten)]
@@ -31,8 +40,74 @@ struct Header {
     log_time_ns: u64,
 }
 
+/// The summary of a backup, without a line feed at its end.
+pub(super) fn report(
+    file: &Path,
+    description: &Description,
+    bytes: u64,
+    form: Form,
+) -> Result<String, Failure> {
+    Ok(match (description, form) {
+        (Description::Map(header), Form::People) => Report::new(file, header.clone(), bytes).text(),
+        (Description::Map(header), Form::Programs) => {
+            serde_json::to_string(&Report::new(file, header.clone(), bytes)).map_err(Failure::of)?
+        }
+        (
+            Description::Cluster(ArchiveHeader { cluster, node, program, taken_ms, .. }, contents),
+            Form::People,
+        ) => {
+            format!(
+                "{}: whole, {}, the cluster {cluster} at {}\n  given by {node}, written by synod {program}\n{}",
+                file.display(),
+                HumanBytes(bytes),
+                utc(taken_ms / 1000),
+                parts_table(&contents.parts).trim_end()
+            )
+        }
+        (Description::Cluster(header, ArchiveContents { parts, left_out, silent, .. }), Form::Programs) => {
+            let report = json!({
+                "file": file.display().to_string(), "bytes": bytes, "id": format!("{:016x}", header.id),
+                "cluster": header.cluster, "node": header.node, "program": header.program,
+                "taken_ms": header.taken_ms, "parts": parts, "left_out": left_out, "silent": silent,
+            });
+            report.to_string()
+        }
+    })
+}
+
+/// Warns on standard error of what a backup of a whole cluster lacks, or may lack.
+pub(crate) fn warn_of_gaps(description: &Description) {
+    let Description::Cluster(_, ArchiveContents { left_out, silent, .. }) = description else { return };
+    if !left_out.is_empty() {
+        let parts = left_out.join(", ");
+        warn(&format!("the backup lacks {parts}: skipped, or not yet started after an earlier restore"));
+    }
+    if !silent.is_empty() {
+        let members = silent.join(", ");
+        warn(&format!(
+            "{members} did not answer during the backup: a service that runs only there may be missing"
+        ));
+    }
+}
+
+/// One indented line for each part, below headings.
+pub(crate) fn parts_table(parts: &[ArchivePart]) -> String {
+    let mut table =
+        Table::new(&[("part", Align::Left), ("sections", Align::Right), ("uncompressed", Align::Right)]);
+    for part in parts {
+        table.row(vec![part.name.clone(), part.sections.to_string(), HumanBytes(part.bytes).to_string()]);
+    }
+    table.render().lines().flat_map(|line| ["  ", line, "\n"]).collect()
+}
+
+/// Seconds since 1970, in the form `2026-12-24T18:00:00Z`.
+pub(crate) fn utc(seconds: u64) -> String {
+    let time = i64::try_from(seconds).ok().and_then(|it| OffsetDateTime::from_unix_timestamp(it).ok());
+    time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_else(|| seconds.to_string())
+}
+
 impl Report {
-    pub(super) fn new(file: &Path, header: BackupHeader, bytes: u64) -> Self {
+    fn new(file: &Path, header: BackupHeader, bytes: u64) -> Self {
         let left_out = left_out(&header);
         let BackupHeader { cluster, service, node, program, members, index, term, time, .. } = header;
         let header = Header {
@@ -48,13 +123,14 @@ impl Report {
         Self { file: file.display().to_string(), bytes, header, left_out }
     }
 
-    pub(super) fn text(&self) -> String {
+    fn text(&self) -> String {
         let Self { file, bytes, header, left_out } = self;
         let Header { cluster, service, node, members, program, index, term, log_time_ns } = header;
         let time = Duration::from_nanos(*log_time_ns);
         format!(
             "{file}: whole, {}, one map only\n  {service} of {cluster} up to index {index} (term {term}, log time {time:.1?}), \
-             given by {node}, written by synod {program}\n  members then: {}\n  not in this backup: {}\n",
+             given by {node}, written by synod {program}\n  members then: {}\n  not in this backup: {}\n  \
+             to save the whole cluster, take a backup with --all",
             HumanBytes(*bytes),
             members.join(", "),
             left_out.join(", ")

@@ -12,7 +12,7 @@ use crate::cli::failure::Failure;
 
 /// A file that is not there yet. Dropped before it is kept, it leaves nothing.
 #[derive(Debug)]
-pub struct Target {
+pub(crate) struct Target {
     file: PathBuf,
     /// Nobody else's, whoever writes a backup to the same name, and readable by nobody but its owner: it holds everything.
     part: NamedTempFile,
@@ -23,7 +23,7 @@ impl Target {
     ///
     /// # Errors
     /// When there is one of that name, or none can be made beside it.
-    pub(super) fn new(file: &Path) -> Result<Self, Failure> {
+    pub(crate) fn new(file: &Path) -> Result<Self, Failure> {
         if fs::symlink_metadata(file).is_ok() {
             return Err(Failure::new(format!(
                 "{}: it is there already, and a backup replaces nothing",
@@ -41,7 +41,7 @@ impl Target {
     }
 
     /// Where it is until it is kept.
-    pub fn part(&self) -> &Path {
+    pub(crate) fn part(&self) -> &Path {
         self.part.path()
     }
 
@@ -49,7 +49,7 @@ impl Target {
     ///
     /// # Errors
     /// As the operating system says.
-    pub fn begin(&self) -> Result<&File, Failure> {
+    pub(crate) fn begin(&self) -> Result<&File, Failure> {
         let mut part = self.part.as_file();
         let emptied = part.set_len(0).and_then(|()| part.rewind());
         emptied.map_err(|error| Failure::at(self.part(), "write it", error))?;
@@ -60,7 +60,7 @@ impl Target {
     ///
     /// # Errors
     /// As the operating system says. What is durable stays where it is then, and the sentence says where.
-    pub(super) fn keep(self) -> Result<(), Failure> {
+    pub(crate) fn keep(self) -> Result<(), Failure> {
         let Self { file, part } = self;
         let unkept = |error: io::Error| Failure::at(&file, "keep it", error);
         part.as_file().sync_all().map_err(unkept)?;

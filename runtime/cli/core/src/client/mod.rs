@@ -1,9 +1,8 @@
-//! Single HTTP requests to a node. Retries, tokens and TLS options belong to the command `synod`.
+//! Single HTTP requests to a node. Retries belong to the command `synod`.
 
 mod attempt;
-mod endpoint;
 mod path;
 
-pub use attempt::{Answer, NoAnswer, Refusals, Request, attempt, is_for_another_node};
-pub use endpoint::{Endpoint, local_agent};
+pub use attempt::{Answer, NoAnswer, Request, attempt};
 pub use path::Path;
+pub use synod_app::cli::connection::{Endpoint, Refusals, is_for_another_node, local_agent};

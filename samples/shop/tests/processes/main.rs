@@ -1,5 +1,9 @@
 //! The shop as three processes, through HTTP.
 
+mod backup;
+mod schedule;
+mod site;
+
 use std::io::{BufRead, BufReader, Lines};
 use std::net::TcpListener;
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -25,8 +29,16 @@ impl Shop {
         let is_free =
             |first: &u16| (*first..first + 3).all(|it| TcpListener::bind(("127.0.0.1", it)).is_ok());
         let port = std::iter::repeat_with(|| fastrand::u16(24_000..24_900)).find(is_free).unwrap();
+        let mut shop = Self::spawn(&["--json", "--port", &port.to_string()]);
+        shop.nodes = (0..3).map(|_| shop.wait_for("started")).collect();
+        shop.wait_for("ready");
+        shop
+    }
+
+    fn spawn(arguments: &[&str]) -> Self {
         let mut program = Command::new(env!("CARGO_BIN_EXE_shop"))
-            .args(["--json", "--exit-with-stdin", "--port", &port.to_string()])
+            .arg("--exit-with-stdin")
+            .args(arguments)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
@@ -34,10 +46,7 @@ impl Shop {
         let events = BufReader::new(program.stdout.take().unwrap()).lines();
         let config = ureq::Agent::config_builder().http_status_as_error(false).proxy(None);
         let agent = config.timeout_global(Some(TIMEOUT)).build().into();
-        let mut shop = Self { program, events, nodes: Vec::new(), agent };
-        shop.nodes = (0..3).map(|_| shop.wait_for("started")).collect();
-        shop.wait_for("ready");
-        shop
+        Self { program, events, nodes: Vec::new(), agent }
     }
 
     fn wait_for(&mut self, event: &str) -> Value {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::failure::Failure;
+use crate::cli::failure::Failure;
 
 /// A positive number of seconds, such as 0.5 or 60.
 pub fn seconds(text: &str) -> Result<Duration, Failure> {

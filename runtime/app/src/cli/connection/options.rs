@@ -6,15 +6,15 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use clap::Args;
-use synod_cli_core::client::Endpoint;
 use ureq::Agent;
 use ureq::config::{Config, ConfigBuilder};
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, parse_pem};
 use ureq::typestate::AgentScope;
 
+use super::endpoint::Endpoint;
 use super::token::Bearer;
-use crate::duration::seconds;
-use crate::failure::Failure;
+use crate::cli::duration::seconds;
+use crate::cli::failure::Failure;
 
 /// How long one attempt may take before the next node is asked.
 const ATTEMPT: Duration = Duration::from_secs(4);
@@ -25,44 +25,44 @@ const WATCH_SILENCE: Duration = Duration::from_secs(25);
 
 /// The options of every command that speaks to nodes.
 #[derive(Args, Clone, Debug)]
-pub(crate) struct Connection {
+pub struct Connection {
     /// HTTP addresses of nodes, separated by commas: host:port or https://host:port. A command that needs one node uses the
     /// first that answers.
     #[arg(long, global = true, default_value = "127.0.0.1:8080", value_name = "ADDRESS,…")]
-    pub(crate) addr: Endpoints,
+    pub addr: Endpoints,
     /// PEM file with the authorities for https addresses. Default: the public authorities.
     #[arg(long, global = true, value_name = "FILE")]
-    pub(crate) ca: Option<PathBuf>,
+    pub ca: Option<PathBuf>,
     /// File with the token, for nodes that require one. Instead, SYNOD_TOKEN may hold the token.
     #[arg(long, global = true, value_name = "FILE")]
-    pub(crate) token_file: Option<PathBuf>,
+    pub token_file: Option<PathBuf>,
     /// Stop retrying after this many seconds. Default 10; 60 for `member`, `backup`, `snapshot` and `kv import`; 120 for `nodes
     /// drain`.
     #[arg(long, global = true, value_name = "SECONDS", value_parser = seconds)]
-    pub(crate) timeout: Option<Duration>,
+    pub timeout: Option<Duration>,
 }
 
 /// The option of commands that speak of one map, of which a cluster may have several.
 #[derive(Args, Clone, Debug, Default)]
-pub(crate) struct GroupOption {
+pub struct GroupOption {
     /// Use the map of this group (see `synod group`). Default: the cluster's first map.
     #[arg(long, global = true, value_name = "NAME")]
-    pub(crate) group: Option<String>,
+    pub group: Option<String>,
 }
 
 /// One or more endpoints, in the order given.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Endpoints(pub(crate) Vec<Endpoint>);
+pub struct Endpoints(pub Vec<Endpoint>);
 
 impl Connection {
     /// The same nodes, asked of one map.
-    pub(crate) fn of(mut self, map: &GroupOption) -> Self {
+    pub fn of(mut self, map: &GroupOption) -> Self {
         self.addr.0.iter_mut().for_each(|endpoint| endpoint.set_group(map.group.as_deref()));
         self
     }
 
     /// The options with which a command reaches the same nodes and the same map, as a shell takes them.
-    pub(crate) fn options(&self, map: &GroupOption) -> String {
+    pub fn options(&self, map: &GroupOption) -> String {
         let addresses: Vec<String> = self.addr.0.iter().map(Endpoint::base).collect();
         let group = map.group.as_ref().map(|group| format!(" --group {}", quoted(group)));
         let ca = self.ca.as_ref().map(|ca| format!(" --ca {}", quoted(&ca.to_string_lossy())));
@@ -76,7 +76,7 @@ impl Connection {
     ///
     /// # Errors
     /// When the certificates cannot be read.
-    pub(crate) fn agent(&self) -> Result<Agent, Failure> {
+    pub fn agent(&self) -> Result<Agent, Failure> {
         let attempt = self.timeout.map_or(ATTEMPT, |timeout| timeout.min(ATTEMPT));
         self.build(Config::builder().timeout_per_call(Some(attempt)))
     }
@@ -85,7 +85,7 @@ impl Connection {
     ///
     /// # Errors
     /// When the certificates cannot be read.
-    pub(crate) fn agent_with_timeout(&self, time_limit: Duration) -> Result<Agent, Failure> {
+    pub fn agent_with_timeout(&self, time_limit: Duration) -> Result<Agent, Failure> {
         self.build(Config::builder().timeout_per_call(Some(time_limit)))
     }
 
@@ -93,7 +93,7 @@ impl Connection {
     ///
     /// # Errors
     /// When the certificates cannot be read.
-    pub(crate) fn watcher(&self) -> Result<Agent, Failure> {
+    pub fn watcher(&self) -> Result<Agent, Failure> {
         let config = Config::builder().timeout_per_read(Some(WATCH_SILENCE));
         self.build(config.timeout_recv_response(Some(ATTEMPT)))
     }
@@ -102,7 +102,7 @@ impl Connection {
     ///
     /// # Errors
     /// When the certificates cannot be read.
-    pub(crate) fn downloader(&self, time_limit: Duration) -> Result<Agent, Failure> {
+    pub fn downloader(&self, time_limit: Duration) -> Result<Agent, Failure> {
         let config = Config::builder().timeout_per_read(Some(SILENCE));
         self.build(config.timeout_recv_response(Some(time_limit)))
     }

@@ -9,8 +9,8 @@ use ureq::http::{Request, Response, Uri};
 use ureq::middleware::{Middleware, MiddlewareNext};
 use ureq::{Body, SendBody};
 
-use crate::failure::Failure;
-use crate::output::warn;
+use crate::cli::failure::Failure;
+use crate::cli::output::warn;
 
 /// Where a token may stand besides a file.
 const VARIABLE: &str = "SYNOD_TOKEN";

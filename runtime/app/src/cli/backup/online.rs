@@ -1,4 +1,4 @@
-//! Taking a backup from whichever running node gives one.
+//! Downloads the backup of one map from the first running node that gives one.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -7,25 +7,26 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use synod::storage::{BackupFault, BackupHeader, BackupReader};
-use synod_app::cli::backup::{Target, bar, reading};
-use ureq::Agent;
-use ureq::http;
+use ureq::http::{Request, Response};
+use ureq::{Agent, Body};
 
-use crate::client::{Connection, Endpoint, Refusals, is_for_another_node};
-use crate::failure::Failure;
-use crate::output::note;
+use super::progress::{bar, reading};
+use super::target::Target;
+use crate::cli::connection::{Connection, Endpoint, Refusals, is_for_another_node};
+use crate::cli::failure::Failure;
+use crate::cli::output::note;
 
 /// How long to go on asking without a node that gives anything, unless the options say otherwise.
-const TIMEOUT: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(200);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const PAUSE: Duration = Duration::from_millis(200);
 /// How long each node may take to write its snapshot before it answers, if there is so much time: who asks again has another one written.
 const NODE_TIMEOUT: Duration = Duration::from_secs(60);
 const NODE_TIMEOUT_LEAST: Duration = Duration::from_millis(100);
 /// How much later than it should a node's answer may begin.
-const GRACE: Duration = Duration::from_millis(300);
+pub(super) const GRACE: Duration = Duration::from_millis(300);
 
 /// Why one node gave no backup.
-enum BackupFailure {
+pub(super) enum BackupFailure {
     /// Another one, or the same one later, may.
     Passing(String),
     /// Only another one may.
@@ -81,33 +82,59 @@ fn take_from(
     file: &File,
     part: &FilePath,
 ) -> Result<BackupHeader, BackupFailure> {
-    let turn = turn.as_millis().to_string();
-    let request = http::Request::get(endpoint.url("/backup")).header("Synod-Timeout-Ms", turn);
+    let answer = accepted(ask(agent, endpoint, "/backup", turn)?, endpoint)?;
+    let bar = bar(answer.body().content_length(), "taking the backup");
+    let source = reading(answer.into_body().into_reader(), &bar);
+    let taken = copy(source, file, part, |copied| BackupReader::open(copied, part)?.verify());
+    bar.finish_and_clear();
+    taken
+}
+
+/// Sends the request for a backup, for which the node may take `turn`.
+pub(super) fn ask(
+    agent: &Agent,
+    endpoint: &Endpoint,
+    path: &str,
+    turn: Duration,
+) -> Result<Response<Body>, BackupFailure> {
+    let request = Request::get(endpoint.url(path)).header("Synod-Timeout-Ms", turn.as_millis().to_string());
     let request = request
         .body(())
         .map_err(|error| BackupFailure::Final(Failure::new(format!("bad address {endpoint}: {error}"))))?;
-    let mut answer = agent.run(request).map_err(|error| BackupFailure::Passing(error.to_string()))?;
+    agent.run(request).map_err(|error| BackupFailure::Passing(error.to_string()))
+}
+
+/// Passes an answer on if it has a backup.
+pub(super) fn accepted(
+    mut answer: Response<Body>,
+    endpoint: &Endpoint,
+) -> Result<Response<Body>, BackupFailure> {
     let status = answer.status().as_u16();
-    if status != 200 {
-        let body = answer.body_mut().read_to_string().unwrap_or_default();
-        let said = serde_json::from_str::<serde_json::Value>(&body).ok();
-        let said = said.as_ref().and_then(|json| json["error"].as_str()).unwrap_or(body.trim());
-        return Err(match status {
-            _ if is_for_another_node(body.as_bytes()) => BackupFailure::Elsewhere(said.to_owned()),
-            429 | 503 | 504 => BackupFailure::Passing(format!("{status} {said}")),
-            _ => {
-                BackupFailure::Final(Failure::new(format!("{endpoint} refused with status {status}: {said}")))
-            }
-        });
+    if status == 200 {
+        return Ok(answer);
     }
-    let bar = bar(answer.body().content_length(), "taking the backup");
+    let body = answer.body_mut().read_to_string().unwrap_or_default();
+    let said = serde_json::from_str::<serde_json::Value>(&body).ok();
+    let said = said.as_ref().and_then(|json| json["error"].as_str()).unwrap_or(body.trim());
+    Err(match status {
+        _ if is_for_another_node(body.as_bytes()) => BackupFailure::Elsewhere(said.to_owned()),
+        429 | 503 | 504 => BackupFailure::Passing(format!("{status} {said}")),
+        _ => BackupFailure::Final(Failure::new(format!("{endpoint} refused with status {status}: {said}"))),
+    })
+}
+
+/// Writes the bytes that `verify` reads to a file. `part` names that file in errors.
+pub(super) fn copy<T>(
+    source: impl Read,
+    file: &File,
+    part: &FilePath,
+    verify: impl FnOnce(&mut dyn Read) -> Result<T, BackupFault>,
+) -> Result<T, BackupFailure> {
     let mut unwritten = None;
-    let copied = Copied { source: answer.into_body().into_reader(), file, unwritten: &mut unwritten };
-    let taken = BackupReader::open(reading(copied, &bar), part).and_then(BackupReader::verify);
-    bar.finish_and_clear();
+    let taken = verify(&mut Copied { source, file, unwritten: &mut unwritten });
     match (taken, unwritten) {
         (_, Some(error)) => Err(BackupFailure::Final(Failure::at(part, "write it", error))),
-        (Ok(header), None) => Ok(header),
+        (Ok(taken), None) => Ok(taken),
         // Damaged on the way or at that node: another one may do better.
         (Err(BackupFault::Read { source, .. }), None) => Err(BackupFailure::Passing(source.to_string())),
         (Err(fault @ BackupFault::Version { .. }), None) => {

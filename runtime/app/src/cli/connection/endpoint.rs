@@ -5,13 +5,16 @@ use std::net::SocketAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::{Serialize, Serializer};
 use synod::transport::{EndpointError, check_endpoint};
 use ureq::Agent;
 use ureq::config::Config;
 
-use super::path::Path;
-use crate::failure::Failure;
+use crate::cli::failure::Failure;
+
+/// The characters that are encoded in a segment of a path, or in a parameter.
+pub(crate) const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
 
 /// Where one node listens for HTTP.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +48,8 @@ impl Endpoint {
 
     /// Directs requests to the map of a group, or to the cluster's first map.
     pub fn set_group(&mut self, group: Option<&str>) {
-        self.group = group.map(|name| Path::of_group(name).as_str().to_owned()).unwrap_or_default();
+        let path = |name| format!("/groups/{}", utf8_percent_encode(name, RESERVED));
+        self.group = group.map(path).unwrap_or_default();
     }
 
     /// `http` or `https`.

@@ -1,0 +1,11 @@
+//! The built-in feature that writes backups of the whole cluster into a directory, as the section `[backup]` asks.
+//!
+//! Each node with that section follows its own schedule. The names of its files are its only stored state.
+
+mod directory;
+mod scheduler;
+mod settings;
+mod start;
+
+pub(crate) use settings::SECTION;
+pub(crate) use start::prepare;

@@ -1,0 +1,48 @@
+//! The section `[backup]` of a node's file.
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+use serde::Deserialize;
+
+pub(crate) const SECTION: &str = "backup";
+
+/// The keys, which `docs/reference/configuration.md` describes.
+#[derive(Debug, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(super) struct ScheduleSettings {
+    pub(super) directory: PathBuf,
+    pub(super) interval_ms: u64,
+    pub(super) keep: usize,
+    pub(super) skip: BTreeSet<String>,
+    pub(super) timeout_ms: u64,
+}
+
+impl Default for ScheduleSettings {
+    fn default() -> Self {
+        Self {
+            directory: PathBuf::new(),
+            interval_ms: 3_600_000,
+            keep: 24,
+            skip: BTreeSet::new(),
+            timeout_ms: 60_000,
+        }
+    }
+}
+
+impl ScheduleSettings {
+    /// The first key with an impossible value, and the reason.
+    pub(super) fn flaw(&self) -> Option<(&'static str, &'static str)> {
+        if self.directory.as_os_str().is_empty() {
+            Some(("backup.directory", "is missing: name a directory, or remove the section"))
+        } else if self.interval_ms < 1_000 {
+            Some(("backup.interval_ms", "has to be at least 1000"))
+        } else if self.keep == 0 {
+            Some(("backup.keep", "has to be at least 1"))
+        } else if !(1..=3_600_000).contains(&self.timeout_ms) {
+            Some(("backup.timeout_ms", "has to be 1 to 3600000"))
+        } else {
+            None
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! Reads and checks the section `[backup]` before the node starts.
+
+use std::path::Path;
+
+use synod::node::{ConfigError, NodeConfig};
+
+use super::scheduler::BackupSchedule;
+use super::settings::{SECTION, ScheduleSettings};
+use crate::feature;
+use crate::settings::Source;
+use crate::startup::Step;
+
+/// The step that starts the schedule. `None` without the section, and on a simulated node, which writes no files.
+pub(crate) fn prepare(source: Source<'_>) -> Result<Option<Step>, ConfigError> {
+    let mut settings: ScheduleSettings = source.read(SECTION)?;
+    match source {
+        Source::File(..) if source.read::<toml::Table>(SECTION)?.is_empty() => Ok(None),
+        Source::File(path, overrides) => {
+            if let Some((key, reason)) = settings.flaw() {
+                return Err(NodeConfig::refusal(path, overrides, key, reason));
+            }
+            settings.directory = path.parent().unwrap_or(Path::new(".")).join(&settings.directory);
+            Ok(Some(feature::step::<BackupSchedule>(settings)))
+        }
+        #[cfg(feature = "sim")]
+        Source::Text(_) => Ok(None),
+    }
+}

@@ -1,0 +1,152 @@
+//! The options of `backup`, and the action that they select.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use synod::node::{KV, NodeConfig};
+use synod::services::kv::Map;
+
+use super::cluster::{self, Destination};
+use super::description::{Description, STANDARD_STREAM, verify_file, verify_input};
+use super::online;
+use super::report::{report, warn_of_gaps};
+use super::target::Target;
+use crate::cli::connection::{Connection, GroupOption};
+use crate::cli::failure::Failure;
+use crate::cli::output::{Form, note, print};
+
+/// Saves a whole cluster or one map to a file, or checks such a file.
+///
+/// The cluster serves requests meanwhile. The backup contains every write that was acknowledged before it began. If a node
+/// fails, the command begins again at the next one in --addr.
+#[derive(Args, Debug)]
+#[command(after_help = "Examples:
+  synod backup shop.backup --all
+  synod backup shop.backup --check")]
+pub struct BackupCommand {
+    /// Backup file. It appears when it is complete, and never replaces an existing file. `-` is standard output with --all, and
+    /// standard input with --check.
+    file: PathBuf,
+    /// Save the whole running cluster: maps, registers, entities and replicated services. Without it, the file has one map.
+    #[arg(long)]
+    all: bool,
+    /// Leave this part out of --all, such as service/stock. Repeat this option for each part.
+    #[arg(long, value_name = "PART")]
+    skip: Vec<String>,
+    /// Check an existing backup, and show what it contains. With --all, a backup of one map fails the check.
+    #[arg(long)]
+    check: bool,
+    /// Take the backup from the directory of a stopped node with this configuration file. If all nodes are stopped, back up a
+    /// majority, and keep the file with the highest term, then index.
+    #[arg(long, value_name = "FILE", conflicts_with = "check")]
+    config: Option<PathBuf>,
+    #[command(flatten)]
+    connection: Connection,
+    #[command(flatten)]
+    map: GroupOption,
+    #[arg(skip)]
+    sections: Vec<&'static str>,
+}
+
+impl BackupCommand {
+    /// Accepts the sections of these features in a node's file.
+    #[must_use]
+    pub fn skipping(self, sections: Vec<&'static str>) -> Self {
+        Self { sections, ..self }
+    }
+
+    /// Checks or takes a backup.
+    ///
+    /// # Errors
+    /// One sentence on what was refused, is damaged, or did not answer.
+    pub fn run(self, form: Form) -> Result<(), Failure> {
+        if let Some(conflict) = self.conflict() {
+            return Err(Failure::new(conflict));
+        }
+        let (description, bytes) = if self.check { self.verify()? } else { self.take()? };
+        let text = report(&self.file, &description, bytes, form)?;
+        if self.is_stream() && !self.check {
+            note(text);
+        } else {
+            print(text + "\n")?;
+        }
+        warn_of_gaps(&description);
+        Ok(())
+    }
+
+    fn is_stream(&self) -> bool {
+        self.file == Path::new(STANDARD_STREAM)
+    }
+
+    fn conflict(&self) -> Option<&'static str> {
+        if self.all && self.map.group.is_some() {
+            Some("--all contains every group: leave out --group, or --all for a backup of that group alone")
+        } else if self.all && self.config.is_some() {
+            Some("--all needs a running cluster: leave out --config, or --all for one map of a stopped node")
+        } else if !self.skip.is_empty() && (!self.all || self.check) {
+            Some("--skip applies only when you take a backup with --all")
+        } else if self.is_stream() && !self.all && !self.check {
+            Some("only a backup with --all goes to standard output: add --all, or name a file")
+        } else {
+            None
+        }
+    }
+
+    fn verify(&self) -> Result<(Description, u64), Failure> {
+        let verified = if self.is_stream() { verify_input()? } else { verify_file(&self.file)? };
+        if self.all && matches!(verified.0, Description::Map(_)) {
+            let file = self.file.display();
+            return Err(Failure::new(format!("{file}: it holds one map, and was not taken with --all")));
+        }
+        Ok(verified)
+    }
+
+    fn take(&self) -> Result<(Description, u64), Failure> {
+        if self.is_stream() {
+            return cluster::take(&self.connection, &self.skip, &Destination::output()?);
+        }
+        let target = Target::new(&self.file)?;
+        let taken = match &self.config {
+            Some(config) => {
+                let node = NodeConfig::from_file_skipping(&self.sections, config, &[]);
+                take_resting(&node.map_err(Failure::of)?, self.map.group.as_deref(), &target)?
+            }
+            None if self.all => cluster::take(&self.connection, &self.skip, &Destination::File(&target))?,
+            None => {
+                let (header, bytes) = online::take(&self.connection.clone().of(&self.map), &target)?;
+                (Description::Map(header), bytes)
+            }
+        };
+        target.keep()?;
+        Ok(taken)
+    }
+}
+
+fn take_resting(
+    node: &NodeConfig,
+    group: Option<&str>,
+    target: &Target,
+) -> Result<(Description, u64), Failure> {
+    let taken = actix_rt::System::new().block_on(async {
+        let service = match group {
+            None => KV.to_owned(),
+            // As the list has it, for nodes that do not hold the list.
+            Some(name) if name.contains('/') => format!("{KV}/{name}"),
+            Some(name) => {
+                let known =
+                    node.service_of_group(name).await.map_err(|fault| Failure::new(fault.to_string()))?;
+                known.ok_or_else(|| Failure::new(format!("{} knows no group {name}", node.node)))?
+            }
+        };
+        let taken = node.back_up(&service, Map::default(), target.part()).await;
+        taken.map_err(|fault| Failure::new(fault.to_string()))
+    })?;
+    if taken.may_lack_the_end {
+        note(format_args!(
+            "synod: the log of {} was damaged, and the group has not taken the node in since: \
+             the last writes that it acknowledged may be missing; prefer a backup of another node",
+            node.node
+        ));
+    }
+    Ok((Description::Map(taken.header), taken.length))
+}

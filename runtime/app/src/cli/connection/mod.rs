@@ -1,0 +1,11 @@
+//! The addresses, certificates and token by which a command reaches running nodes.
+
+mod endpoint;
+mod options;
+mod refusals;
+mod token;
+
+pub(crate) use endpoint::RESERVED;
+pub use endpoint::{Endpoint, local_agent};
+pub use options::{Connection, Endpoints, GroupOption};
+pub use refusals::{Refusals, is_for_another_node};

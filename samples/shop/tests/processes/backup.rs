@@ -1,0 +1,152 @@
+//! `shop backup --all` and `shop restore`.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::process::Stdio;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use synod_app::prelude::serde_json::{self, Value, json};
+
+use crate::site::{Site, until};
+use crate::{Shop, in_parallel};
+
+const ORDERS: usize = 400;
+const USERS: usize = 20;
+const ITEMS: usize = 5;
+/// The credit of each user, and the stock of each item. Each piece costs 1.
+const PLENTY: u64 = 10_000;
+
+fn orders(shop: &Shop) -> Vec<Value> {
+    let mut orders = in_parallel(ORDERS, |id| (id, shop.ok(&format!("GET /orders/find/{id}"))));
+    orders.sort_by_key(|(id, _)| *id);
+    orders.into_iter().map(|(_, order)| order).collect()
+}
+
+/// Whether exactly the paid orders have taken credit and stock.
+fn is_balanced(shop: &Shop, orders: &[Value]) -> bool {
+    let (mut credits, mut stocks) = ([PLENTY; USERS], [PLENTY; ITEMS]);
+    let number = |id: &Value| id.as_str().unwrap().parse::<usize>().unwrap();
+    for order in orders.iter().filter(|order| order["paid"] == true) {
+        credits[number(&order["user_id"])] -= 2;
+        order["items"].as_array().unwrap().iter().for_each(|line| stocks[number(&line[0])] -= 1);
+    }
+    (0..USERS).all(|id| shop.ok(&format!("GET /payment/find_user/{id}"))["credit"] == credits[id])
+        && (0..ITEMS).all(|id| shop.ok(&format!("GET /stock/find/{id}"))["stock"] == stocks[id])
+}
+
+fn parts(report: &Value) -> Vec<&str> {
+    report["parts"].as_array().unwrap().iter().map(|part| part["name"].as_str().unwrap()).collect()
+}
+
+#[test]
+fn a_backup_under_load_restores_every_order_and_credit_into_another_cluster() {
+    let (site, shop) = (Site::new(), Shop::start());
+    shop.ok(&format!("POST /stock/batch_init/{ITEMS}/{PLENTY}/1"));
+    shop.ok(&format!("POST /payment/batch_init/{USERS}/{PLENTY}"));
+    shop.ok(&format!("POST /orders/batch_init/{ORDERS}/{ITEMS}/{USERS}/1"));
+    let (created, paid, is_taken) = (orders(&shop), Mutex::new(Vec::new()), AtomicBool::new(false));
+    let acknowledged = thread::scope(|scope| {
+        scope.spawn(|| {
+            in_parallel(ORDERS, |id| {
+                if !is_taken.load(Ordering::Relaxed) {
+                    shop.ok(&format!("POST /orders/checkout/{id}"));
+                    paid.lock().unwrap().push(id);
+                }
+            })
+        });
+        let before =
+            until("orders are paid", || Some(paid.lock().unwrap().clone()).filter(|it| it.len() >= 30));
+        let report = site.json(&format!("backup shop.backup --all --addr {}", shop.addresses()));
+        is_taken.store(true, Ordering::Relaxed);
+        assert!(parts(&report).contains(&"entities/default") && report["left_out"] == json!([]), "{report}");
+        before
+    });
+    drop(shop);
+
+    // One machine at a time. The directory of the first is there, like a volume.
+    fs::create_dir(site.path("east")).unwrap();
+    for name in ["east", "west"] {
+        site.json(&format!("restore shop.backup --floor 7000000000000 --partly --config {name}.toml"));
+    }
+    let (east, west) = (site.start("east", &[]), site.start("west", &[]));
+    // The checkouts that were under way end without a new request.
+    let mut restored = until("the books balance", || Some(orders(&west)).filter(|it| is_balanced(&east, it)));
+    assert!(acknowledged.iter().all(|id| restored[*id]["paid"] == true));
+    restored.iter_mut().for_each(|order| order["paid"] = json!(false));
+    assert_eq!(restored, created);
+    assert!(east.request("http", 0, "GET /status").1["commit_index"].as_u64().unwrap() > 7_000_000_000_000);
+    in_parallel(ORDERS, |id| east.ok(&format!("POST /orders/checkout/{id}")));
+    assert!(is_balanced(&east, &orders(&east)));
+}
+
+#[test]
+fn streams_and_skipped_parts_work_and_bad_input_changes_nothing() {
+    let site = Site::new();
+    let shop = site.start("east", &[]);
+    shop.ok("POST /payment/batch_init/100/7");
+    let at = format!("--addr {}", shop.addresses());
+    let piped = site.run(&format!("backup - --all --json {at}"), Stdio::null());
+    assert!(piped.status.success(), "{}", String::from_utf8_lossy(&piped.stderr));
+    fs::write(site.path("piped"), &piped.stdout).unwrap();
+    let checked = site.run("backup - --check --json", File::open(site.path("piped")).unwrap());
+    let [taken, checked] =
+        [&piped.stderr, &checked.stdout].map(|it| serde_json::from_slice::<Value>(it).unwrap());
+    assert_eq!((&taken, &taken["bytes"]), (&checked, &json!(piped.stdout.len())));
+    // Without frames, the body is the file.
+    let body = shop.agent.get(format!("http://{}/backup/all", shop.addresses())).call().unwrap().into_body();
+    io::copy(&mut body.into_reader(), &mut File::create(site.path("fetched")).unwrap()).unwrap();
+    assert_eq!(parts(&site.json("backup fetched --check --all")), parts(&taken));
+
+    let lacking = site.run(&format!("backup lacking --all --skip entities {at}"), Stdio::null());
+    assert!(String::from_utf8(lacking.stderr).unwrap().contains("the backup lacks entities"));
+    assert_eq!(site.json("backup lacking --check")["left_out"], json!(["entities"]));
+    assert_eq!(fs::metadata(site.path("lacking")).unwrap().permissions().mode() & 0o777, 0o600);
+    let map = String::from_utf8(site.run(&format!("backup map {at}"), Stdio::null()).stdout).unwrap();
+    assert!(map.contains("not in this backup: entities") && map.contains("--all"), "{map}");
+    for (line, cause) in [
+        ("piped --all", "it is there already"),
+        ("new --all --skip nothing", "400: cannot skip \"nothing\""),
+        ("new --all --group orders", "--all contains every group"),
+        ("new --all --config east.toml", "--all needs a running cluster"),
+        ("new --skip entities/default", "--skip applies only"),
+        ("-", "add --all"),
+        ("map --check --all", "was not taken with --all"),
+    ] {
+        site.refuses(&format!("backup {line} {at}"), cause);
+    }
+    drop(shop);
+    fs::remove_dir_all(site.path("east")).unwrap();
+    bad_restores_write_nothing(&site, &piped.stdout);
+    let restored = site.json("restore piped --skip entities/default --config west.toml --config east.toml");
+    assert_eq!(restored["left_out"], json!(["entities/default"]));
+    site.start("east", &[]).refuses("GET /payment/find_user/0", "no such user");
+}
+
+fn bad_restores_write_nothing(site: &Site, whole: &[u8]) {
+    let mut damaged = whole.to_vec();
+    damaged[whole.len() - 1] ^= 1;
+    for (bytes, cause) in [
+        (&*damaged, "is damaged"),
+        (&whole[..whole.len() - 1], "is cut off"),
+        (&whole[..whole.len() / 2], "is cut off"),
+        (&[whole, whole].concat(), "is damaged"),
+        (&[], "this is no backup"),
+    ] {
+        fs::write(site.path("bad"), bytes).unwrap();
+        site.refuses("backup bad --check", cause);
+        site.refuses("restore bad --config east.toml", cause);
+    }
+    for (line, cause) in [
+        ("piped --config east.toml --skip nothing", "the parts to skip are"),
+        ("piped --config east.toml --skip service/kv", "cannot skip"),
+        ("map --config east.toml --skip entities/default", "one map only"),
+        ("piped --config west.toml", "give the files of the voters too"),
+        ("map --config west.toml --partly", "it has join and no members.voters"),
+        ("- --config east.toml", "save it to a file first"),
+    ] {
+        site.refuses(&format!("restore {line}"), cause);
+    }
+}

@@ -1,0 +1,65 @@
+//! The section `[backup]`.
+
+use std::fs;
+
+use crate::Shop;
+use crate::site::{Site, until};
+
+const LAST: &str = "synod_backup_last_success_timestamp_seconds";
+
+fn metric(shop: &Shop, name: &str) -> u64 {
+    let text = shop.text("/metrics").unwrap();
+    text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).unwrap()
+}
+
+#[test]
+fn a_node_keeps_its_last_backups_and_reports_failures() {
+    let site = Site::new();
+    let config = fs::read_to_string(site.path("east.toml")).unwrap();
+    fs::write(site.path("east.toml"), config + "[backup]\ndirectory = 'kept'\nkeep = 2\n").unwrap();
+    site.refuses("--config east.toml --set backup.keep=0", "backup.keep: has to be at least 1");
+    fs::write(site.path("kept"), "a file is in the way").unwrap();
+    let shop = site.start("east", &["backup.interval_ms=1000"]);
+    let status = || shop.request("http", 0, "GET /status").1;
+    until("the failure shows", || status().to_string().contains("the scheduled backup failed").then_some(()));
+    assert!(metric(&shop, "synod_backup_failures_total") > 0 && metric(&shop, LAST) == 0);
+
+    let own = format!("east.{}.", status()["identity"].as_str().unwrap());
+    let others = [
+        "east.0000000000000000.20200101T000000Z.backup".to_owned(),
+        format!("{own}20200101T000000Z.backup.saved"),
+        own.replace("east", "west") + "20200101T000000Z.backup.abcdef.part",
+    ];
+    let stale =
+        [format!("{own}20200101T000000Z.backup"), format!("{own}20200101T000000Z.backup.abcdef.part")];
+    fs::create_dir(site.path("next")).unwrap();
+    others.iter().chain(&stale).for_each(|name| fs::write(site.path("next").join(name), "").unwrap());
+    fs::remove_file(site.path("kept")).unwrap();
+    // The node may have created the directory, and even used it.
+    until("it is in place", || {
+        fs::rename(site.path("next"), site.path("kept")).ok().or_else(|| {
+            let _ = fs::remove_dir_all(site.path("kept"));
+            None
+        })
+    });
+    until("old files are gone", || (!site.names("kept").iter().any(|it| stale.contains(it))).then_some(()));
+    let second = metric(&shop, LAST);
+    until("another backup follows", || (metric(&shop, LAST) > second).then_some(()));
+    until("the problem ends", || (!status().to_string().contains("scheduled backup")).then_some(()));
+    drop(shop);
+
+    let names = site.names("kept");
+    assert!(others.iter().all(|name| names.contains(name)), "{names:?}");
+    let whole: Vec<_> = names.iter().filter(|it| it.starts_with(&own) && it.ends_with(".backup")).collect();
+    // The process may have ended between a backup and the deletion of the oldest.
+    assert!((2..=3).contains(&whole.len()), "{names:?}");
+    let newest = format!("kept/{}", whole.last().unwrap());
+    let taken = site.json(&format!("backup {newest} --check --all"))["taken_ms"].as_u64().unwrap() / 1000;
+    let shop = site.start("east", &[]);
+    let last = until("the metric is back", || Some(metric(&shop, LAST)).filter(|last| *last > 0));
+    assert!((second + 1..=taken).contains(&last), "{second} {last} {taken}");
+    assert!(site.names("kept").iter().all(|name| names.contains(name)), "no backup is due");
+    drop(shop);
+    fs::remove_dir_all(site.path("east")).unwrap();
+    site.json(&format!("restore {newest} --config east.toml"));
+}
