@@ -7,6 +7,8 @@ mod limits;
 mod order;
 mod passivation;
 mod persistence;
+mod pool_site;
+mod pools;
 mod rebalancing;
 mod reminders;
 mod sweep;

@@ -18,6 +18,7 @@ use synod_gateway::Route;
 
 use crate::backup_schedule;
 use crate::feature::{self, Feature, Prepare};
+use crate::pool::{POOL_SECTION, ProgramPool};
 use crate::server::Server;
 use crate::settings::{self, Reader, Settings, Source};
 use crate::startup::{Program, Step};
@@ -67,6 +68,17 @@ impl App {
     /// Hosts entities with hand-written messages: `|kinds| kinds.with::<Cart, CartApi>("cart")`.
     pub fn kinds(mut self, add: impl FnOnce(Kinds) -> Kinds) -> Self {
         self.program.kinds = Some(add(self.program.kinds.take().unwrap_or_default()));
+        self
+    }
+
+    /// Hosts the program's entities in a named pool of shards instead of the pool `default`, as [`Node::host_pool`] does.
+    ///
+    /// The key `pool.founders` of the node's file names the pool's first hosts. Without it they are the founders of the cluster.
+    pub fn pool(mut self, name: &'static str) -> Self {
+        if self.sections().contains(&POOL_SECTION) {
+            self.mistake = Some("App::pool: a program has one pool, and no feature with the name pool");
+        }
+        self.program.pool = Some(ProgramPool { name, founders: Vec::new() });
         self
     }
 
@@ -199,10 +211,11 @@ impl App {
         self
     }
 
-    /// The sections of the node's file that features read.
+    /// The sections of the node's file that features and the pool read.
     pub(crate) fn sections(&self) -> Vec<&'static str> {
         let built_in = (!self.has_feature(backup_schedule::SECTION)).then_some(backup_schedule::SECTION);
-        self.features.iter().map(|(name, _)| *name).chain(built_in).collect()
+        let pool = self.program.pool.as_ref().map(|_| POOL_SECTION);
+        self.features.iter().map(|(name, _)| *name).chain(pool).chain(built_in).collect()
     }
 
     /// Reads all settings, and puts the starts of the features before the other steps. Gives the program's own settings. Call it once.
@@ -212,6 +225,9 @@ impl App {
         if !self.has_feature(backup_schedule::SECTION) {
             // Last, because a backup lacks the services that have not started.
             self.program.steps.extend(backup_schedule::prepare(source)?);
+        }
+        if let Some(pool) = &mut self.program.pool {
+            pool.read(source)?;
         }
         (self.settings)(source)
     }

@@ -10,6 +10,7 @@ mod command;
 mod development;
 mod feature;
 pub mod http;
+mod pool;
 pub mod prelude;
 #[doc(hidden)]
 pub mod process;

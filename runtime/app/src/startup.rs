@@ -19,6 +19,7 @@ use synod::transport::PeerName;
 
 use crate::cli::failure::Failure;
 use crate::cli::recover::STORE;
+use crate::pool::ProgramPool;
 use crate::settings::Settings;
 
 /// What a program runs on each node.
@@ -26,6 +27,8 @@ use crate::settings::Settings;
 pub(crate) struct Program {
     pub(crate) kinds: Option<Kinds>,
     pub(crate) options: EntityOptions,
+    /// `None` for the pool `default`.
+    pub(crate) pool: Option<ProgramPool>,
     pub(crate) steps: Vec<Step>,
 }
 
@@ -78,10 +81,13 @@ impl Program {
         settings: &dyn Settings,
     ) -> Result<(), Failure> {
         settings.add_to_node(node);
+        node.reach_pools();
         if let Some(kinds) = self.kinds {
             let founders = cluster.founders();
             let voters = founders.voters.iter().map(PeerName::as_str);
-            let started = if founders.witnesses.contains(node.name()) {
+            let started = if let Some(pool) = self.pool {
+                pool.host(node, cluster, settings.add_to_kinds(kinds), self.options).await
+            } else if founders.witnesses.contains(node.name()) {
                 node.reach_entities(voters, &self.options)
             } else {
                 node.host_entities(voters, settings.add_to_kinds(kinds), self.options).await

@@ -12,6 +12,7 @@ mod kv;
 mod member;
 mod node;
 mod nodes;
+mod pools;
 mod register;
 mod shards;
 mod snapshot;

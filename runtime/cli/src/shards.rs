@@ -4,15 +4,14 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
-use serde::de::DeserializeOwned;
 use synod::services::entities::{FailedSends, PlannedMove, ShardPlan};
 use synod_gateway::{Shard, Shards};
 use ureq::http::Method;
 
-use crate::client::{Client, Connection, Path, Request, TimeLimit};
+use crate::client::Path;
 use crate::failure::Failure;
-use crate::nodes::read;
-use crate::output::{Form, note, print, print_json};
+use crate::output::{Form, note, print};
+use crate::pools::{PoolClient, PoolTarget};
 use crate::table::{Align, Table};
 
 /// How long a drain is waited for while no shard leaves the node, unless --timeout says otherwise.
@@ -20,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Shows which nodes host the entities of the cluster, and moves shards off a node.
 ///
-/// Works with nodes of programs that host entities and serve HTTP.
+/// Covers all pools of shards, unless --pool names one.
 ///
 /// Exits with 1 while a shard has no host.
 #[derive(Args, Debug)]
@@ -32,7 +31,7 @@ pub(crate) struct ShardsCommand {
     #[arg(long)]
     each: bool,
     #[command(flatten)]
-    connection: Connection,
+    target: PoolTarget,
 }
 
 #[derive(Subcommand, Debug)]
@@ -46,26 +45,26 @@ enum ShardsAction {
         #[arg(long, value_name = "NODE", value_delimiter = ',')]
         drain: Vec<String>,
         #[command(flatten)]
-        connection: Connection,
+        target: PoolTarget,
     },
     /// Moves all shards off a node, and waits for that. The node stays a member of the cluster.
     Drain {
         /// Name of the node.
         node: String,
         #[command(flatten)]
-        connection: Connection,
+        target: PoolTarget,
     },
     /// Lets a drained node have shards again.
     Undrain {
         /// Name of the node.
         node: String,
         #[command(flatten)]
-        connection: Connection,
+        target: PoolTarget,
     },
     /// Lists the sends and reminders of entities that keep failing. Exits with 1 if a shard does not answer.
     Sends {
         #[command(flatten)]
-        connection: Connection,
+        target: PoolTarget,
     },
     /// Drops a send that keeps failing, for good. The entity that sent it is not told.
     DropSend {
@@ -74,7 +73,7 @@ enum ShardsAction {
         /// Its number.
         number: u64,
         #[command(flatten)]
-        connection: Connection,
+        target: PoolTarget,
     },
 }
 
@@ -93,37 +92,47 @@ impl ShardsCommand {
     /// # Errors
     /// One sentence on what was refused, that nobody answered in time, or that shards have no host.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
-        let (plan, connection) = match self.action {
-            None => return self.list(form),
-            Some(ShardsAction::Drain { node, connection }) => return drain(&connection, &node, form),
-            Some(ShardsAction::Sends { connection }) => return failed_sends(&connection, form),
-            Some(ShardsAction::DropSend { shard, number, connection }) => {
-                return drop_send(&connection, shard, number, form);
+        let Self { action, each, target } = self;
+        match action {
+            None => target.for_each(form, |pool| list(pool, if each { self::each } else { table })),
+            Some(ShardsAction::Drain { node, target }) => {
+                target.for_each_with(&[node.as_str()], form, |pool, _| drain(pool, &node))
             }
-            Some(ShardsAction::Undrain { node, connection }) => (change(Method::DELETE, &node), connection),
-            Some(ShardsAction::Plan { add, drain, connection }) => (planning(&add, &drain), connection),
-        };
-        show(&ask(&connection, &plan)?, form)
-    }
-
-    fn list(&self, form: Form) -> Result<(), Failure> {
-        let shards: Shards = ask(&self.connection, &Request::read(Path::new("/shards")))?;
-        match form {
-            Form::People => {
-                print(if self.each { each(&shards.shards) } else { table(&shards.shards) })?;
-                print(moves(&ask(&self.connection, &planning(&[], &[]))?))?;
+            Some(ShardsAction::Undrain { node, target }) => {
+                let undrain = |pool: &PoolClient<'_>, _: &[&str]| {
+                    show(pool, &pool.change(Method::DELETE, Path::of_drained(&node))?)
+                };
+                target.for_each_with(&[node.as_str()], form, undrain)
             }
-            Form::Programs => print_json(&shards)?,
-        }
-        match shards.shards.iter().filter(|shard| shard.host.is_none()).count() {
-            0 => Ok(()),
-            homeless => Err(Failure::new(format!("{homeless} shards have no host"))),
+            Some(ShardsAction::Sends { target }) => target.for_each(form, failed_sends),
+            Some(ShardsAction::DropSend { shard, number, target }) => {
+                drop_send(&target.only(form)?, shard, number)
+            }
+            Some(ShardsAction::Plan { add, drain, target }) => {
+                let drain: Vec<&str> = drain.iter().map(String::as_str).collect();
+                target.for_each_with(&drain, form, |pool, drain| show(pool, &pool.plan(&add, drain)?))
+            }
         }
     }
 }
 
-fn drain(connection: &Connection, node: &str, form: Form) -> Result<(), Failure> {
-    let mut plan: ShardPlan = ask(connection, &change(Method::PUT, node))?;
+fn list(pool: &PoolClient<'_>, render: fn(&[Shard]) -> String) -> Result<(), Failure> {
+    let shards: Shards = pool.read(Path::new("/shards"))?;
+    match pool.form {
+        Form::People => {
+            print(render(&shards.shards))?;
+            print(moves(&pool.plan(&[], &[])?))?;
+        }
+        Form::Programs => pool.print_json(&shards)?,
+    }
+    match shards.shards.iter().filter(|shard| shard.host.is_none()).count() {
+        0 => Ok(()),
+        homeless => Err(Failure::new(format!("{homeless} shards have no host"))),
+    }
+}
+
+fn drain(pool: &PoolClient<'_>, node: &str) -> Result<(), Failure> {
+    let mut plan: ShardPlan = pool.change(Method::PUT, Path::of_drained(node))?;
     let (mut told, mut since) = (String::new(), Instant::now());
     while let Some(left) = plan.nodes.iter().find(|it| it.name == node && it.keeps > 0) {
         if !left.drained {
@@ -133,19 +142,19 @@ fn drain(connection: &Connection, node: &str, form: Form) -> Result<(), Failure>
         if news != told {
             note(news.trim_end());
             (told, since) = (news, Instant::now());
-        } else if since.elapsed() > connection.timeout.unwrap_or(TIMEOUT) {
+        } else if since.elapsed() > pool.connection.timeout.unwrap_or(TIMEOUT) {
             return Err(Failure::new(format!(
                 "{node} still has shards, and the drain goes on: see `synod shards plan`"
             )));
         }
         std::thread::sleep(Duration::from_secs(1));
-        plan = ask(connection, &planning(&[], &[]))?;
+        plan = pool.plan(&[], &[])?;
     }
-    show(&plan, form)
+    show(pool, &plan)
 }
 
-fn failed_sends(connection: &Connection, form: Form) -> Result<(), Failure> {
-    let failed: FailedSends = ask(connection, &Request::read(Path::new("/shards/sends")))?;
+fn failed_sends(pool: &PoolClient<'_>) -> Result<(), Failure> {
+    let failed: FailedSends = pool.read(Path::new("/shards/sends"))?;
     let mut table = columns(&["to", "cause"], &["shard", "number", "attempts"]);
     for send in &failed.sends {
         let numbers = [send.shard.into(), send.number, send.attempts.into()].map(|it: u64| it.to_string());
@@ -153,8 +162,8 @@ fn failed_sends(connection: &Connection, form: Form) -> Result<(), Failure> {
             [send.entity.escape_debug().to_string(), send.cause.clone()].into_iter().chain(numbers).collect(),
         );
     }
-    match form {
-        Form::Programs => print_json(&failed)?,
+    match pool.form {
+        Form::Programs => pool.print_json(&failed)?,
         Form::People if failed.sends.is_empty() => print("No send is known to fail.\n")?,
         Form::People => print(table.render())?,
     }
@@ -166,11 +175,10 @@ fn failed_sends(connection: &Connection, form: Form) -> Result<(), Failure> {
     }
 }
 
-fn drop_send(connection: &Connection, shard: u32, number: u64, form: Form) -> Result<(), Failure> {
-    let path = Path::of_send(shard, number);
-    let answer: serde_json::Value = ask(connection, &Request::change(Method::DELETE, path, Vec::new()))?;
-    match form {
-        Form::Programs => print_json(&answer)?,
+fn drop_send(pool: &PoolClient<'_>, shard: u32, number: u64) -> Result<(), Failure> {
+    let answer: serde_json::Value = pool.change(Method::DELETE, Path::of_send(shard, number))?;
+    match pool.form {
+        Form::Programs => pool.print_json(&answer)?,
         Form::People if answer["dropped"] == true => {
             print(format!("Dropped send {number} of shard {shard}.\n"))?
         }
@@ -182,21 +190,9 @@ fn drop_send(connection: &Connection, shard: u32, number: u64, form: Form) -> Re
     Err(Failure::new(format!("shard {shard} has no undelivered send {number}: see `synod shards sends`")))
 }
 
-fn planning(add: &[String], drain: &[String]) -> Request {
-    Request::read(Path::new("/shards/plan").with("add", add.join(",")).with("drain", drain.join(",")))
-}
-
-fn change(method: Method, node: &str) -> Request {
-    Request::change(method, Path::of_drained(node), Vec::new())
-}
-
-fn ask<T: DeserializeOwned>(connection: &Connection, request: &Request) -> Result<T, Failure> {
-    read(&Client::new(connection)?.call(request, TimeLimit::of(connection))?)
-}
-
-fn show(plan: &ShardPlan, form: Form) -> Result<(), Failure> {
-    if form == Form::Programs {
-        return print_json(plan);
+fn show(pool: &PoolClient<'_>, plan: &ShardPlan) -> Result<(), Failure> {
+    if pool.form == Form::Programs {
+        return pool.print_json(plan);
     }
     let mut table = columns(&["node", "state"], &["keeps", "will keep", "will host"]);
     for node in &plan.nodes {

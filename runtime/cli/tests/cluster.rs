@@ -457,6 +457,8 @@ fn an_operator_plans_and_drains_shards() {
     for (arguments, succeeds, words) in [
         (&["plan", "--drain", "node-3"][..], true, "node-3 drained 8 0 0"),
         (&["plan"], true, "Nothing moves."),
+        (&["plan", "--pool", "default"], true, "Nothing moves."),
+        (&["--pool", "shop"], false, "no pool \"shop\": name one of default"),
         (&["drain", "node-3"], true, "node-3 drained 0 0 0"),
         (&["drain", "node-9"], false, "no node called node-9 hosts entities"),
         (&["plan", "--drain", "node-1,node-2"], false, "node-2 is the last node"),

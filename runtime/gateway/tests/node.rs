@@ -449,3 +449,32 @@ async fn entities_are_reached_in_json_where_their_kind_is_open() {
     assert_eq!(shards.shards.iter().map(|shard| shard.entities).sum::<u64>(), 3);
     served.stop().await;
 }
+
+#[actix_web::test]
+async fn requests_reach_the_entities_and_shards_of_named_pools() {
+    let directory = tempfile::tempdir().unwrap();
+    let served = Served::start(directory.path()).await;
+    for pool in ["one", "two"] {
+        let kinds = Kinds::default().with::<Count, Counts>(pool).open_to_clients(pool);
+        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+        served.node.host_pool(pool, ["only"], kinds, options).await.unwrap();
+    }
+    for (method, path, status, expected) in [
+        ("POST", "/entities/one/a/test.Add?timeout_ms=20000", 200, "5"),
+        ("POST", "/entities/two/a/test.Add?timeout_ms=20000", 200, "5"),
+        ("POST", "/entities/three/a/test.Add", 404, "unsupported"),
+        ("GET", "/shards/pools", 200, r#""kinds":["two"]"#),
+        ("GET", "/shards?pool=two", 200, r#""entities":1"#),
+        ("GET", "/shards/plan?pool=one", 200, r#""keeps":1"#),
+        ("GET", "/shards/sends?pool=two", 200, r#""sends":[]"#),
+        ("PUT", "/shards/drained/only?pool=two", 409, "last node"),
+        ("DELETE", "/shards/sends/0/1", 400, "name one of one, two"),
+        ("GET", "/shards?pool=three", 400, "no pool"),
+    ] {
+        let body = if method == "POST" { r#"{"amount":5}"# } else { "" };
+        let mut answer = served.ask(method, path, None, body).await;
+        let text = answer.body_mut().read_to_string().unwrap();
+        assert!(answer.status() == status && text.contains(expected), "{path}: {text}");
+    }
+    served.stop().await;
+}

@@ -101,6 +101,25 @@ fn all_parts_start_and_start_again_after_a_kill() {
 }
 
 #[test]
+fn a_program_hosts_a_pool_that_plain_nodes_reach() {
+    let start = async |boot: synod::sim::Boot| {
+        if boot.name() == "n1" {
+            return App::new("plain").start_simulated(boot, "").await;
+        }
+        let options = EntityOptions { shards: 2, ..EntityOptions::default() };
+        let app = App::new("tallies").settings::<Settings>().entity::<Tally>().entity_options(options);
+        app.pool("tallies").start_simulated(boot, "step = 7\n[pool]\nfounders = ['n2', 'n3']").await
+    };
+    SimCluster::run(1, &NODES, start, async |cluster| {
+        let host = cluster.node("n2").await;
+        raise(&host, "one").await;
+        assert_eq!(host.entities().unwrap().name(), "tallies");
+        let tallies = cluster.node("n1").await.entities_of::<Tally>().unwrap();
+        assert_eq!(tallies.get("one").total().deadline(DEADLINE).await, Ok(7));
+    });
+}
+
+#[test]
 fn a_leaving_node_stays_until_its_program_has_started() {
     let slow = async |node: Node| {
         if node.name().as_str() == "c" {

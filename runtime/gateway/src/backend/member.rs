@@ -13,7 +13,7 @@ use synod::node::{Founders, GroupError, Groups, Listed, Node};
 use synod::protocols::vec_map::VecMap;
 use synod::protocols::{LogIndex, NodeId};
 use synod::services;
-use synod::services::entities::Entities;
+use synod::services::entities::{Entities, Pools};
 use synod::services::kv::Kv;
 use synod::services::members::{Cluster, ClusterMember, ClusterStatus, DepartureError, MemberState};
 use synod::services::registers::Registers;
@@ -296,6 +296,10 @@ impl Service for Member {
 
     fn entities(&self) -> Option<Arc<Entities>> {
         self.members.entities()
+    }
+
+    fn pools(&self) -> Option<Arc<Pools>> {
+        self.members.pools()
     }
 
     fn nodes(&self, after: u64, deadline: Duration) -> Answer<ClusterStatus, Infallible> {

@@ -14,7 +14,7 @@ use futures_util::stream::LocalBoxStream;
 use futures_util::{FutureExt, StreamExt};
 use synod::node::{Founders, GroupError, Listed, Node};
 use synod::protocols::{LogIndex, NodeId};
-use synod::services::entities::Entities;
+use synod::services::entities::{Entities, Pools};
 use synod::services::kv::{
     Call, Consistency, DeleteOutcome, Event, Expect, KeyValue, Kv, KvError, LeaseId, Put, PutOutcome, Range,
     Read, Txn, TxnOutcome, Versioned,
@@ -90,6 +90,11 @@ pub trait Service: Send + Sync + 'static {
 
     /// The cluster's entities, if this node hosts or reaches them.
     fn entities(&self) -> Option<Arc<Entities>> {
+        None
+    }
+
+    /// All pools of shards, if this node reaches them.
+    fn pools(&self) -> Option<Arc<Pools>> {
         None
     }
 

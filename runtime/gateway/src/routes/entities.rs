@@ -2,20 +2,18 @@
 //!
 //! JSON becomes a named map of MessagePack and back, so the gateway need not know the messages.
 
-use std::sync::Arc;
-
 use actix_web::web::{Data, Payload};
 use actix_web::{HttpRequest, HttpResponse};
 use bytes::BytesMut;
 use serde_json::Value;
 use synod::error::{AskError, Cause};
-use synod::services::entities::Entities;
 use synod::wire::{Form, decode, encode};
 
 use crate::fault::Fault;
 use crate::request::body;
 use crate::request::key;
 use crate::request::query::{Query, refuse_idempotency_key};
+use crate::routes::pools::for_call;
 use crate::state::gateway_state::GatewayState;
 
 /// The beginning of each path.
@@ -28,7 +26,7 @@ pub(crate) async fn post(
     state: Data<GatewayState>,
 ) -> Result<HttpResponse, Fault> {
     let (kind, id, message) = parts(request.uri().path())?;
-    let entities = entities(&state)?;
+    let entities = for_call(&state, &kind).await?;
     refuse_idempotency_key(&request)?;
     let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
     let body = body::read(&request, payload, state.config.body_limit, deadline).await?;
@@ -49,12 +47,6 @@ pub(crate) async fn post(
 pub(crate) fn right_key(request: &HttpRequest) -> Result<String, Fault> {
     let (kind, id, _) = parts(request.uri().path())?;
     Ok(format!("entities/{kind}/{id}"))
-}
-
-/// The cluster's entities, if this node reaches them.
-pub(crate) fn entities(state: &GatewayState) -> Result<Arc<Entities>, Fault> {
-    let missing = "this node neither hosts nor reaches entities";
-    state.first.entities().ok_or(Fault::Elsewhere(missing))
 }
 
 /// Kind, id and message. The id may contain slashes.

@@ -10,6 +10,7 @@ pub(crate) mod leader;
 pub(crate) mod map;
 pub(crate) mod members;
 pub(crate) mod nodes;
+pub(crate) mod pools;
 pub(crate) mod registers;
 pub(crate) mod sends;
 pub(crate) mod shards;

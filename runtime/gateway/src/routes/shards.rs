@@ -8,7 +8,7 @@ use synod::services::entities::ShardStatus;
 
 use crate::fault::Fault;
 use crate::request::query::Query;
-use crate::routes::entities::entities;
+use crate::routes::pools::chosen;
 use crate::state::gateway_state::GatewayState;
 
 /// The shards of a cluster's entities.
@@ -42,28 +42,34 @@ pub struct Shard {
 
 /// `GET /shards`
 pub(crate) async fn list(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
-    let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
-    let shards = deadline.wait(entities(&state)?.shards()).await?;
+    let query = Query::of(&request, &["pool", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let pool = deadline.wait(chosen(&state, query.text("pool")?)).await??;
+    let shards = deadline.wait(pool.shards()).await?;
     Ok(HttpResponse::Ok().json(Shards { shards: shards.into_iter().map(Shard::from).collect() }))
 }
 
 /// `GET /shards/plan`
 pub(crate) async fn plan(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
-    let query = Query::of(&request, &["add", "drain", "timeout_ms"])?;
+    let query = Query::of(&request, &["add", "drain", "pool", "timeout_ms"])?;
     let (add, drain) = (query.text("add")?.unwrap_or_default(), query.text("drain")?.unwrap_or_default());
     let (add, drain) = (names(&add)?, names(&drain)?);
-    let plan = query.deadline(&request, &state.config)?.wait(entities(&state)?.plan(&add, &drain)).await??;
+    let deadline = query.deadline(&request, &state.config)?;
+    let pool = deadline.wait(chosen(&state, query.text("pool")?)).await??;
+    let plan = deadline.wait(pool.plan(&add, &drain)).await??;
     Ok(HttpResponse::Ok().json(plan))
 }
 
 /// `PUT` and `DELETE /shards/drained/{node}`
 pub(crate) async fn drained(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
-    let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
-    let (entities, node) = (entities(&state)?, request.match_info().query("node"));
+    let query = Query::of(&request, &["pool", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let pool = deadline.wait(chosen(&state, query.text("pool")?)).await??;
+    let node = request.match_info().query("node");
     let plan = if request.method() == Method::PUT {
-        deadline.finish(entities.drain(node)).await??
+        deadline.finish(pool.drain(node)).await??
     } else {
-        deadline.finish(entities.undrain(node)).await??
+        deadline.finish(pool.undrain(node)).await??
     };
     Ok(HttpResponse::Ok().json(plan))
 }

@@ -6,7 +6,7 @@ use crate::auth::clients::Need;
 use crate::request::key::KEYS;
 use crate::routes::map::{kv, leases, txn};
 use crate::routes::{backup, cluster_backup, entities, groups, health};
-use crate::routes::{leader, members, nodes, registers, sends, shards, snapshot};
+use crate::routes::{leader, members, nodes, pools, registers, sends, shards, snapshot};
 use crate::routing::{Right, Route};
 
 const GET: Method = Method::GET;
@@ -67,7 +67,7 @@ fn of_groups() -> [Route; 4] {
     ]
 }
 
-fn of_the_cluster() -> [Route; 14] {
+fn of_the_cluster() -> [Route; 15] {
     let (drain, remove) = (Right::admin("lets nodes be drained"), Right::admin("lets nodes be removed"));
     let drop_send = Right::admin("lets sends be dropped");
     [
@@ -75,6 +75,7 @@ fn of_the_cluster() -> [Route; 14] {
         Route::new(GET, "/nodes", Right::client(), nodes::list),
         Route::new(GET, "/shards", Right::client(), shards::list),
         Route::new(GET, "/shards/plan", Right::client(), shards::plan),
+        Route::new(GET, "/shards/pools", Right::client(), pools::list),
         // The list has the ids of entities.
         Route::new(GET, "/shards/sends", Right::fixed(Need::Administer), sends::list),
         Route::new(DELETE, "/shards/sends/{shard}/{number}", drop_send, sends::delete),

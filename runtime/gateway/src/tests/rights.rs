@@ -103,6 +103,7 @@ async fn each_request_needs_its_rights() {
         // This node has neither registers nor entities, and says so only to those with the right.
         ("GET /shards", "", [503, 503, 503, 503, 503, 503]),
         ("GET /shards/plan", "", [503, 503, 503, 503, 503, 503]),
+        ("GET /shards/pools", "", [503, 503, 503, 503, 503, 503]),
         ("GET /shards/sends", "", [403, 403, 403, 403, 503, 403]),
         ("DELETE /shards/sends/0/1", "", [403, 403, 403, 403, 503, 403]),
         ("PUT /shards/drained/n", "", [403, 403, 403, 403, 503, 403]),

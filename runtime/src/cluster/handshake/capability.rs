@@ -5,11 +5,13 @@
 pub(crate) enum Capability {
     /// Applies commands of the map that do not count times to live among its leases.
     UncountedLeases = 0,
+    /// Routes to named pools of shards, and claims its kinds before it hosts them.
+    Pools = 1,
 }
 
 impl Capability {
     /// The bits of all capabilities of this build.
-    pub(crate) const OWN: u64 = Self::UncountedLeases.bit();
+    pub(crate) const OWN: u64 = Self::UncountedLeases.bit() | Self::Pools.bit();
 
     pub(crate) const fn bit(self) -> u64 {
         1 << self as u32

@@ -67,7 +67,7 @@ pub struct Kinds {
 }
 
 impl Kinds {
-    /// With entities of type `E`, which receive the messages of the interface `I`. Every node that hosts entities names the same kinds.
+    /// With entities of type `E`, which receive the messages of the interface `I`. All hosts of a pool name the same kinds.
     #[must_use]
     pub fn with<E: Entity, I: Reaches<E>>(mut self, kind: &str) -> Self {
         if !is_kind(kind) {
@@ -98,6 +98,10 @@ impl Kinds {
     pub fn with_settings<T: Any + Send + Sync>(mut self, settings: Arc<T>) -> Self {
         self.settings.insert(settings);
         self
+    }
+
+    pub(crate) fn names(&self) -> Vec<String> {
+        self.kinds.keys().cloned().collect()
     }
 
     pub(crate) fn is_open(&self, kind: &str) -> bool {

@@ -5,18 +5,22 @@
 //! shard, so that they arrive in order wherever the shard is.
 //!
 //! The placement stands in the first map (`routing`). On each host, `control` starts and erases replicas and changes their voters.
+//!
+//! A cluster may have several pools of shards, each with its own hosts and kinds. [`Pools`] takes a message to the pool of its kind.
 
 mod admin;
 mod backup;
 mod control;
 mod entity;
 mod error;
+mod handle;
 mod hosting;
 mod kinds;
 mod node;
 mod options;
 mod persistence;
 mod pool;
+mod pools;
 mod routing;
 mod settings;
 mod testing;
@@ -28,12 +32,13 @@ pub(crate) use backup::cut::EntityBackup;
 pub(crate) use entity::checked_name;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
 pub use error::PlacementError;
+pub use handle::Entities;
 #[doc(hidden)]
 pub use kinds::Receiver;
 pub use kinds::{Kinds, Reaches};
-pub use node::Entities;
 pub use options::EntityOptions;
 pub(crate) use pool::PLACEMENT_KEY;
+pub use pools::Pools;
 pub use routing::messages::{FailedSend, ShardStatus};
 pub use testing::sent_message::SentMessage;
 pub use testing::test_entity::{StoredStateError, TestEntity};

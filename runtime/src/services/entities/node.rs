@@ -1,62 +1,54 @@
 //! The entities of a cluster, as a node's programs host and reach them.
 
-use std::any::Any;
+use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures_util::future::{AbortHandle, BoxFuture, abortable, join, ready};
-use synod_protocols::prng::Prng;
-use synod_protocols::shard::{MessageId, Placement, RECEIPTS_KEPT, ShardHost, shard_of};
-use tokio::time::{Instant, timeout};
+use futures_util::FutureExt;
+use futures_util::future::{join, join3};
+use synod_protocols::shard::{Placement, ShardHost};
+use synod_transport::PeerName;
+use tokio::time::timeout;
 
-use crate::actor::{ActorRef, ActorSystem, EntityEnvelope, EntityRouter, Interface};
+use crate::actor::{ActorRef, Interface};
 use crate::node::{Node, Service};
 use crate::services::entities::control::availability::monitor;
+use crate::services::entities::control::claim::{ClaimObstacle, KindClaim};
 use crate::services::entities::control::controller::control;
+use crate::services::entities::control::gauges::ShardGauges;
 use crate::services::entities::control::host_probe::probe_hosts;
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::control::reconfiguration::reconfigure;
 use crate::services::entities::entity::checked_name;
 use crate::services::entities::error::PlacementError;
+use crate::services::entities::handle::Entities;
 use crate::services::entities::hosting::region::HostContext;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::options::EntityOptions;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::pool::PoolName;
-use crate::services::entities::routing::locator::ShardLocator;
-use crate::services::entities::routing::placement_server::{PLACEMENT_SERVER, PlacementServer, follow};
+use crate::services::entities::pools::Pools;
+use crate::services::entities::routing::messages::PLACEMENT_SERVER;
+use crate::services::entities::routing::placement_follower::follow;
+use crate::services::entities::routing::placement_server::PlacementServer;
 use crate::services::entities::routing::placement_store::PlacementStore;
-use crate::services::entities::routing::shard_queue::ShardQueue;
 use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
 use crate::services::members::Cluster;
+use crate::storage::Store;
 
 const ALREADY_STARTED: &str = "this node has its entities already";
+const NOT_STARTED: &str = "call host_entities or reach_entities before you use entities";
 /// Maximum time for which a host that starts waits for the placement.
 const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The way to the entities of a cluster.
-pub struct Entities {
-    system: ActorSystem,
-    queues: Arc<[ShardQueue]>,
-    placements: Arc<PlacementStore>,
-    /// Draws the name by which owners know each queue.
-    seed: u64,
-    /// Ends the task that follows the placement.
-    following: AbortHandle,
+/// What the pools on one host share.
+struct HostResources {
+    pages: Arc<Pages>,
+    gauges: ShardGauges,
 }
 
-impl Service for Entities {
-    fn hand_over(&self) -> BoxFuture<'_, ()> {
-        self.following.abort();
-        Box::pin(ready(()))
-    }
-
-    fn end(&self) {
-        self.following.abort();
-    }
-}
+impl Service for HostResources {}
 
 impl Node {
     /// Hosts entities of these kinds. Every host calls this after each start, with the same founders, kinds and number of shards.
@@ -73,58 +65,69 @@ impl Node {
         kinds: Kinds,
         options: EntityOptions,
     ) -> Result<(), ServiceError> {
+        self.host_pool(PoolName::default().as_str(), founders, kinds, options).await
+    }
+
+    /// Hosts entities of these kinds in a named pool, which has its own hosts and shards. [`Node::host_entities`] hosts the pool `default`.
+    ///
+    /// The node has to be in a [`Cluster`], and may host several pools. A kind belongs to its first pool for good. A new pool starts in the
+    /// background, once its `founders` have joined and all members are up and support pools. Until then, the node's readiness gives the reason.
+    ///
+    /// # Errors
+    /// As [`Node::host_entities`]. A kind of another pool is refused like a wrong number of shards.
+    pub async fn host_pool(
+        &self,
+        name: &str,
+        founders: impl IntoIterator<Item = impl AsRef<str>>,
+        kinds: Kinds,
+        options: EntityOptions,
+    ) -> Result<(), ServiceError> {
         if let Some(mistake) = &kinds.mistake {
             return Err(ServiceError::Settings(mistake.clone()));
         }
-        let placements = self.placements(founders, &options)?;
+        PeerName::new(name).ok_or_else(|| ServiceError::Name(name.to_owned()))?;
+        let (placements, names) = (self.placements(PoolName::new(name), founders, &options)?, kinds.names());
         let store = self.drivers().ok_or(ServiceError::NoDirectory)?.store().clone();
-        let (cluster, founding) = (placements.cluster.clone(), placements.known().1);
-        // It would found shards again that have moved away.
-        if cluster.is_none() && Cluster::is_remembered_by(self).await {
-            let rule =
-                "this node belongs to a cluster: call Cluster::found or Cluster::join before host_entities";
-            return Err(ServiceError::Settings(rule.to_owned()));
-        }
-        if cluster.is_none() && !founding.hosts.contains_key(&self.id()) {
-            return Err(ServiceError::NotMember(self.name().to_string()));
-        }
-        let restored = store.restored().count(&placements.pool.backup_part());
-        if restored != 0 && cluster.is_none() {
-            let rule = "this node was restored from a backup: call Cluster::found or Cluster::join before host_entities";
-            return Err(ServiceError::Settings(rule.to_owned()));
-        }
-        if restored != 0 && restored != options.shards as usize {
-            let other = PlacementError::OtherShards { found: restored, told: options.shards };
-            return Err(ServiceError::Settings(other.to_string()));
-        }
-        // Founders start before the first map has a majority. Without an answer, the controller makes this check later.
-        if let Ok(Err(error @ (PlacementError::OtherShards { .. } | PlacementError::Unreadable))) =
-            timeout(FIRST_READ_TIMEOUT, placements.read()).await
+        self.check_host(&placements, &names, &store).await?;
+        let claim = KindClaim::new(&placements, names.clone());
+        // Founders start before the first map has a majority. Without an answer, the claim makes this check later.
+        if let Some(claim) = &claim
+            && let Ok(Err(ClaimObstacle::Refused(error))) = timeout(FIRST_READ_TIMEOUT, claim.check()).await
         {
-            return Err(ServiceError::Settings(error.to_string()));
+            return Err(ServiceError::Settings(error));
         }
-        let (system, told) = (self.system().clone(), placements.clone());
-        self.spawn(PLACEMENT_SERVER, move || PlacementServer(told.clone())).await?;
-        let (pages, hosted) =
-            (Pages::new(self.keys().await?.clone(), store, self.metrics()), AtomicUsize::new(0));
+        let pools = self.reach_pools();
+        let _starting = pools.starting.lock().await;
+        self.check_undeclared(&placements.pool)?;
+        let resources = self.host_resources(&pools, store).await?;
+        let (system, pages, hosted) = (self.system().clone(), resources.pages.clone(), AtomicUsize::new(0));
         let host = HostContext { system, kinds, options, placements: placements.clone(), pages, hosted };
         let replicas = Arc::new(LocalReplicas::new(self.clone(), Arc::new(host)));
-        if cluster.is_none() {
-            replicas.open_missing(&founding).await?;
+        match &claim {
+            Some(claim) => self.add_service(claim.clone()),
+            None => replicas.open_missing(&placements.known().1).await?,
         }
-        let monitoring = monitor(replicas.clone());
-        self.begin_entities(placements, async move {
-            let leading = join(reconfigure(&replicas), monitoring);
-            match cluster {
-                Some(cluster) => join(control(&replicas, &cluster), leading).await.0,
-                None => leading.await.0,
-            }
+        let (monitoring, gauges, directory) =
+            (monitor(replicas.clone()), resources.gauges.clone(), pools.clone());
+        self.begin_entities(placements, names, async move {
+            let (node, placements) = (&replicas.node, &replicas.host.placements);
+            let controlling = async {
+                let (Some(claim), Some(cluster)) = (&claim, &placements.cluster) else { return };
+                if claim.run(node).await {
+                    // So that the first sends of its shards find their pools.
+                    directory.refresh().await;
+                    control(&replicas, cluster).await;
+                } else {
+                    follow(node.system(), placements).await;
+                }
+            };
+            join3(controlling, reconfigure(&replicas, gauges), monitoring).await;
         })
     }
 
-    /// Reaches entities without hosting any, with the same founders and number of shards as the hosts.
+    /// Reaches entities without hosting any, with the same founders and number of shards as the hosts of the pool `default`.
     ///
-    /// A client needs the address of one host, and reaches the kinds that are [open to clients](Kinds::open_to_clients).
+    /// A client needs the address of one host, and reaches the kinds that are [open to clients](Kinds::open_to_clients). Both reach all other pools too.
     ///
     /// # Errors
     /// [`ServiceError`].
@@ -133,8 +136,9 @@ impl Node {
         founders: impl IntoIterator<Item = impl AsRef<str>>,
         options: &EntityOptions,
     ) -> Result<(), ServiceError> {
-        let (system, placements) = (self.system().clone(), self.placements(founders, options)?);
-        self.begin_entities(placements.clone(), async move { follow(&system, &placements).await })
+        let (system, placements) =
+            (self.system().clone(), self.placements(PoolName::default(), founders, options)?);
+        self.begin_entities(placements.clone(), Vec::new(), async move { follow(&system, &placements).await })
     }
 
     /// The entity with this id, wherever it is, awake or not. There is always one: without events it is as new.
@@ -145,28 +149,92 @@ impl Node {
     /// # Errors
     /// [`ServiceError::Settings`]: the node neither hosts nor reaches entities, or the id is longer than 1,024 bytes.
     pub fn entity<I: Interface>(&self, kind: &str, id: &str) -> Result<ActorRef<I>, ServiceError> {
-        self.entities()?;
+        self.check_reaches_entities()?;
         let name = checked_name(kind, id).map_err(ServiceError::Settings)?;
         Ok(ActorRef::entity(name.into(), Some(self.system().core.clone())))
     }
 
-    /// How the cluster's entities are spread, and how the shards stand.
+    /// How the cluster's entities are spread, and how the shards stand: the pool `default`, or the first pool of a node that hosts only others.
     ///
     /// # Errors
     /// [`ServiceError::Settings`]: the node neither hosts nor reaches entities.
     pub fn entities(&self) -> Result<Arc<Entities>, ServiceError> {
-        let missing = "call host_entities or reach_entities before you use entities";
-        self.service::<Entities>().ok_or_else(|| ServiceError::Settings(missing.to_owned()))
+        let own = Pools::of(self.system()).and_then(|pools| pools.own());
+        own.ok_or_else(|| ServiceError::Settings(NOT_STARTED.to_owned()))
+    }
+
+    pub(crate) fn check_reaches_entities(&self) -> Result<(), ServiceError> {
+        let router = self.system().core.entity_router.get();
+        router.map(drop).ok_or_else(|| ServiceError::Settings(NOT_STARTED.to_owned()))
+    }
+
+    fn check_undeclared(&self, pool: &PoolName) -> Result<(), ServiceError> {
+        if Pools::of(self.system()).is_some_and(|pools| pools.is_declared(pool)) {
+            return Err(ServiceError::Settings(pool.label(ALREADY_STARTED)));
+        }
+        Ok(())
+    }
+
+    /// The checks that need no other node.
+    async fn check_host(
+        &self,
+        placements: &PlacementStore,
+        kinds: &[String],
+        store: &Store,
+    ) -> Result<(), ServiceError> {
+        let (pool, is_alone) = (&placements.pool, placements.cluster.is_none());
+        if !pool.is_default() && (is_alone || kinds.is_empty()) {
+            let rule = "a named pool needs a kind and a cluster: call Cluster::found or Cluster::join before host_pool";
+            return Err(ServiceError::Settings(pool.label(rule)));
+        }
+        // It would found shards again that have moved away.
+        if is_alone && Cluster::is_remembered_by(self).await {
+            let rule =
+                "this node belongs to a cluster: call Cluster::found or Cluster::join before host_entities";
+            return Err(ServiceError::Settings(rule.to_owned()));
+        }
+        if is_alone && !placements.known().1.hosts.contains_key(&self.id()) {
+            return Err(ServiceError::NotMember(self.name().to_string()));
+        }
+        let restored = store.restored().count(&pool.backup_part());
+        if restored != 0 && is_alone {
+            let rule = "this node was restored from a backup: call Cluster::found or Cluster::join before host_entities";
+            return Err(ServiceError::Settings(rule.to_owned()));
+        }
+        if restored != 0 && restored != placements.shards as usize {
+            let other = PlacementError::OtherShards { found: restored, told: placements.shards };
+            return Err(ServiceError::Settings(pool.label(&other.to_string())));
+        }
+        Ok(())
+    }
+
+    /// Starts them for the node's first pool.
+    async fn host_resources(
+        &self,
+        pools: &Arc<Pools>,
+        store: Store,
+    ) -> Result<Arc<HostResources>, ServiceError> {
+        if let Some(resources) = self.service::<HostResources>() {
+            return Ok(resources);
+        }
+        let (keys, pools) = (self.keys().await?.clone(), pools.clone());
+        self.spawn(PLACEMENT_SERVER, move || PlacementServer(pools.clone())).await?;
+        let (pages, gauges) =
+            (Pages::new(keys, store, self.metrics()), ShardGauges::register(self.metrics()));
+        let resources = Arc::new(HostResources { pages, gauges });
+        self.add_service(resources.clone());
+        Ok(resources)
     }
 
     fn placements(
         &self,
+        pool: PoolName,
         founders: impl IntoIterator<Item = impl AsRef<str>>,
         options: &EntityOptions,
     ) -> Result<Arc<PlacementStore>, ServiceError> {
         let founders = members_by_id(founders)?;
+        self.check_undeclared(&pool)?;
         let rules = [
-            (self.service::<Entities>().is_none(), ALREADY_STARTED),
             (!founders.is_empty(), "entities need a node that hosts them"),
             ((1..=4096).contains(&options.shards), "EntityOptions::shards has to be 1 to 4,096"),
             (
@@ -179,65 +247,33 @@ impl Node {
             return Err(ServiceError::Settings(rule.to_owned()));
         }
         let founders = founders.into_iter().map(|(node, name)| (node, name.to_string()));
-        Ok(PlacementStore::new(
-            PoolName::default(),
-            Placement::founding(founders, options.shards),
-            self.cluster().ok(),
-        ))
+        Ok(PlacementStore::new(pool, Placement::founding(founders, options.shards), self.cluster().ok()))
     }
 
     fn begin_entities(
         &self,
         placements: Arc<PlacementStore>,
+        kinds: Vec<String>,
         task: impl Future<Output = ()> + Send + 'static,
     ) -> Result<(), ServiceError> {
-        let (system, (task, following)) =
-            (self.system(), abortable(join(task, probe_hosts(self, placements.clone()))));
-        let queues = (0..placements.shards).map(|_| ShardQueue::default()).collect();
-        let seed = system.env().seed ^ self.id().0;
-        let entities = Arc::new(Entities { system: system.clone(), queues, placements, seed, following });
-        let postman: Weak<dyn EntityRouter> = Arc::downgrade(&(entities.clone() as Arc<dyn EntityRouter>));
-        if system.core.entity_router.set(postman).is_err() {
-            return Err(ServiceError::Settings(ALREADY_STARTED.to_owned()));
-        }
-        system.core.run(0, async move { task.await.map(drop).unwrap_or_default() });
+        let (pools, started) = (self.reach_pools(), placements.pool.label(ALREADY_STARTED));
+        let entities = pools.declare(placements.clone(), kinds).ok_or(ServiceError::Settings(started))?;
+        pools.spawn(join(task, probe_hosts(self, placements)).map(drop));
         self.add_service(entities);
         Ok(())
     }
 }
 
-impl Entities {
-    pub(crate) fn placements(&self) -> &PlacementStore {
-        &self.placements
-    }
-
-    pub(crate) const fn system(&self) -> &ActorSystem {
-        &self.system
-    }
-}
-
 impl Cluster {
-    /// The entities that this node hosts or reaches.
+    /// The entities that this node hosts or reaches, as [`Node::entities`] gives them.
     #[must_use]
     pub fn entities(&self) -> Option<Arc<Entities>> {
-        let postman: Arc<dyn Any + Send + Sync> = self.system().core.entity_router.get()?.upgrade()?;
-        postman.downcast().ok()
+        Pools::of(self.system())?.own()
     }
-}
 
-impl EntityRouter for Entities {
-    fn accept(&self, mut envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
-        // Later nobody could tell whether it took effect.
-        envelope.until = envelope.until.min(Instant::now() + RECEIPTS_KEPT / 2);
-        let shard = shard_of(envelope.entity.as_bytes(), self.queues.len() as u32);
-        let place = shard as usize;
-        if self.queues[place].push(envelope)? {
-            let locator = ShardLocator::new(self.system.clone(), shard, self.placements.clone());
-            let (queues, system) = (self.queues.clone(), self.system.clone());
-            // The other names are for clients, and for senders whose receipts never expire.
-            let sender = Prng::fork(self.seed, u64::from(shard)).next_u64() % MessageId::CLIENT;
-            self.system.core.run(place, async move { queues[place].run(&system, sender, locator).await });
-        }
-        Ok(())
+    /// All pools, if this node hosts or reaches any.
+    #[must_use]
+    pub fn pools(&self) -> Option<Arc<Pools>> {
+        Pools::of(self.system())
     }
 }

@@ -18,6 +18,19 @@ impl PoolName {
         Self((name != DEFAULT).then(|| name.into()))
     }
 
+    pub(crate) const fn is_default(&self) -> bool {
+        self.0.is_none()
+    }
+
+    pub(crate) fn as_str(&self) -> &str {
+        self.0.as_deref().unwrap_or(DEFAULT)
+    }
+
+    /// A message about the pool's shards, which names the pool unless it is the default one.
+    pub(crate) fn label(&self, text: &str) -> String {
+        self.0.as_ref().map_or_else(|| text.to_owned(), |pool| format!("pool {pool}: {text}"))
+    }
+
     /// The pool whose placement has this key.
     pub(crate) fn of_placement_key(key: &str) -> Option<Self> {
         match key.strip_prefix(PLACEMENT_KEY)? {
@@ -52,6 +65,6 @@ impl PoolName {
 
 impl fmt::Display for PoolName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.0.as_deref().unwrap_or(DEFAULT))
+        f.write_str(self.as_str())
     }
 }

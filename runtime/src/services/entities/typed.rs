@@ -53,7 +53,7 @@ impl Node {
     /// # Errors
     /// [`ServiceError::Settings`]: the node neither hosts nor reaches entities.
     pub fn entities_of<K: EntityKind>(&self) -> Result<EntitiesOf<K>, ServiceError> {
-        self.entities()?;
+        self.check_reaches_entities()?;
         Ok(EntitiesOf { system: self.system().clone(), kind: PhantomData })
     }
 }

@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 use crate::actor::ActorRef;
 use crate::error::{AskError, Cause};
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
+use crate::services::entities::handle::Entities;
 use crate::services::entities::hosting::region::Region;
-use crate::services::entities::node::Entities;
 use crate::services::entities::routing::locator::RegionRef;
 use crate::services::entities::routing::messages::{
     AskFailedSends, DropSend, FailedSend, SendState, ShardApi, ShardStatus,

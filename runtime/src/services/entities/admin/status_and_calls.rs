@@ -10,7 +10,8 @@ use tokio::time::{Instant, timeout_at};
 use crate::actor::{EntityEnvelope, EntityRouter, number_of};
 use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{is_kind, name_of};
-use crate::services::entities::node::Entities;
+use crate::services::entities::handle::Entities;
+use crate::services::entities::pools::Pools;
 use crate::services::entities::routing::locator::status_on;
 use crate::services::entities::routing::messages::ShardStatus;
 
@@ -25,7 +26,7 @@ impl Entities {
     }
 
     /// Sends an entity a message from outside the cluster, encoded as a named map, and waits for the answer. Only kinds that are open to clients
-    /// ([`Kinds::open_to_clients`](crate::services::entities::Kinds::open_to_clients)) receive such messages.
+    /// ([`Kinds::open_to_clients`](crate::services::entities::Kinds::open_to_clients)) receive such messages. The kind may be in any pool.
     ///
     /// # Errors
     /// [`AskError`] says whether the message may have taken effect.
@@ -51,7 +52,8 @@ impl Entities {
             is_foreign: true,
             answer: Some(sender),
         };
-        self.accept(envelope).map_err(|_| AskError::not_executed(Cause::MailboxFull))?;
+        let pools = Pools::of(self.system()).ok_or(AskError::not_executed(Cause::Unreachable))?;
+        pools.accept(envelope).map_err(|_| AskError::not_executed(Cause::MailboxFull))?;
         let answer = timeout_at(until, answer).await.map_err(|_late| AskError::unknown(Cause::Timeout))?;
         answer.unwrap_or(Err(AskError::unknown(Cause::Cancelled)))
     }

@@ -31,7 +31,9 @@ impl Service for Availability {
 
 /// Reports the shards of `replicas` to their node from now on. The future runs until it is dropped.
 pub(crate) fn monitor(replicas: Arc<LocalReplicas>) -> impl Future<Output = ()> {
-    let availability = Arc::new(Availability(Mutex::new(Some("the shards have not started yet".to_owned()))));
+    let pool = replicas.host.placements.pool.clone();
+    let availability =
+        Arc::new(Availability(Mutex::new(Some(pool.label("the shards have not started yet")))));
     replicas.node.add_service(availability.clone());
     async move {
         let (mut since, mut grace) = (BTreeMap::<u32, Instant>::new(), Duration::ZERO);
@@ -46,7 +48,7 @@ pub(crate) fn monitor(replicas: Arc<LocalReplicas>) -> impl Future<Output = ()> 
                 if late.is_empty() {
                     grace = GRACE;
                 }
-                *availability.0.lock() = (!late.is_empty()).then(|| explain(&late));
+                *availability.0.lock() = (!late.is_empty()).then(|| pool.label(&explain(&late)));
                 mark_founded(&replicas, &placement).await;
             }
             sleep(POLL_INTERVAL).await;

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
 use crate::node::{Node, Problem, Service};
+use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::locator::status_on;
 use crate::services::entities::routing::placement_store::PlacementStore;
 
@@ -24,8 +25,7 @@ const GRACE: Duration = Duration::from_secs(5);
 /// Maximum number of shards without a host that are followed.
 const FOLLOWED_MAX: usize = 8;
 
-#[derive(Default)]
-struct HostProbe(Mutex<Findings>);
+struct HostProbe(Mutex<Findings>, PoolName);
 
 #[derive(Default)]
 struct Findings {
@@ -43,7 +43,7 @@ impl Service for HostProbe {
         let text =
             "this node finds no shard with a host: the hosts are starting, are down or lost their disks";
         Box::pin(ready(if findings.served.is_none_or(is_late) {
-            Err(Problem::new("shards", text))
+            Err(Problem::new("shards", self.1.label(text)))
         } else {
             Ok(())
         }))
@@ -55,7 +55,11 @@ impl Service for HostProbe {
             "shards on other nodes have no host ({}): most of their nodes are down or lost their disks",
             late.join(", ")
         );
-        Box::pin(ready(if late.is_empty() { Vec::new() } else { vec![Problem::new("shards", text)] }))
+        Box::pin(ready(if late.is_empty() {
+            Vec::new()
+        } else {
+            vec![Problem::new("shards", self.1.label(&text))]
+        }))
     }
 }
 
@@ -68,7 +72,8 @@ impl Findings {
 
 /// Reports the shards of other nodes to `node` from now on, if it is in a cluster. The future runs until it is dropped.
 pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl Future<Output = ()> + use<> {
-    let (probe, system, own) = (Arc::<HostProbe>::default(), node.system().clone(), node.id());
+    let probe = Arc::new(HostProbe(Mutex::default(), placements.pool.clone()));
+    let (system, own) = (node.system().clone(), node.id());
     if placements.cluster.is_some() {
         node.add_service(probe.clone());
     }

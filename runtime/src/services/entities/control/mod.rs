@@ -1,7 +1,10 @@
 //! Background tasks that start, move and check the replicas of shards.
 
 pub(crate) mod availability;
+pub(crate) mod claim;
 pub(crate) mod controller;
+pub(crate) mod gauges;
 pub(crate) mod host_probe;
+pub(crate) mod kind_survey;
 pub(crate) mod local_replicas;
 pub(crate) mod reconfiguration;

@@ -10,6 +10,7 @@ use synod_protocols::raft::{Flaw, Role, Status};
 use synod_protocols::shard::{Placement, ShardPlace};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::services::entities::control::gauges::ShardGauges;
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::routing::locator::status_on;
@@ -42,16 +43,9 @@ struct HandoverTiming {
 }
 
 /// Runs until it is dropped.
-pub(crate) async fn reconfigure(replicas: &LocalReplicas) {
+pub(crate) async fn reconfigure(replicas: &LocalReplicas, gauges: ShardGauges) {
     let (host, mut paces) = (&replicas.host, BTreeMap::<u32, HandoverTiming>::new());
-    let gauge = |name, help| replicas.node.metrics().gauge(name, help);
-    let kept = gauge("synod_shards_kept", "Shards with a replica on this node");
-    let hosted = gauge("synod_shards_hosted", "Shards that this node leads");
-    let moving = gauge("synod_shards_moving", "Shards of the cluster that move");
-    let outbox =
-        gauge("synod_entity_outbox_bytes", "Undelivered sends and reminders in this node's replicas");
-    let receipts =
-        gauge("synod_entity_receipts", "Answers that this node's replicas keep for repeated messages");
+    let [mut kept, mut hosted, mut moving, mut outbox, mut receipts] = gauges.shares();
     loop {
         let (placement, journals, now) = (host.placements.known().1, replicas.journals(), Instant::now());
         kept.set(journals.len() as i64);

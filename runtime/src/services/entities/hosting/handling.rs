@@ -45,6 +45,10 @@ impl Region {
                 }
                 answered => (ticket, answered.unwrap_or(CallResult::Unknown)),
             },
+            // An earlier owner of the sender's shard may have left it out of this queue, because it knew the kind's pool.
+            Arrival::Late(ticket) if is_keeping(letter.id.sender) && !self.has_kind_of(&call) => {
+                (ticket, refused(Cause::Unsupported))
+            }
             // Its sender has had the answer. A copy that was never sent again has none waiting.
             Arrival::Late(ticket) if call.flags.is_again => (ticket, CallResult::Success(Bytes::new())),
             Arrival::Late(ticket) => (ticket, CallResult::Unknown),
@@ -93,6 +97,10 @@ impl Region {
         };
         let (answer, changed) = handled.unwrap_or_else(|cause| (refused(cause), Changed::default()));
         self.hold(letter, &call.entity, answer, changed, after)
+    }
+
+    fn has_kind_of(&self, call: &EntityCall) -> bool {
+        std::str::from_utf8(&call.entity).is_ok_and(|name| self.host.kinds.find(kind_of(name)).is_some())
     }
 
     /// Lets an entity that is awake handle a message.

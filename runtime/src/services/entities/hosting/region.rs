@@ -48,7 +48,7 @@ const DEPOSED_TICKS_MAX: u32 = 10;
 /// After so many senders a new tenure begins, which remembers none.
 const SENDERS_MAX: usize = 1 << 16;
 
-/// What all regions of a node share.
+/// What all regions of one pool on a node share.
 pub(crate) struct HostContext {
     pub(crate) system: ActorSystem,
     pub(crate) kinds: Kinds,
@@ -197,6 +197,11 @@ impl Region {
         if !self.arrived.is_empty() && self.owner.tenure().is_some() {
             self.gather_arrived();
             self.work(ctx);
+        }
+        if self.outbox_sender.is_outdated() {
+            let HostContext { system, placements, .. } = &*self.host;
+            self.outbox_sender = OutboxSender::new(system.clone(), self.shard, placements.clone());
+            self.go_on(Vec::new(), ctx);
         }
         self.evict_idle();
         self.unrecorded.sweep(|sender| self.counter.is_waiting(sender));

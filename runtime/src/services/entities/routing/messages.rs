@@ -5,6 +5,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::{Wire, interface};
 
+/// The name of the actor on each host that answers [`PlacementApi`].
+pub(crate) const PLACEMENT_SERVER: &str = "entities/signpost";
+
 /// Messages for entities of one shard, in order.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "DeliverReply")]
@@ -158,8 +161,40 @@ pub(crate) struct AskPlacement {
     pub(crate) after: u64,
 }
 
+/// The same for a pool by its name.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "PlacementReply")]
+#[wire(id = "synod.entities.PoolPlacement")]
+pub(crate) struct AskPoolPlacement {
+    pub(crate) pool: String,
+    pub(crate) after: u64,
+}
+
+/// Asks for the pools and their kinds. `None` if the node does not know them yet.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<PoolListing>")]
+#[wire(id = "synod.entities.Pools")]
+pub(crate) struct AskPools;
+
+/// The pools of a cluster.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, Wire)]
+pub(crate) struct PoolListing {
+    /// Each kind, and its pool.
+    pub(crate) kinds: Vec<(String, String)>,
+    /// Pools that are founded, and their numbers of shards.
+    pub(crate) shards: Vec<(String, u32)>,
+}
+
+/// Asks the owner of a shard which of these kinds have entities in it. `None` if the node is not the owner.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<Vec<String>>")]
+#[wire(id = "synod.entities.StoredKinds")]
+pub(crate) struct AskStoredKinds {
+    pub(crate) kinds: Vec<String>,
+}
+
 /// Where the shards are.
-#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize, Wire)]
 pub(crate) struct PlacementReply {
     pub(crate) index: u64,
     /// Encoded. Empty unless it is newer than the sender's.
@@ -171,7 +206,7 @@ pub(crate) struct PlacementReply {
 
 interface!(
     #[in_quarantine]
-    pub(crate) PlacementApi = "synod.entities.signpost" { AskPlacement }
+    pub(crate) PlacementApi = "synod.entities.signpost" { AskPlacement, AskPoolPlacement, AskPools }
 );
 
 interface!(
@@ -182,5 +217,5 @@ interface!(
 interface!(
     // Consensus may let a node host entities that this one took for dead.
     #[in_quarantine]
-    pub(crate) ShardApi = "synod.entities" { Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep }
+    pub(crate) ShardApi = "synod.entities" { Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds }
 );

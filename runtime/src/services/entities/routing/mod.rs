@@ -1,9 +1,12 @@
 //! Finds the owner of a shard, and sends it the messages for its entities.
 
+pub(crate) mod directory;
 pub(crate) mod locator;
 pub(crate) mod messages;
 pub(crate) mod outbox_sender;
 pub(crate) mod packing;
+pub(crate) mod placement_follower;
 pub(crate) mod placement_server;
 pub(crate) mod placement_store;
+pub(crate) mod routes;
 pub(crate) mod shard_queue;

@@ -2,6 +2,10 @@
 //!
 //! They stand in the shard's log, so the next owner goes on with those that were not answered. Their numbers last, and receivers know by them what they
 //! have handled before.
+//!
+//! A receiver takes all numbers below a queue's first unanswered one for delivered, so no queue may get an earlier message later on. Each kind
+//! of another pool therefore has queues of its own. A kind whose pool is not known goes to the own pool, which refuses it. When its pool
+//! turns up, the region replaces this sender and posts its whole outbox again, as a new owner does.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +19,9 @@ use tokio::time::Instant;
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::address::stable_hash;
 use crate::error::AskError;
+use crate::services::entities::entity::kind_of;
 use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::pools::Pools;
 use crate::services::entities::routing::locator::ShardLocator;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shard_queue::ShardQueue;
@@ -33,12 +39,15 @@ pub(crate) struct OutboxSender {
     placements: Arc<PlacementStore>,
     /// The last message that was taken.
     last: u64,
-    queues: BTreeMap<u32, Arc<ShardQueue>>,
+    /// The other pool of each kind that was sent to, as it was known at the first message.
+    pools: BTreeMap<String, Option<Arc<PlacementStore>>>,
+    /// By the receiver's shard, and for other pools by its kind.
+    queues: BTreeMap<(u32, Option<String>), Arc<ShardQueue>>,
 }
 
 impl OutboxSender {
     pub(crate) const fn new(system: ActorSystem, shard: u32, placements: Arc<PlacementStore>) -> Self {
-        Self { system, shard, placements, last: 0, queues: BTreeMap::new() }
+        Self { system, shard, placements, last: 0, pools: BTreeMap::new(), queues: BTreeMap::new() }
     }
 
     /// The number after which messages were not taken yet.
@@ -49,6 +58,11 @@ impl OutboxSender {
     /// The queues to the shards of the receivers.
     pub(crate) fn queues(&self) -> impl Iterator<Item = &ShardQueue> {
         self.queues.values().map(|queue| &**queue)
+    }
+
+    /// Whether messages went to the own pool for a kind that is now known to be in another one.
+    pub(crate) fn is_outdated(&self) -> bool {
+        self.pools.iter().any(|(kind, pool)| pool.is_none() && self.other_pool(kind).is_some())
     }
 
     /// Takes a message.
@@ -64,11 +78,22 @@ impl OutboxSender {
             until: Instant::now() + NO_TIMEOUT,
             answer: Some(answered),
         };
-        let to = shard_of(envelope.entity.as_bytes(), self.placements.shards);
-        let queue = self.queues.entry(to).or_insert_with(|| Arc::new(ShardQueue::durable())).clone();
+        let kind = kind_of(&envelope.entity);
+        if !self.pools.contains_key(kind) {
+            self.pools.insert(kind.to_owned(), self.other_pool(kind));
+        }
+        let other = self.pools[kind].as_ref();
+        let (placements, kind) = (other.unwrap_or(&self.placements), other.map(|_| kind.to_owned()));
+        let to = shard_of(envelope.entity.as_bytes(), placements.shards);
+        let queue =
+            self.queues.entry((to, kind.clone())).or_insert_with(|| Arc::new(ShardQueue::durable())).clone();
         if queue.push_numbered(envelope, number) {
-            let sender = sender_of(self.shard, to);
-            let locator = ShardLocator::new(self.system.clone(), to, self.placements.clone());
+            let (own, from) = (&self.placements.pool, self.shard);
+            let sender = kind.map_or_else(
+                || sender_of(from, to),
+                |kind| keeping(&format!("{own}/{from} to {}/{to} for {kind}", placements.pool)),
+            );
+            let locator = ShardLocator::new(self.system.clone(), to, placements.clone());
             let system = self.system.clone();
             self.system
                 .core
@@ -76,11 +101,19 @@ impl OutboxSender {
         }
         answer
     }
+
+    fn other_pool(&self, kind: &str) -> Option<Arc<PlacementStore>> {
+        Pools::of(&self.system)?.other_pool(&self.placements.pool, kind)
+    }
 }
 
-/// The name by which one shard knows the messages of another.
+/// The name by which one shard knows the messages of another in its pool.
 pub(crate) fn sender_of(from: u32, to: u32) -> u64 {
-    stable_hash(format!("{from} to {to}").as_bytes()) | MessageId::KEEPING
+    keeping(&format!("{from} to {to}"))
+}
+
+fn keeping(name: &str) -> u64 {
+    stable_hash(name.as_bytes()) | MessageId::KEEPING
 }
 
 impl Drop for OutboxSender {

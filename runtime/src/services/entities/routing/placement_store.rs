@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use synod_protocols::raft::Restoration;
-use synod_protocols::shard::Placement;
+use synod_protocols::shard::{Placement, ShardPlace};
 use synod_protocols::{LogIndex, NodeId};
 
 use crate::address::node_id;
@@ -31,6 +31,12 @@ impl PlacementStore {
     pub(crate) fn new(pool: PoolName, founding: Placement, cluster: Option<Cluster>) -> Arc<Self> {
         let shards = founding.shards.len() as u32;
         Arc::new(Self { cluster, pool, shards, known: Mutex::new((LogIndex::ZERO, Arc::new(founding))) })
+    }
+
+    /// For a pool whose founders this node does not know. Its shards have no nodes until the placement is read.
+    pub(crate) fn unplaced(pool: PoolName, shards: u32, cluster: Option<Cluster>) -> Arc<Self> {
+        let place = ShardPlace { replicas: Vec::new(), epoch: 0, has_moved: false, moving: None };
+        Self::new(pool, Placement { shards: vec![place; shards as usize], ..Placement::default() }, cluster)
     }
 
     pub(crate) fn known(&self) -> (LogIndex, Arc<Placement>) {

@@ -18,7 +18,7 @@ use crate::services::entities::routing::messages::{Deliver, DeliverReply, Failed
 use crate::services::entities::routing::packing::{CallFlags, CallResult, call_bytes, put_call, take_answer};
 
 /// Maximum number of messages that wait, and of their bytes.
-const WAITING_MAX: (usize, usize) = (4_096, 32 << 20);
+pub(crate) const WAITING_MAX: (usize, usize) = (4_096, 32 << 20);
 /// Maximum number of messages in a bundle, and of their bytes. One message always fits.
 const BUNDLE_MAX: (usize, usize) = (1_024, 1 << 20);
 /// How long the task of a queue waits for more before it ends.

@@ -1,0 +1,170 @@
+//! Enters a host's kinds into the directory before it opens any shard, so that no kind ever has entities in two pools.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, ready};
+use parking_lot::Mutex;
+use synod_protocols::LogIndex;
+use tokio::time::sleep;
+
+use crate::cluster::Capability;
+use crate::node::{Node, Problem, Service};
+use crate::retry::Backoff;
+use crate::services::backup::read_pending_row;
+use crate::services::entities::control::kind_survey::stored_kind;
+use crate::services::entities::error::PlacementError;
+use crate::services::entities::pool::PoolName;
+use crate::services::entities::routing::directory::{KindDirectory, stored_placement};
+use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::members::Cluster;
+
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_millis(500));
+
+/// The kinds that a host wants for its pool.
+pub(crate) struct KindClaim {
+    cluster: Cluster,
+    placements: Arc<PlacementStore>,
+    kinds: Vec<String>,
+    /// Why the host has not started, for its readiness.
+    problem: Mutex<Option<String>>,
+}
+
+/// Why a claim has not succeeded.
+pub(crate) enum ClaimObstacle {
+    /// The first map did not answer, or another host changed the directory.
+    Retry,
+    /// The pool waits for this.
+    Waits(String),
+    /// The program has to change.
+    Refused(String),
+}
+
+impl From<PlacementError> for ClaimObstacle {
+    fn from(error: PlacementError) -> Self {
+        if matches!(error, PlacementError::Map(_)) { Self::Retry } else { Self::Refused(error.to_string()) }
+    }
+}
+
+impl Service for KindClaim {
+    fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
+        Box::pin(ready(self.problem.lock().clone().map_or(Ok(()), |text| Err(Problem::new("shards", text)))))
+    }
+}
+
+impl KindClaim {
+    /// `None` outside a cluster.
+    pub(crate) fn new(placements: &Arc<PlacementStore>, kinds: Vec<String>) -> Option<Arc<Self>> {
+        let (cluster, placements) = (placements.cluster.clone()?, placements.clone());
+        Some(Arc::new(Self { cluster, placements, kinds, problem: Mutex::default() }))
+    }
+
+    /// Tries until the kinds belong to the pool, or are refused. Says whether the node may open shards.
+    pub(crate) async fn run(&self, node: &Node) -> bool {
+        let (mut pauses, node) = (node.system().pauses(BACKOFF), node.name());
+        loop {
+            match self.attempt().await {
+                Ok(()) => {
+                    *self.problem.lock() = None;
+                    return true;
+                }
+                Err(ClaimObstacle::Retry) => {}
+                Err(ClaimObstacle::Waits(event)) => {
+                    let text = format!("the pool {} starts on this node when {event}", self.placements.pool);
+                    if self.problem.lock().replace(text.clone()).as_ref() != Some(&text) {
+                        tracing::info!(%node, "{text}");
+                    }
+                }
+                Err(ClaimObstacle::Refused(error)) => {
+                    tracing::error!(%node, %error, "this node takes no shards");
+                    *self.problem.lock() = Some(error);
+                    return false;
+                }
+            }
+            sleep(pauses.take()).await;
+        }
+    }
+
+    /// Gives the directory with the new kinds, if there are any. Changes nothing.
+    pub(crate) async fn check(&self) -> Result<Option<KindDirectory>, ClaimObstacle> {
+        let pool = &self.placements.pool;
+        self.placements.read().await?;
+        let (mut directory, mut new) = (KindDirectory::read(self.cluster.map()).await?, Vec::new());
+        for kind in &self.kinds {
+            match directory.kinds.get(kind) {
+                Some(owner) if owner != pool.as_str() => return Err(self.taken(kind, owner)),
+                Some(_) => {}
+                None => new.push(kind.clone()),
+            }
+        }
+        if !pool.is_default() {
+            if !directory.kinds.values().any(|owner| owner == pool.as_str()) {
+                self.check_members().await?;
+            }
+            self.check_founders()?;
+            if !new.is_empty() {
+                self.check_default_pool(&new).await?;
+            }
+        }
+        let is_changed = !new.is_empty();
+        directory.kinds.extend(new.into_iter().map(|kind| (kind, pool.to_string())));
+        Ok(is_changed.then_some(directory))
+    }
+
+    async fn attempt(&self) -> Result<(), ClaimObstacle> {
+        let Some(directory) = self.check().await? else { return Ok(()) };
+        let is_written = directory.write(self.cluster.map()).await.unwrap_or(false);
+        if is_written { Ok(()) } else { Err(ClaimObstacle::Retry) }
+    }
+
+    /// A node of release dea9174 sends everything to the default pool, and hosts kinds without a claim.
+    async fn check_members(&self) -> Result<(), ClaimObstacle> {
+        let (view, system) =
+            (self.cluster.read_view().await.map_err(PlacementError::Map)?, self.cluster.system());
+        if !view.members.contains_key(system.name()) || self.cluster.view().number < view.number {
+            return Err(ClaimObstacle::Retry);
+        }
+        let linked = system.core.links.member_peers();
+        let lacking = system.core.greetings.with(|it| it.lacking(Capability::Pools, [].iter(), &linked));
+        lacking.map_or(Ok(()), |member| {
+            Err(ClaimObstacle::Waits(format!("{member} is up and upgraded, or removed from the cluster")))
+        })
+    }
+
+    /// Shards that were placed on a misspelt founder would never get a leader.
+    fn check_founders(&self) -> Result<(), ClaimObstacle> {
+        let ((index, placement), view) = (self.placements.known(), self.cluster.view());
+        let is_absent = |founder: &&String| view.present().all(|(name, _)| name.as_str() != *founder);
+        match placement.hosts.values().map(|host| &host.name).find(is_absent) {
+            Some(founder) if index == LogIndex::ZERO => {
+                Err(ClaimObstacle::Waits(format!("its founder {founder} has joined the cluster")))
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Release dea9174 stored entities in the default pool without an entry in the directory.
+    async fn check_default_pool(&self, kinds: &[String]) -> Result<(), ClaimObstacle> {
+        let (map, default) = (self.cluster.map(), PoolName::default());
+        // Before the placement is read: a part stops being pending only after that is written.
+        let pending = read_pending_row(map, &default.backup_part()).await.map_err(PlacementError::Map)?;
+        let found = match stored_placement(map, &default).await? {
+            Some(placement) => stored_kind(self.cluster.system(), &placement, kinds).await,
+            None => pending.map_or(Ok(None), |_| Err(0)),
+        };
+        match found {
+            Ok(None) => Ok(()),
+            Ok(Some(kind)) => Err(self.taken(&kind, default.as_str())),
+            Err(shard) => Err(ClaimObstacle::Waits(format!(
+                "shard {shard} of the pool default has a host, which shows that the new kinds have no entities there"
+            ))),
+        }
+    }
+
+    fn taken(&self, kind: &str, owner: &str) -> ClaimObstacle {
+        ClaimObstacle::Refused(format!(
+            "the kind {kind:?} belongs to the pool {owner}, and would start empty in the pool {}: host it in {owner}, or give it another name",
+            self.placements.pool
+        ))
+    }
+}

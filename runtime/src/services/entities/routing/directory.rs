@@ -1,0 +1,90 @@
+//! The row of the first map that gives each kind its pool, and how members and clients read it.
+//!
+//! An entry never changes. So an old copy is incomplete and never wrong, and the row holds after a restore or a recovery.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use synod_protocols::LogIndex;
+use synod_protocols::raft::Restoration;
+use synod_protocols::shard::Placement;
+use tokio::time::timeout;
+
+use crate::actor::ActorSystem;
+use crate::error::Cause;
+use crate::services::entities::error::PlacementError;
+use crate::services::entities::pool::PoolName;
+use crate::services::entities::routing::messages::{AskPools, PLACEMENT_SERVER, PlacementApi, PoolListing};
+use crate::services::kv::{Consistency, Kv, KvError, Read};
+use crate::services::replicated::DEADLINE;
+use crate::services::rows::compare_and_set;
+use crate::wire::{decode, encode_body};
+
+const KEY: &str = "synod/entities/kinds";
+/// How long the first map or a host may take.
+pub(crate) const LISTING_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The value of the row. New fields go last and have defaults.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct KindDirectory {
+    /// The name of each kind's pool.
+    pub(crate) kinds: BTreeMap<String, String>,
+    /// Where the row was last written.
+    #[serde(skip)]
+    index: Option<LogIndex>,
+}
+
+impl KindDirectory {
+    pub(crate) async fn read(map: &Kv) -> Result<Self, PlacementError> {
+        let Some(row) = map.get(KEY, Consistency::Linearizable).await?.value else {
+            return Ok(Self::default());
+        };
+        let directory: Self = decode(&row.value, usize::MAX).map_err(|_| PlacementError::Unreadable)?;
+        Ok(Self { index: Some(row.index), ..directory })
+    }
+
+    /// Writes the row, unless it has changed since it was read. Says whether it did.
+    pub(crate) async fn write(&self, map: &Kv) -> Result<bool, KvError> {
+        compare_and_set(map, KEY, self.index, Some(encode_body(self)), DEADLINE).await
+    }
+}
+
+/// The placement of a pool that was founded in this cluster.
+pub(crate) async fn stored_placement(map: &Kv, pool: &PoolName) -> Result<Option<Placement>, PlacementError> {
+    let Read { value, index } = map.get(&pool.placement_key(), Consistency::Linearizable).await?;
+    // A row from before a restore is about the disks of another cluster.
+    let row = value.filter(|row| !Restoration::parts(row.index, index));
+    row.map(|row| decode(&row.value, usize::MAX).map_err(|_| PlacementError::Unreadable)).transpose()
+}
+
+/// The kinds, and the sizes of the pools that are not `known`. `None` if the map does not answer soon.
+pub(crate) async fn listing_in(map: &Kv, mut known: Vec<PoolName>) -> Option<PoolListing> {
+    let read = async {
+        let (kinds, mut shards) = (KindDirectory::read(map).await.ok()?.kinds, Vec::new());
+        for name in kinds.values() {
+            let pool = PoolName::new(name);
+            if !known.contains(&pool) {
+                let placement = stored_placement(map, &pool).await.ok()?;
+                shards.extend(placement.map(|it| (name.clone(), it.shards.len() as u32)));
+                known.push(pool);
+            }
+        }
+        Some(PoolListing { kinds: kinds.into_iter().collect(), shards })
+    };
+    timeout(LISTING_TIMEOUT, read).await.ok()?
+}
+
+/// The listing of one linked node, which `turn` chooses. `None` if that has none, or does not answer soon.
+pub(crate) async fn listing_on_host(system: &ActorSystem, turn: usize) -> Option<PoolListing> {
+    let members = system.members();
+    let node = members.get(turn.checked_rem(members.len())?)?;
+    let ask = async {
+        match system.lookup_on::<PlacementApi>(node.as_str(), PLACEMENT_SERVER).await?.ask(AskPools).await {
+            Ok(listing) => listing,
+            // Release dea9174 has only the default pool.
+            Err(error) => (error.cause == Cause::Unsupported).then(PoolListing::default),
+        }
+    };
+    timeout(LISTING_TIMEOUT, ask).await.ok()?
+}

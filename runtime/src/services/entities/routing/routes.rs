@@ -1,0 +1,92 @@
+//! The routing table of one node, from kinds to pools, and the messages that wait for an entry.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use tokio::time::Instant;
+
+use crate::actor::EntityEnvelope;
+use crate::error::Cause;
+use crate::services::entities::entity::kind_of;
+use crate::services::entities::handle::Entities;
+use crate::services::entities::pool::PoolName;
+use crate::services::entities::routing::shard_queue::WAITING_MAX;
+
+/// The routing table of a node.
+#[derive(Default)]
+pub(crate) struct KindRoutes {
+    pub(crate) pools: BTreeMap<PoolName, Arc<Entities>>,
+    /// The pools that the program hosts or reaches by name, in the order of its calls.
+    pub(crate) declared: Vec<PoolName>,
+    /// The kinds that this node is to host. The directory overrules them.
+    pub(crate) hosted: BTreeMap<String, PoolName>,
+    /// The kinds in the directory. `None` until it was read.
+    pub(crate) listed: Option<BTreeMap<String, PoolName>>,
+    /// Messages without a route, each with the number of its arrival.
+    waiting: Vec<(u64, EntityEnvelope)>,
+    bytes: usize,
+    pub(crate) arrivals: u64,
+}
+
+impl KindRoutes {
+    /// The default pool, if the cluster is known to have no other.
+    pub(crate) fn sole(&self) -> Option<&Arc<Entities>> {
+        let is_sole = self.listed.as_ref()?.values().chain(self.pools.keys()).all(PoolName::is_default);
+        self.default_pool().filter(|_| is_sole)
+    }
+
+    pub(crate) fn default_pool(&self) -> Option<&Arc<Entities>> {
+        self.pools.get(&PoolName::default())
+    }
+
+    pub(crate) fn find(&self, kind: &str) -> Option<&Arc<Entities>> {
+        self.pool_of(kind).map_or_else(|| self.sole(), |pool| self.pools.get(pool))
+    }
+
+    pub(crate) fn pool_of(&self, kind: &str) -> Option<&PoolName> {
+        self.listed_pool_of(kind).or_else(|| self.hosted.get(kind))
+    }
+
+    pub(crate) fn listed_pool_of(&self, kind: &str) -> Option<&PoolName> {
+        self.listed.as_ref()?.get(kind)
+    }
+
+    pub(crate) const fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    /// Keeps a message until [`KindRoutes::flush`] finds its pool, or gives it back because too many wait.
+    pub(crate) fn hold(&mut self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
+        if self.waiting.len() >= WAITING_MAX.0 || self.bytes >= WAITING_MAX.1 {
+            return Err(envelope);
+        }
+        self.arrivals += 1;
+        self.bytes += envelope.body.len();
+        self.waiting.push((self.arrivals, envelope));
+        Ok(())
+    }
+
+    /// Passes the waiting messages on, in order. Gives those that fail.
+    ///
+    /// The directory was read after the arrival `checked`. Earlier messages to kinds that it lacks go to the default pool, if there is one.
+    pub(crate) fn flush(&mut self, checked: u64) -> Vec<(EntityEnvelope, Cause)> {
+        let (mut failed, now) = (Vec::new(), Instant::now());
+        for (arrival, envelope) in std::mem::take(&mut self.waiting) {
+            let kind = kind_of(&envelope.entity);
+            let is_unknown = arrival <= checked && self.pool_of(kind).is_none();
+            match self.find(kind).or_else(|| self.default_pool().filter(|_| is_unknown)) {
+                Some(pool) => failed.extend(pool.enqueue(envelope).err().map(|it| (it, Cause::MailboxFull))),
+                None if is_unknown => failed.push((envelope, Cause::Unsupported)),
+                None if envelope.until <= now => failed.push((envelope, Cause::Timeout)),
+                None => self.waiting.push((arrival, envelope)),
+            }
+        }
+        self.bytes = self.waiting.iter().map(|(_, envelope)| envelope.body.len()).sum();
+        failed
+    }
+
+    /// Drops the waiting messages.
+    pub(crate) fn close(&mut self) {
+        self.waiting.clear();
+    }
+}
