@@ -2,6 +2,70 @@
 rule_files: [synod.rules.yml]
 evaluation_interval: 15s
 tests:
+  # Entities. The kind "cart" and the pool "calm" are healthy.
+  - interval: 15s
+    input_series:
+      - { series: 'synod_shards_without_host{instance="a:8080", pool="default"}', values: "3x80" }
+      - { series: 'synod_shards_without_host{instance="a:8080", pool="calm"}', values: "8x2 0x78" }
+      - { series: 'synod_entity_wake_failures_total{job="synod", kind="order"}', values: "0x8 1x72" }
+      - { series: 'synod_entity_wake_failures_total{job="synod", kind="cart"}', values: "0x80" }
+      - { series: 'synod_entity_message_failures_total{job="synod", kind="order", cause="panicked"}', values: "0+25x80" }
+      - { series: 'synod_entity_message_failures_total{job="synod", kind="cart", cause="panicked"}', values: "0+1x80" }
+      - { series: 'synod_entity_message_seconds_count{job="synod", kind="order"}', values: "0+100x80" }
+      - { series: 'synod_entity_message_seconds_count{job="synod", kind="cart"}', values: "0+100x80" }
+      - { series: 'synod_entity_message_seconds_bucket{job="synod", kind="order", le="0.1"}', values: "0+90x80" }
+      - { series: 'synod_entity_message_seconds_bucket{job="synod", kind="order", le="1.0"}', values: "0+100x80" }
+      - { series: 'synod_entity_message_seconds_bucket{job="synod", kind="order", le="+Inf"}', values: "0+100x80" }
+      - { series: 'synod_entity_message_seconds_bucket{job="synod", kind="cart", le="0.1"}', values: "0+100x80" }
+      - { series: 'synod_entity_message_seconds_bucket{job="synod", kind="cart", le="+Inf"}', values: "0+100x80" }
+      - { series: 'synod_entity_failing_sends{job="synod", pool="default"}', values: "2x14 0 2x64" }
+      - { series: 'synod_entity_failing_sends{job="synod", pool="calm"}', values: "0x20 1x4 0x54" }
+      - { series: 'synod_entity_late_reminders{job="synod", pool="default"}', values: "4x80" }
+      - { series: 'synod_entity_late_reminders{job="synod", pool="calm"}', values: "0x80" }
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: SynodShardsWithoutHost
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: "a:8080", pool: default }
+            exp_annotations:
+              summary: "3 shards of pool default on a:8080 have no host"
+              action: "synod shards --each names their nodes. Start those that are down."
+      - eval_time: 4m
+        alertname: SynodEntityCannotWake
+        exp_alerts:
+          - exp_labels: { severity: critical, job: synod, kind: order }
+            exp_annotations:
+              summary: "Entities of kind order cannot wake"
+              action: "The log of the host names them, and synod entities show says why. Run a version that reads their data."
+      - { eval_time: 10m, alertname: SynodEntityCannotWake, exp_alerts: [] }
+      - eval_time: 12m
+        alertname: SynodEntityMessagesFail
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, kind: order }
+            exp_annotations:
+              summary: "25% of the messages to entities of kind order fail"
+              action: "synod_entity_message_failures_total has the causes, and the log of the host has the details."
+      - eval_time: 12m
+        alertname: SynodEntityMessagesSlow
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, kind: order }
+            exp_annotations:
+              summary: "More than 1% of the messages to entities of kind order take longer than 100 ms"
+              action: "A handler holds up all shards of its thread. Look for one that blocks, or for very large states."
+      - eval_time: 6m
+        alertname: SynodSendsFail
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, pool: default }
+            exp_annotations:
+              summary: "2 sends or reminders in pool default keep failing"
+              action: "synod entities sends lists them. Correct the program, or drop them."
+      - eval_time: 3m
+        alertname: SynodRemindersLate
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, pool: default }
+            exp_annotations:
+              summary: "4 reminders in pool default are more than 10 s late"
+              action: "synod entities sends lists those that fail. If none does, their hosts are overloaded."
   - interval: 15s
     input_series:
       - { series: 'up{job="synod", instance="a:8080"}', values: "1x8 0x12" }

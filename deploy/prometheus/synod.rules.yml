@@ -74,6 +74,56 @@ groups:
           summary: "{{ $value }} members of the cluster are down"
           action: "synod nodes says which. Start them again, or strike them off with synod nodes remove."
 
+      - alert: SynodShardsWithoutHost
+        expr: synod_shards_without_host > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} shards of pool {{ $labels.pool }} on {{ $labels.instance }} have no host"
+          action: "synod shards --each names their nodes. Start those that are down."
+
+      - alert: SynodEntityCannotWake
+        expr: sum by (job, kind) (increase(synod_entity_wake_failures_total[5m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "Entities of kind {{ $labels.kind }} cannot wake"
+          action: "The log of the host names them, and synod entities show says why. Run a version that reads their data."
+
+      - alert: SynodEntityMessagesFail
+        expr: >-
+          sum by (job, kind) (rate(synod_entity_message_failures_total[5m]))
+          / sum by (job, kind) (rate(synod_entity_message_seconds_count[5m])) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the messages to entities of kind {{ $labels.kind }} fail"
+          action: "synod_entity_message_failures_total has the causes, and the log of the host has the details."
+
+      - alert: SynodEntityMessagesSlow
+        expr: histogram_quantile(0.99, sum by (job, kind, le) (rate(synod_entity_message_seconds_bucket[5m]))) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "More than 1% of the messages to entities of kind {{ $labels.kind }} take longer than 100 ms"
+          action: "A handler holds up all shards of its thread. Look for one that blocks, or for very large states."
+
+      # A send is not counted while it is being repeated.
+      - alert: SynodSendsFail
+        expr: sum by (job, pool) (max_over_time(synod_entity_failing_sends[1m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} sends or reminders in pool {{ $labels.pool }} keep failing"
+          action: "synod entities sends lists them. Correct the program, or drop them."
+
+      - alert: SynodRemindersLate
+        expr: sum by (job, pool) (synod_entity_late_reminders) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} reminders in pool {{ $labels.pool }} are more than 10 s late"
+          action: "synod entities sends lists those that fail. If none does, their hosts are overloaded."
+
       - alert: SynodDiskAlmostFull
         expr: synod_disk_free_bytes / synod_disk_size_bytes < 0.1
         for: 5m

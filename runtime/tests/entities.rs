@@ -2,6 +2,7 @@
 
 mod backup;
 mod duplicates;
+mod inspection;
 pub(crate) mod ledger;
 mod limits;
 mod order;

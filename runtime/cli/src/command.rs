@@ -9,6 +9,7 @@ use synod_app::process::SECTIONS;
 use crate::backup::BackupCommand;
 use crate::ca::CaCommand;
 use crate::demo::DemoCommand;
+use crate::entities::EntitiesCommand;
 use crate::failure::Failure;
 use crate::group::GroupCommand;
 use crate::kv::KvCommand;
@@ -50,6 +51,7 @@ enum Command {
     Node(NodeCommand),
     Nodes(NodesCommand),
     Shards(ShardsCommand),
+    Entities(EntitiesCommand),
     Status(StatusCommand),
     Kv(KvCommand),
     Register(RegisterCommand),
@@ -106,6 +108,7 @@ impl Cli {
             Command::Node(node) => node.run(),
             Command::Nodes(nodes) => nodes.run(form),
             Command::Shards(shards) => shards.run(form),
+            Command::Entities(entities) => entities.run(form),
             Command::Status(status) => status.run(form),
             Command::Kv(kv) => kv.run(form),
             Command::Register(register) => register.run(form),

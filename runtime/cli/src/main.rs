@@ -5,6 +5,7 @@ mod ca;
 mod client;
 mod command;
 mod demo;
+mod entities;
 #[cfg(test)]
 mod fake_node;
 mod group;

@@ -1,4 +1,4 @@
-//! The option `--pool` of `synod shards`: runs a command for one pool of shards, or for each.
+//! The option `--pool` of `synod shards` and `synod entities`: runs a command for one pool of shards, or for each.
 
 use clap::Args;
 use serde::de::DeserializeOwned;
@@ -15,10 +15,10 @@ use crate::output::{Form, print, print_json};
 #[derive(Args, Debug)]
 pub(crate) struct PoolTarget {
     /// Only this pool of shards.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, global = true, value_name = "NAME")]
     pool: Option<String>,
     #[command(flatten)]
-    connection: Connection,
+    pub(crate) connection: Connection,
 }
 
 /// Sends requests about one pool.

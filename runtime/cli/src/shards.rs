@@ -153,7 +153,7 @@ fn drain(pool: &PoolClient<'_>, node: &str) -> Result<(), Failure> {
     show(pool, &plan)
 }
 
-fn failed_sends(pool: &PoolClient<'_>) -> Result<(), Failure> {
+pub(crate) fn failed_sends(pool: &PoolClient<'_>) -> Result<(), Failure> {
     let failed: FailedSends = pool.read(Path::new("/shards/sends"))?;
     let mut table = columns(&["to", "cause"], &["shard", "number", "attempts"]);
     for send in &failed.sends {
@@ -175,7 +175,7 @@ fn failed_sends(pool: &PoolClient<'_>) -> Result<(), Failure> {
     }
 }
 
-fn drop_send(pool: &PoolClient<'_>, shard: u32, number: u64) -> Result<(), Failure> {
+pub(crate) fn drop_send(pool: &PoolClient<'_>, shard: u32, number: u64) -> Result<(), Failure> {
     let answer: serde_json::Value = pool.change(Method::DELETE, Path::of_send(shard, number))?;
     match pool.form {
         Form::Programs => pool.print_json(&answer)?,
@@ -236,7 +236,7 @@ fn each(shards: &[Shard]) -> String {
     table.render()
 }
 
-fn columns(texts: &[&'static str], numbers: &[&'static str]) -> Table {
+pub(crate) fn columns(texts: &[&'static str], numbers: &[&'static str]) -> Table {
     let numbers = numbers.iter().map(|name| (*name, Align::Right));
     Table::new(&texts.iter().map(|name| (*name, Align::Left)).chain(numbers).collect::<Vec<_>>())
 }

@@ -325,6 +325,8 @@ async fn what_the_alerts_and_the_dashboard_read_is_served() {
         .system()
         .connect(Address { endpoint: "127.0.0.1:9".to_owned(), name: PeerName::new("absent") });
     assert_eq!(served.ask("PUT", "/kv/a?timeout_ms=20000", None, "one").await.status(), 201);
+    let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+    served.node.host_entities(["only"], Kinds::default().entity::<Notes>(), options).await.unwrap();
     let lines = [
         "synod_service_has_leader{service=\"kv\"} 1",
         "synod_service_stopped{service=\"kv\"} 0",

@@ -142,6 +142,10 @@ pub trait StateMachine: Sized + Send + 'static {
         let _ = index; // The default has no subscribers.
     }
 
+    /// The log time of the entry that has taken effect, whatever it held. It is local to this replica, so keep it out of snapshots.
+    #[doc(hidden)]
+    fn note_time(&mut self, _time: LogTime) {}
+
     /// The log time at which [`StateMachine::expire`] has something to do next. The leader sees to it that log time gets there.
     ///
     /// Until then it appends empty entries, so that a restart loses little of the time. `expire` runs for those too.

@@ -15,6 +15,7 @@ pub use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use synod_transport::Transport;
 
+use super::batched_histogram::BatchedHistograms;
 use super::certificates::{Certificates, Wall};
 use super::transport::TransportMeters;
 
@@ -66,6 +67,11 @@ impl Metrics {
     #[must_use]
     pub fn histogram(&self, name: &str, help: &str, bounds: &[f64]) -> Histogram {
         self.register(name, help, Histogram::new(bounds.iter().copied()))
+    }
+
+    /// A new family of histograms for a hot path.
+    pub(crate) fn batched_histograms(&self, name: &str, help: &str) -> BatchedHistograms<Labels> {
+        self.register(name, help, BatchedHistograms::default())
     }
 
     /// Shows what a transport counts besides, for as long as it lives.

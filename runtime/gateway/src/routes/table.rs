@@ -5,7 +5,7 @@ use actix_web::http::Method;
 use crate::auth::clients::Need;
 use crate::request::key::KEYS;
 use crate::routes::map::{kv, leases, txn};
-use crate::routes::{backup, cluster_backup, entities, groups, health};
+use crate::routes::{backup, cluster_backup, entities, entity_admin, groups, health};
 use crate::routes::{leader, members, nodes, pools, registers, sends, shards, snapshot};
 use crate::routing::{Right, Route};
 
@@ -23,6 +23,7 @@ pub(crate) fn built_in() -> Vec<Route> {
     routes.extend(of_groups());
     routes.extend(of_a_map().map(|route| route.below("/groups/{group}")));
     routes.extend(of_the_cluster());
+    routes.extend(of_entity_admin());
     routes
 }
 
@@ -55,6 +56,19 @@ fn of_a_map() -> [Route; 14] {
         Route::new(PUT, "/leader", Right::admin("lets its leader be chosen"), leader::put),
         Route::new(PUT, "/snapshot", Right::admin("takes snapshots"), snapshot::put),
         Route::new(GET, "/status", Right::client(), health::status),
+    ]
+}
+
+fn of_entity_admin() -> [Route; 6] {
+    let (inspect, change) =
+        (Right::admin("lets entities be inspected"), Right::admin("lets sends be retried or dropped"));
+    [
+        Route::new(GET, "/admin/entities", inspect, entity_admin::kinds),
+        Route::new(GET, "/admin/entities/ids", inspect, entity_admin::ids),
+        Route::new(GET, "/admin/entities/entity", inspect, entity_admin::entity),
+        Route::new(GET, "/admin/entities/sends", inspect, sends::list),
+        Route::new(DELETE, "/admin/entities/sends/{shard}/{number}", change, sends::delete),
+        Route::new(POST, "/admin/entities/sends/{shard}/{number}/retry", change, entity_admin::retry),
     ]
 }
 

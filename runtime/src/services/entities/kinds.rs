@@ -74,9 +74,11 @@ impl Kinds {
             self.mistake.get_or_insert(format!("{kind:?} cannot name a kind of entities: {KIND_RULE}"));
         }
         let receivers = I::receivers();
+        let messages = receivers.iter().map(|it| it.id).collect();
         let by_number: BTreeMap<_, _> =
             receivers.into_iter().map(|it| (number_of(it.id), it.receive)).collect();
-        let known = self.kinds.insert(kind.to_owned(), Arc::new(TypedKind::<E>(Arc::new(by_number))));
+        let known =
+            self.kinds.insert(kind.to_owned(), Arc::new(TypedKind::<E>(Arc::new(by_number), messages)));
         if known.is_some() {
             self.mistake.get_or_insert(format!("there are two kinds of entities called {kind:?}"));
         }
@@ -100,8 +102,9 @@ impl Kinds {
         self
     }
 
-    pub(crate) fn names(&self) -> Vec<String> {
-        self.kinds.keys().cloned().collect()
+    /// In order.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        self.kinds.keys().map(String::as_str)
     }
 
     pub(crate) fn is_open(&self, kind: &str) -> bool {
@@ -117,6 +120,9 @@ impl Kinds {
 pub(crate) trait ErasedKind: Send + Sync {
     /// The entity that a record is of. Fails if this program cannot read the record.
     fn wake(&self, record: Option<&EntityRecord>) -> Result<Box<dyn ErasedEntity>, String>;
+
+    /// The ids of the messages that it receives.
+    fn messages(&self) -> &[&'static str];
 }
 
 /// An entity in memory, without its type.
@@ -131,8 +137,13 @@ pub(crate) trait ErasedEntity {
     /// The state with its type.
     fn as_any(&self) -> &dyn Any;
 
+    /// The encoded state, whatever its size.
+    fn encoded(&self) -> Option<BytesMut>;
+
     /// The size of the encoded state; zero if it cannot be encoded.
-    fn size(&self) -> usize;
+    fn size(&self) -> usize {
+        self.encoded().map_or(0, |bytes| bytes.len())
+    }
 
     /// A field or variant that its record had when it woke up, and that this version does not know.
     fn unknown(&self) -> Option<&str>;
@@ -165,7 +176,7 @@ impl Failed {
 type ByNumber<E> =
     BTreeMap<u32, fn(&mut Live<'_, E>, &mut Decoder, &Bytes, usize) -> Result<Bytes, AskError>>;
 
-struct TypedKind<E>(Arc<ByNumber<E>>);
+struct TypedKind<E>(Arc<ByNumber<E>>, Vec<&'static str>);
 
 struct TypedEntity<E> {
     state: E,
@@ -178,6 +189,10 @@ impl<E: Entity> ErasedKind for TypedKind<E> {
         let woken = catch_unwind(AssertUnwindSafe(|| restored::<E>(record)));
         let (state, unknown) = woken.unwrap_or_else(|_| Err("its code panicked".to_owned()))?;
         Ok(Box::new(TypedEntity { state, receivers: Arc::clone(&self.0), unknown: unknown.map(Box::from) }))
+    }
+
+    fn messages(&self) -> &[&'static str] {
+        &self.1
     }
 }
 
@@ -233,10 +248,10 @@ impl<E: Entity> ErasedEntity for TypedEntity<E> {
         stored.unwrap_or(Err(Cause::Panicked))
     }
 
-    fn size(&self) -> usize {
+    fn encoded(&self) -> Option<BytesMut> {
         let mut bytes = BytesMut::new();
         let encoded = catch_unwind(AssertUnwindSafe(|| encode(&self.state, Form::Named, &mut bytes)));
-        encoded.map_or(0, |_| bytes.len())
+        matches!(encoded, Ok(Ok(()))).then_some(bytes)
     }
 
     fn unknown(&self) -> Option<&str> {

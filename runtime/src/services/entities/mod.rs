@@ -28,6 +28,10 @@ mod typed;
 
 pub use admin::failed_sends::FailedSends;
 pub use admin::plan::{PlannedMove, PlannedNode, ShardPlan};
+pub use admin::reports::{
+    EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage, RetryOutcome,
+    ScheduledReminder,
+};
 pub(crate) use backup::cut::EntityBackup;
 pub(crate) use entity::checked_name;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
@@ -39,6 +43,7 @@ pub use kinds::{Kinds, Reaches};
 pub use options::EntityOptions;
 pub(crate) use pool::PLACEMENT_KEY;
 pub use pools::Pools;
+pub use routing::admin_messages::KindSummary;
 pub use routing::messages::{FailedSend, ShardStatus};
 pub use testing::sent_message::SentMessage;
 pub use testing::test_entity::{StoredStateError, TestEntity};

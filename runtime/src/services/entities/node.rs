@@ -22,6 +22,7 @@ use crate::services::entities::control::reconfiguration::reconfigure;
 use crate::services::entities::entity::checked_name;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::handle::Entities;
+use crate::services::entities::hosting::metrics::HostMetrics;
 use crate::services::entities::hosting::region::HostContext;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::options::EntityOptions;
@@ -86,7 +87,8 @@ impl Node {
             return Err(ServiceError::Settings(mistake.clone()));
         }
         PeerName::new(name).ok_or_else(|| ServiceError::Name(name.to_owned()))?;
-        let (placements, names) = (self.placements(PoolName::new(name), founders, &options)?, kinds.names());
+        let placements = self.placements(PoolName::new(name), founders, &options)?;
+        let names: Vec<String> = kinds.names().map(str::to_owned).collect();
         let store = self.drivers().ok_or(ServiceError::NoDirectory)?.store().clone();
         self.check_host(&placements, &names, &store).await?;
         let claim = KindClaim::new(&placements, names.clone());
@@ -101,7 +103,8 @@ impl Node {
         self.check_undeclared(&placements.pool)?;
         let resources = self.host_resources(&pools, store).await?;
         let (system, pages, hosted) = (self.system().clone(), resources.pages.clone(), AtomicUsize::new(0));
-        let host = HostContext { system, kinds, options, placements: placements.clone(), pages, hosted };
+        let metrics = HostMetrics::new(self, &placements.pool, &kinds);
+        let host = HostContext { system, kinds, options, placements: placements.clone(), pages, metrics, hosted };
         let replicas = Arc::new(LocalReplicas::new(self.clone(), Arc::new(host)));
         match &claim {
             Some(claim) => self.add_service(claim.clone()),

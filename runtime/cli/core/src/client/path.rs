@@ -56,6 +56,11 @@ impl Path {
         Self { text: format!("/shards/sends/{shard}/{number}"), queried: false }
     }
 
+    /// The path that repeats such a send.
+    pub fn of_retry(shard: u32, number: u64) -> Self {
+        Self { text: format!("/admin/entities/sends/{shard}/{number}/retry"), queried: false }
+    }
+
     /// The path that says whether a node is drained of shards.
     pub fn of_drained(name: &str) -> Self {
         Self { text: format!("/shards/drained/{}", utf8_percent_encode(name, QUERY)), queried: false }

@@ -86,7 +86,7 @@ impl Entities {
     }
 
     /// The region on a shard's host.
-    async fn hosting(&self, status: &ShardStatus) -> Option<ActorRef<ShardApi>> {
+    pub(crate) async fn hosting(&self, status: &ShardStatus) -> Option<ActorRef<ShardApi>> {
         match RegionRef::on(self.system(), &self.placements().pool, status.host.as_ref()?, status.shard)
             .await?
         {
@@ -100,7 +100,8 @@ impl Handler<AskFailedSends> for Region {
     type Result = MessageResult<AskFailedSends>;
 
     fn handle(&mut self, _: AskFailedSends, _: &mut Context<Self>) -> Self::Result {
-        let failed = self.outbox_sender.queues().flat_map(|queue| queue.failed(self.shard, LISTED_MAX));
+        let failed =
+            self.outbox_sender.queues().flat_map(|queue| queue.failed(self.shard, LISTED_MAX, |_| true));
         let mut sends: Vec<_> = failed.take(LISTED_MAX).collect();
         sends.sort_by_key(|send| send.number);
         MessageResult(self.owner.tenure().map(|_| sends))

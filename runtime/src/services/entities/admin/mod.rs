@@ -1,5 +1,9 @@
-//! Requests from outside the actors: status of shards, plans, failed sends and untyped calls.
+//! Requests from outside the actors: status of shards, plans, failed sends, inspection and untyped calls.
 
 pub(crate) mod failed_sends;
+pub(crate) mod inspected_shard;
+pub(crate) mod inspection;
+pub(crate) mod json;
 pub(crate) mod plan;
+pub(crate) mod reports;
 pub(crate) mod status_and_calls;

@@ -48,7 +48,7 @@ impl Handler<TakeCutStep> for Region {
 }
 
 impl Region {
-    /// Reminders are due by the log's time, which the journal learns from commands. A round of no tenure has no other effect.
+    /// Reminders are due by the log's time, which the journal learns from entries. A round of no tenure has no other effect.
     fn prepare(&self, tenure: OwnerEpoch) -> ResponseFuture<bool> {
         if self.journal.inspect(|journal| journal.outbox().next()).is_none() {
             return Box::pin(ready(true));
@@ -73,7 +73,7 @@ impl Region {
     }
 
     /// Whether the group answers a request that only its leader can, and the tenure lasts afterwards.
-    fn confirm(&self, tenure: OwnerEpoch, request: LeaderRequest) -> ResponseFuture<bool> {
+    pub(crate) fn confirm(&self, tenure: OwnerEpoch, request: LeaderRequest) -> ResponseFuture<bool> {
         let journal = self.journal.clone();
         Box::pin(async move {
             journal.replica().answer(Audience::Members, request).await.is_ok()

@@ -48,6 +48,7 @@ pub(crate) fn monitor(replicas: Arc<LocalReplicas>) -> impl Future<Output = ()> 
                 if late.is_empty() {
                     grace = GRACE;
                 }
+                replicas.host.metrics.hostless_shards.set(late.len() as i64);
                 *availability.0.lock() = (!late.is_empty()).then(|| pool.label(&explain(&late)));
                 mark_founded(&replicas, &placement).await;
             }

@@ -77,7 +77,8 @@ impl Region {
             waiting.push((letter, call));
             return 0;
         }
-        let changed = self.residents.find(name, self.host.system.core.now()).map(|it| it.changed);
+        let began = self.host.system.core.now();
+        let changed = self.residents.find(name, began).map(|it| it.changed);
         let after = changed.unwrap_or_default();
         let handled = match self.validity(letter.id, after) {
             Validity::After(round) => {
@@ -95,6 +96,8 @@ impl Region {
                 Err(cause) => Err(cause),
             },
         };
+        let time = self.host.system.core.now().since(began);
+        self.metrics.count_message(kind_of(name), time, handled.as_ref().err().copied());
         let (answer, changed) = handled.unwrap_or_else(|cause| (refused(cause), Changed::default()));
         self.hold(letter, &call.entity, answer, changed, after)
     }
@@ -231,6 +234,7 @@ impl Region {
             Some(Ok(record)) => Some(record.clone()),
             Some(Err(error)) => {
                 tracing::error!(%node, entity = name, %error, "an entity cannot be read from the disk: restart this node");
+                host.metrics.count_wake_failure(kind_of(name));
                 return Err(Cause::Stopped);
             }
             None => self.journal.inspect(|journal| journal.find(name)),
@@ -241,6 +245,7 @@ impl Region {
         }
         let entity = kind.wake(record).map_err(|reason| {
             tracing::error!(%node, entity = name, reason, "an entity cannot wake up with this version of the program");
+            host.metrics.count_wake_failure(kind_of(name));
             Cause::Decode
         })?;
         let counter = record.filter(|record| record.read().0.is_some()).map(|_| counter_of(name));

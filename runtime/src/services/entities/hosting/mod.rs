@@ -3,6 +3,7 @@
 pub(crate) mod backlog;
 pub(crate) mod delivery;
 pub(crate) mod handling;
+pub(crate) mod metrics;
 pub(crate) mod owner_effects;
 pub(crate) mod receipts;
 pub(crate) mod region;

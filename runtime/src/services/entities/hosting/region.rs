@@ -17,6 +17,7 @@ use synod_protocols::shard::{InFlightMessages, MessageId, Owner, OwnerEpoch};
 use crate::actor::{ActorSystem, Backoff, Restarts, Scope};
 use crate::services::entities::entity::EntityName;
 use crate::services::entities::hosting::backlog::{Backlog, ROUND_HEAD_BYTES};
+use crate::services::entities::hosting::metrics::{HostMetrics, RegionMetrics};
 use crate::services::entities::hosting::reply_batch::Ticket;
 use crate::services::entities::hosting::resident_entities::Residents;
 use crate::services::entities::hosting::unrecorded_replies::Unrecorded;
@@ -55,6 +56,7 @@ pub(crate) struct HostContext {
     pub(crate) options: EntityOptions,
     pub(crate) placements: Arc<PlacementStore>,
     pub(crate) pages: Arc<Pages>,
+    pub(crate) metrics: Arc<HostMetrics>,
     /// How many shards this node leads.
     pub(crate) hosted: AtomicUsize,
 }
@@ -108,6 +110,7 @@ pub(crate) struct Region {
     pub(crate) complaints: u64,
     pub(crate) decoder: Decoder,
     pub(crate) handled: u64,
+    pub(crate) metrics: RegionMetrics,
     /// For how many ticks this node has had a tenure and not led.
     pub(crate) deposed: u32,
     /// Whether the shards were founded with another number of them.
@@ -160,6 +163,7 @@ impl Region {
             complaints: 0,
             decoder,
             handled: 0,
+            metrics: RegionMetrics::new(host.metrics.clone()),
             deposed: 0,
             is_misfit: false,
             host,
@@ -204,6 +208,7 @@ impl Region {
             self.go_on(Vec::new(), ctx);
         }
         self.evict_idle();
+        self.publish_metrics();
         self.unrecorded.sweep(|sender| self.counter.is_waiting(sender));
         let owner = &self.owner;
         self.deposed = if owner.id().is_some() && owner.tenure().is_none() { self.deposed + 1 } else { 0 };
@@ -212,6 +217,12 @@ impl Region {
             let verdicts = self.owner.resign(name);
             self.go_on(verdicts, ctx);
         }
+    }
+
+    fn publish_metrics(&mut self) {
+        let Self { metrics, journal, owner, outbox_sender, .. } = self;
+        let failing = outbox_sender.queues().map(|queue| queue.retrying_count()).sum();
+        journal.inspect(|journal| metrics.publish(owner.tenure().map(|_| journal.outbox()), failing));
     }
 
     /// Whether so many changes wait for the log that further messages are sent back.

@@ -35,7 +35,7 @@ pub(crate) struct Journal {
     table: RecordTable,
     receipts: Receipts,
     outbox: Outbox,
-    /// The time of the last command or expiry on this replica.
+    /// The time of the last entry on this replica.
     time: LogTime,
     /// Counts what the owner on this node has to hear of: tenures that begin, and reminders that are due.
     news: Watched<u64>,
@@ -258,6 +258,10 @@ impl StateMachine for Journal {
         self.time = time;
         self.outbox.expire(time);
         self.tell();
+    }
+
+    fn note_time(&mut self, time: LogTime) {
+        self.time = time;
     }
 
     fn wake(&self) -> Option<LogTime> {

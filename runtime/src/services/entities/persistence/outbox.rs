@@ -140,6 +140,26 @@ impl Outbox {
         keys.filter_map(|key| self.reminders.get(&key)).map(|(due, posted)| (*due, posted))
     }
 
+    /// The reminders of an entity that are not due, by name: when each is due, its message, and its date if it has one.
+    pub(crate) fn reminders_of<'a>(
+        &'a self,
+        entity: &'a str,
+    ) -> impl Iterator<Item = (&'a str, LogTime, &'a OutboxMessage, Option<u64>)> {
+        let from = self.reminders.range((entity.to_owned(), String::new())..);
+        from.take_while(move |(key, _)| key.0 == entity)
+            .map(|(key, (due, posted))| (key.1.as_str(), *due, posted, self.notes.dates.get(key).copied()))
+    }
+
+    /// How many of the messages up to number `last` are reminders that are neither answered nor cancelled. Looks at `most` of them.
+    pub(crate) fn due_reminders(&self, last: u64, most: usize) -> usize {
+        self.notes.fired.range(..=last).take(most).filter(|(_, name)| name.is_some()).count()
+    }
+
+    /// The number of the last message that was sent.
+    pub(crate) const fn last_number(&self) -> u64 {
+        self.last
+    }
+
     /// Sends the reminders that are due.
     pub(crate) fn expire(&mut self, now: LogTime) {
         while self.next().is_some_and(|due| due <= now) {

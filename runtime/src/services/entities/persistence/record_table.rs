@@ -27,8 +27,8 @@ pub(crate) struct RecordTable {
     /// The bytes in memory that could be paged out.
     bytes: usize,
     has_pages: bool,
-    /// How many of the records count events, and are no entity's.
-    counters: usize,
+    /// How many entities of each kind have a record. Records that count events are no entity's.
+    kinds: BTreeMap<Box<str>, usize>,
 }
 
 impl Default for RecordTable {
@@ -38,7 +38,7 @@ impl Default for RecordTable {
             queue: VecDeque::new(),
             bytes: 0,
             has_pages: false,
-            counters: 0,
+            kinds: BTreeMap::new(),
         }
     }
 }
@@ -55,7 +55,12 @@ impl RecordTable {
         let (record, is_queued) = match bucket.get_mut(entity) {
             Some(found) => found,
             None => {
-                self.counters += usize::from(is_counter(entity));
+                if let Some(kind) = counted_kind(entity) {
+                    match self.kinds.get_mut(kind) {
+                        Some(count) => *count += 1,
+                        None => _ = self.kinds.insert(kind.into(), 1),
+                    }
+                }
                 bucket.entry(entity.into()).or_default()
             }
         };
@@ -70,7 +75,12 @@ impl RecordTable {
     pub(crate) fn remove(&mut self, entity: &str) {
         if let Some((record, _)) = Arc::make_mut(&mut self.buckets[bucket_of(entity)]).remove(entity) {
             self.bytes -= weight(&record);
-            self.counters -= usize::from(is_counter(entity));
+            if let Some(kind) = counted_kind(entity) {
+                match self.kinds.get_mut(kind) {
+                    Some(count) if *count > 1 => *count -= 1,
+                    Some(_) | None => _ = self.kinds.remove(kind),
+                }
+            }
         }
         // The names of deleted entities must not add up.
         if self.queue.len() > BATCH_MAX.0 + 2 * self.len() {
@@ -117,7 +127,12 @@ impl RecordTable {
 
     /// How many entities have something that is kept.
     pub(crate) fn entities(&self) -> usize {
-        self.len() - self.counters
+        self.kinds.values().sum()
+    }
+
+    /// The same for each kind that has any.
+    pub(crate) const fn kinds(&self) -> &BTreeMap<Box<str>, usize> {
+        &self.kinds
     }
 
     /// How many records there are.
@@ -127,7 +142,7 @@ impl RecordTable {
 
     /// The records as they are now, to be read while this table changes.
     pub(crate) fn freeze(&self) -> Self {
-        Self { buckets: self.buckets.clone(), queue: VecDeque::new(), ..*self }
+        Self { buckets: self.buckets.clone(), queue: VecDeque::new(), kinds: self.kinds.clone(), ..*self }
     }
 
     /// The records that follow that of `last`, which need not exist, or all. The order is the same on all replicas, and means nothing.
@@ -138,6 +153,26 @@ impl RecordTable {
         let later = self.buckets[bucket + 1..].iter().flat_map(|bucket| bucket.iter());
         rest.chain(later).map(|(entity, (record, _))| (&**entity, record))
     }
+
+    /// The names with this prefix, in the order of [`RecordTable::after`]. `last` has the prefix too. Other records cost nothing.
+    pub(crate) fn names_after<'a>(
+        &'a self,
+        prefix: &'a str,
+        last: Option<&'a str>,
+    ) -> impl Iterator<Item = &'a str> {
+        let first = last.map_or(0, bucket_of);
+        (first..BUCKETS).flat_map(move |bucket| {
+            let from = last.filter(|_| bucket == first).map_or(Bound::Included(prefix), Bound::Excluded);
+            let names =
+                self.buckets[bucket].range::<str, _>((from, Bound::Unbounded)).map(|(name, _)| &**name);
+            names.take_while(move |name| name.starts_with(prefix))
+        })
+    }
+}
+
+/// The kind of the entity whose record has this name, unless the record counts events.
+fn counted_kind(name: &str) -> Option<&str> {
+    name.split('/').next().filter(|_| !is_counter(name))
 }
 
 /// The bytes that paging a record out would free.

@@ -5,6 +5,10 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::{Wire, interface};
 
+use crate::services::entities::routing::admin_messages::{
+    AskEntity, AskIds, AskKinds, AskPending, RetrySend,
+};
+
 /// The name of the actor on each host that answers [`PlacementApi`].
 pub(crate) const PLACEMENT_SERVER: &str = "entities/signpost";
 
@@ -217,5 +221,8 @@ interface!(
 interface!(
     // Consensus may let a node host entities that this one took for dead.
     #[in_quarantine]
-    pub(crate) ShardApi = "synod.entities" { Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds }
+    pub(crate) ShardApi = "synod.entities" {
+        Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds,
+        AskKinds, AskIds, AskEntity, AskPending, RetrySend
+    }
 );

@@ -143,8 +143,8 @@ impl ShardQueue {
         self.more.notify_one();
     }
 
-    /// The first messages that wait for a retry, as sends of a shard.
-    pub(crate) fn failed(&self, shard: u32, most: usize) -> Vec<FailedSend> {
+    /// The first messages that wait for a retry and have a wanted number, as sends of a shard.
+    pub(crate) fn failed(&self, shard: u32, most: usize, is_wanted: impl Fn(u64) -> bool) -> Vec<FailedSend> {
         let describe = |RetryEntry { cause, queued, .. }: &RetryEntry| FailedSend {
             shard,
             number: queued.number,
@@ -152,7 +152,20 @@ impl ShardQueue {
             cause: cause.to_string(),
             attempts: queued.failures,
         };
-        self.state.lock().retrying.iter().take(most).map(describe).collect()
+        let state = self.state.lock();
+        state.retrying.iter().filter(|it| is_wanted(it.queued.number)).take(most).map(describe).collect()
+    }
+
+    pub(crate) fn retrying_count(&self) -> usize {
+        self.state.lock().retrying.len()
+    }
+
+    /// Ends a message's wait for its retry, if it has one.
+    pub(crate) fn retry_now(&self, number: u64) {
+        if let Some(entry) = self.state.lock().retrying.iter_mut().find(|it| it.queued.number == number) {
+            entry.until = Instant::now();
+            self.more.notify_one();
+        }
     }
 
     /// Takes a message out if it waits for a retry.

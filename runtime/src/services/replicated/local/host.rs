@@ -237,6 +237,7 @@ impl<S: StateMachine> State<S> {
             // A machine that holds data is never given what was withheld from it.
             Body::Noop | Body::Configuration(_) | Body::Withheld => None,
         };
+        self.machine.note_time(time);
         self.machine.settled(index);
         self.applied = index;
         Ok(result)

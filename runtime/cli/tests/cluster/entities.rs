@@ -1,0 +1,50 @@
+//! `synod entities` against three nodes that host entities.
+
+use std::process::Command;
+
+use serde_json::Value;
+
+use super::{BINARY, Cluster, until};
+
+#[test]
+fn an_operator_lists_and_shows_entities_whose_ids_stay_text() {
+    let cluster = Cluster::start_with("", &["--chaos-entities"]);
+    for id in ["-5", "a%2F..%2Fb%3Fc%26d", "%1B%5B2J%C2%9B"] {
+        let write =
+            || cluster.request(2, "POST", &format!("/entities/cell/{id}/chaos.Access"), r#"{"Write":7}"#);
+        until("the entity answers", || write().filter(|(status, _)| *status == 200));
+    }
+    let run = |arguments: &[&str]| {
+        let address = format!("127.0.0.1:{}", cluster.http(2));
+        let mut command = Command::new(BINARY);
+        command.args(["entities", "--timeout", "120", "--addr", &address]).args(arguments);
+        let output = command.output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        (output.status.success(), text)
+    };
+    until("all shards have hosts", || run(&[]).0.then_some(()));
+    for (arguments, succeeds, words) in [
+        (&["kinds"][..], true, "cell members and clients 3"),
+        (&["ids", "cell"], true, r"\u{1b}[2J\u{9b}"),
+        (&["ids", "cell", "--limit", "1"], true, "There may be more ids."),
+        (&["ids", "cel"], false, "there is no kind of entities called \"cel\""),
+        (&["show", "cell", "a/../b?c&d"], true, ". 7 Reminders: none Pending messages: none"),
+        (&["show", "cell", "-5", "--json"], true, r#""state":7"#),
+        (&["show", "cell", "\u{1b}[2J\u{9b}"], true, r"cell/\u{1b}[2J\u{9b} is"),
+        (&["show", "cell", ".."], true, "cell/.. has nothing stored"),
+        (&["show", "cel", "one"], false, "cel/one: it cannot wake: its host has no such kind"),
+        (&["sends"], true, "No send is known to fail."),
+        (&["retry", "0", "1"], false, "shard 0 has no undelivered send 1"),
+        (&["drop", "0", "1"], false, "shard 0 has no undelivered send 1"),
+    ] {
+        let (succeeded, text) = run(arguments);
+        assert!(!text.contains(|it: char| it.is_control() && it != '\n'), "{arguments:?}: {text:?}");
+        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(succeeded == succeeds && text.contains(words), "{arguments:?}: {text}");
+    }
+    let page =
+        |more: &[&str]| serde_json::from_str::<Value>(&run(&[&["ids", "cell", "--json"], more].concat()).1);
+    let all = page(&[]).unwrap()["ids"].as_array().unwrap().clone();
+    let rest = page(&["--after", all[0].as_str().unwrap()]).unwrap();
+    assert_eq!((all.len(), &rest["ids"].as_array().unwrap()[..]), (3, &all[1..]));
+}

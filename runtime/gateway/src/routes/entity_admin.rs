@@ -1,0 +1,88 @@
+//! `/admin/entities`: kinds, ids and states of entities, for operators. `sends` has the routes that list and drop failing sends.
+//!
+//! Kinds and ids are parameters of the query: a path would lose ids such as `..` or the empty one on its way.
+
+use std::sync::Arc;
+
+use actix_web::http::StatusCode;
+use actix_web::web::Data;
+use actix_web::{HttpRequest, HttpResponse, Result};
+use serde::Serialize;
+use synod::protocols::Outcome;
+use synod::services::entities::{Entities, InspectError};
+
+use crate::fault::Fault;
+use crate::request::query::Query;
+use crate::routes::pools::{chosen, for_call};
+use crate::routing::HttpError;
+use crate::state::gateway_state::GatewayState;
+
+/// The number of ids in a page, unless the query has a limit.
+const PAGE: usize = 1000;
+
+/// `GET /admin/entities`
+pub(crate) async fn kinds(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["pool", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let pool = deadline.wait(chosen(&state, query.text("pool")?)).await??;
+    Ok(answer(pool.kinds(deadline.left()).await)?)
+}
+
+/// `GET /admin/entities/ids`
+pub(crate) async fn ids(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["kind", "after", "limit", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let (kind, after) = (required(&query, "kind")?, query.text("after")?);
+    let count = query.number("limit")?.map_or(PAGE, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
+    let pool = deadline.wait(pool_of(&state, &kind)).await??;
+    Ok(answer(pool.ids(&kind, after.as_deref(), count, deadline.left()).await)?)
+}
+
+/// `GET /admin/entities/entity`
+pub(crate) async fn entity(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["kind", "id", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let (kind, id) = (required(&query, "kind")?, required(&query, "id")?);
+    let pool = deadline.wait(pool_of(&state, &kind)).await??;
+    Ok(answer(pool.inspect(&kind, &id, deadline.left()).await)?)
+}
+
+/// `POST /admin/entities/sends/{shard}/{number}/retry`
+pub(crate) async fn retry(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["pool", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let part = |name| request.match_info().query(name);
+    let (Ok(shard), Ok(number)) = (part("shard").parse(), part("number").parse()) else {
+        let usage = "write /admin/entities/sends/SHARD/NUMBER/retry, as /admin/entities/sends lists them";
+        return Err(Fault::Malformed(usage.to_owned()).into());
+    };
+    let pool = deadline.wait(chosen(&state, query.text("pool")?)).await??;
+    let retried = pool.retry_send(shard, number, deadline.left()).await;
+    Ok(answer(retried).map_err(|error| error.with_outcome(Outcome::Unknown))?)
+}
+
+/// The pool of a kind. Any pool can say that no pool has it.
+async fn pool_of(state: &GatewayState, kind: &str) -> Result<Arc<Entities>, Fault> {
+    let any = for_call(state, kind).await?;
+    Ok(any.pool_of(kind).await.unwrap_or(any))
+}
+
+fn required(query: &Query<'_>, name: &str) -> Result<String, Fault> {
+    query.text(name)?.ok_or_else(|| Fault::Malformed(format!("the parameter {name:?} is missing")))
+}
+
+fn answer(result: Result<impl Serialize, InspectError>) -> Result<HttpResponse, HttpError> {
+    let error = match result {
+        Ok(value) => return Ok(HttpResponse::Ok().json(value)),
+        Err(error) => error,
+    };
+    let status = match error {
+        InspectError::Invalid(_) => StatusCode::BAD_REQUEST,
+        InspectError::Client => StatusCode::FORBIDDEN,
+        InspectError::NoKind(_) => StatusCode::NOT_FOUND,
+        InspectError::Failed { .. } => StatusCode::INTERNAL_SERVER_ERROR,
+        InspectError::Unsupported { .. } => StatusCode::NOT_IMPLEMENTED,
+        _ => StatusCode::SERVICE_UNAVAILABLE,
+    };
+    Err(HttpError::new(status, error))
+}

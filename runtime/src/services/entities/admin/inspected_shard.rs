@@ -1,0 +1,191 @@
+//! A host's answers to an operator who inspects its shard. They read the journal, and never touch an entity that is awake.
+//!
+//! The work for each answer is bounded, because it runs on the shard's thread and holds the journal's lock.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::ready;
+use std::time::Duration;
+
+use actix::{Context, Handler, MessageResult, ResponseFuture};
+use bytes::Bytes;
+
+use crate::services::entities::admin::inspection::PAGE_MAX;
+use crate::services::entities::entity::{id_of, kind_of};
+use crate::services::entities::hosting::region::{HostContext, Region};
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::routing::admin_messages::{
+    AskEntity, AskIds, AskKinds, AskPending, KindSummary, MessageExcerpt, RetrySend, SendProgress, ShardIds,
+    ShardSends, StoredEntity, StoredReminder, StoredSend,
+};
+use crate::services::replicated::{LeaderRequest, Proof, Replicated};
+
+/// Maximum number of sends or reminders that one answer looks at.
+const SEARCHED_MAX: usize = 100_000;
+/// Maximum number of reminders in an answer, and of the characters of each name.
+const REMINDERS_MAX: usize = 100;
+const NAME_CHARS_MAX: usize = 256;
+/// Maximum number of sends in an answer.
+const SENDS_MAX: usize = 20;
+/// Maximum size of a message whose fields are shown.
+const BODY_BYTES_MAX: usize = 4 << 10;
+
+impl Handler<AskKinds> for Region {
+    type Result = MessageResult<AskKinds>;
+
+    fn handle(&mut self, _: AskKinds, _: &mut Context<Self>) -> Self::Result {
+        let (kinds, mut counts) = (&self.host.kinds, self.journal.inspect(|it| it.table().kinds().clone()));
+        for name in kinds.names() {
+            counts.entry(name.into()).or_default();
+        }
+        let summary = |(name, entities): (Box<str>, usize)| KindSummary {
+            entities: entities as u64,
+            hosted: kinds.find(&name).is_some(),
+            open: kinds.is_open(&name),
+            name: name.into(),
+        };
+        MessageResult(self.owner.tenure().map(|_| counts.into_iter().map(summary).collect()))
+    }
+}
+
+impl Handler<AskIds> for Region {
+    type Result = ResponseFuture<Option<ShardIds>>;
+
+    fn handle(&mut self, AskIds { kind, after, limit }: AskIds, _: &mut Context<Self>) -> Self::Result {
+        let (is_current, journal) = (self.is_current(), self.journal.clone());
+        let is_hosted = self.host.kinds.find(&kind).is_some();
+        Box::pin(async move {
+            is_current.await.then_some(())?;
+            let prefix = format!("{kind}/");
+            let last = after.map(|id| format!("{prefix}{id}"));
+            let ids = journal.inspect(|journal| {
+                let names = journal.table().names_after(&prefix, last.as_deref());
+                names.take(PAGE_MAX.min(limit as usize)).map(|name| id_of(name).to_owned()).collect()
+            });
+            Some(ShardIds { ids, is_hosted })
+        })
+    }
+}
+
+impl Handler<AskEntity> for Region {
+    type Result = ResponseFuture<Option<StoredEntity>>;
+
+    fn handle(&mut self, AskEntity(name): AskEntity, _: &mut Context<Self>) -> Self::Result {
+        let (is_current, is_awake) = (self.is_current(), self.residents.contains(&name));
+        let (host, journal) = (self.host.clone(), self.journal.clone());
+        Box::pin(async move {
+            is_current.await.then_some(())?;
+            let (record, reminders, reminder_count) = read_entity(&journal, &name);
+            let messages = host.kinds.find(kind_of(&name)).map(|kind| kind.messages().to_vec());
+            let messages = messages.unwrap_or_default().into_iter().map(str::to_owned).collect();
+            let (node, is_stored, pages) =
+                (host.system.name().to_string(), record.is_some(), host.pages.clone());
+            // Reading pages blocks, and replaying events may take long.
+            let state = pages.on_reader(move || state_of(&host, &name, record.as_ref())).await?;
+            Some(StoredEntity { host: node, is_stored, is_awake, state, messages, reminders, reminder_count })
+        })
+    }
+}
+
+impl Handler<AskPending> for Region {
+    type Result = MessageResult<AskPending>;
+
+    fn handle(&mut self, AskPending(name): AskPending, _: &mut Context<Self>) -> Self::Result {
+        if self.owner.tenure().is_none() {
+            return MessageResult(None);
+        }
+        let arrived: BTreeSet<u64> = self.arrived.iter().copied().collect();
+        let mut found = self.journal.inspect(|journal| {
+            let outbox = journal.outbox();
+            let mut to_it = outbox.after(0).take(SEARCHED_MAX).filter(|(number, posted)| {
+                posted.to == name && !arrived.contains(number) && outbox.is_cancelled(*number) != Some(true)
+            });
+            let stored = |(number, posted): (u64, &OutboxMessage)| StoredSend {
+                number,
+                is_reminder: outbox.is_cancelled(number).is_some(),
+                message: excerpt_of(posted),
+                failure: None,
+            };
+            let sends: Vec<StoredSend> = to_it.by_ref().take(SENDS_MAX).map(stored).collect();
+            let count = (sends.len() + to_it.count()) as u64;
+            ShardSends { sends, count, unsearched: outbox.len().saturating_sub(SEARCHED_MAX) as u64 }
+        });
+        let mut failures = self.failures(&Vec::from_iter(found.sends.iter().map(|send| send.number)));
+        found.sends.iter_mut().for_each(|send| send.failure = failures.remove(&send.number));
+        MessageResult(Some(found))
+    }
+}
+
+impl Handler<RetrySend> for Region {
+    type Result = MessageResult<RetrySend>;
+
+    fn handle(&mut self, RetrySend { number, is_poll }: RetrySend, _: &mut Context<Self>) -> Self::Result {
+        if self.owner.tenure().is_none() {
+            return MessageResult(None);
+        }
+        if self.arrived.contains(&number) || !self.journal.inspect(|it| it.outbox().contains(number)) {
+            return MessageResult(Some(SendProgress::Absent));
+        }
+        let Some((cause, attempts)) = self.failures(&[number]).remove(&number) else {
+            return MessageResult(Some(SendProgress::OnItsWay));
+        };
+        if !is_poll {
+            self.outbox_sender.queues().for_each(|queue| queue.retry_now(number));
+        }
+        MessageResult(Some(SendProgress::Failed { cause, attempts }))
+    }
+}
+
+impl Region {
+    /// Whether this node owns the shard, and its journal has all that was acknowledged. A replaced host would show an old state.
+    fn is_current(&self) -> ResponseFuture<bool> {
+        match self.owner.tenure() {
+            Some(tenure) => self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Either)),
+            None => Box::pin(ready(false)),
+        }
+    }
+
+    /// The last cause and the number of attempts of those of these sends that wait for a retry.
+    fn failures(&self, numbers: &[u64]) -> BTreeMap<u64, (String, u32)> {
+        let queues = self.outbox_sender.queues().take_while(|_| !numbers.is_empty());
+        let failed =
+            queues.flat_map(|queue| queue.failed(self.shard, numbers.len(), |it| numbers.contains(&it)));
+        failed.map(|send| (send.number, (send.cause, send.attempts))).collect()
+    }
+}
+
+/// An entity's record, its first reminders, and the number of all its reminders.
+fn read_entity(
+    journal: &Replicated<Journal>,
+    name: &str,
+) -> (Option<EntityRecord>, Vec<StoredReminder>, u64) {
+    let state = journal.replica().shared.state();
+    let (outbox, mut reminders, mut count) = (state.machine.outbox(), Vec::new(), 0);
+    for (reminder, due, posted, date_ms) in outbox.reminders_of(name).take(SEARCHED_MAX) {
+        count += 1;
+        if reminders.len() < REMINDERS_MAX {
+            reminders.push(StoredReminder {
+                name: reminder.chars().take(NAME_CHARS_MAX).collect(),
+                due_in_ms: Duration::from_nanos(due.0.saturating_sub(state.machine.time().0)).as_millis() as u64,
+                date_ms,
+                message: excerpt_of(posted),
+            });
+        }
+    }
+    (state.machine.find(name), reminders, count)
+}
+
+/// Wakes a copy of the entity, and encodes its state. Blocks.
+fn state_of(host: &HostContext, name: &str, record: Option<&EntityRecord>) -> Result<Bytes, String> {
+    let kind = host.kinds.find(kind_of(name)).ok_or("it cannot wake: its host has no such kind")?;
+    let record = record.map(EntityRecord::whole).transpose();
+    let record = record.map_err(|error| format!("it cannot wake: its host cannot read its disk: {error}"))?;
+    let entity = kind.wake(record.as_ref()).map_err(|reason| format!("it cannot wake: {reason}"))?;
+    Ok(entity.encoded().ok_or("its state cannot be encoded")?.freeze())
+}
+
+fn excerpt_of(OutboxMessage { message, body, .. }: &OutboxMessage) -> MessageExcerpt {
+    let shown = (body.len() <= BODY_BYTES_MAX).then(|| body.clone());
+    MessageExcerpt { message: *message, bytes: body.len() as u64, body: shown }
+}

@@ -1,0 +1,90 @@
+//! Turns any stored value into JSON, without its type. Nothing is refused for having no JSON form.
+//!
+//! Bytes become hexadecimal text, a key that is a number becomes text, and a map with compound keys becomes a list of pairs.
+
+use std::fmt::{self, Write};
+
+use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use serde_json::{Number, Value};
+
+use crate::wire::{DecodeError, decode};
+
+pub(crate) fn json_of(encoded: &[u8]) -> Result<Value, DecodeError> {
+    decode(encoded, usize::MAX).map(|AnyJson(value)| value)
+}
+
+struct AnyJson(Value);
+
+struct AnyJsonVisitor;
+
+impl<'de> Deserialize<'de> for AnyJson {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(AnyJsonVisitor).map(Self)
+    }
+}
+
+impl<'de> Visitor<'de> for AnyJsonVisitor {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("any value")
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_bool<E: Error>(self, value: bool) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_i64<E: Error>(self, value: i64) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_u64<E: Error>(self, value: u64) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_f64<E: Error>(self, value: f64) -> Result<Value, E> {
+        Ok(Number::from_f64(value).map_or_else(|| value.to_string().into(), Value::Number))
+    }
+
+    fn visit_str<E: Error>(self, value: &str) -> Result<Value, E> {
+        Ok(value.into())
+    }
+
+    fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Value, E> {
+        let mut text = "0x".to_owned();
+        bytes.iter().try_for_each(|byte| write!(text, "{byte:02x}")).map_err(E::custom)?;
+        Ok(text.into())
+    }
+
+    fn visit_some<D: Deserializer<'de>>(self, inner: D) -> Result<Value, D::Error> {
+        inner.deserialize_any(self)
+    }
+
+    fn visit_newtype_struct<D: Deserializer<'de>>(self, inner: D) -> Result<Value, D::Error> {
+        inner.deserialize_any(self)
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut elements: A) -> Result<Value, A::Error> {
+        let mut values = Vec::new();
+        while let Some(AnyJson(value)) = elements.next_element()? {
+            values.push(value);
+        }
+        Ok(Value::Array(values))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
+        let mut pairs = Vec::new();
+        while let Some((AnyJson(key), AnyJson(value))) = entries.next_entry()? {
+            pairs.push((key, value));
+        }
+        if pairs.iter().any(|(key, _)| key.is_array() || key.is_object()) {
+            return Ok(pairs.into_iter().map(|(key, value)| Value::Array(vec![key, value])).collect());
+        }
+        let text = |key: Value| key.as_str().map_or_else(|| key.to_string(), str::to_owned);
+        Ok(Value::Object(pairs.into_iter().map(|(key, value)| (text(key), value)).collect()))
+    }
+}
