@@ -11,6 +11,7 @@ mod persistence;
 mod pool_site;
 mod pools;
 mod rebalancing;
+mod recovery;
 mod reminders;
 mod sweep;
 mod tape;

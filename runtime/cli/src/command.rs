@@ -17,7 +17,7 @@ use crate::member::MemberCommand;
 use crate::node::NodeCommand;
 use crate::nodes::NodesCommand;
 use crate::output::Form;
-use crate::recover::RecoverCommand;
+use crate::recovery::RecoverCommand;
 use crate::register::RegisterCommand;
 use crate::restore::RestoreCommand;
 use crate::shards::ShardsCommand;

@@ -14,6 +14,7 @@ mod member;
 mod node;
 mod nodes;
 mod pools;
+mod recovery;
 mod register;
 mod shards;
 mod snapshot;
@@ -24,7 +25,7 @@ mod tools;
 use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
-use synod_app::cli::{ends, exit, failure, output, processes, recover, restore, table};
+use synod_app::cli::{ends, exit, failure, output, processes, restore, table};
 use synod_cli_core::{delimited, duration, text};
 
 /// A node's memory is taken on one thread and given back on another, which glibc's allocator pays for with a fifth of the puts.

@@ -3,6 +3,7 @@
 mod entities;
 mod identity;
 mod outsider;
+mod recovery;
 
 use std::fs::{self, File};
 use std::hash::{BuildHasher, Hasher, RandomState};

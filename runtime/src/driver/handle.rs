@@ -229,6 +229,13 @@ impl<P: Protocol> DriverHandle<P> {
         Ok(())
     }
 
+    /// Hosts a machine no longer, and lets it be created again. Its records stay, but the store does not hand them over a second time.
+    pub(crate) async fn release(&self, name: &str) {
+        let machine = MachineId::of(P::NAME, name);
+        self.remove(machine).await;
+        self.inner.claimed.lock().remove(&machine);
+    }
+
     /// Accepts nothing any more, lets the writes under way become durable, says what waited for them, and stops.
     pub async fn shutdown(&self) {
         let (done, stopped) = oneshot::channel();

@@ -258,6 +258,17 @@ impl Store {
         })
     }
 
+    /// Lets [`Store::recover`] hand over the snapshot and entries of a machine that writes nothing any more, without its cells.
+    pub(crate) async fn find_again(&self, machine: MachineId) -> Result<(), WriteFault> {
+        let (log, snapshots) = (self.log.clone(), self.snapshots.clone());
+        let (done, found) = tokio::sync::oneshot::channel();
+        // Passes through the same queues as a snapshot installation, so it follows the last write.
+        self.log.write(Vec::new(), move |_| {
+            snapshots.submit(move || log.find_again(machine, move || done.send(()).unwrap_or_default()));
+        });
+        found.await.map_err(|_| WriteFault::Failed)
+    }
+
     /// What a crash has left of removed machines.
     pub(super) fn removed(&self) -> &RemovedMachines {
         &self.removed

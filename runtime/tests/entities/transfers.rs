@@ -53,7 +53,7 @@ interface!(pub(crate) Purses = "test.purses" { Pay, Coin, Audit, Open });
 pub(crate) struct Purse {
     /// Number of coins sent so far, and to whom each went.
     pub(crate) sent: Vec<String>,
-    got: Vec<(String, u32)>,
+    pub(crate) got: Vec<(String, u32)>,
     audits: Vec<u32>,
 }
 

@@ -94,9 +94,9 @@ impl Fleet {
             self.answers(name, &member, living()).await;
         }
         let stays_settled = async || {
-            self.has_settled(dead).await?;
+            self.has_settled().await?;
             sleep(REFILL).await;
-            self.has_settled(dead).await
+            self.has_settled().await
         };
         self.found("all data is in its place", stays_settled).await;
         let any = self.pick(self.running().into_values());
@@ -199,7 +199,7 @@ impl Fleet {
     }
 
     /// Whether all nodes are up, and registers and shards are where they belong.
-    async fn has_settled(&self, dead: &[Kind]) -> Option<()> {
+    async fn has_settled(&self) -> Option<()> {
         let (names, running) = (self.names(), self.running());
         let view = running.values().next()?.cluster.view();
         let up = view.members.iter().filter(|(_, member)| member.state == MemberState::Up);
@@ -209,9 +209,6 @@ impl Fleet {
             let store = running.get(name)?.registers.status().await.ok()?;
             (store.members == keepers && !store.is_changing && store.standing == Some(Standing::Voter))
                 .then_some(())?;
-        }
-        if dead.contains(&Kind::Entities) {
-            return Some(());
         }
         let plan = running.values().next()?.node.entities().unwrap().plan(&[], &[]).await.ok()?;
         let hosts = names.into_iter().filter(|name| self.layout.hosts(name));

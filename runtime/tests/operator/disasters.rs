@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use synod::node::{KV, MapFate};
+use synod::services::entities::WithoutReplica;
 use synod::services::offline;
 use synod::storage::{BackupReader, DamagedLog, LogOptions, OpenStore, Store};
 use synod::telemetry::Metrics;
@@ -16,7 +17,7 @@ use crate::operator::clients::{GROUP, Kind};
 use crate::operator::fleet::{Disk, FOUNDERS, File, Fleet, NAMES, Name, STORE, TIMEOUT, named};
 
 impl Fleet {
-    /// Two voters are lost for good. The service and the entities stay dead if they needed them.
+    /// Two voters are lost for good. The service stays dead if it needed them.
     pub(super) async fn recover(&self) {
         let quorums = self.quorums().await;
         let mut out = self.draw(3, quorums.0[&Kind::Map][0].clone());
@@ -45,18 +46,31 @@ impl Fleet {
             self.replace_group(survivor).await;
         }
         self.assign_votes(&[Kind::Group]).await;
-        let dead = [Kind::Service, Kind::Entities].into_iter().filter(|kind| !quorums.survives(*kind, &out));
+        let dead = [Kind::Service].into_iter().filter(|kind| !quorums.survives(*kind, &out));
         let dead: Vec<Kind> = dead.collect();
         if dead.contains(&Kind::Service) {
             self.reports(service_of(Kind::Service), "stock has no leader").await;
         } else {
             self.assign_votes(&[Kind::Service]).await;
         }
-        for (name, member) in self.running().into_iter().filter(|_| dead.contains(&Kind::Entities)) {
+        if !quorums.survives(Kind::Entities, &out) {
+            Box::pin(self.recover_shards(survivor)).await;
+        }
+        Box::pin(self.is_well_without(&dead)).await;
+    }
+
+    /// All nodes run, some on empty disks.
+    async fn recover_shards(&self, asked: Name) {
+        for (name, member) in self.running() {
             let reports = async || member.node.problems().await.iter().any(|it| it.service == "shards");
             self.eventually(&format!("{name} reports the shards"), reports).await;
         }
-        Box::pin(self.is_well_without(&dead)).await;
+        self.history.borrow_mut().keep_only(Kind::Entities, BTreeSet::new());
+        let cluster = self.member(asked).await.cluster;
+        let is_done = async || {
+            cluster.recover_shards(&[], WithoutReplica::BeginEmpty).await.is_ok_and(|it| it.is_empty())
+        };
+        self.eventually("the shards are recovered", is_done).await;
     }
 
     /// Kills the survivor and the nodes in `out`, and runs the command. Says whether it recovered the group.

@@ -28,23 +28,41 @@ const LEFT_OUT: [&str; 3] = ["entities", "other stores of registers", "other rep
 /// Stop the node first, and copy its directory if you may want to go back. The command shows what the node has and what may be
 /// lost, and asks before it changes anything. Writes that this node never received are gone.
 #[derive(Args, Debug)]
+#[group(skip)]
 pub struct RecoverCommand {
     /// Configuration file of the surviving node.
-    #[arg(long, value_name = "FILE")]
-    config: PathBuf,
-    /// Names of the lost nodes. Default: all other voters of the first map. A group that has a majority without them stays as
-    /// it is.
+    #[arg(long, value_name = "FILE", required_unless_present = "shards")]
+    config: Option<PathBuf>,
+    /// Names of the lost nodes. Default with --config: all other voters of the first map. A group or shard that has a majority
+    /// without them stays as it is.
     #[arg(long, value_name = "NODE,…", value_delimiter = ',')]
     lost: Vec<String>,
     /// Only let the registers of a cluster with one voter begin again, after their folder was lost or set aside as damaged. They are
     /// empty then, and versions begin at 1.
     #[arg(long, conflicts_with = "lost")]
     registers: bool,
+    /// Let the shards of a running cluster that lost their majority go on from their best replicas.
+    #[arg(long, conflicts_with_all = ["config", "registers"])]
+    shards: bool,
+    /// With --shards, let those without any replica begin empty. Their entities are gone.
+    #[arg(long, conflicts_with = "config")]
+    empty: bool,
     /// Do not ask for confirmation.
     #[arg(long)]
     yes: bool,
     #[arg(skip)]
     sections: Vec<&'static str>,
+}
+
+/// The options of `--shards`.
+#[derive(Debug)]
+pub struct ShardOptions {
+    /// The names of the lost nodes.
+    pub lost: Vec<String>,
+    /// Whether shards without a replica begin empty.
+    pub empty: bool,
+    /// Whether the operator has agreed already.
+    pub yes: bool,
 }
 
 /// What is told of a recovery.
@@ -53,6 +71,7 @@ struct Plan<'a> {
     file: &'a Path,
     directory: PathBuf,
     maps: &'a [MapRemains],
+    remains: &'a Remains,
 }
 
 impl RecoverCommand {
@@ -67,7 +86,28 @@ impl RecoverCommand {
     /// # Errors
     /// One sentence on why nothing was changed, or that it has to be asked for again.
     pub fn run(self, form: Form) -> Result<(), Failure> {
-        let node = NodeConfig::from_file_skipping(&self.sections, &self.config, &[]).map_err(Failure::of)?;
+        self.run_with(form, |_| {
+            Err(Failure::new("--shards asks a running cluster: use `synod recover --shards`"))
+        })
+    }
+
+    /// The same, with `shards` for what needs a running cluster.
+    ///
+    /// # Errors
+    /// As [`RecoverCommand::run`], or that of `shards`.
+    pub fn run_with(
+        self,
+        form: Form,
+        shards: impl FnOnce(&ShardOptions) -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        match &self.config {
+            Some(config) if !self.shards => self.recover_node(config, form),
+            Some(_) | None => shards(&ShardOptions { lost: self.lost, empty: self.empty, yes: self.yes }),
+        }
+    }
+
+    fn recover_node(&self, config: &Path, form: Form) -> Result<(), Failure> {
+        let node = NodeConfig::from_file_skipping(&self.sections, config, &[]).map_err(Failure::of)?;
         let lost = self.lost.iter().map(|name| {
             PeerName::new(name).ok_or_else(|| Failure::new(format!("--lost: {name:?} is no name of a node")))
         });
@@ -85,7 +125,7 @@ impl RecoverCommand {
                 ));
             }
             if !self.yes {
-                confirm(&node.node, form)?;
+                confirm("the node's name", node.node.as_str(), form)?;
             }
             runtime.block_on(node.recover_registers(STORE)).map_err(explained)?;
             return match form {
@@ -101,20 +141,20 @@ impl RecoverCommand {
             return Err(Failure::new(format!("--lost: {unknown} is no voter that {} knows", node.node)));
         }
         let directory = absolute(&node.directory).unwrap_or_else(|_| node.directory.clone());
-        let plan = Plan { node: &node, file: &self.config, directory, maps };
+        let plan = Plan { node: &node, file: config, directory, maps, remains: &remains };
         match form {
             Form::People => print(plan.text())?,
             Form::Programs => print_json(&plan.facts())?,
         }
         if maps.first().is_some_and(|first| first.fate == MapFate::Alive) {
-            let words = "the first map has a majority without the lost nodes: start the others, and replace the lost ones with `synod member`";
+            let words = "the first map has a majority without the lost nodes: start the others, and replace the lost ones with `synod member`. For shards, use `synod recover --shards`";
             return Err(Failure::new(words));
         }
         if !plan.has_work() {
             return Ok(());
         }
         if !self.yes {
-            confirm(&node.node, form)?;
+            confirm("the node's name", node.node.as_str(), form)?;
         }
         // The voters of the first map keep the registers. Those come first, because a recovered map leaves a second run nothing to do.
         if maps.first().is_some_and(|first| first.fate == MapFate::Recovered) {
@@ -141,17 +181,20 @@ fn explained(fault: RestingFault) -> Failure {
     Failure::new(format!("{fault}{way}"))
 }
 
-/// Asks for the node's name.
-fn confirm(node: &PeerName, form: Form) -> Result<(), Failure> {
+/// Asks the operator to type `expected`, which `what` describes.
+///
+/// # Errors
+/// Another answer, or no terminal.
+pub fn confirm(what: &str, expected: &str, form: Form) -> Result<(), Failure> {
     if form == Form::Programs || !io::stdin().is_terminal() {
         return Err(Failure::new("nothing was changed: without a terminal, say --yes to go on"));
     }
     let mut answer = String::new();
     let mut out = io::stderr().lock();
-    let asked = write!(out, "go on? type the node's name: ").and_then(|()| out.flush());
+    let asked = write!(out, "go on? type {what}: ").and_then(|()| out.flush());
     let read = asked.and_then(|()| io::stdin().lock().read_line(&mut answer));
     match read {
-        Ok(_) if answer.trim() == node.as_str() => Ok(()),
+        Ok(_) if answer.trim() == expected => Ok(()),
         Ok(_) | Err(_) => Err(Failure::new("nothing was changed")),
     }
 }
@@ -204,6 +247,13 @@ impl Plan<'_> {
         );
         let _ =
             writeln!(text, "Not recovered: {}. They stop answering or lose their data.", LEFT_OUT.join(", "));
+        if let Remains { shards_without_majority: lost @ 1.., shards_without_replica, .. } = self.remains {
+            let _ = writeln!(
+                text,
+                "{lost} shards of entities lose their majority, and {shards_without_replica} of them every replica. \
+                 `synod recover --shards` lets them go on once {node} runs."
+            );
+        }
         if maps.iter().any(|map| map.may_lack_the_end) {
             let _ = writeln!(
                 text,
@@ -223,6 +273,12 @@ impl Plan<'_> {
             steps.push(format!("In {file}, set voters = [\"{node}\"] under [members], and no witnesses."));
         }
         steps.push(format!("Start {node}."));
+        if self.remains.shards_without_majority > 0 {
+            steps.push(
+                "Start the hosts of entities that have no vote. Then recover the shards: synod recover --shards --lost NODE,…"
+                    .to_owned(),
+            );
+        }
         steps.push(format!(
             "On each lost node, empty the data directory. In its file, remove [members] and [peers], and set join = \"{endpoint}\". Start it. \
              Nodes without a vote keep their directories."
@@ -271,6 +327,8 @@ impl Plan<'_> {
             "directory": self.directory,
             "maps": self.maps.iter().map(map).collect::<Vec<_>>(),
             "left_out": LEFT_OUT,
+            "shards_without_majority": self.remains.shards_without_majority,
+            "shards_without_replica": self.remains.shards_without_replica,
         })
     }
 }

@@ -9,7 +9,7 @@ use super::{BINARY, Cluster, NAMES, synod, until};
 
 impl Cluster {
     /// Runs a command in the folder of the nodes. Gives whether it succeeded, and all that it printed.
-    fn run(&self, line: &str) -> (bool, String) {
+    pub(super) fn run(&self, line: &str) -> (bool, String) {
         let output =
             Command::new(BINARY).args(line.split(' ')).current_dir(self.root.path()).output().unwrap();
         (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())

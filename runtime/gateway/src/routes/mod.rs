@@ -12,6 +12,7 @@ pub(crate) mod map;
 pub(crate) mod members;
 pub(crate) mod nodes;
 pub(crate) mod pools;
+pub(crate) mod recovery;
 pub(crate) mod registers;
 pub(crate) mod sends;
 pub(crate) mod shards;

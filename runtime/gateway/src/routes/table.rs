@@ -5,7 +5,7 @@ use actix_web::http::Method;
 use crate::auth::clients::Need;
 use crate::request::key::KEYS;
 use crate::routes::map::{kv, leases, txn};
-use crate::routes::{backup, cluster_backup, entities, entity_admin, groups, health};
+use crate::routes::{backup, cluster_backup, entities, entity_admin, groups, health, recovery};
 use crate::routes::{leader, members, nodes, pools, registers, sends, shards, snapshot};
 use crate::routing::{Right, Route};
 
@@ -81,7 +81,7 @@ fn of_groups() -> [Route; 4] {
     ]
 }
 
-fn of_the_cluster() -> [Route; 15] {
+fn of_the_cluster() -> [Route; 17] {
     let (drain, remove) = (Right::admin("lets nodes be drained"), Right::admin("lets nodes be removed"));
     let drop_send = Right::admin("lets sends be dropped");
     [
@@ -95,6 +95,8 @@ fn of_the_cluster() -> [Route; 15] {
         Route::new(DELETE, "/shards/sends/{shard}/{number}", drop_send, sends::delete),
         Route::new(PUT, "/shards/drained/{node}", drain, shards::drained),
         Route::new(DELETE, "/shards/drained/{node}", drain, shards::drained),
+        Route::new(GET, "/shards/lost", Right::client(), recovery::lost),
+        Route::new(POST, "/shards/lost", Right::admin("lets shards be recovered"), recovery::lost),
         Route::new(DELETE, "/nodes/{node}", remove, nodes::remove),
         Route::new(PUT, "/nodes/{node}/drain", remove, nodes::drain),
         Route::new(DELETE, "/nodes/{node}/drain", remove, nodes::cancel_drain),

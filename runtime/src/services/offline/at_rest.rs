@@ -50,6 +50,32 @@ pub async fn state_at_rest<S: StateMachine>(
     Ok(AtRest { machine: MachineId::of(Raft::NAME, service), meta, state: host.snapshot() })
 }
 
+/// The same after `amend` has changed the state.
+pub(crate) async fn amended_at_rest<S: StateMachine>(
+    store: &Store,
+    service: &str,
+    initial: S,
+    amend: impl FnOnce(&mut S),
+) -> Result<AtRest, OfflineFault> {
+    let Replayed { shared, mut host, meta, .. } =
+        replay(store, service, initial, SessionLimits::default()).await?;
+    amend(&mut shared.state().machine);
+    Ok(AtRest { machine: MachineId::of(Raft::NAME, service), meta, state: host.snapshot() })
+}
+
+/// The term of a service's entry, also while it runs. `None` if the disk does not have the entry.
+pub(crate) async fn term_at(store: &Store, service: &str, index: LogIndex) -> Option<Term> {
+    if index == LogIndex::ZERO {
+        return Some(Term::ZERO);
+    }
+    let machine = MachineId::of(Raft::NAME, service);
+    if let Some(meta) = store.snapshots().newest(machine).filter(|meta| meta.index == index) {
+        return Some(meta.term);
+    }
+    let (_, record) = store.entries(machine, index, index, 1).await.ok()?.pop()?;
+    entry(&record).ok().map(|entry| entry.term)
+}
+
 /// Asks the state of a service that a stopped node has.
 ///
 /// # Errors

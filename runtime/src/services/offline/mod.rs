@@ -12,8 +12,8 @@ mod restore_cluster;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use at_rest::query_at_rest;
 pub use at_rest::{AtRest, state_at_rest};
+pub(crate) use at_rest::{amended_at_rest, query_at_rest, term_at};
 pub use error::OfflineFault;
 pub use recover::{MapFate, MapRemains, Remains};
 pub(crate) use recover::{recover, survey};

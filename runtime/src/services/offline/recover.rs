@@ -10,6 +10,7 @@ use synod_protocols::log::Position;
 use synod_protocols::quorum::Tally;
 use synod_protocols::raft::{Membership, Raft, Restoration, Voice};
 use synod_protocols::session::SessionLimits;
+use synod_protocols::shard::Placement;
 use synod_protocols::{LogTime, NodeId, Protocol};
 use synod_transport::PeerName;
 
@@ -34,6 +35,10 @@ const ROW_BYTES: usize = 1 << 20;
 pub struct Remains {
     /// The first map, then its groups.
     pub maps: Vec<MapRemains>,
+    /// The number of shards that keep no majority without the lost nodes, by the placements in the first map.
+    pub shards_without_majority: usize,
+    /// How many of them have all their replicas on lost nodes.
+    pub shards_without_replica: usize,
     lost: BTreeSet<NodeId>,
 }
 
@@ -97,6 +102,9 @@ pub(crate) async fn survey(
     };
     let survivor = Survivor { store, node, names, lost: lost.unwrap_or_else(others) };
     let mut maps = vec![survivor.remains(None, &first)];
+    let shards = shards(&first, &survivor.lost);
+    let shards_without_majority = shards.iter().filter(|(left, all)| 2 * left <= *all).count();
+    let shards_without_replica = shards.iter().filter(|(left, _)| *left == 0).count();
     drop(first);
     for group in groups {
         maps.push(match read(store, &group.service()).await {
@@ -116,7 +124,7 @@ pub(crate) async fn survey(
             Err(fault) => return Err(fault),
         });
     }
-    Ok(Remains { maps, lost: survivor.lost })
+    Ok(Remains { maps, shards_without_majority, shards_without_replica, lost: survivor.lost })
 }
 
 /// Makes `own` the only voter of the maps of which `remains` says so. The first map comes last: until then the disk is as it was for every node
@@ -171,6 +179,17 @@ async fn read(store: &Store, service: &str) -> Result<Replayed<Map>, OfflineFaul
 fn restoration(store: &Store, own: &PeerName, found: &Replayed<Map>) -> Restoration {
     let (store, end) = (store.log().store_id(), found.meta.position());
     Restoration::of_survivor(node_id(own), store, found.term, end, found.meta.time)
+}
+
+/// For each shard of each pool, the number of its replicas that are not lost, and of all.
+fn shards(first: &Replayed<Map>, lost: &BTreeSet<NodeId>) -> Vec<(usize, usize)> {
+    let rows =
+        rows(first, PLACEMENT_KEY).into_iter().filter(|row| !Restoration::parts(row.index, first.meta.index));
+    let places =
+        rows.filter_map(|row| decode::<Placement>(&row.value, usize::MAX).ok()).flat_map(|it| it.shards);
+    places
+        .map(|it| (it.replicas.iter().filter(|it| !lost.contains(&it.node)).count(), it.replicas.len()))
+        .collect()
 }
 
 /// The operator was shown this very state.

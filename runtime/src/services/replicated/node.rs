@@ -222,6 +222,13 @@ impl Node {
         erased.map_err(|source| ServiceError::NotRemoved { name: name.into(), source })
     }
 
+    /// Ends this node's replica and keeps its data. Before it starts again, the caller has to put a state in its place.
+    pub(crate) async fn stop_replicated(&self, name: &str) -> Result<(), ServiceError> {
+        self.driver::<Raft>()?.release(name).await;
+        self.replicas().close(name);
+        Ok(())
+    }
+
     /// A replicated state machine that other nodes run: for clients, and for nodes that are no members of it. The members have to
     /// be peers of this node, and have opened the service if this is a client.
     ///

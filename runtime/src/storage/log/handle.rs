@@ -93,6 +93,15 @@ impl Log {
         self.shared.recovered.lock().insert(machine, found);
     }
 
+    /// Lets [`Log::recover`] hand over the entries that a machine has now, and no cells. `done` runs on the worker.
+    pub(in crate::storage) fn find_again(&self, machine: MachineId, done: impl FnOnce() + Send + 'static) {
+        self.shared.submit(move |shared| {
+            let found = shared.extent(machine);
+            shared.recovered.lock().insert(machine, found);
+            done();
+        });
+    }
+
     /// The last entry found of a machine that was not handed over, or the last one compacted away.
     pub(in crate::storage) fn recovered_last(&self, machine: MachineId) -> LogIndex {
         let recovered = self.shared.recovered.lock();

@@ -172,6 +172,13 @@ impl SharedLog {
         })
     }
 
+    /// Where the entries of a machine begin and end.
+    pub(crate) fn extent(&self, machine: MachineId) -> RecoveredLog {
+        let found = self.engine().index.machine(machine).map(|it| (it.compacted_upto(), it.last()));
+        let (compacted, last) = found.unwrap_or_default();
+        RecoveredLog { cells: Vec::new(), compacted: LogIndex(compacted), last: LogIndex(last) }
+    }
+
     /// Queues a look at what has to be done now and then, unless one is queued.
     pub(crate) fn tend_soon(self: &Arc<Self>) {
         let submit = {

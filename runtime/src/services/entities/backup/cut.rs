@@ -22,6 +22,7 @@ use crate::actor::{ActorRef, ActorSystem};
 use crate::error::Cause;
 use crate::node::{BackupError, BackupPart, Node, Service};
 use crate::services::backup::RemoteExports;
+use crate::services::entities::error::PlacementError;
 use crate::services::entities::pool::{PLACEMENT_KEY, PoolName};
 use crate::services::entities::routing::locator::{RegionRef, status_on};
 use crate::services::entities::routing::messages::{CutStep, ShardApi, TakeCutStep};
@@ -190,13 +191,17 @@ async fn find_owner(
 
 /// The placements of all pools.
 async fn placements(map: &Kv) -> Result<BTreeMap<PoolName, Placement>, BackupError> {
-    let rows = list(map, PLACEMENT_KEY).await.map_err(BackupError::of)?;
-    let index = map.get(PLACEMENT_KEY, Consistency::Linearizable).await.map_err(BackupError::of)?.index;
+    read_placements(map).await.map_err(BackupError::of)
+}
+
+pub(crate) async fn read_placements(map: &Kv) -> Result<BTreeMap<PoolName, Placement>, PlacementError> {
+    let rows = list(map, PLACEMENT_KEY).await?;
+    let index = map.get(PLACEMENT_KEY, Consistency::Linearizable).await?.index;
     let mut pools = BTreeMap::new();
     // A row from before a restore is about the disks of another cluster.
     for row in rows.into_iter().filter(|row| !Restoration::parts(row.index, index)) {
         if let Some(pool) = PoolName::of_placement_key(&row.key) {
-            pools.insert(pool, decode(&row.value, usize::MAX).map_err(BackupError::of)?);
+            pools.insert(pool, decode(&row.value, usize::MAX).map_err(|_| PlacementError::Unreadable)?);
         }
     }
     Ok(pools)

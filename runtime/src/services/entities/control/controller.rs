@@ -13,6 +13,7 @@ use crate::address::node_id;
 use crate::services::backup::pending_part;
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::error::PlacementError;
+use crate::services::entities::recovery_epoch::is_recovering;
 use crate::services::members::{Cluster, MemberState, View};
 
 /// How often the placement is read while shards move, and otherwise.
@@ -64,6 +65,10 @@ impl Controller<'_> {
         }
         let mut erased = Vec::new();
         for shard in placement.hosts.get(&own).map(|host| host.leftovers.clone()).unwrap_or_default() {
+            // This replica may be needed if the chosen one is lost too.
+            if placement.shards.get(shard as usize).is_some_and(is_recovering) {
+                continue;
+            }
             match replicas.erase(shard).await {
                 Ok(()) => erased.push(shard),
                 Err(error) => {

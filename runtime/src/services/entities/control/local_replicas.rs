@@ -17,6 +17,7 @@ use crate::services::entities::backup::restore::restore_shard;
 use crate::services::entities::hosting::region::{HostContext, Region};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::paging::page_out;
+use crate::services::entities::recovery::install::{install, is_due};
 use crate::services::entities::routing::messages::ShardApi;
 use crate::services::error::ServiceError;
 use crate::services::replicated::Replicated;
@@ -39,6 +40,8 @@ pub(crate) struct LocalReplicas {
 struct LocalReplica {
     journal: Replicated<Journal>,
     region: ActorRef<ShardApi>,
+    /// The epoch in which its stay began.
+    since: u64,
 }
 
 impl LocalReplicas {
@@ -54,6 +57,7 @@ impl LocalReplicas {
 
     /// Starts the replicas that this node is to run. Gives the first failure; the others run all the same.
     pub(crate) async fn open_missing(&self, placement: &Placement) -> Result<(), ServiceError> {
+        self.stop_recovered(placement).await?;
         let own = self.node.id();
         let listed = (0..).zip(&placement.shards).filter_map(|(shard, it)| Some((shard, it.on(own)?.since)));
         let missing: Vec<(u32, u64)> =
@@ -70,13 +74,30 @@ impl LocalReplicas {
 
     /// Ends this node's replica of a shard, and deletes what the disk has of it.
     pub(crate) async fn erase(&self, shard: u32) -> Result<(), ServiceError> {
+        self.end_region(shard).await;
+        self.node.erase_replicated(&self.host.placements.pool.group(shard)).await
+    }
+
+    /// Ends the replicas from which their shards are to go on, so that they are opened again.
+    async fn stop_recovered(&self, placement: &Placement) -> Result<(), ServiceError> {
+        for (shard, place) in (0..).zip(&placement.shards).filter(|(_, place)| place.moving.is_some()) {
+            let since = self.shards.lock().get(&shard).and_then(|local| Some(local.as_ref()?.since));
+            let name = self.host.placements.pool.group(shard);
+            if since.is_some_and(|since| since != place.epoch) && is_due(&self.node, &name, place) {
+                self.end_region(shard).await;
+                self.node.stop_replicated(&name).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn end_region(&self, shard: u32) {
         let local = self.shards.lock().remove(&shard).flatten();
         if let Some(LocalReplica { region, .. }) = local {
             // It may have ended with the node.
             let _ = self.node.system().kill(&region);
             self.node.watch(&region).await;
         }
-        self.node.erase_replicated(&self.host.placements.pool.group(shard)).await
     }
 
     /// Gives a founder the shard's data from the backup, if there is one. Says whether it may found the shard.
@@ -125,6 +146,10 @@ impl LocalReplicas {
             Group::of(nodes)
         };
         let name = host.placements.pool.group(shard);
+        if is_due(node, &name, place) {
+            let failed = |fault| ServiceError::Settings(format!("cannot recover {name}: {fault}"));
+            install(node, &name, place).await.map_err(failed)?;
+        }
         let journal = node.replicated_with(&name, &group, Journal::default(), adjust).await?;
         page_out(&host.pages, &journal, host.memory_share()).await;
         // Each start of the actor makes claims of other names.
@@ -134,6 +159,6 @@ impl LocalReplicas {
             Region::new(scope, shard, host.clone(), replica.clone(), entry_bytes_max, seeds.next_u64())
         };
         let region = node.spawn(self.host.placements.pool.region(own, shard), region).await?.reference();
-        Ok(LocalReplica { journal, region })
+        Ok(LocalReplica { journal, region, since })
     }
 }

@@ -28,6 +28,7 @@ use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::paging::page_out;
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::recovery_epoch::STRIDE;
 use crate::services::entities::routing::messages::{AskStatus, ClientShardApi, ShardApi, ShardStatus};
 use crate::services::entities::routing::outbox_sender::{OutboxSender, sender_of};
 use crate::services::entities::routing::packing::{CallResult, EntityCall};
@@ -285,7 +286,7 @@ impl Handler<AskStatus> for Region {
             entities: entities as u64,
             handled: self.handled,
             sending: sending as u64,
-            moves: self.host.placements.known().1.shards[self.shard as usize].epoch,
+            moves: self.host.placements.known().1.shards[self.shard as usize].epoch % STRIDE,
             applied: self.journal.query_stale(()).1.0,
         })
     }

@@ -127,6 +127,11 @@ impl Journal {
         &self.outbox
     }
 
+    /// Gives further messages numbers above this one. Only for a journal that does not run.
+    pub(crate) fn skip_sends_to(&mut self, number: u64) {
+        self.outbox.skip_to(number);
+    }
+
     pub(crate) const fn time(&self) -> LogTime {
         self.time
     }

@@ -74,6 +74,11 @@ impl Outbox {
         self.sent.insert(self.last, posted);
     }
 
+    /// Gives further messages numbers above this one.
+    pub(crate) fn skip_to(&mut self, number: u64) {
+        self.last = self.last.max(number);
+    }
+
     /// A message was answered.
     pub(crate) fn answered(&mut self, number: u64) {
         let Some(posted) = self.sent.remove(&number) else { return };

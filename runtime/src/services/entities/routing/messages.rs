@@ -156,6 +156,25 @@ pub(crate) enum CutStep {
     Release,
 }
 
+/// Asks a node about its replica of a shard. `None` if that has stopped.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<ReplicaReport>")]
+#[wire(id = "synod.entities.Replica")]
+pub(crate) struct AskReplica;
+
+/// What a recovery has to know of a replica.
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) struct ReplicaReport {
+    /// The term and the index of the last durable entry of its log. Zeros if it has no data.
+    pub(crate) end: (u64, u64),
+    /// The configuration in force, encoded.
+    #[serde(with = "synod::wire::slice")]
+    pub(crate) membership: Bytes,
+    /// Whether it is a member, on the disk that the configuration names.
+    pub(crate) has_voice: bool,
+    pub(crate) knows_leader: bool,
+}
+
 /// Asks where the shards are.
 #[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "PlacementReply")]
@@ -222,7 +241,7 @@ interface!(
     // Consensus may let a node host entities that this one took for dead.
     #[in_quarantine]
     pub(crate) ShardApi = "synod.entities" {
-        Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds,
+        Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica,
         AskKinds, AskIds, AskEntity, AskPending, RetrySend
     }
 );

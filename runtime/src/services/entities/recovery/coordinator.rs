@@ -1,0 +1,174 @@
+//! Asks the replicas of all shards of all pools, and writes the recoveries into the placements. It runs on any member.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
+use synod_protocols::NodeId;
+use synod_protocols::shard::Placement;
+use synod_transport::PeerName;
+
+use crate::address::node_id;
+use crate::services::entities::backup::cut::read_placements;
+use crate::services::entities::error::PlacementError;
+use crate::services::entities::pool::PoolName;
+use crate::services::entities::recovery::verdict::{LostShard, PoolSurvey, Reports, ShardFate, has_majority};
+use crate::services::entities::recovery_epoch::{STRIDE, ShardRecovery};
+use crate::services::entities::routing::locator::RegionRef;
+use crate::services::entities::routing::messages::AskReplica;
+use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::kv::{Consistency, Read};
+use crate::services::members::Cluster;
+use crate::services::replicated::DEADLINE;
+use crate::services::rows::compare_and_set;
+use crate::wire::{decode, encode_body};
+
+/// The row that says by how many strides a shard's index may be ahead of the first map's. Unlike the placement, it outlives a restore.
+const LEAD_KEY: &str = "synod/names/synod-shards/lead";
+/// How many shards are asked at a time.
+const CONCURRENT_MAX: usize = 64;
+/// How long a replica may take to answer.
+const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What [`Cluster::recover_shards`] does with shards of which no replica is left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum WithoutReplica {
+    /// They stay without a host.
+    Wait,
+    /// They begin without entities.
+    BeginEmpty,
+}
+
+/// The lost shards of one pool.
+struct PoolLosses {
+    pool: PoolName,
+    placement: Placement,
+    shards: Vec<(LostShard, Option<ShardRecovery>)>,
+}
+
+impl Cluster {
+    /// The shards of all pools that cannot elect a leader, and what [`Cluster::recover_shards`] does with them. Changes nothing.
+    ///
+    /// `lost` are hosts that are gone for good. A host that answers counts with what it has, even if it is named.
+    ///
+    /// # Errors
+    /// [`PlacementError`].
+    pub async fn lost_shards(&self, lost: &[&str]) -> Result<Vec<LostShard>, PlacementError> {
+        let (pools, _) = self.survey_shards(lost).await?;
+        Ok(pools.into_iter().flat_map(|pool| pool.shards).map(|(shard, _)| shard).collect())
+    }
+
+    /// Lets each of the [lost shards](Cluster::lost_shards) go on from its best replica. Returns them once that is decided; the hosts carry it out.
+    ///
+    /// Changes that the replica never received are gone. So are the messages that they handled or sent, and a message that is handled again
+    /// sends again. All other replicas of these shards are deleted, also on a lost host that returns.
+    ///
+    /// # Errors
+    /// [`PlacementError`]; some shards may be recovering. Call it again to go on.
+    pub async fn recover_shards(
+        &self,
+        lost: &[&str],
+        without_replica: WithoutReplica,
+    ) -> Result<Vec<LostShard>, PlacementError> {
+        let ((pools, gone), mut all) = (self.survey_shards(lost).await?, Vec::new());
+        let is_allowed = |it: &ShardRecovery| it.has_data || without_replica == WithoutReplica::BeginEmpty;
+        for PoolLosses { pool, placement, shards } in pools {
+            let recoveries: Vec<ShardRecovery> =
+                shards.iter().filter_map(|(_, it)| it.clone()).filter(is_allowed).collect();
+            let mut begun = BTreeSet::new();
+            if !recoveries.is_empty() {
+                let indexes = shards.iter().flat_map(|(shard, _)| &shard.replicas).map(|it| it.index);
+                let reached = indexes.chain(placement.shards.iter().map(|place| place.epoch)).max();
+                let since = self.reserve_epoch(reached.unwrap_or_default()).await?;
+                let decide = |placement: &mut Placement| {
+                    begun = recoveries
+                        .iter()
+                        .filter(|it| it.enter(placement, since))
+                        .map(|it| it.shard)
+                        .collect();
+                    // No move begins while a wanted host is down. One that returns enrols again.
+                    gone.iter().for_each(|node| placement.dismiss(placement.view, *node));
+                    Ok(())
+                };
+                PlacementStore::new(pool, placement, Some(self.clone())).amend(decide).await?;
+            }
+            all.extend(shards.into_iter().map(|(shard, _)| {
+                let fate = if begun.contains(&shard.shard) { ShardFate::Recovering } else { shard.fate };
+                LostShard { fate, ..shard }
+            }));
+        }
+        Ok(all)
+    }
+
+    /// Gives the losses, and those of `lost` that have no link.
+    async fn survey_shards(
+        &self,
+        lost: &[&str],
+    ) -> Result<(Vec<PoolLosses>, BTreeSet<NodeId>), PlacementError> {
+        let (placements, view, system) = (read_placements(self.map()).await?, self.view(), self.system());
+        let linked: BTreeSet<NodeId> = system.members().iter().chain([system.name()]).map(node_id).collect();
+        let mut gone = BTreeSet::new();
+        for name in lost {
+            let peer = PeerName::new(name).ok_or_else(|| PlacementError::Name((*name).to_owned()))?;
+            let node = node_id(&peer);
+            if !view.members.contains_key(&peer)
+                && !placements.values().any(|it| it.hosts.contains_key(&node))
+            {
+                return Err(PlacementError::Unknown((*name).to_owned()));
+            }
+            gone.extend((!linked.contains(&node)).then_some(node));
+        }
+        let mut pools = Vec::new();
+        for (pool, placement) in placements {
+            let survey =
+                PoolSurvey { pool: pool.to_string(), placement: &placement, linked: &linked, gone: &gone };
+            let judged =
+                (0..placement.shards.len() as u32).map(|shard| self.survey_shard(&pool, &survey, shard));
+            let judged: Vec<_> =
+                stream::iter(judged.collect::<Vec<_>>()).buffered(CONCURRENT_MAX).collect().await;
+            pools.push(PoolLosses { pool, placement, shards: judged.into_iter().flatten().collect() });
+        }
+        Ok((pools, gone))
+    }
+
+    async fn survey_shard(
+        &self,
+        pool: &PoolName,
+        survey: &PoolSurvey<'_>,
+        shard: u32,
+    ) -> Option<(LostShard, Option<ShardRecovery>)> {
+        let (placement, mut reports) = (survey.placement, Reports::new());
+        let running = placement.hosts.keys().copied().filter(|node| survey.linked.contains(node));
+        let (listed, others): (Vec<_>, Vec<_>) =
+            running.partition(|node| placement.shards[shard as usize].on(*node).is_some());
+        let ask = |node: NodeId| async move {
+            let region = RegionRef::on(self.system(), pool, placement.name_of(node), shard).await?;
+            let RegionRef::Member(region) = region else { return None };
+            Some((node, region.ask(AskReplica).deadline(TIMEOUT).await.ok()??))
+        };
+        reports.extend(join_all(listed.into_iter().map(ask)).await.into_iter().flatten());
+        // The placement may be older than the shard's members, after a recovery of the first map.
+        if !has_majority(&reports) {
+            reports.extend(join_all(others.into_iter().map(ask)).await.into_iter().flatten());
+        }
+        survey.judge(shard, &reports)
+    }
+
+    /// An epoch above `reached`, and above every index that a shard has ever had, even one of which nothing is left.
+    ///
+    /// Only a recovery takes a shard further ahead of the first map, because a restore moves both.
+    async fn reserve_epoch(&self, reached: u64) -> Result<u64, PlacementError> {
+        loop {
+            let Read { value: row, index } = self.map().get(LEAD_KEY, Consistency::Linearizable).await?;
+            let lead = row.as_ref().map(|row| decode::<u64>(&row.value, usize::MAX)).transpose();
+            let (lead, map) = (lead.map_err(|_| PlacementError::Unreadable)?, index.0 / STRIDE);
+            let stride = (map + lead.unwrap_or_default()).max(reached / STRIDE) + 1;
+            let (before, value) = (row.map(|row| row.index), Some(encode_body(&(stride - map))));
+            if compare_and_set(self.map(), LEAD_KEY, before, value, DEADLINE).await? {
+                return Ok(stride * STRIDE);
+            }
+        }
+    }
+}
