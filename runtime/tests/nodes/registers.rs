@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod::Node;
+use synod::services::kv::{Call, DeleteOutcome, Expect};
 use synod::services::registers::{Condition, Register, RegisterCause, Registers, Standing, Written};
+use synod::services::replicated::Change;
 use synod::sim::{Simulation, simulate};
 use synod::transport::PeerName;
 use tokio::time::{Instant, sleep};
@@ -291,6 +293,46 @@ fn two_founders_on_empty_disks_do_not_found_a_store_again_while_the_third_is_dow
             assert!(names[1..3].iter().all(|name| simulation.kill(name)));
         }
     });
+}
+
+#[test]
+fn the_founders_of_the_cluster_do_not_found_their_store_again_after_their_votes_have_moved() {
+    for is_from_a_release in [false, true] {
+        simulate(8, &["a", "b", "c", "d"], |simulation| async move {
+            let names = simulation.names();
+            let start = async |name| {
+                let (node, cluster) = found(&simulation, &names[..3], name, simulation.boot(name)).await;
+                (node.registers("locks", MEMBERS).await.expect("it begins"), cluster)
+            };
+            let mut founders = vec![start(&names[0]).await, start(&names[1]).await, start(&names[2]).await];
+            let (d, cluster) = join(&simulation, &names[3], &names[0], simulation.boot(&names[3])).await;
+            sleep(Duration::from_secs(5)).await;
+            founders[0].0.put("k", "v").await.expect("it is founded");
+            if is_from_a_release {
+                let row = "synod/names/founded/registers/a,b,c/locks";
+                let deleted = cluster.map().delete(row, Expect::Any, Call::default()).await;
+                assert!(matches!(deleted, Ok(DeleteOutcome::Deleted { .. })), "{deleted:?}");
+                assert!(simulation.kill(&names[0]));
+                founders[0] = start(&names[0]).await;
+                sleep(Duration::from_secs(10)).await;
+            }
+            let change = Change { voters: [d.id()].into(), ..Change::default() };
+            let map = cluster.map().replicated().expect("it has a directory");
+            map.change_members(&change, Duration::from_secs(20)).await.expect("the votes move");
+            sleep(Duration::from_secs(5)).await;
+
+            assert!(names[..3].iter().all(|name| simulation.kill(name)));
+            assert!(names[..2].iter().all(|name| simulation.replace_disk(name)));
+            let mut emptied = Vec::new();
+            for name in &names[..2] {
+                let (node, _) = join(&simulation, name, &names[3], simulation.boot(name)).await;
+                emptied.push(node.registers("locks", MEMBERS).await.expect("it begins"));
+            }
+            sleep(Duration::from_secs(15)).await;
+            let read = emptied[0].get("k").await;
+            assert!(read.is_err(), "{read:?}");
+        });
+    }
 }
 
 #[test]

@@ -22,6 +22,8 @@ use crate::services::registers::status::LOST_FOUNDER;
 use crate::services::registers::stores::Stores;
 use crate::services::replicated::Replicas;
 
+/// The store that every cluster of `synod node` has.
+const DEFAULT: &str = "default";
 /// How long an empty founder of a store waits for the first map. After that the store begins in the background.
 const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -81,7 +83,8 @@ impl Node {
     /// ([`Registers::set_members`]).
     ///
     /// A store begins once all members have met, or a majority has and the others were silent for three seconds. In a cluster, it begins
-    /// once the first map has confirmed that it is new, unless its members are the cluster's several founders.
+    /// once the first map has confirmed that it is new. The exception is `default` with the cluster's several founders as its members: it
+    /// has no record there, so pass it to [`Cluster::entrust`].
     ///
     /// # Errors
     /// [`ServiceError`]; nothing of the store runs on this node then.
@@ -92,10 +95,10 @@ impl Node {
     ) -> Result<Registers, ServiceError> {
         let named = members_by_id(members)?;
         let members: BTreeSet<NodeId> = named.keys().copied().collect();
-        // The founders of the cluster wait for each other anyway.
+        // `default` follows the voters, so it loses its majority only together with the first map.
         let needs_row = |cluster: &Cluster| {
             let founders: BTreeSet<NodeId> = cluster.founders().voters.iter().map(node_id).collect();
-            members.contains(&self.id()) && (members.len() == 1 || members != founders)
+            members.contains(&self.id()) && (name != DEFAULT || members.len() == 1 || members != founders)
         };
         let Some(cluster) = self.cluster().ok().filter(needs_row) else {
             return self.host_registers(name, members, Confirmers::Majority).await;
