@@ -12,6 +12,7 @@ mod protocol_versions;
 mod queues;
 mod records;
 mod recoverability;
+mod register_backups;
 mod registers;
 mod rows;
 mod service;

@@ -1,11 +1,13 @@
 //! The services that every node has from its start.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::node::Node;
 use crate::services::backup::RestoreMonitor;
 use crate::services::entities::EntityBackup;
 use crate::services::queues::Queues;
+use crate::services::registers::RegisterBackup;
 use crate::services::replicated::Replicas;
 use crate::services::topics::TopicRegistry;
 use crate::services::transient::TransientRouter;
@@ -18,6 +20,7 @@ pub(crate) async fn start_all(node: &Node, open: BTreeSet<String>) {
     node.add_service(TopicRegistry::start(system));
     node.add_service(TransientRouter::start(system));
     node.add_service(EntityBackup::start(system));
+    node.add_service(Arc::new(RegisterBackup(system.clone())));
     RestoreMonitor::start(node);
     node.resume_queues().await;
 }

@@ -59,7 +59,7 @@ impl NodeConfig {
     }
 
     /// Makes this node, which does not run, the only member of a store of registers that lost its majority. Changes that this node never
-    /// received are gone, and their versions may be given out again.
+    /// received are gone. All registers get versions beyond theirs.
     ///
     /// # Errors
     /// [`RestingFault`]; call it again to go on.

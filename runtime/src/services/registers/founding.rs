@@ -1,16 +1,27 @@
 //! Keeps the founders of a store from founding it again on empty disks: a row of the first map records the founding.
+//!
+//! The row is empty, unless the store was founded in a restored cluster. It then lists the disks with which the store began.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use synod_protocols::raft::Restoration;
+use synod_protocols::{LogIndex, NodeId, StoreId};
 use tokio::time::sleep;
 
-use crate::services::kv::{Call, Consistency, Kv, KvCause, KvError, Put};
+use crate::services::kv::{Consistency, Kv, KvCause, KvError, Read};
 use crate::services::registers::handle::Registers;
+use crate::services::rows::{compare_and_set, list};
+use crate::wire::{decode, encode_body};
 
 /// Below the prefix of groups, whose rows a recovery carries over.
 const FOUNDED: &str = "synod/names/founded/registers/";
 const PAUSE: Duration = Duration::from_millis(500);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+/// A restored or recovered first map begins at a multiple of this.
+const RESTORE_STRIDE: u64 = 1 << 40;
 /// The register that is read to see whether a store answers.
 pub(super) const PROBE_KEY: &str = "synod-probe";
 
@@ -21,35 +32,98 @@ pub(super) struct FoundingRow {
     key: String,
 }
 
+/// What the row says. A row from before the last restore counts as absent.
+pub(super) enum StoreFounding {
+    /// No row, in a cluster that was never restored or recovered.
+    New,
+    /// The store exists.
+    Recorded,
+    /// In a restored cluster. Without a row, no founder has imported anything yet.
+    Restored(RestoredFounders),
+}
+
+/// The value of a row in a restored cluster. New fields go last and have defaults.
+#[derive(Default, Serialize, Deserialize)]
+pub(super) struct RestoredFounders {
+    /// The version of all imported registers. Later versions are greater.
+    pub(super) floor: u64,
+    /// The founders that have a complete import, and their disks.
+    pub(super) disks: BTreeMap<NodeId, StoreId>,
+    /// Whether the store has begun with these disks. The row does not change any more then.
+    pub(super) has_begun: bool,
+}
+
+impl StoreFounding {
+    /// `row` is the value with the index of its write. `index` is that of the map when the row was read.
+    fn of(row: Option<(&Bytes, LogIndex)>, index: LogIndex) -> Self {
+        let floor = index.0 - index.0 % RESTORE_STRIDE;
+        match row.filter(|(_, written)| !Restoration::parts(*written, index)) {
+            Some((value, _)) => decode(value, usize::MAX).map_or(Self::Recorded, Self::Restored),
+            None if floor == 0 => Self::New,
+            None => Self::Restored(RestoredFounders { floor, ..RestoredFounders::default() }),
+        }
+    }
+
+    pub(super) const fn has_begun(&self) -> bool {
+        match self {
+            Self::New => false,
+            Self::Recorded => true,
+            Self::Restored(founders) => founders.has_begun,
+        }
+    }
+}
+
 impl FoundingRow {
     pub(super) fn new(map: Kv, founders: &str, store: &str) -> Self {
         Self { map, key: format!("{FOUNDED}{founders}/{store}") }
     }
 
-    /// Whether the store was founded since the first map was founded or restored. Waits for the map; `None` if it has stopped.
-    pub(super) async fn exists(&self) -> Option<bool> {
+    /// What the row says, and the index at which it was written. Waits for the map; `None` if it has stopped.
+    pub(super) async fn read(&self) -> Option<(StoreFounding, Option<LogIndex>)> {
         loop {
             match self.map.get(&self.key, Consistency::Linearizable).await {
-                Ok(read) => {
-                    return Some(read.value.is_some_and(|row| !Restoration::parts(row.index, read.index)));
+                Ok(Read { value, index }) => {
+                    let row = value.as_ref().map(|row| (&row.value, row.index));
+                    return Some((StoreFounding::of(row, index), row.map(|(_, written)| written)));
                 }
-                Err(KvError { cause: KvCause::BadKey(_), .. }) => return Some(false),
+                Err(KvError { cause: KvCause::BadKey(_), .. }) => return Some((StoreFounding::New, None)),
                 Err(KvError { cause: KvCause::Stopped, .. }) => return None,
                 Err(_) => sleep(PAUSE).await,
             }
         }
     }
 
+    /// Writes the row if it was last written at `before`. Without `founders` it only records that the store exists.
+    pub(super) async fn replace(
+        &self,
+        before: Option<LogIndex>,
+        founders: Option<&RestoredFounders>,
+    ) -> Result<bool, KvError> {
+        let value = founders.map_or_else(Bytes::new, encode_body);
+        compare_and_set(&self.map, &self.key, before, Some(value), WRITE_TIMEOUT).await
+    }
+
     /// Writes the row once the store answers: the founding is on the disk then.
     pub(super) async fn write(self, registers: Registers) {
-        while self.exists().await == Some(false) {
+        while let Some((_, before)) = self.read().await.filter(|(founding, _)| !founding.has_begun()) {
             if registers.get(PROBE_KEY).await.is_ok()
-                && let Ok(_) | Err(KvError { cause: KvCause::BadKey(_), .. }) =
-                    self.map.put(Put::new(&self.key, ""), Call::default()).await
+                && let Ok(true) | Err(KvError { cause: KvCause::BadKey(_), .. }) =
+                    self.replace(before, None).await
             {
                 return;
             }
             sleep(PAUSE).await;
         }
     }
+}
+
+/// The names of the stores whose rows pass `filter`.
+pub(super) async fn stores_with(
+    map: &Kv,
+    filter: fn(&StoreFounding) -> bool,
+) -> Result<BTreeSet<String>, KvError> {
+    let rows = list(map, FOUNDED).await?;
+    let index = map.get(FOUNDED, Consistency::Linearizable).await?.index;
+    let rows = rows.iter().filter(|row| filter(&StoreFounding::of(Some((&row.value, row.index)), index)));
+    Ok(rows.filter_map(|row| Some(row.key[FOUNDED.len()..].split_once('/')?.1.to_owned())).collect())
 }

@@ -2,16 +2,23 @@
 //!
 //! The rules are those of [`synod_protocols::paxos::registers`]. A member asks its own proposer; other nodes and clients ask any member.
 
+mod backup;
 mod error;
+mod export;
 mod founding;
 mod handle;
 mod key;
+mod key_server;
 mod node;
+mod records;
+mod restore;
 mod server;
 mod status;
 mod stores;
 
+pub(crate) use backup::RegisterBackup;
 pub use error::{RegisterCause, RegisterError};
 pub use handle::{Registers, Written};
+pub(crate) use records::StoreRecords;
 pub use status::StoreStatus;
 pub use synod_protocols::paxos::registers::{Change, Condition, Register, Standing};

@@ -1,22 +1,29 @@
 //! The stores of registers of a node, as its programs start and reach them.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use synod_protocols::paxos::registers::{Config, Event, Registers as Machines};
-use synod_protocols::{NodeId, Protocol};
+use synod_protocols::raft::Restoration;
+use synod_protocols::{LogIndex, NodeId};
 use synod_transport::PeerName;
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-use crate::address::{MachineId, node_id};
+use crate::address::node_id;
 use crate::driver::Host;
 use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
 use crate::services::members::Cluster;
-use crate::services::registers::founding::FoundingRow;
+use crate::services::registers::export::PART_PREFIX;
+use crate::services::registers::founding::{FoundingRow, StoreFounding};
 use crate::services::registers::handle::Registers;
+use crate::services::registers::key_server::{StoreKeyServer, key_server_name};
+use crate::services::registers::records::StoreRecords;
+use crate::services::registers::restore::StoreRestore;
 use crate::services::registers::server::{RegisterApi, RegisterServer, server_name};
 use crate::services::registers::status::LOST_FOUNDER;
 use crate::services::registers::stores::Stores;
@@ -24,8 +31,8 @@ use crate::services::replicated::Replicas;
 
 /// The store that every cluster of `synod node` has.
 const DEFAULT: &str = "default";
-/// How long an empty founder of a store waits for the first map. After that the store begins in the background.
-const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long an empty founder of a store waits for the first map, and for a restore. After that the store begins in the background.
+const BEGIN_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The founders that have to confirm that an empty one is new, before it votes.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -86,6 +93,8 @@ impl Node {
     /// once the first map has confirmed that it is new. The exception is `default` with the cluster's several founders as its members: it
     /// has no record there, so pass it to [`Cluster::entrust`].
     ///
+    /// In a restored cluster, the store begins with its data from the backup once a majority of these members has imported it.
+    ///
     /// # Errors
     /// [`ServiceError`]; nothing of the store runs on this node then.
     pub async fn registers(
@@ -95,41 +104,59 @@ impl Node {
     ) -> Result<Registers, ServiceError> {
         let named = members_by_id(members)?;
         let members: BTreeSet<NodeId> = named.keys().copied().collect();
-        // `default` follows the voters, so it loses its majority only together with the first map.
-        let needs_row = |cluster: &Cluster| {
-            let founders: BTreeSet<NodeId> = cluster.founders().voters.iter().map(node_id).collect();
-            members.contains(&self.id()) && (name != DEFAULT || members.len() == 1 || members != founders)
-        };
-        let Some(cluster) = self.cluster().ok().filter(needs_row) else {
+        let records = StoreRecords::new(self.keys().await?, name);
+        let is_founder = members.contains(&self.id());
+        let cluster = self.cluster().ok();
+        if is_founder && cluster.is_none() && self.has_restored_part(&format!("{PART_PREFIX}{name}")) {
+            let rule = format!(
+                "the backup has the store {name}: call Cluster::found or Cluster::join before registers"
+            );
+            return Err(ServiceError::Settings(rule));
+        }
+        let Some(cluster) = cluster.filter(|cluster| is_founder && needs_row(cluster, name, &members)) else {
             return self.host_registers(name, members, Confirmers::Majority).await;
         };
         let founders: BTreeSet<&str> = named.values().map(PeerName::as_str).collect();
         let row = FoundingRow::new(cluster.map().clone(), &Vec::from_iter(founders).join(","), name);
         // One of several founders stores a record before it has a vote.
-        if self.keys().await?.len(MachineId::of(Machines::NAME, name)) > usize::from(members.len() > 1) {
+        if records.count() > usize::from(members.len() > 1) {
             return self.found_registers(name, members, row).await;
         }
-        if let Ok(Some(was_founded)) = timeout(FIRST_READ_TIMEOUT, row.exists()).await {
-            return if was_founded {
-                self.rejoin_registers(name, members).await
-            } else {
-                self.found_registers(name, members, row).await
-            };
-        }
-        let (system, store) = (self.system().clone(), name.to_owned());
+        let (system, store, (sender, begun)) = (self.system().clone(), name.to_owned(), oneshot::channel());
         self.system().core.run(0, async move {
-            let Some((was_founded, node)) = row.exists().await.zip(Node::around(&system)) else { return };
-            let hosted = if was_founded {
-                node.rejoin_registers(&store, members).await
-            } else {
-                node.found_registers(&store, members, row).await
-            };
-            if let Err(error) = hosted {
+            let Some(((founding, _), node)) = row.read().await.zip(Node::around(&system)) else { return };
+            let hosted = node.begin_registers(&store, members, (row, founding), records).await;
+            if let Err(Err(error)) = sender.send(hosted) {
                 tracing::error!(node = %node.name(), store, %error, "the store does not run on this node");
             }
         });
-        // It reaches the other members meanwhile, and this node from then on.
-        Ok(self.remote_registers(name))
+        match timeout(BEGIN_TIMEOUT, begun).await {
+            Ok(Ok(hosted)) => hosted,
+            // It reaches the other members meanwhile, and this node from then on.
+            Ok(Err(_)) | Err(_) => Ok(self.remote_registers(name)),
+        }
+    }
+
+    /// Runs a store of which this founder has no register.
+    async fn begin_registers(
+        &self,
+        name: &str,
+        members: BTreeSet<NodeId>,
+        (row, founding): (FoundingRow, StoreFounding),
+        records: StoreRecords,
+    ) -> Result<Registers, ServiceError> {
+        if matches!(founding, StoreFounding::Restored(_)) && records.count() == 0 {
+            let (remote, founders) = (self.remote_registers(name), &members);
+            let restore =
+                StoreRestore { node: self, name, founders, row: &row, records: records.clone(), remote };
+            restore.run().await.map_err(|error| not_restored(name, &error))?;
+            if records.count() > 0 {
+                return self.host_registers(name, members, Confirmers::All).await;
+            }
+        } else if !founding.has_begun() {
+            return self.found_registers(name, members, row).await;
+        }
+        self.rejoin_registers(name, members).await
     }
 
     /// Runs a store that is new, or of which this node has its data, and records the founding.
@@ -166,9 +193,10 @@ impl Node {
         members: BTreeSet<NodeId>,
         confirmers: Confirmers,
     ) -> Result<Registers, ServiceError> {
-        let (store, stores) = (self.keys().await?.store(), Stores::of(self));
+        let (records, stores) = (StoreRecords::new(self.keys().await?, name), Stores::of(self));
+        records.discard_import().await.map_err(|error| not_restored(name, &error))?;
         let host = StoreHost { node: self.name().to_string(), name: name.to_owned(), stores: stores.clone() };
-        let mut config = Config::lan(self.id(), members, store);
+        let mut config = Config::lan(self.id(), members, records.disk());
         if confirmers == Confirmers::All {
             config.introduction = Duration::MAX;
         }
@@ -184,6 +212,12 @@ impl Node {
                 .await?;
         }
         let registers = Registers::here(machine, self.system().clone());
+        if self.cluster().is_ok() {
+            let page_bytes_max = self.system().core.settings.limits.message_bytes_max / 4;
+            let actor = key_server_name(records.machine(), self.id());
+            let server = StoreKeyServer { registers: registers.clone(), records, page_bytes_max };
+            self.system().spawn_by_links(actor, move || server.clone()).await?;
+        }
         stores.marks.get_or_create(&vec![("store", name.to_owned())]).set(0);
         stores.add(name, registers.clone());
         Ok(registers)
@@ -198,4 +232,16 @@ impl Node {
             self.system().clone(),
         )
     }
+}
+
+/// `default` follows the voters, so it loses its majority only together with the first map. After a restore, its row gives it its versions.
+fn needs_row(cluster: &Cluster, name: &str, members: &BTreeSet<NodeId>) -> bool {
+    let founders: BTreeSet<NodeId> = cluster.founders().voters.iter().map(node_id).collect();
+    let last_index = cluster.system().core.greetings.with(|admission| admission.origin().last_index);
+    let is_restored = Restoration::parts(LogIndex::ZERO, last_index);
+    name != DEFAULT || members.len() == 1 || *members != founders || is_restored
+}
+
+fn not_restored(name: &str, error: &io::Error) -> ServiceError {
+    ServiceError::Settings(format!("cannot restore the store {name}: {error}"))
 }

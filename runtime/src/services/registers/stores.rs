@@ -28,6 +28,8 @@ pub(crate) struct Stores {
     links: Arc<Links>,
     greetings: Arc<Greetings>,
     stores: Mutex<BTreeMap<String, Registers>>,
+    /// The stores that this node has begun to restore, each with the reason why it does not run yet.
+    restores: Mutex<BTreeMap<String, Option<String>>>,
     /// Marks of deleted keys, by store.
     pub(super) marks: GaugeFamily,
 }
@@ -60,9 +62,16 @@ impl Service for Stores {
         // The cluster reports founders that wait for each other. The registers wait with them.
         let is_unfounded = self.greetings.with(|it| it.may_hold_back() && it.origin().identity.is_none());
         let stores = if is_unfounded { BTreeMap::new() } else { self.stores.lock().clone() };
-        Box::pin(
-            async move { join_all(stores.into_iter().map(report)).await.into_iter().flatten().collect() },
-        )
+        let waits = |(name, reason): (String, Option<String>)| {
+            Some(Problem::new(
+                "registers",
+                format!("the registers of {name} do not answer on this node: {}", reason?),
+            ))
+        };
+        let waiting: Vec<_> = self.restores.lock().clone().into_iter().map(waits).collect();
+        Box::pin(async move {
+            join_all(stores.into_iter().map(report)).await.into_iter().chain(waiting).flatten().collect()
+        })
     }
 
     fn drain<'a>(&'a self, drain: &'a Drain) -> BoxFuture<'a, bool> {
@@ -87,6 +96,7 @@ impl Stores {
                 links: node.system().core.links.clone(),
                 greetings: node.system().core.greetings.clone(),
                 stores: Mutex::default(),
+                restores: Mutex::default(),
                 marks,
             });
             node.add_service(stores.clone());
@@ -96,6 +106,24 @@ impl Stores {
 
     pub(super) fn add(&self, name: &str, registers: Registers) {
         self.stores.lock().insert(name.to_owned(), registers);
+    }
+
+    pub(super) fn get(&self, name: &str) -> Option<Registers> {
+        self.stores.lock().get(name).cloned()
+    }
+
+    pub(super) fn names(&self) -> Vec<String> {
+        self.stores.lock().keys().cloned().collect()
+    }
+
+    /// Whether this is the first start of the store on this node. A second one would delete the import of the first.
+    pub(super) fn begin_restore(&self, name: &str) -> bool {
+        self.get(name).is_none() && self.restores.lock().insert(name.to_owned(), None).is_none()
+    }
+
+    /// Sets the reason that is reported for a store which does not run yet.
+    pub(super) fn report_restore(&self, name: &str, reason: Option<String>) {
+        self.restores.lock().insert(name.to_owned(), reason);
     }
 
     /// The number of stores in which this node has a part.
