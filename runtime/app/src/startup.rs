@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::{BoxFuture, LocalBoxFuture};
-use synod::node::{Drain, Groups, HttpConfig, Node, NodeConfig, Profile, Service};
+use synod::node::{BackupError, Drain, Groups, HttpConfig, Node, NodeConfig, Profile, Service};
 use synod::services::ServiceError;
 use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::kv::KvLimits;
@@ -48,7 +48,7 @@ pub(crate) struct Services {
     pub(crate) groups: Groups,
 }
 
-/// Keeps a leaving node in its cluster until the program has started. A service that starts later may have data to move.
+/// Keeps a leaving node in its cluster until the program has started. A service that starts later may have data to move, or to back up.
 #[derive(Default)]
 struct StartupGuard {
     has_started: AtomicBool,
@@ -57,6 +57,13 @@ struct StartupGuard {
 impl Service for StartupGuard {
     fn drain<'a>(&'a self, _: &'a Drain) -> BoxFuture<'a, bool> {
         Box::pin(async { self.has_started.load(Ordering::Acquire) })
+    }
+
+    fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {
+        let has_started = self.has_started.load(Ordering::Acquire);
+        Box::pin(async move {
+            has_started.then(Vec::new).ok_or_else(|| BackupError::of("the node is still starting"))
+        })
     }
 }
 

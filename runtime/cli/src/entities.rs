@@ -140,7 +140,8 @@ fn ids(
 
 fn show(connection: &Connection, kind: &str, id: &str, form: Form) -> Result<(), Failure> {
     let path = Path::new("/admin/entities/entity").with("kind", kind).with("id", id);
-    let report: EntityReport = read(&Client::new(connection)?.call(&Request::read(path), TimeLimit::of(connection))?)?;
+    let report: EntityReport =
+        read(&Client::new(connection)?.call(&Request::read(path), TimeLimit::of(connection))?)?;
     let name = printable(&format!("{kind}/{id}"));
     match form {
         Form::People => print([state(&name, &report), reminders(&report), pending(&report)].concat())?,
@@ -179,7 +180,8 @@ fn pending(report: &EntityReport) -> String {
     let mut table = columns(&["type", "message", "body", "cause", "pool"], &["shard", "number", "attempts"]);
     for send in &report.pending {
         let ([id, body], sort) = (cells(&send.message), if send.reminder { "reminder" } else { "send" });
-        let texts = [sort.to_owned(), id, body, send.cause.as_deref().unwrap_or("-").to_owned(), send.pool.clone()];
+        let texts =
+            [sort.to_owned(), id, body, send.cause.as_deref().unwrap_or("-").to_owned(), send.pool.clone()];
         let numbers = [send.shard.to_string(), send.number.to_string(), send.attempts.to_string()];
         table.row(texts.into_iter().chain(numbers).collect());
     }
@@ -204,7 +206,8 @@ fn cells(message: &MessageContent) -> [String; 2] {
 
 fn retry(pool: &PoolClient<'_>, send: &SendArguments) -> Result<(), Failure> {
     let SendArguments { shard, number } = *send;
-    let (outcome, form): (RetryOutcome, _) = (pool.change(Method::POST, Path::of_retry(shard, number))?, pool.form);
+    let (outcome, form): (RetryOutcome, _) =
+        (pool.change(Method::POST, Path::of_retry(shard, number))?, pool.form);
     if form == Form::Programs {
         print_json(&outcome)?;
     }

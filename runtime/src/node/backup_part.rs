@@ -37,6 +37,14 @@ pub enum BackupError {
     /// This node cannot give the part now, for example because it does not lead. The backup asks another node.
     #[error("no node that answers has its current data: most of its members may be down")]
     Elsewhere,
+    /// The cluster has no such part to skip.
+    #[error("cannot skip {name:?}: the parts to skip are {known}")]
+    UnknownPart {
+        /// The name that was given.
+        name: String,
+        /// The parts that it has, separated by commas.
+        known: String,
+    },
     /// Anything else, in one sentence.
     #[error("{0}")]
     Failed(String),

@@ -122,7 +122,7 @@ impl NodeConfig {
         backup: BackupReader<R>,
     ) -> Result<Restored, RestingFault> {
         let voters = self.restored_voters().iter().map(node_id).collect();
-        self.restore_by(async |store| offline::restore(store, service, voters, backup).await).await
+        self.restore_by(async |store| offline::restore(store, service, voters, backup).await.map_err(|source| self.state(source))).await
     }
 
     /// Makes this node's directory from a backup of a whole cluster, or of one map. `path` names it in errors. Blocks while it reads.
@@ -140,7 +140,7 @@ impl NodeConfig {
         let joins = !self.join.is_empty() && self.founders.voters.is_empty();
         let voters = if joins { Vec::new() } else { self.restored_voters() };
         self.restore_by(async |store| {
-            restore_cluster(store, (&self.node, &voters), (backup, path), options).await
+            restore_cluster(store, (&self.node, &voters), (backup, path), options).await.map_err(|cause| refused("restore", &self.directory)(io::Error::other(cause)))
         })
         .await
     }
@@ -154,14 +154,14 @@ impl NodeConfig {
 
     async fn restore_by(
         &self,
-        fill: impl AsyncFnOnce(&Store) -> Result<(), OfflineFault>,
+        fill: impl AsyncFnOnce(&Store) -> Result<(), RestingFault>,
     ) -> Result<Restored, RestingFault> {
         if !self.founders.witnesses.is_empty() {
             return Err(RestingFault::Witnesses);
         }
         let mut restored = Restored::beside(&self.directory)?;
         let store = open(&restored.beside).await?;
-        let put = fill(&store).await.map_err(|source| self.state(source));
+        let put = fill(&store).await;
         let closed = store.close().await.map_err(|fault| self.state(fault.into()));
         put.and(closed)?;
         restored.claim = Some(claim(&restored.beside)?);

@@ -150,7 +150,7 @@ impl Handler<OpenExport> for ExportServer {
                         return Ok(true);
                     }
                     Err(BackupError::Elsewhere) => {}
-                    Err(BackupError::Failed(reason)) => return Err(reason),
+                    Err(error) => return Err(error.to_string()),
                 }
             }
             Ok(false)

@@ -30,7 +30,7 @@ pub(super) struct PartListing {
 /// A node, and the name under which it has listed a part.
 pub(super) type PartSource = (String, String);
 
-type Parts = BTreeMap<String, Vec<PartSource>>;
+type SourcesByPart = BTreeMap<String, Vec<PartSource>>;
 
 /// The first map comes first, because a restore needs it for the groups.
 pub(super) async fn list(
@@ -47,7 +47,7 @@ pub(super) async fn list(
         view.members.iter().filter(|(name, it)| it.state != MemberState::Removed && *name != node.name());
     let members: Vec<String> =
         std::iter::once(own.clone()).chain(others.map(|(name, _)| name.to_string())).collect();
-    let (mut parts, mut silent) = (Parts::new(), Vec::new());
+    let (mut parts, mut silent) = (SourcesByPart::new(), Vec::new());
     for (member, listed) in members.iter().zip(join_all(members.iter().map(|it| parts_at(node, it))).await) {
         match listed {
             Ok(names) => names.into_iter().for_each(|name| {
@@ -56,6 +56,11 @@ pub(super) async fn list(
             Err(reason) if *member == own => return Err(BackupError::Failed(reason)),
             Err(_) => silent.push(member.clone()),
         }
+    }
+    // A member that comes back meanwhile may become the leader.
+    for sources in parts.values_mut() {
+        let name = sources[0].1.clone();
+        sources.extend(silent.iter().map(|member| (member.clone(), name.clone())));
     }
     // Its nodes may not have begun a group yet.
     for group in listed_groups(map).await.map_err(no_map)? {
@@ -68,7 +73,7 @@ pub(super) async fn list(
     let is_known = |name: &String| parts.contains_key(name) || holders.keys().any(|it| unnamed(*it) == *name);
     if let Some(unknown) = skip.iter().find(|name| !is_known(name)) {
         let known = parts.into_keys().collect::<Vec<_>>().join(", ");
-        return Err(BackupError::Failed(format!("cannot skip {unknown:?}: the parts to skip are {known}")));
+        return Err(BackupError::UnknownPart { name: unknown.clone(), known });
     }
     holders.retain(|founding, nodes| {
         !skip.contains(&unnamed(*founding)) && nodes.iter().any(|it| members.contains(it))
@@ -81,7 +86,7 @@ pub(super) async fn list(
 
 /// Fails unless each recorded service is listed, and alone under its name.
 fn check_services(
-    parts: &Parts,
+    parts: &SourcesByPart,
     mut holders: BTreeMap<MachineId, Vec<String>>,
     skip: &BTreeSet<String>,
 ) -> Result<(), BackupError> {

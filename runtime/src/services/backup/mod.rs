@@ -19,6 +19,6 @@ pub use crate::storage::{
 };
 pub use coordinator::{ClusterBackup, ClusterBackupOptions};
 pub(crate) use exports::Exports;
-pub(crate) use pending::{PendingPart, pending_part, read_pending_row, restore_rows};
+pub(crate) use pending::{PendingPart, pending_part, pending_parts, read_pending_row, restore_rows};
 pub(crate) use remote_export::RemoteExports;
 pub(crate) use restore_monitor::RestoreMonitor;

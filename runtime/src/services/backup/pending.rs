@@ -64,7 +64,7 @@ pub(crate) async fn read_pending_row(map: &Kv, name: &str) -> Result<Option<Pend
 }
 
 /// The rows of all parts.
-pub(super) async fn pending_parts(map: &Kv) -> Result<BTreeMap<String, PendingPart>, KvError> {
+pub(crate) async fn pending_parts(map: &Kv) -> Result<BTreeMap<String, PendingPart>, KvError> {
     let rows = list(map, PREFIX).await?;
     let index = map.get(PREFIX, Consistency::Linearizable).await?.index;
     let rows = rows.into_iter().filter(|row| row.key != PREFIX && !Restoration::parts(row.index, index));

@@ -104,7 +104,8 @@ impl Node {
         let resources = self.host_resources(&pools, store).await?;
         let (system, pages, hosted) = (self.system().clone(), resources.pages.clone(), AtomicUsize::new(0));
         let metrics = HostMetrics::new(self, &placements.pool, &kinds);
-        let host = HostContext { system, kinds, options, placements: placements.clone(), pages, metrics, hosted };
+        let host =
+            HostContext { system, kinds, options, placements: placements.clone(), pages, metrics, hosted };
         let replicas = Arc::new(LocalReplicas::new(self.clone(), Arc::new(host)));
         match &claim {
             Some(claim) => self.add_service(claim.clone()),

@@ -58,6 +58,11 @@ impl PoolName {
         format!("entities/{self}")
     }
 
+    /// Whether a part of a backup is that of a pool.
+    pub(crate) fn is_backup_part(part: &str) -> bool {
+        part.starts_with("entities/")
+    }
+
     fn shard(&self, shard: u32) -> String {
         self.0.as_ref().map_or_else(|| shard.to_string(), |pool| format!("{pool}/{shard}"))
     }

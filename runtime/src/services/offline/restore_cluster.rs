@@ -19,10 +19,10 @@ use crate::address::{MachineId, node_id, stable_hash};
 use crate::driver::Host;
 use crate::node::{Founders, KV};
 use crate::services::backup::restore_rows;
+use crate::services::entities::PoolName;
 use crate::services::groups::{Listed, is_of_group};
 use crate::services::kv::Map;
 use crate::services::offline::at_rest::Replayed;
-use crate::services::offline::error::OfflineFault;
 use crate::services::offline::first_map::{change, groups, place};
 use crate::services::offline::restore::{open_state, restoration_of, restore_state};
 use crate::services::replicated::{ReplicaHost, SharedReplica, part_of_service, service_of_part};
@@ -30,6 +30,8 @@ use crate::storage::{
     ArchiveHeader, ArchivePart, ArchiveReader, BackupFault, BackupHeader, SectionHeader, Store, is_archive,
 };
 use crate::wire::encode_body;
+
+type AnyError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The settings of a restore. Give the same ones on all machines.
 #[derive(Clone, Debug, Default)]
@@ -49,17 +51,25 @@ impl RestoreOptions {
 /// Restores `backup` on the empty store of `own`. The `voters` found the first map and all groups. Blocks. `path` names the backup in errors.
 ///
 /// # Errors
-/// [`OfflineFault`]; the disk must not be used then.
+/// One sentence on the backup, the options or the disk. The disk must not be used then.
 pub async fn restore_cluster(
     store: &Store,
     (own, voters): (&PeerName, &[PeerName]),
     (backup, path): (&mut dyn Read, &Path),
     options: &RestoreOptions,
-) -> Result<(), OfflineFault> {
+) -> Result<(), AnyError> {
     if options.floor > RestoreOptions::FLOOR_MAX {
-        return Err(OfflineFault::Record(format!("the maximum floor is {}", RestoreOptions::FLOOR_MAX)));
+        return Err(format!("the maximum floor is {}", RestoreOptions::FLOOR_MAX).into());
     }
-    let (header, parts) = unpack(store, backup, path, options).map_err(unusable)?;
+    let (header, parts) = unpack(store, backup, path, options)?;
+    // A pool that began empty would number its sends anew, and the others would drop them as duplicates.
+    if let Some(skipped) = options.skip.iter().find(|part| PoolName::is_backup_part(part))
+        && parts.iter().any(|part| PoolName::is_backup_part(&part.name))
+    {
+        return Err(format!(
+            "cannot skip {skipped} alone: skip all pools of entities, or none"
+        ).into());
+    }
     let is_map =
         |part: &ArchivePart| service_of_part(&part.name).is_some_and(|it| it == KV || is_of_group(it));
     let (maps, pending): (Vec<_>, Vec<_>) = parts.into_iter().partition(is_map);
@@ -67,7 +77,7 @@ pub async fn restore_cluster(
         restore_maps(store, voters, &header, &maps, &pending).await?;
     }
     let kept = store.restored().retain(pending.iter().map(|part| &*part.name));
-    kept.and_then(|()| store.restored().sync()).map_err(|error| OfflineFault::Record(error.to_string()))
+    Ok(kept.and_then(|()| store.restored().sync())?)
 }
 
 /// Writes each section into its file. The backup of one map becomes the first map.
@@ -111,7 +121,7 @@ async fn restore_maps(
     header: &ArchiveHeader,
     maps: &[ArchivePart],
     pending: &[ArchivePart],
-) -> Result<(), OfflineFault> {
+) -> Result<(), AnyError> {
     let ids = || voters.iter().map(node_id).collect();
     let (mut first, mut restoration) = load_first_map(store, ids())?;
     let mut steps = if pending.is_empty() { Vec::new() } else { restore_rows(header, pending) };
@@ -121,7 +131,7 @@ async fn restore_maps(
         let part = part_of_service(&group.service());
         let group = Listed { founders: founders.clone(), index: restoration.meta.index, ..group };
         if maps.iter().any(|map| map.name == part) {
-            let section = store.restored().open(&part, 0).map_err(unusable)?;
+            let section = store.restored().open(&part, 0)?;
             restore_state(store, &group.service(), ids(), section).await?;
         } else {
             // It is empty, and its indexes still continue above the old ones.
@@ -129,7 +139,7 @@ async fn restore_maps(
                 (MachineId::of(Raft::NAME, &group.service()), empty_map(first.meta.clone()));
             place(store, machine, restoration.clone(), empty).await?;
         }
-        steps.push(group.row().map_err(|error| OfflineFault::Record(error.to_string()))?);
+        steps.push(group.row()?);
     }
     if !steps.is_empty() {
         // Voters found a cluster only if their snapshots have the same time. So those that were restored differently do not.
@@ -137,28 +147,24 @@ async fn restore_maps(
         restoration.meta.time = restoration.meta.time.after(Duration::from_micros(1 + variant % 10_000));
         change(&mut first, &restoration.meta, steps)?;
     }
-    place(store, MachineId::of(Raft::NAME, KV), restoration, first).await
+    Ok(place(store, MachineId::of(Raft::NAME, KV), restoration, first).await?)
 }
 
 fn load_first_map(
     store: &Store,
     voters: BTreeSet<NodeId>,
-) -> Result<(Replayed<Map>, Restoration), OfflineFault> {
-    let section = store.restored().open(&part_of_service(KV), 0).map_err(unusable)?;
+) -> Result<(Replayed<Map>, Restoration), AnyError> {
+    let section = store.restored().open(&part_of_service(KV), 0)?;
     let floor = section.header().floor;
     let mut state = open_state(section)?;
     let BackupHeader { term, index, time, .. } = *state.header();
     let map = empty_map(SnapshotMeta { index, term, time, configuration: Bytes::new() });
-    drop(map.host.thaw().read(&map.meta, &mut state).map_err(OfflineFault::Application)?.put());
-    state.verify().map_err(unusable)?;
+    drop(map.host.thaw().read(&map.meta, &mut state)?.put());
+    state.verify()?;
     Ok((map, restoration_of(voters, Position { term, index }, time, floor)))
 }
 
 fn empty_map(meta: SnapshotMeta) -> Replayed<Map> {
     let shared = Arc::new(SharedReplica::new(Map::default(), SessionLimits::default()));
     Replayed { host: ReplicaHost::new(shared.clone(), Arc::default()), shared, term: meta.term, meta }
-}
-
-fn unusable(fault: BackupFault) -> OfflineFault {
-    OfflineFault::Record(fault.to_string())
 }

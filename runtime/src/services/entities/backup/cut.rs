@@ -21,7 +21,7 @@ use tokio::time::sleep;
 use crate::actor::{ActorRef, ActorSystem};
 use crate::error::Cause;
 use crate::node::{BackupError, BackupPart, Node, Service};
-use crate::services::backup::RemoteExports;
+use crate::services::backup::{RemoteExports, pending_parts};
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::pool::{PLACEMENT_KEY, PoolName};
 use crate::services::entities::routing::locator::{RegionRef, status_on};
@@ -78,7 +78,7 @@ impl Service for EntityBackup {
 
     fn has_restored<'a>(&'a self, part: &'a str) -> BoxFuture<'a, bool> {
         Box::pin(async move {
-            let (true, Ok((_, map))) = (part.starts_with(PART), self.context()) else { return false };
+            let (true, Ok((_, map))) = (PoolName::is_backup_part(part), self.context()) else { return false };
             let pools = placements(&map).await.unwrap_or_default();
             let found = pools.iter().find(|(pool, _)| pool.backup_part() == part);
             let Some((pool, placement)) =
@@ -115,7 +115,14 @@ impl EntityBackup {
 
 /// One attempt. Gives a section for each shard.
 async fn cut(node: &Node, map: &Kv, limit: Duration) -> Result<Vec<BackupPart>, BackupError> {
+    let pending = pending_parts(map).await.map_err(BackupError::of)?;
     let pools = placements(map).await?;
+    // After a restore without it, the pool would number its sends anew, and the others would drop them as duplicates.
+    let is_missing =
+        |part: &&String| PoolName::is_backup_part(part) && pools.keys().all(|it| it.backup_part() != **part);
+    if let Some(part) = pending.keys().find(is_missing) {
+        return Err(BackupError::Failed(format!("{part} was restored, and its hosts have not started")));
+    }
     let owners = find_owners(node.system(), &pools).await?;
     let exports = RemoteExports::new(node, owners.iter().map(|owner| owner.node.clone()).collect());
     let all = |step: fn(u64, Duration) -> CutStep, deadline| {

@@ -1,7 +1,7 @@
 //! Finds the owner of a shard, and sends it the messages for its entities.
 
-pub(crate) mod directory;
 pub(crate) mod admin_messages;
+pub(crate) mod directory;
 pub(crate) mod locator;
 pub(crate) mod messages;
 pub(crate) mod outbox_sender;
