@@ -51,6 +51,11 @@ struct LostShards {
 }
 
 impl RecoverCommand {
+    /// Accepts these sections in a node's file.
+    pub(crate) fn skipping(self, sections: Vec<&'static str>) -> Self {
+        Self { options: self.options.skipping(sections), ..self }
+    }
+
     /// Does it.
     ///
     /// # Errors

@@ -122,7 +122,10 @@ impl NodeConfig {
         backup: BackupReader<R>,
     ) -> Result<Restored, RestingFault> {
         let voters = self.restored_voters().iter().map(node_id).collect();
-        self.restore_by(async |store| offline::restore(store, service, voters, backup).await.map_err(|source| self.state(source))).await
+        self.restore_by(async |store| {
+            offline::restore(store, service, voters, backup).await.map_err(|source| self.state(source))
+        })
+        .await
     }
 
     /// Makes this node's directory from a backup of a whole cluster, or of one map. `path` names it in errors. Blocks while it reads.
@@ -140,7 +143,9 @@ impl NodeConfig {
         let joins = !self.join.is_empty() && self.founders.voters.is_empty();
         let voters = if joins { Vec::new() } else { self.restored_voters() };
         self.restore_by(async |store| {
-            restore_cluster(store, (&self.node, &voters), (backup, path), options).await.map_err(|cause| refused("restore", &self.directory)(io::Error::other(cause)))
+            restore_cluster(store, (&self.node, &voters), (backup, path), options)
+                .await
+                .map_err(|cause| refused("restore", &self.directory)(io::Error::other(cause)))
         })
         .await
     }

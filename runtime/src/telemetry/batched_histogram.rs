@@ -52,8 +52,7 @@ impl TypedMetric for BatchedHistogram {
 impl EncodeMetric for BatchedHistogram {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
         let DurationCounts { buckets, sum } = *self.0.lock();
-        // The encoder writes the largest number as `+Inf`.
-        let bounds = BOUNDS_US.iter().map(|bound| *bound as f64 / 1e6).chain([f64::MAX]);
+        let bounds = BOUNDS_US.iter().map(|bound| *bound as f64 / 1e6).chain([f64::INFINITY]);
         let bounded: Vec<(f64, u64)> = bounds.zip(buckets).collect();
         encoder.encode_histogram::<NoLabelSet>(sum.as_secs_f64(), buckets.iter().sum(), &bounded, None)
     }

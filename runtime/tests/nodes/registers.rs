@@ -304,7 +304,7 @@ fn the_founders_of_the_cluster_do_not_found_their_store_again_after_their_votes_
                 let (node, cluster) = found(&simulation, &names[..3], name, simulation.boot(name)).await;
                 (node.registers("locks", MEMBERS).await.expect("it begins"), cluster)
             };
-            let mut founders = vec![start(&names[0]).await, start(&names[1]).await, start(&names[2]).await];
+            let mut founders = [start(&names[0]).await, start(&names[1]).await, start(&names[2]).await];
             let (d, cluster) = join(&simulation, &names[3], &names[0], simulation.boot(&names[3])).await;
             sleep(Duration::from_secs(5)).await;
             founders[0].0.put("k", "v").await.expect("it is founded");

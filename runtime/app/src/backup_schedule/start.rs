@@ -34,7 +34,8 @@ fn is_wanted(source: Source<'_>) -> Result<bool, ConfigError> {
     let all: toml::Table = source.read(SECTION)?;
     match source {
         Source::File(path, overrides) if !all.is_empty() && !all.contains_key("directory") => {
-            let text = std::fs::read_to_string(path).map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
+            let text = std::fs::read_to_string(path)
+                .map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
             Ok(!NodeConfig::parse_section::<toml::Table>(SECTION, &text, "", overrides)?.is_empty())
         }
         _ => Ok(!all.is_empty()),

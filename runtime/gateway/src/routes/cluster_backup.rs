@@ -52,7 +52,11 @@ pub(crate) async fn get(request: HttpRequest, state: Data<GatewayState>) -> Resu
 /// An unknown part is the client's mistake, which no retry mends.
 fn refusal(error: BackupError) -> Fault {
     let text = error.to_string();
-    if matches!(error, BackupError::UnknownPart { .. }) { Fault::Malformed(text) } else { Fault::NotReady(text) }
+    if matches!(error, BackupError::UnknownPart { .. }) {
+        Fault::Malformed(text)
+    } else {
+        Fault::NotReady(text)
+    }
 }
 
 async fn unless_stopping<T>(

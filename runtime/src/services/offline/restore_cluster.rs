@@ -66,9 +66,7 @@ pub async fn restore_cluster(
     if let Some(skipped) = options.skip.iter().find(|part| PoolName::is_backup_part(part))
         && parts.iter().any(|part| PoolName::is_backup_part(&part.name))
     {
-        return Err(format!(
-            "cannot skip {skipped} alone: skip all pools of entities, or none"
-        ).into());
+        return Err(format!("cannot skip {skipped} alone: skip all pools of entities, or none").into());
     }
     let is_map =
         |part: &ArchivePart| service_of_part(&part.name).is_some_and(|it| it == KV || is_of_group(it));
@@ -150,10 +148,7 @@ async fn restore_maps(
     Ok(place(store, MachineId::of(Raft::NAME, KV), restoration, first).await?)
 }
 
-fn load_first_map(
-    store: &Store,
-    voters: BTreeSet<NodeId>,
-) -> Result<(Replayed<Map>, Restoration), AnyError> {
+fn load_first_map(store: &Store, voters: BTreeSet<NodeId>) -> Result<(Replayed<Map>, Restoration), AnyError> {
     let section = store.restored().open(&part_of_service(KV), 0)?;
     let floor = section.header().floor;
     let mut state = open_state(section)?;
