@@ -59,7 +59,8 @@ impl Arguments {
             return Err(Failure::new(mistake));
         }
         let form = if self.json { Form::Programs } else { Form::People };
-        let sections = app.sections();
+        let mut sections = app.sections();
+        sections.extend(crate::process::SECTIONS.into_iter().filter(|it| !app.sections().contains(it)));
         match (self.offline, self.config) {
             (Some(Offline::Backup(backup)), _) => backup.skipping(sections).run(form),
             (Some(Offline::Restore(restore)), _) => restore.skipping(sections).run(form),

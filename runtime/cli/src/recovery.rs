@@ -81,6 +81,11 @@ fn recover_shards(connection: &Connection, options: &ShardOptions, form: Form) -
         }
         if !options.yes {
             confirm("\"recover\"", "recover", form)?;
+            if ask(Request::read(path()))?.plan() != lost.plan() {
+                return Err(Failure::new(
+                    "the shards have changed meanwhile, so nothing was recovered: run this again",
+                ));
+            }
         }
         lost = ask(Request::change(Method::POST, path().with("empty", options.empty), Vec::new()))?;
     }
@@ -107,6 +112,10 @@ fn recover_shards(connection: &Connection, options: &ShardOptions, form: Form) -
 }
 
 impl LostShards {
+    fn plan(&self) -> Vec<(&str, u32, ShardFate, Option<&str>)> {
+        self.shards.iter().map(|it| (&*it.pool, it.shard, it.fate, it.node.as_deref())).collect()
+    }
+
     fn count(&self, fate: ShardFate) -> usize {
         self.shards.iter().filter(|shard| shard.fate == fate).count()
     }

@@ -69,10 +69,19 @@ impl BackupDirectory {
         Ok(description)
     }
 
-    /// Deletes the oldest backups until `keep` are left. `last` always stays, even if the clock was set back.
+    /// Deletes the oldest backups until `keep` are left. `last` always stays, even if the clock was set back. Files with later times
+    /// count apart then.
     pub(super) fn prune(&self, last: u64, keep: usize) -> Result<(), Failure> {
         let others = self.times()?.into_iter().rev().filter(|time| *time != last);
-        others.skip(keep - 1).try_for_each(|time| remove(&self.file(time)))
+        let (earlier, later): (Vec<_>, Vec<_>) = others.partition(|time| *time < last);
+        [earlier, later]
+            .iter()
+            .flat_map(|times| times.iter().skip(keep - 1))
+            .try_for_each(|time| self.delete(*time))
+    }
+
+    pub(super) fn delete(&self, time: u64) -> Result<(), Failure> {
+        remove(&self.file(time))
     }
 
     fn names(&self) -> Result<Vec<String>, Failure> {
@@ -113,6 +122,11 @@ mod tests {
         assert_eq!(directory.times().unwrap(), [10, 30, 40]);
         directory.prune(10, 1).unwrap();
         assert_eq!(directory.times().unwrap(), [10]);
+        for time in [11, 90] {
+            fs::write(directory.file(time), "").unwrap();
+        }
+        directory.prune(11, 2).unwrap();
+        assert_eq!(directory.times().unwrap(), [10, 11, 90]);
     }
 
     #[test]

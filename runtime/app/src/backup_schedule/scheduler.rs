@@ -43,6 +43,8 @@ struct Scheduler {
     service: Arc<BackupSchedule>,
     /// When the last good backup began, in seconds since 1970. 0 if there is none, and `None` before the directory was read.
     last: Option<u64>,
+    /// The times of the backups since the last complete one.
+    incomplete: Vec<u64>,
     last_gauge: Gauge,
     failures: Counter,
 }
@@ -59,8 +61,15 @@ impl Feature for BackupSchedule {
         let help = "When the last good scheduled backup of this node began; 0 if there is none";
         let last_gauge = metrics.gauge("synod_backup_last_success_timestamp_seconds", help);
         let failures = metrics.counter("synod_backup_failures", "Failed attempts of the schedule of backups");
-        let scheduler =
-            Scheduler { node, settings, service: service.clone(), last: None, last_gauge, failures };
+        let scheduler = Scheduler {
+            node,
+            settings,
+            service: service.clone(),
+            last: None,
+            incomplete: Vec::new(),
+            last_gauge,
+            failures,
+        };
         actix_rt::spawn(async move {
             tokio::select! {
                 biased;
@@ -130,7 +139,12 @@ impl Scheduler {
             && (!contents.silent.is_empty() || contents.left_out.len() > self.settings.skip.len())
         {
             tracing::warn!(left_out = ?contents.left_out, silent = ?contents.silent, "the backup may lack parts");
+            // It replaces no backup that has them.
+            self.incomplete.push(now);
+            let surplus = (self.incomplete.len() > self.settings.keep).then(|| self.incomplete.remove(0));
+            return on_thread(move || surplus.map_or(Ok(()), |time| directory.delete(time))).await;
         }
+        self.incomplete.clear();
         let keep = self.settings.keep;
         on_thread(move || directory.prune(now, keep)).await
     }

@@ -17,8 +17,8 @@ use crate::process::options::{NodeFile, NodeOptions};
 use crate::settings::{Settings, Source};
 use crate::startup::{Program, Services, entry};
 
-/// The sections of features in the file of a program that adds none.
-pub const SECTIONS: [&str; 1] = [crate::backup_schedule::SECTION];
+/// The sections of a node's file that commands on directories skip, besides those of a program's own features.
+pub const SECTIONS: [&str; 2] = [crate::backup_schedule::SECTION, crate::pool::POOL_SECTION];
 
 /// How long each phase of an end may take.
 const GRACE: Duration = Duration::from_secs(2);

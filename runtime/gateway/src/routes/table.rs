@@ -60,8 +60,7 @@ fn of_a_map() -> [Route; 14] {
 }
 
 fn of_entity_admin() -> [Route; 6] {
-    let (inspect, change) =
-        (Right::admin("lets entities be inspected"), Right::admin("lets sends be retried or dropped"));
+    let (inspect, change) = (Right::INSPECT, Right::admin("lets sends be retried or dropped"));
     [
         Route::new(GET, "/admin/entities", inspect, entity_admin::kinds),
         Route::new(GET, "/admin/entities/ids", inspect, entity_admin::ids),
@@ -91,7 +90,7 @@ fn of_the_cluster() -> [Route; 17] {
         Route::new(GET, "/shards/plan", Right::client(), shards::plan),
         Route::new(GET, "/shards/pools", Right::client(), pools::list),
         // The list has the ids of entities.
-        Route::new(GET, "/shards/sends", Right::fixed(Need::Administer), sends::list),
+        Route::new(GET, "/shards/sends", Right::INSPECT, sends::list),
         Route::new(DELETE, "/shards/sends/{shard}/{number}", drop_send, sends::delete),
         Route::new(PUT, "/shards/drained/{node}", drain, shards::drained),
         Route::new(DELETE, "/shards/drained/{node}", drain, shards::drained),

@@ -24,7 +24,7 @@ enum Rule {
     Fixed(Need<'static>),
     /// With what the node does, for the refusal.
     Admin(&'static str),
-    Backup,
+    Backup(&'static str),
 }
 
 /// The key of the first map whose rights cover a request.
@@ -42,7 +42,9 @@ impl Right {
     /// Any client passes, and the handler checks each key. For maps, whose keys stand in the query, in headers or in the body too.
     pub(crate) const EACH_KEY: Self = Self(Rule::Client);
     /// `administer`, from where `http.backup` allows it.
-    pub(crate) const BACKUP: Self = Self(Rule::Backup);
+    pub(crate) const BACKUP: Self = Self(Rule::Backup("gives backups"));
+    /// Shows stored data, as a backup does.
+    pub(crate) const INSPECT: Self = Self(Rule::Backup("lets entities be inspected"));
 
     /// Any client of the file.
     #[must_use]
@@ -113,7 +115,7 @@ impl Right {
             Rule::Write(key) => key.check(request, |key| Need::Write(key)),
             Rule::Fixed(need) => authenticator::check(request, [need]),
             Rule::Admin(does) => admit(request, config, config.members, "http.members", does),
-            Rule::Backup => admit(request, config, config.backup, "http.backup", "gives backups"),
+            Rule::Backup(does) => admit(request, config, config.backup, "http.backup", does),
         }
     }
 }

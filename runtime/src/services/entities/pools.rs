@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use futures_util::StreamExt;
 use futures_util::future::{AbortHandle, BoxFuture, abortable, join_all, ready};
+use futures_util::stream::FuturesUnordered;
 use parking_lot::{Mutex, RwLock};
 use synod_protocols::LogIndex;
 use tokio::sync::Notify;
@@ -197,7 +199,15 @@ impl Pools {
             None => is_host.then(PoolListing::default),
         };
         // Shards go on without the first map, so a member that has just started asks their hosts.
-        if listing.is_none() && (self.cluster.is_none() || is_first) {
+        if listing.is_none() && self.cluster.is_some() && is_first {
+            let mut answers: FuturesUnordered<_> =
+                (0..self.system.members().len()).map(|turn| listing_on_host(&self.system, turn)).collect();
+            while listing.is_none()
+                && let Some(answer) = answers.next().await
+            {
+                listing = answer;
+            }
+        } else if listing.is_none() && self.cluster.is_none() {
             listing = listing_on_host(&self.system, self.turn.fetch_add(1, Ordering::Relaxed)).await;
         }
         match listing {

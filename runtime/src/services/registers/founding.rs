@@ -103,10 +103,27 @@ impl FoundingRow {
         compare_and_set(&self.map, &self.key, before, Some(value), WRITE_TIMEOUT).await
     }
 
-    /// Writes the row once the store answers: the founding is on the disk then.
-    pub(super) async fn write(self, registers: Registers) {
+    /// Whether other founders have begun a store of this name. Waits for the map; `None` if it has stopped.
+    pub(super) async fn has_namesake(&self, store: &str) -> Option<bool> {
+        loop {
+            match rows_with(&self.map, StoreFounding::has_begun).await {
+                Ok(keys) => {
+                    return Some(keys.iter().any(|key| *key != self.key && store_of(key) == Some(store)));
+                }
+                Err(KvError { cause: KvCause::Stopped, .. }) => return None,
+                Err(_) => sleep(PAUSE).await,
+            }
+        }
+    }
+
+    /// Writes the row once the founding is on the disk. That is so if `unproven` answers, or is absent because this node has data.
+    pub(super) async fn write(self, unproven: Option<Registers>) {
         while let Some((_, before)) = self.read().await.filter(|(founding, _)| !founding.has_begun()) {
-            if registers.get(PROBE_KEY).await.is_ok()
+            let is_founded = match &unproven {
+                Some(registers) => registers.get(PROBE_KEY).await.is_ok(),
+                None => true,
+            };
+            if is_founded
                 && let Ok(true) | Err(KvError { cause: KvCause::BadKey(_), .. }) =
                     self.replace(before, None).await
             {
@@ -122,8 +139,17 @@ pub(super) async fn stores_with(
     map: &Kv,
     filter: fn(&StoreFounding) -> bool,
 ) -> Result<BTreeSet<String>, KvError> {
+    Ok(rows_with(map, filter).await?.iter().filter_map(|key| store_of(key).map(str::to_owned)).collect())
+}
+
+/// The keys of the rows that pass `filter`.
+async fn rows_with(map: &Kv, filter: fn(&StoreFounding) -> bool) -> Result<Vec<String>, KvError> {
     let rows = list(map, FOUNDED).await?;
     let index = map.get(FOUNDED, Consistency::Linearizable).await?.index;
     let rows = rows.iter().filter(|row| filter(&StoreFounding::of(Some((&row.value, row.index)), index)));
-    Ok(rows.filter_map(|row| Some(row.key[FOUNDED.len()..].split_once('/')?.1.to_owned())).collect())
+    Ok(rows.map(|row| row.key.clone()).collect())
+}
+
+fn store_of(key: &str) -> Option<&str> {
+    Some(key.strip_prefix(FOUNDED)?.split_once('/')?.1)
 }

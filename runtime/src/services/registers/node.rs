@@ -120,7 +120,10 @@ impl Node {
         let row = FoundingRow::new(cluster.map().clone(), &Vec::from_iter(founders).join(","), name);
         // One of several founders stores a record before it has a vote.
         if records.count() > usize::from(members.len() > 1) {
-            return self.found_registers(name, members, row).await;
+            // The row must not wait for a majority, which may have lost its disks and would begin anew.
+            let registers = self.host_registers(name, members, Confirmers::Majority).await?;
+            self.system().core.run(0, row.write(None));
+            return Ok(registers);
         }
         let (system, store, (sender, begun)) = (self.system().clone(), name.to_owned(), oneshot::channel());
         self.system().core.run(0, async move {
@@ -146,6 +149,10 @@ impl Node {
         records: StoreRecords,
     ) -> Result<Registers, ServiceError> {
         if matches!(founding, StoreFounding::Restored(_)) && records.count() == 0 {
+            // A store that began anew would be in a later epoch, and the members of the other one would delete their registers.
+            if !founding.has_begun() && row.has_namesake(name).await != Some(false) {
+                return self.rejoin_registers(name, members).await;
+            }
             let (remote, founders) = (self.remote_registers(name), &members);
             let restore =
                 StoreRestore { node: self, name, founders, row: &row, records: records.clone(), remote };
@@ -159,7 +166,7 @@ impl Node {
         self.rejoin_registers(name, members).await
     }
 
-    /// Runs a store that is new, or of which this node has its data, and records the founding.
+    /// Runs a store that is new, and records the founding.
     async fn found_registers(
         &self,
         name: &str,
@@ -167,7 +174,7 @@ impl Node {
         row: FoundingRow,
     ) -> Result<Registers, ServiceError> {
         let registers = self.host_registers(name, members, Confirmers::Majority).await?;
-        self.system().core.run(0, row.write(registers.clone()));
+        self.system().core.run(0, row.write(Some(registers.clone())));
         Ok(registers)
     }
 
@@ -212,12 +219,10 @@ impl Node {
                 .await?;
         }
         let registers = Registers::here(machine, self.system().clone());
-        if self.cluster().is_ok() {
-            let page_bytes_max = self.system().core.settings.limits.message_bytes_max / 4;
-            let actor = key_server_name(records.machine(), self.id());
-            let server = StoreKeyServer { registers: registers.clone(), records, page_bytes_max };
-            self.system().spawn_by_links(actor, move || server.clone()).await?;
-        }
+        let page_bytes_max = self.system().core.settings.limits.message_bytes_max / 4;
+        let actor = key_server_name(records.machine(), self.id());
+        let server = StoreKeyServer { registers: registers.clone(), records, page_bytes_max };
+        self.system().spawn_by_links(actor, move || server.clone()).await?;
         stores.marks.get_or_create(&vec![("store", name.to_owned())]).set(0);
         stores.add(name, registers.clone());
         Ok(registers)

@@ -71,8 +71,11 @@ impl StoreRestore<'_> {
             }
             founders.disks.insert(me, disk);
             let (ready, all) = (founders.disks.len(), self.founders.len());
+            // Without a part, a silent founder may have the store's data from before a recovery.
+            let has_part = self.node.has_restored_part(&format!("{PART_PREFIX}{}", self.name));
             founders.has_begun = ready == all
-                || ready > all / 2
+                || has_part
+                    && ready > all / 2
                     && majority_since.get_or_insert_with(Instant::now).elapsed() >= FOUNDERS_TIMEOUT;
             if is_listed && !founders.has_begun {
                 let waits = format!("only {ready} of their {all} founders are ready. Start the others");

@@ -54,7 +54,10 @@ struct ShardOwner {
 impl Service for EntityBackup {
     fn backup_parts(&self) -> BoxFuture<'_, Result<Vec<String>, BackupError>> {
         Box::pin(async {
-            let has_pools = !placements(&self.context()?.1).await?.is_empty();
+            let (_, map) = self.context()?;
+            let pending = pending_parts(&map).await.map_err(BackupError::of)?;
+            let has_pools = pending.keys().any(|part| PoolName::is_backup_part(part))
+                || !placements(&map).await?.is_empty();
             Ok(has_pools.then(|| PART.to_owned()).into_iter().collect())
         })
     }

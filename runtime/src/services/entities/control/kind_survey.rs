@@ -85,5 +85,5 @@ fn stores(journal: &mut Journal, kind: &str) -> bool {
     let fired = outbox.after(0).filter(|(number, _)| outbox.is_cancelled(*number).is_some());
     let reminders = outbox.reminders().map(|(_, posted)| posted);
     let is_reminded = fired.map(|(_, posted)| posted).chain(reminders).any(|it| kind_of(&it.to) == kind);
-    is_reminded || journal.table().after(None).any(|(entity, _)| kind_of(entity) == kind)
+    is_reminded || journal.table().kinds().get(kind).is_some_and(|count| *count > 0)
 }

@@ -97,12 +97,19 @@ impl PoolSurvey<'_> {
         }
         let mut survivors: Vec<_> = reports.iter().filter(|(_, report)| has_data(report)).collect();
         survivors.sort_by_key(|(_, report)| std::cmp::Reverse(report.end));
-        let silent = listed().filter(|node| !reports.contains_key(node) && !self.gone.contains(node));
+        // The placement may be older than the shard's members, after a recovery of the first map.
+        let voters = survivors.first().and_then(|(_, best)| Membership::decode(&best.membership));
+        let is_down = |node: &NodeId| self.placement.hosts.contains_key(node) && !self.linked.contains(node);
+        let unlisted =
+            voters.iter().flat_map(Membership::voters).filter(|it| is_down(it) && place.on(*it).is_none());
+        let silent = listed().chain(unlisted.filter(|_| !is_recovering(place)));
+        let silent = silent.filter(|node| !reports.contains_key(node) && !self.gone.contains(node));
+        let best = survivors.first().map(|(best, _)| **best).or_else(|| self.spare_host(shard, reports));
         let waiting_for: Vec<String> = silent.map(name).collect();
-        let (fate, node) = match (survivors.first(), self.empty_host(shard, reports)) {
+        let (fate, node) = match (best, self.empty_host(shard, reports)) {
             _ if is_under_way => (ShardFate::Recovering, listed().next()),
             _ if !waiting_for.is_empty() => (ShardFate::Waiting, None),
-            (Some((best, _)), _) => (ShardFate::Recoverable, Some(**best)),
+            (Some(best), _) => (ShardFate::Recoverable, Some(best)),
             (None, Some(host)) => (ShardFate::NoReplica, Some(host)),
             (None, None) => (ShardFate::Waiting, None),
         };
@@ -123,6 +130,15 @@ impl PoolSurvey<'_> {
         });
         let (pool, node, replicas) = (self.pool.clone(), node.map(name), replicas.collect());
         Some((LostShard { pool, shard, fate, node, replicas, waiting_for }, recovery))
+    }
+
+    /// A host that has kept its replica during a recovery, and has not opened it since a restart.
+    fn spare_host(&self, shard: u32, reports: &Reports) -> Option<NodeId> {
+        let place = &self.placement.shards[shard as usize];
+        let keepers = self.placement.hosts.iter().filter(|(_, host)| host.leftovers.contains(&shard));
+        let mut unopened =
+            keepers.map(|(node, _)| *node).filter(|it| self.linked.contains(it) && !reports.contains_key(it));
+        unopened.next().filter(|_| is_recovering(place) && place.has_moved)
     }
 
     /// Where a shard without data would begin. A node that has reported runs a version that can do that.
@@ -198,5 +214,19 @@ mod tests {
         assert!(second.enter(&mut placement, 2 * STRIDE));
         let erases: Vec<bool> = placement.hosts.values().map(|host| host.leftovers.contains(&0)).collect();
         assert_eq!(erases, [true, false, true]);
+    }
+
+    #[test]
+    fn a_replica_that_did_not_report_is_not_given_up() {
+        let (mut stale, reports) = (founded(), [report(1, 2, 9)]);
+        stale.shards[0].replicas.retain(|replica| replica.node != NodeId(3));
+        assert_eq!(judge(&stale, &[2], &reports).unwrap().0.waiting_for, ["n3"]);
+
+        let mut placement = founded();
+        assert!(judge(&placement, &[2, 3], &reports).unwrap().1.unwrap().enter(&mut placement, STRIDE));
+        let (linked, gone) = ([NodeId(2)].into(), [NodeId(1)].into());
+        let survey = PoolSurvey { pool: String::new(), placement: &placement, linked: &linked, gone: &gone };
+        let (shard, _) = survey.judge(0, &Reports::new()).unwrap();
+        assert_eq!((shard.fate, shard.node.as_deref()), (ShardFate::Recoverable, Some("n2")));
     }
 }
