@@ -74,6 +74,11 @@ impl NetworkFaults {
         self.state.lock().model.cut(kind, paths.iter().copied());
     }
 
+    /// Delays all messages between two nodes.
+    pub(crate) fn distance(&self, one: NodeId, other: NodeId, delay: std::time::Duration) {
+        self.state.lock().model.part(one, other, delay);
+    }
+
     /// Ends every cut and all that happens to datagrams, and behaves as `config` says from here on.
     pub(crate) fn heal(&self, config: NetworkConfig) {
         let mut state = self.state.lock();

@@ -342,6 +342,12 @@ impl Simulation {
         self.inner.weather.cut(FaultKind::OneWayCut, &paths);
     }
 
+    /// Lets each message between two nodes take so much longer, in both directions, until this is called again for them.
+    pub fn distance(&self, one: &PeerName, other: &PeerName, delay: Duration) {
+        self.inner.trace.record("distance", &format!("{one} {other} {delay:?}"));
+        self.inner.weather.distance(node_id(one), node_id(other), delay);
+    }
+
     /// Lets this happen to datagrams until the weather changes. Nothing where nodes do not reach each other by datagrams.
     pub fn datagrams(&self, datagrams: Datagrams) {
         if self.medium() == Medium::Quic {

@@ -24,19 +24,15 @@ use tokio::time::{Instant, sleep};
 use crate::entities::ledger::{Add, Count, Note};
 use crate::entities::sweep::{seeds, trouble_while_shards_move};
 use crate::entities::transfers::{PURSES, Pay, Purses, check, open};
-use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, run_cluster};
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, named, run_cluster};
 
 /// For each purse, the number of coins that it was known to have sent.
 type Acknowledged = BTreeMap<&'static str, usize>;
 
 /// The clusters into which backups are restored.
 const TARGETS: [&[&str]; 3] = [&["e"], &["d", "e"], &["b", "c", "d", "e"]];
-/// Delays that differ enough for messages between shards to overtake the steps of a cut.
-const UNEVEN: NetworkConfig = NetworkConfig {
-    delay_mean: Duration::from_millis(3),
-    delay_max: Duration::from_millis(20),
-    ..NetworkConfig::calm()
-};
+/// One host is so far from the node that takes the backup, that messages between shards overtake the steps of a cut.
+const DISTANCE: Duration = Duration::from_millis(35);
 
 pub(crate) async fn back_up(node: &Node, options: ClusterBackupOptions) -> Result<Vec<u8>, BackupError> {
     let (mut backup, mut file) = (node.backup_all(options).await?, Vec::new());
@@ -112,11 +108,12 @@ fn a_backup_under_load_loses_and_doubles_no_coin_and_keeps_no_client_waiting() {
         run_cluster(&NAMES, seed, |world| async move {
             world.rest().await;
             open(&world).await;
-            world.simulation.weather(UNEVEN);
-            let (payers, mut backups) = (Payers::start(&world, Duration::from_millis(2)), Vec::new());
-            for _ in 0..6 {
+            let (payers, mut backups) = (Payers::start(&world, Duration::from_millis(20)), Vec::new());
+            for far in [NAMES, NAMES].concat().into_iter().map(named) {
+                world.simulation.distance(&named("writer"), &far, DISTANCE);
                 sleep(Duration::from_millis(100)).await;
                 backups.push(payers.back_up(&world).await.expect("nothing fails"));
+                world.simulation.distance(&named("writer"), &far, Duration::ZERO);
             }
             payers.is_over.set(true);
             // In virtual time, and with the usual wait.
@@ -256,6 +253,8 @@ fn a_backup_fails_without_a_part_unless_that_is_skipped() {
             stores.push(world.node(name).kv("stock", ["b", "c"]).await.unwrap());
         }
         put(&stores[0], "old").await;
+        // Both record the service meanwhile.
+        sleep(Duration::from_secs(3)).await;
         world.kill("c");
         sleep(Duration::from_secs(5)).await;
         let failure = back_up(&world.node("writer"), within(5)).await.unwrap_err().to_string();

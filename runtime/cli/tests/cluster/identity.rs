@@ -98,7 +98,8 @@ fn a_backup_restored_into_one_voter_does_not_replace_the_cluster() {
         let (done, said) = cluster.run(&format!("status --addr 127.0.0.1:{}", cluster.http(1)));
         (!done && said.contains(&identity) && said.contains("node-1 belongs to a new cluster")).then_some(())
     });
-    assert_eq!(cluster.request(0, "GET", "/readyz", "").unwrap().0, 503);
+    // A restored node waits up to two seconds for its registers before it listens.
+    assert_eq!(until("node-1 listens", || cluster.request(0, "GET", "/readyz", "")).0, 503);
 }
 
 #[test]

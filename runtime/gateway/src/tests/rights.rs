@@ -99,8 +99,9 @@ async fn each_request_needs_its_rights() {
         ("GET /nodes", "", [0, 0, 0, 0, 0, 0]),
         ("PUT /nodes/n/drain", "", [403, 403, 403, 403, 404, 403]),
         ("DELETE /nodes/n/drain", "", [403, 403, 403, 403, 404, 403]),
-        ("GET /shards/lost", "", [0, 0, 0, 0, 0, 0]),
-        ("POST /shards/lost", "", [403, 403, 403, 403, 0, 403]),
+        // This node is in no cluster.
+        ("GET /shards/lost", "", [409, 409, 409, 409, 409, 409]),
+        ("POST /shards/lost", "", [403, 403, 403, 403, 409, 403]),
         ("DELETE /nodes/n", "", [403, 403, 403, 403, 404, 403]),
         // This node has neither registers nor entities, and says so only to those with the right.
         ("GET /shards", "", [503, 503, 503, 503, 503, 503]),

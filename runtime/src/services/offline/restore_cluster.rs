@@ -126,6 +126,11 @@ async fn restore_maps(
     let mut founders = Founders { voters: voters.to_vec(), witnesses: Vec::new() };
     founders.voters.sort();
     for group in groups(&first) {
+        // The backup of one map comes back unchanged, as in earlier releases, if the founders of its groups are there.
+        let mut own = group.founders.voters.iter().chain(&group.founders.witnesses);
+        if maps.is_empty() && header.floor == 0 && own.all(|founder| voters.contains(founder)) {
+            continue;
+        }
         let part = part_of_service(&group.service());
         let group = Listed { founders: founders.clone(), index: restoration.meta.index, ..group };
         if maps.iter().any(|map| map.name == part) {

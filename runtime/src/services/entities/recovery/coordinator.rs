@@ -25,7 +25,7 @@ use crate::services::rows::compare_and_set;
 use crate::wire::{decode, encode_body};
 
 /// The row that says by how many strides a shard's index may be ahead of the first map's. Unlike the placement, it outlives a restore.
-const LEAD_KEY: &str = "synod/names/synod-shards/lead";
+const LEAD_KEY: &str = "synod/entities/lead";
 /// How many shards are asked at a time.
 const CONCURRENT_MAX: usize = 64;
 /// How long a replica may take to answer.
