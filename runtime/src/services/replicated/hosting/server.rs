@@ -1,4 +1,4 @@
-//! The few actors through which other nodes ask the replicas of this one: so few for all services, not one each.
+//! The actors through which other nodes reach this node's replicas. All services share a few of them.
 //!
 //! Decides nothing: an actor hands requests to the replica of the service they name, and answers back.
 
@@ -181,7 +181,7 @@ pub(crate) fn encoded<A: Serialize>((answer, index): (A, LogIndex)) -> Result<Qu
     Ok(Queried { index, answer: out.freeze() })
 }
 
-/// An answer, if it can be sent: whoever asks is told how large it is, and does not ask again.
+/// Refuses an answer above the limit. The error has its size, and the caller does not retry.
 fn within(queried: Queried, limit: usize) -> Result<Queried, ReplicaError> {
     let size = queried.answer.len();
     if size <= limit {
