@@ -61,10 +61,10 @@ impl fmt::Debug for MachineId {
 /// FNV-1a (64 bit) with a final mix, the same on every machine and in every version. Not for hostile input of unbounded
 /// variety: the names that are hashed stand in configurations and certificates.
 #[must_use]
-pub fn stable_hash(bytes: &[u8]) -> u64 {
+pub const fn stable_hash(mut bytes: &[u8]) -> u64 {
     let mut hash = 0xCBF2_9CE4_8422_2325_u64;
-    for &byte in bytes {
-        hash = (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01B3);
+    while let [byte, rest @ ..] = bytes {
+        (hash, bytes) = ((hash ^ *byte as u64).wrapping_mul(0x0100_0000_01B3), rest);
     }
     hash ^= hash >> 32;
     hash = hash.wrapping_mul(0xD6E8_FEB8_6659_FD93);

@@ -20,6 +20,7 @@ pub use crate::node::{
 pub use synod_transport::{Authority, Identity, IdentityError, PeerName, Validity};
 
 // Entities, the cluster that hosts them, and its map.
+pub use crate::services::entities::{CallError, RetryPolicy, StepError, Workflow, WorkflowError};
 pub use crate::services::entities::{EntitiesOf, Entity, EntityKind, EntityOptions, Kinds, Live, Receive};
 pub use crate::services::kv::Kv;
 pub use crate::services::members::Cluster;

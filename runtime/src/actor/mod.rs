@@ -39,6 +39,7 @@ pub(crate) use mailbox::window_accounts::{AccountClosing, WindowUpdate};
 pub(crate) use parked::Parked;
 pub(crate) use registry::ActorWatcher;
 pub(crate) use sending::entity_router::{EntityEnvelope, EntityRouter, TRANSIENT, number_of};
+pub(crate) use sending::entity_target::EntityTarget;
 
 pub use crate::inbound::SystemError;
 pub use crate::retry::Backoff;

@@ -55,6 +55,10 @@ impl<I: Interface> ActorRef<I> {
         self.destination.entity().map(|entity| &entity.name)
     }
 
+    pub(crate) fn entity_target(&self) -> Option<&EntityTarget> {
+        self.destination.entity()
+    }
+
     pub(crate) fn target(&self) -> Target {
         self.destination.target()
     }

@@ -13,7 +13,8 @@ pub(super) fn items(owner: &Ident, options: &BlockOptions, methods: &[Method]) -
     let (synod, name) = (root(), options.name()?);
     let (api, client) = (format_ident!("{owner}Api"), format_ident!("{owner}Ref"));
     let messages = methods.iter().map(|method| message(owner, name, options, method));
-    let (generated, written) = (methods.iter().map(|method| method.message(owner)), &options.messages);
+    let generated = methods.iter().filter(|method| !method.is_workflow).map(|method| method.message(owner));
+    let written = &options.messages;
     let calls = methods.iter().map(|method| call(owner, &api, method));
     let doc = format!("A client of `{owner}`. Each method gives an invocation, which you await or send.");
     let reference = quote!(#synod::actor::ActorRef<#api>);
@@ -108,10 +109,16 @@ fn call(owner: &Ident, api: &Ident, method: &Method) -> TokenStream {
             }
         })
         .unzip();
+    let (call, new) = if method.is_workflow {
+        let call = quote!(#synod::services::entities::WorkflowCall);
+        (call.clone(), quote!(#call::new))
+    } else {
+        (quote!(#synod::actor::Invocation), quote!(#synod::actor::ActorRef::invoke))
+    };
     quote! {
         #(#docs)*
-        #visibility fn #ident(&self, #(#parameters),*) -> #synod::actor::Invocation<#api, #message> {
-            self.0.invoke(#message { #(#values),* })
+        #visibility fn #ident(&self, #(#parameters),*) -> #call<#api, #message> {
+            #new(&self.0, #message { #(#values),* })
         }
     }
 }

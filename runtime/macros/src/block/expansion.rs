@@ -107,7 +107,7 @@ fn declaration(options: &BlockOptions, mut block: ItemTrait) -> syn::Result<Toke
     });
     let for_callers = caller::items(&block.ident, options, &methods)?;
     // A program that only calls never implements the trait.
-    Ok(quote!(#[allow(dead_code)] #block #for_callers))
+    Ok(quote!(#[allow(dead_code, async_fn_in_trait)] #block #for_callers))
 }
 
 fn refuse_generics(generics: &Generics) -> syn::Result<()> {

@@ -57,7 +57,11 @@ impl Host<'_> {
             Ok(quote!(impl #entities::Entity for #ty { type Event = #event; #removed #apply }))
         });
         let state = state.collect::<syn::Result<TokenStream>>()?;
-        let receivers = self.methods.iter().map(|method| {
+        let workflows = self.methods.iter().filter(|method| method.is_workflow).map(|method| {
+            let (message, call) = (self.message(method), self.call(method, &quote!(workflow)));
+            quote!(#entities::WorkflowDefinition::of::<Self, #message, _>(|workflow, message| #call))
+        });
+        let receivers = self.methods.iter().filter(|method| !method.is_workflow).map(|method| {
             let (message, call) = (self.message(method), self.call(method, &quote!(entity)));
             quote! {
                 impl #entities::Receive<#message> for #ty {
@@ -83,6 +87,11 @@ impl Host<'_> {
 
             impl #entities::HostedEntity for #ty {
                 const IS_OPEN: bool = #is_open;
+
+                #[allow(unused_variables)]
+                fn workflows() -> ::std::vec::Vec<#entities::WorkflowDefinition> {
+                    ::std::vec![#(#workflows),*]
+                }
             }
         })
     }

@@ -26,6 +26,8 @@ pub(super) struct Method {
     pub(super) answer: Type,
     /// The return type, if it is a future of the answer.
     pub(super) deferred: Option<Type>,
+    /// Whether it is an `async fn` of an entity. Its message starts it, and is not in the interface.
+    pub(super) is_workflow: bool,
 }
 
 pub(super) enum Parameter {
@@ -66,14 +68,16 @@ impl Method {
             ReturnType::Default => parse_quote!(()),
             ReturnType::Type(_, ty) => (**ty).clone(),
         };
+        let is_workflow = signature.asyncness.is_some();
         let (answer, deferred) = match (deferred_answer(&returned), target) {
+            _ if is_workflow => (workflow_result(&returned, signature)?, None),
             (None, _) => (returned, None),
             (Some(answer), Target::Actor) => (answer, Some(returned)),
             (Some(_), Target::Entity) => return Err(Error::new_spanned(returned, cannot_wait(target))),
         };
         check_owned(&answer)?;
         let (ident, id) = (signature.ident.clone(), Form::of(&ours)?.id);
-        Ok(Self { ident, visibility, docs, id, parameters, answer, deferred })
+        Ok(Self { ident, visibility, docs, id, parameters, answer, deferred, is_workflow })
     }
 
     /// The name in upper camel case: `AddItem` for `add_item`.
@@ -108,8 +112,12 @@ pub(super) fn last_segment(ty: &Type) -> Option<&PathSegment> {
 }
 
 fn check_signature(target: Target, signature: &Signature) -> syn::Result<()> {
-    if let Some(word) = &signature.asyncness {
-        return Err(Error::new_spanned(word, cannot_wait(target)));
+    let is_workflow = target == Target::Entity
+        && matches!(signature.inputs.first(), Some(FnArg::Typed(it)) if is_named(&it.ty, "Workflow"));
+    match &signature.asyncness {
+        Some(word) if !is_workflow => return Err(Error::new_spanned(word, cannot_wait(target))),
+        None if is_workflow => return Err(Error::new_spanned(signature, "write `async` before a workflow")),
+        Some(_) | None => {}
     }
     if !signature.generics.params.is_empty() {
         let cure = "a message has one type: replace the generic parameters with concrete types";
@@ -120,6 +128,7 @@ fn check_signature(target: Target, signature: &Signature) -> syn::Result<()> {
         return Err(Error::new_spanned(&signature.ident, cure));
     }
     let cure = match (signature.inputs.first(), target) {
+        _ if is_workflow => return Ok(()),
         (Some(FnArg::Receiver(it)), Target::Actor) if it.reference.is_some() => return Ok(()),
         (Some(FnArg::Receiver(it)), Target::Entity) if it.reference.is_some() => {
             if it.mutability.is_none() {
@@ -141,7 +150,7 @@ fn check_signature(target: Target, signature: &Signature) -> syn::Result<()> {
 const fn cannot_wait(target: Target) -> &'static str {
     match target {
         Target::Entity => {
-            "an entity cannot wait: `send` a message, and let the receiver answer with another one"
+            "an entity cannot wait: `send` a message, or write an `async fn` that takes `workflow: Workflow<Self>` first"
         }
         Target::Actor => "remove `async`, and return `ResponseFuture<T>` or `ResponseActFuture<Self, T>`",
     }
@@ -168,7 +177,22 @@ fn parameter(target: Target, typed: &mut PatType) -> syn::Result<Parameter> {
 }
 
 fn refers_to(ty: &Type, name: &str) -> bool {
-    matches!(ty, Type::Reference(it) if last_segment(&it.elem).is_some_and(|last| last.ident == name))
+    matches!(ty, Type::Reference(it) if is_named(&it.elem, name))
+}
+
+fn is_named(ty: &Type, name: &str) -> bool {
+    last_segment(ty).is_some_and(|last| last.ident == name)
+}
+
+/// The `T` in `Result<T, StepError>`.
+fn workflow_result(returned: &Type, signature: &Signature) -> syn::Result<Type> {
+    if let Some(last) = last_segment(returned).filter(|last| last.ident == "Result")
+        && let PathArguments::AngleBracketed(arguments) = &last.arguments
+        && let Some(GenericArgument::Type(result)) = arguments.args.first()
+    {
+        return Ok(result.clone());
+    }
+    Err(Error::new_spanned(signature, "a workflow returns `Result<T, StepError>`"))
 }
 
 fn deferred_answer(returned: &Type) -> Option<Type> {

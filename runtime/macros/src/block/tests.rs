@@ -21,6 +21,8 @@ fn a_method_that_cannot_be_a_message_names_the_cure() {
         (Target::Entity, "pub fn new() -> u8 {}", "take `&self` or `entity: &mut Live<Self>` first"),
         (Target::Entity, "pub fn add(self) {}", "take `&self` or `entity: &mut Live<Self>` first"),
         (Target::Entity, "pub async fn add(&self) {}", "`send` a message"),
+        (Target::Entity, "pub fn add(w: Workflow<Self>) {}", "write `async`"),
+        (Target::Entity, "pub async fn add(w: Workflow<Self>) -> u8 {}", "`Result<T, StepError>`"),
         (Target::Entity, "pub fn add(&self) -> ResponseFuture<u8> {}", "`send` a message"),
         (Target::Entity, "pub fn add(&self, name: &str) {}", "such as `String`"),
         (Target::Entity, "pub fn add(&self) -> Option<(u8, &str)> {}", "such as `String`"),

@@ -38,7 +38,7 @@ pub(crate) struct EntityEnvelope {
 }
 
 /// The number by which a message to an entity travels.
-pub(crate) fn number_of(id: &str) -> u32 {
+pub(crate) const fn number_of(id: &str) -> u32 {
     stable_hash(id.as_bytes()) as u32
 }
 

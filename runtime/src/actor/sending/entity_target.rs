@@ -26,13 +26,19 @@ pub(crate) struct EntityTarget {
     core: Option<Arc<Core>>,
     /// For those who ask a reference for a node: this one, or none.
     pub(crate) here: PeerName,
+    /// Whether its messages come from outside the cluster.
+    pub(crate) is_foreign: bool,
 }
 
 impl EntityTarget {
     pub(crate) fn new(name: Arc<str>, core: Option<Arc<Core>>) -> Self {
         let nowhere = || PeerName::new("nowhere").expect("a name");
         let here = core.as_ref().map_or_else(nowhere, |core| core.name().clone());
-        Self { name, core, here }
+        Self { name, core, here, is_foreign: false }
+    }
+
+    pub(crate) fn for_outsider(self) -> Self {
+        Self { is_foreign: true, ..self }
     }
 
     pub(crate) fn core(&self) -> Result<&Arc<Core>, AskError> {
@@ -101,7 +107,7 @@ impl EntityTarget {
         }
         let entity = Arc::clone(&self.name);
         let (message, body) = (number_of(M::ID), body.freeze());
-        Ok(EntityEnvelope { entity, message, id: M::ID, body, until, is_foreign: false, answer })
+        Ok(EntityEnvelope { entity, message, id: M::ID, body, until, is_foreign: self.is_foreign, answer })
     }
 }
 

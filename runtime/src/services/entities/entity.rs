@@ -203,12 +203,7 @@ impl<E: Entity> Live<'_, E> {
     /// If it gave none. The message fails and changes nothing.
     #[must_use]
     pub fn settings<T: Any + Send + Sync>(&self) -> Arc<T> {
-        self.turn.settings.find().unwrap_or_else(|| {
-            panic!(
-                "this host has no settings of type {}: give them to Kinds::with_settings",
-                type_name::<T>()
-            )
-        })
+        self.turn.settings.expect()
     }
 
     /// Grows with each node that takes the entity over. A storage outside the cluster that refuses smaller numbers than it has seen is safe from an
@@ -228,7 +223,7 @@ impl<E> Deref for Live<'_, E> {
 }
 
 /// Rounds up, so that no reminder comes early.
-fn millis(duration: Duration) -> u64 {
+pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
 }
 

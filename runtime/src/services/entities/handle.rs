@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::address::node_id;
 use crate::node::Service;
-use crate::services::entities::routing::locator::ShardLocator;
+use crate::services::entities::routing::locator::{KnownOwners, ShardLocator};
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shard_queue::ShardQueue;
 
@@ -18,6 +18,7 @@ pub struct Entities {
     system: ActorSystem,
     queues: Arc<[ShardQueue]>,
     placements: Arc<PlacementStore>,
+    owners: KnownOwners,
     /// Draws the name by which owners know each queue.
     seed: u64,
 }
@@ -34,11 +35,15 @@ impl Entities {
     pub(crate) fn new(system: &ActorSystem, placements: Arc<PlacementStore>) -> Arc<Self> {
         let queues = (0..placements.shards).map(|_| ShardQueue::default()).collect();
         let seed = system.env().seed ^ node_id(system.name()).0;
-        Arc::new(Self { system: system.clone(), queues, placements, seed })
+        Arc::new(Self { system: system.clone(), queues, placements, owners: KnownOwners::default(), seed })
     }
 
     pub(crate) const fn placements(&self) -> &Arc<PlacementStore> {
         &self.placements
+    }
+
+    pub(crate) const fn owners(&self) -> &KnownOwners {
+        &self.owners
     }
 
     pub(crate) const fn system(&self) -> &ActorSystem {

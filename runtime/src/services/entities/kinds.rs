@@ -4,6 +4,7 @@ use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 
@@ -12,6 +13,9 @@ use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{Entity, EntityTurn, KIND_RULE, Live, Receive, is_kind, stored};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::settings::EntitySettings;
+use crate::services::entities::workflows::definition::{KindWorkflows, WorkflowDefinition};
+use crate::services::entities::workflows::options::WorkflowOptions;
+use crate::services::entities::workflows::pending::ChangeFn;
 use crate::wire::{Decoder, Form, decode, encode, unknown_in};
 
 /// An interface all of whose messages the entity `E` receives. `interface!` implements it.
@@ -62,6 +66,8 @@ pub struct Kinds {
     /// Those that clients outside the cluster may call.
     open: BTreeSet<String>,
     pub(crate) settings: EntitySettings,
+    workflows: BTreeMap<String, KindWorkflows>,
+    keys_kept: Option<Duration>,
     /// Names that are none, or are given twice.
     pub(crate) mistake: Option<String>,
 }
@@ -100,6 +106,41 @@ impl Kinds {
     pub fn with_settings<T: Any + Send + Sync>(mut self, settings: Arc<T>) -> Self {
         self.settings.insert(settings);
         self
+    }
+
+    /// With these limits for the workflows of a kind that was added before.
+    #[must_use]
+    pub fn with_workflow_options(mut self, kind: &str, options: WorkflowOptions) -> Self {
+        if !self.kinds.contains_key(kind) {
+            self.mistake.get_or_insert(format!("no kind of entities is called {kind:?}"));
+        }
+        if let Some(rule) = options.mistake() {
+            self.mistake.get_or_insert(format!("the kind {kind:?}: WorkflowOptions::{rule}"));
+        }
+        self.workflows.entry(kind.to_owned()).or_default().options = options;
+        self
+    }
+
+    /// With this time for which entities keep an idempotency key and its answer. Minimum 1 second, default 24 hours.
+    #[must_use]
+    pub fn with_keys_kept(mut self, time: Duration) -> Self {
+        if time < Duration::from_secs(1) {
+            self.mistake.get_or_insert("idempotency keys have to be kept for 1 second or more".to_owned());
+        }
+        Self { keys_kept: Some(time), ..self }
+    }
+
+    pub(crate) fn with_workflows(mut self, kind: &str, definitions: Vec<WorkflowDefinition>) -> Self {
+        self.workflows.entry(kind.to_owned()).or_default().add(definitions);
+        self
+    }
+
+    pub(crate) fn workflows(&self, kind: &str) -> &KindWorkflows {
+        self.workflows.get(kind).unwrap_or(KindWorkflows::NONE)
+    }
+
+    pub(crate) fn keys_kept(&self) -> Duration {
+        self.keys_kept.unwrap_or(Duration::from_secs(24 * 3_600))
     }
 
     /// In order.
@@ -151,10 +192,17 @@ pub(crate) trait ErasedEntity {
 
 /// A message as it arrives.
 pub(crate) struct IncomingMessage<'a> {
-    pub(crate) message: u32,
-    pub(crate) body: &'a Bytes,
+    pub(crate) work: EntityWork<'a>,
     pub(crate) decoder: &'a mut Decoder,
     pub(crate) limit: usize,
+}
+
+/// What an entity does in one turn.
+pub(crate) enum EntityWork<'a> {
+    /// The number of a message, and its body.
+    Message(u32, &'a Bytes),
+    /// A step of one of its workflows.
+    Change(ChangeFn),
 }
 
 /// Why a message had no effect.
@@ -170,6 +218,11 @@ impl Failed {
     /// The message has changed the entity in memory, and broke a limit.
     pub(crate) const fn at_limit(cause: Cause, reason: String) -> Self {
         Self { cause, is_torn: true, reason: Some(reason) }
+    }
+
+    fn unsupported() -> Self {
+        let reason = "its kind does not receive the message: use the kind's interface, or upgrade this host";
+        Self { cause: Cause::Unsupported, is_torn: false, reason: Some(reason.to_owned()) }
     }
 }
 
@@ -214,19 +267,17 @@ fn restored<E: Entity>(record: Option<&EntityRecord>) -> Result<(E, Option<Strin
 
 impl<E: Entity> ErasedEntity for TypedEntity<E> {
     fn receive(&mut self, call: IncomingMessage<'_>, turn: &mut EntityTurn) -> Result<Bytes, Failed> {
-        let IncomingMessage { message, body, decoder, limit } = call;
-        let Some(receive) = self.receivers.get(&message).copied() else {
-            let reason =
-                "its kind does not receive the message: use the kind's interface, or upgrade this host";
-            return Err(Failed {
-                cause: Cause::Unsupported,
-                is_torn: false,
-                reason: Some(reason.to_owned()),
-            });
-        };
-        let mut live = Live { state: &mut self.state, turn };
+        let (IncomingMessage { work, decoder, limit }, state) = (call, &mut self.state);
         // After a panic the entity is made anew, so nobody sees it half changed.
-        let answered = catch_unwind(AssertUnwindSafe(|| receive(&mut live, decoder, body, limit)));
+        let answered = match work {
+            EntityWork::Message(message, body) => {
+                let receive = self.receivers.get(&message).ok_or_else(Failed::unsupported)?;
+                catch_unwind(AssertUnwindSafe(|| receive(&mut Live { state, turn }, decoder, body, limit)))
+            }
+            EntityWork::Change(change) => {
+                catch_unwind(AssertUnwindSafe(|| change(state, turn).map_err(AskError::not_executed)))
+            }
+        };
         let answered = answered.unwrap_or(Err(AskError::not_executed(Cause::Panicked)));
         let is_torn = !turn.actions.is_empty() || turn.fault.is_some();
         match (answered, turn.fault) {

@@ -15,6 +15,7 @@ mod entity;
 mod error;
 mod handle;
 mod hosting;
+mod idempotency;
 mod kinds;
 mod node;
 mod options;
@@ -27,6 +28,7 @@ mod routing;
 mod settings;
 mod testing;
 mod typed;
+mod workflows;
 
 pub use admin::failed_sends::FailedSends;
 pub use admin::plan::{PlannedMove, PlannedNode, ShardPlan};
@@ -39,6 +41,7 @@ pub(crate) use entity::checked_name;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
 pub use error::PlacementError;
 pub use handle::Entities;
+pub use idempotency::calls::IdempotencyError;
 #[doc(hidden)]
 pub use kinds::Receiver;
 pub use kinds::{Kinds, Reaches};
@@ -52,3 +55,10 @@ pub use routing::messages::{FailedSend, ShardStatus};
 pub use testing::sent_message::SentMessage;
 pub use testing::test_entity::{StoredStateError, TestEntity};
 pub use typed::{EntitiesOf, EntityKind, HostedEntity};
+pub use workflows::context::Workflow;
+#[doc(hidden)]
+pub use workflows::definition::WorkflowDefinition;
+pub use workflows::error::{CallError, StepError, WorkflowError};
+pub use workflows::handle::{RawWorkflow, WorkflowStatus};
+pub use workflows::options::{RetryPolicy, WorkflowOptions};
+pub use workflows::typed::{WorkflowCall, WorkflowHandle};

@@ -33,6 +33,7 @@ use crate::services::entities::routing::messages::PLACEMENT_SERVER;
 use crate::services::entities::routing::placement_follower::follow;
 use crate::services::entities::routing::placement_server::PlacementServer;
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::workflows::call_permits::CallPermits;
 use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
 use crate::services::members::Cluster;
@@ -104,8 +105,17 @@ impl Node {
         let resources = self.host_resources(&pools, store).await?;
         let (system, pages, hosted) = (self.system().clone(), resources.pages.clone(), AtomicUsize::new(0));
         let metrics = HostMetrics::new(self, &placements.pool, &kinds);
-        let host =
-            HostContext { system, kinds, options, placements: placements.clone(), pages, metrics, hosted };
+        let calls = CallPermits::new(&kinds);
+        let host = HostContext {
+            system,
+            kinds,
+            options,
+            placements: placements.clone(),
+            pages,
+            metrics,
+            calls,
+            hosted,
+        };
         let replicas = Arc::new(LocalReplicas::new(self.clone(), Arc::new(host)));
         match &claim {
             Some(claim) => self.add_service(claim.clone()),

@@ -110,6 +110,14 @@ impl Pools {
         router.downcast().ok()
     }
 
+    /// As [`Pools::of_kind`], without reading the directory if there is only one pool.
+    pub(crate) async fn route(&self, kind: &str) -> Option<Arc<Entities>> {
+        match self.sole.0.get().filter(|_| self.sole.1.load(Ordering::Acquire)) {
+            Some(pool) => Some(pool.clone()),
+            None => self.of_kind(kind).await,
+        }
+    }
+
     /// Of the pools that the program has named, `default` or else the first.
     pub(crate) fn own(&self) -> Option<Arc<Entities>> {
         let routes = self.routes.read();

@@ -1,6 +1,6 @@
 //! The program's settings, which a host gives to its entities: one value for each type.
 
-use std::any::Any;
+use std::any::{Any, type_name};
 use std::sync::Arc;
 
 type SettingValue = Arc<dyn Any + Send + Sync>;
@@ -16,8 +16,15 @@ impl EntitySettings {
         self.0 = Some(others.chain([value as SettingValue]).collect());
     }
 
-    pub(crate) fn find<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
-        self.values().find(|value| value.is::<T>())?.clone().downcast().ok()
+    /// Panics if the host has none of this type.
+    pub(crate) fn expect<T: Any + Send + Sync>(&self) -> Arc<T> {
+        let found = self.values().find_map(|value| value.clone().downcast().ok());
+        found.unwrap_or_else(|| {
+            panic!(
+                "this host has no settings of type {}: give them to Kinds::with_settings",
+                type_name::<T>()
+            )
+        })
     }
 
     fn values(&self) -> impl Iterator<Item = &SettingValue> {

@@ -9,6 +9,7 @@ use crate::error::Cause;
 use crate::node::Node;
 use crate::services::entities::entity::{Entity, Live, Receive, id_of, kind_of};
 use crate::services::entities::kinds::{Kinds, Reaches};
+use crate::services::entities::workflows::definition::WorkflowDefinition;
 use crate::services::error::ServiceError;
 
 /// A kind of entities, as callers see it. `#[entity]` implements it for the entity and for its interface.
@@ -39,6 +40,12 @@ pub trait EntityKind: 'static {
 pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
     /// Whether the kind is [open to clients](Kinds::open_to_clients).
     const IS_OPEN: bool = false;
+
+    #[doc(hidden)]
+    #[must_use]
+    fn workflows() -> Vec<WorkflowDefinition> {
+        Vec::new()
+    }
 }
 
 /// The entities of one kind, as a node reaches them.
@@ -76,7 +83,7 @@ impl Kinds {
     /// Adds the kind that `#[entity]` declares for `E`.
     #[must_use]
     pub fn entity<E: HostedEntity>(self) -> Self {
-        let kinds = self.with::<E, E::Api>(E::KIND);
+        let kinds = self.with::<E, E::Api>(E::KIND).with_workflows(E::KIND, <E as HostedEntity>::workflows());
         if E::IS_OPEN { kinds.open_to_clients(E::KIND) } else { kinds }
     }
 }

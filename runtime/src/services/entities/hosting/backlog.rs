@@ -11,6 +11,8 @@ pub(crate) struct Backlog {
     /// By number, the oldest first.
     pub(crate) rounds: VecDeque<(u64, usize)>,
     pub(crate) bytes: usize,
+    /// The last round with changes, also if it was written. Zero for none in this tenure.
+    pub(crate) last: u64,
 }
 
 impl Backlog {

@@ -1,7 +1,7 @@
 //! Delivers a bundle of messages to a region: reads the entities that are on the disk, then handles the messages in order.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::io;
 
 use actix::fut::WrapFuture;
 use actix::{ActorFutureExt, AsyncContext, Context, Handler, ResponseFuture};
@@ -18,6 +18,8 @@ use crate::services::entities::routing::packing::{CallResult, EntityCall, take_c
 
 /// Bytes of records that are read for one bundle. Messages to further entities are sent again.
 const READ_BYTES_MAX: usize = 16 << 20;
+
+type PagedRecords = BTreeMap<EntityName, EntityRecord>;
 
 /// Messages of one sender, each with the place for its answer.
 struct Arrived {
@@ -72,29 +74,33 @@ impl Region {
         }
         let calls: Vec<EntityCall> = calls.collect();
         let (tickets, answers) = ReplyBatch::of(calls.len());
-        let (paged, arrived) = (self.paged(&calls), Arrived { sender, first, calls, tickets });
+        let (paged, arrived) =
+            (self.paged(self.records_of(&calls)), Arrived { sender, first, calls, tickets });
         if paged.is_empty() {
             self.handle_all(arrived, ctx);
         } else {
-            let pages = self.host.pages.clone();
-            let read =
-                move || paged.into_iter().map(|(name, record)| (name, record.whole(), record)).collect();
-            let reading = async move { pages.on_reader(read).await.unwrap_or_default() };
-            ctx.spawn(
-                reading.into_actor(self).map(|read, region, ctx| region.handle_read(read, arrived, ctx)),
-            );
+            self.read_then(paged, ctx, |region, ctx| region.handle_all(arrived, ctx));
         }
         Box::pin(async move { DeliverReply::Here { answers: answers.await.unwrap_or_default() } })
     }
 
-    /// The sleeping entities among the receivers whose records are on the disk.
-    fn paged(&self, calls: &[EntityCall]) -> BTreeMap<EntityName, EntityRecord> {
+    /// The names of the records that handling these messages may read.
+    fn records_of<'a>(&'a self, calls: &'a [EntityCall]) -> impl Iterator<Item = Cow<'a, str>> {
+        let named = calls.iter().filter_map(|call| Some((std::str::from_utf8(&call.entity).ok()?, call)));
+        let allowed =
+            named.filter(|(name, call)| !call.flags.is_foreign || self.host.kinds.is_open(kind_of(name)));
+        allowed.flat_map(|(name, call)| {
+            Self::side_records_of(name, call).into_iter().map(Cow::Owned).chain([Cow::Borrowed(name)])
+        })
+    }
+
+    /// Those of these records that are on the disk, except of entities that are awake.
+    pub(crate) fn paged(&self, names: impl Iterator<Item = impl AsRef<str>>) -> PagedRecords {
         self.journal.inspect(|journal| {
             let (table, mut paged, mut bytes) = (journal.table(), BTreeMap::new(), 0);
-            for call in calls.iter().take_while(|_| table.has_pages()) {
-                if let Ok(name) = std::str::from_utf8(&call.entity)
-                    && (!call.flags.is_foreign || self.host.kinds.is_open(kind_of(name)))
-                    && bytes < READ_BYTES_MAX
+            for name in table.has_pages().then_some(names).into_iter().flatten() {
+                let name = name.as_ref();
+                if bytes < READ_BYTES_MAX
                     && !self.residents.contains(name)
                     && let Some(record) = table.find(name).filter(|record| record.paged_bytes() > 0)
                     && paged.insert(name.into(), record.clone()).is_none()
@@ -106,20 +112,28 @@ impl Region {
         })
     }
 
-    fn handle_read(
-        &mut self,
-        read: Vec<(EntityName, io::Result<EntityRecord>, EntityRecord)>,
-        arrived: Arrived,
+    /// Reads records from the disk, and calls `then` while `fetched` has them.
+    pub(crate) fn read_then(
+        &self,
+        paged: PagedRecords,
         ctx: &mut Context<Self>,
+        then: impl FnOnce(&mut Self, &mut Context<Self>) + 'static,
     ) {
-        for (name, whole, was) in read {
-            // The entity may have woken up, changed and fallen asleep meanwhile.
-            if self.journal.inspect(|journal| journal.find(&name)).is_some_and(|record| record.is(&was)) {
-                self.fetched.insert(name, whole);
+        let pages = self.host.pages.clone();
+        let read =
+            move || Vec::from_iter(paged.into_iter().map(|(name, record)| (name, record.whole(), record)));
+        let reading = async move { pages.on_reader(read).await.unwrap_or_default() };
+        ctx.spawn(reading.into_actor(self).map(|read, region, ctx| {
+            for (name, whole, was) in read {
+                // The entity may have woken up, changed and fallen asleep meanwhile.
+                if region.journal.inspect(|journal| journal.find(&name)).is_some_and(|record| record.is(&was))
+                {
+                    region.fetched.insert(name, whole);
+                }
             }
-        }
-        self.handle_all(arrived, ctx);
-        self.fetched.clear();
+            then(region, ctx);
+            region.fetched.clear();
+        }));
     }
 
     fn handle_all(&mut self, Arrived { sender, first, calls, tickets }: Arrived, ctx: &mut Context<Self>) {
@@ -140,6 +154,7 @@ impl Region {
                 bytes += self.receive(letter, ticket, call);
             }
         }
+        self.advance_workflows(ctx);
         if self.residents.len() > self.host.awake_share() {
             self.evict_idle();
         }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use synod_protocols::shard::{Arrival, MessageId, Receipts};
 
 use crate::error::{AskError, Cause};
-use crate::services::entities::entity::{EntityName, EntityTurn, ID_BYTES_MAX, id_of, kind_of};
+use crate::services::entities::entity::{EntityTurn, ID_BYTES_MAX, id_of, kind_of};
 use crate::services::entities::hosting::receipts::{STILL_OPEN, is_keeping};
 use crate::services::entities::hosting::region::{CallOrigin, HeldReply, HostContext, Region};
 use crate::services::entities::hosting::reminders::Validity;
@@ -14,7 +14,7 @@ use crate::services::entities::hosting::reply_batch::Ticket;
 use crate::services::entities::hosting::rounds::size_of_all;
 use crate::services::entities::hosting::saving::Saving;
 use crate::services::entities::hosting::turn::{Changed, check_size, run_turn};
-use crate::services::entities::kinds::{Failed, IncomingMessage};
+use crate::services::entities::kinds::{EntityWork, Failed, IncomingMessage};
 use crate::services::entities::persistence::annotations::{count_in, counter_of};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, take_answer};
@@ -77,6 +77,9 @@ impl Region {
             waiting.push((letter, call));
             return 0;
         }
+        if let Some(bytes) = self.handle_side_message(letter, name, &call) {
+            return bytes;
+        }
         let began = self.host.system.core.now();
         let changed = self.residents.find(name, began).map(|it| it.changed);
         let after = changed.unwrap_or_default();
@@ -102,7 +105,7 @@ impl Region {
         self.hold(letter, &call.entity, answer, changed, after)
     }
 
-    fn has_kind_of(&self, call: &EntityCall) -> bool {
+    pub(crate) fn has_kind_of(&self, call: &EntityCall) -> bool {
         std::str::from_utf8(&call.entity).is_ok_and(|name| self.host.kinds.find(kind_of(name)).is_some())
     }
 
@@ -113,44 +116,56 @@ impl Region {
         name: &str,
         call: &EntityCall,
     ) -> Result<(CallResult, Changed), Cause> {
+        let ran = self.run_entity(name, EntityWork::Message(call.message, &call.body));
+        let ran = ran.and_then(|(answer, mut changed)| {
+            let is_unread = call.flags.is_silent && changed.actions.is_empty();
+            let answer = CallResult::Success(if is_unread { Bytes::new() } else { answer });
+            if !changed.actions.is_empty() {
+                changed.actions.push(self.receipt(letter, &answer));
+                self.admit(letter.id.sender, &changed.actions)?;
+            }
+            Ok((answer, changed))
+        });
+        ran.map_err(|failed| self.undo(name, failed))
+    }
+
+    /// One turn of an entity that is awake. Its changes are either gathered or undone.
+    pub(crate) fn run_entity(
+        &mut self,
+        name: &str,
+        work: EntityWork<'_>,
+    ) -> Result<(Bytes, Changed), Failed> {
         let HostContext { system, kinds, .. } = &*self.host;
         let resident = self.residents.find(name, system.core.now()).expect("it is awake");
-        let (name, now) = (resident.name.clone(), UNIX_EPOCH + system.env().clock.wall());
+        let now = UNIX_EPOCH + system.env().clock.wall();
         let turn = EntityTurn {
             token: self.tenure.map_or(0, |tenure| tenure.0),
             node: Some(system.core.clone()),
-            ..EntityTurn::new(name.clone(), now, kinds.settings.clone())
+            ..EntityTurn::new(resident.name.clone(), now, kinds.settings.clone())
         };
         let limit = system.core.settings.limits.message_bytes_max;
-        let received =
-            IncomingMessage { message: call.message, body: &call.body, decoder: &mut self.decoder, limit };
+        let received = IncomingMessage { work, decoder: &mut self.decoder, limit };
         self.handled += 1;
-        let ran =
-            run_turn(resident, received, turn, self.round_bytes_max).and_then(|(answer, mut changed)| {
-                let is_unread = call.flags.is_silent && changed.actions.is_empty();
-                let answer = CallResult::Success(if is_unread { Bytes::new() } else { answer });
-                if !changed.actions.is_empty() {
-                    changed.actions.push(self.receipt(letter, &answer));
-                    self.admit(letter.id, &changed.actions)?;
-                }
-                if let Some(reason) = &changed.unsaved {
-                    self.complain(&name, "an entity's state is not saved, and its events grow", reason);
-                }
-                Ok((answer, changed))
-            });
-        ran.map_err(|Failed { cause, is_torn, reason }| {
-            if let Some(reason) = reason {
-                self.complain(&name, "a message to an entity fails", &reason);
-            }
-            if is_torn {
-                self.renew(&name);
-            }
-            cause
-        })
+        let (answer, changed) = run_turn(resident, received, turn, self.round_bytes_max)?;
+        if let Some(reason) = &changed.unsaved {
+            self.complain(name, "an entity's state is not saved, and its events grow", reason);
+        }
+        Ok((answer, changed))
+    }
+
+    /// Undoes a turn that failed.
+    pub(crate) fn undo(&mut self, name: &str, Failed { cause, is_torn, reason }: Failed) -> Cause {
+        if let Some(reason) = reason {
+            self.complain(name, "a message to an entity fails", &reason);
+        }
+        if is_torn {
+            self.renew(name);
+        }
+        cause
     }
 
     /// Whether the log and the outbox have room for what a message has changed.
-    fn admit(&self, letter: MessageId, changes: &[ShardChange]) -> Result<(), Failed> {
+    pub(crate) fn admit(&self, sender: u64, changes: &[ShardChange]) -> Result<(), Failed> {
         check_size(size_of_all(changes), self.round_bytes_max)?;
         if !changes
             .iter()
@@ -158,7 +173,7 @@ impl Region {
         {
             return Ok(());
         }
-        let most = if is_keeping(letter.sender) { 4 * OUTBOX_BYTES_MAX } else { OUTBOX_BYTES_MAX };
+        let most = if is_keeping(sender) { 4 * OUTBOX_BYTES_MAX } else { OUTBOX_BYTES_MAX };
         let bytes = self.journal.inspect(|journal| journal.outbox().bytes());
         if bytes <= most {
             return Ok(());
@@ -173,7 +188,7 @@ impl Region {
     ///
     /// An answer that changes nothing waits for the round `after` and a proof of the tenure, even a failure or one that nobody reads: a replaced
     /// owner may have handled the message on an old state.
-    fn hold(
+    pub(crate) fn hold(
         &mut self,
         letter: CallOrigin,
         entity: &Bytes,
@@ -185,13 +200,8 @@ impl Region {
         let bytes = if let CallResult::Success(answer) = &answer { answer.len() } else { 0 };
         if !actions.is_empty() {
             self.record_earlier(letter, entity);
-            after = self.gather(actions);
-            if !state.is_empty() {
-                after = self.gather(state);
-            }
-            let name = std::str::from_utf8(entity).expect("it names an entity");
-            self.residents.find(name, self.host.system.core.now()).expect("it is awake").changed = after;
-            self.gather_arrived();
+            after =
+                self.gather_turn(std::str::from_utf8(entity).expect("it names an entity"), actions, state);
         } else if !is_keeping(letter.id.sender) {
             self.unrecorded.add(letter.id, entity, &answer);
         } else if matches!(answer, CallResult::Success(_)) {
@@ -202,8 +212,26 @@ impl Region {
         bytes
     }
 
+    /// Gathers the changes of a turn, and the state that replaces its events. Gives the last round that has some.
+    pub(crate) fn gather_turn(
+        &mut self,
+        name: &str,
+        actions: Vec<ShardChange>,
+        state: Vec<ShardChange>,
+    ) -> u64 {
+        let mut round = self.gather(actions);
+        if !state.is_empty() {
+            round = self.gather(state);
+        }
+        if let Some(resident) = self.residents.find(name, self.host.system.core.now()) {
+            resident.changed = round;
+        }
+        self.gather_arrived();
+        round
+    }
+
     /// Logs the first complaints, and few of the later ones.
-    fn complain(&mut self, entity: &str, what: &str, reason: &str) {
+    pub(crate) fn complain(&mut self, entity: &str, what: &str, reason: &str) {
         self.complaints += 1;
         if self.complaints <= 16 || self.complaints.is_multiple_of(256) {
             let (node, count) = (self.host.system.name(), self.complaints);
@@ -219,7 +247,7 @@ impl Region {
     }
 
     /// Makes an entity from what is kept of it. Says whether it did: its record may be on the disk.
-    fn wake(&mut self, name: &str) -> Result<bool, Cause> {
+    pub(crate) fn wake(&mut self, name: &str) -> Result<bool, Cause> {
         let host = self.host.clone();
         let (node, kind) = (host.system.name(), host.kinds.find(kind_of(name)));
         let Some(kind) = kind else {
@@ -256,16 +284,16 @@ impl Region {
     }
 
     /// Forgets an entity in memory that may differ from what is kept of it, once that is complete.
-    fn renew(&mut self, name: &EntityName) {
+    fn renew(&mut self, name: &str) {
         let Some(resident) = self.residents.find(name, self.host.system.core.now()) else { return };
         let changed = resident.changed;
         self.residents.remove(name);
         if !self.owner.is_settled(changed) {
-            self.parked.insert(name.clone(), (changed, Vec::new()));
+            self.parked.insert(name.into(), (changed, Vec::new()));
         }
     }
 }
 
-const fn refused(cause: Cause) -> CallResult {
+pub(crate) const fn refused(cause: Cause) -> CallResult {
     CallResult::Failure(AskError::not_executed(cause))
 }

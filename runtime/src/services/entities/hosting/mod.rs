@@ -12,5 +12,6 @@ pub(crate) mod reply_batch;
 pub(crate) mod resident_entities;
 pub(crate) mod rounds;
 pub(crate) mod saving;
+pub(crate) mod side_messages;
 pub(crate) mod turn;
 pub(crate) mod unrecorded_replies;

@@ -37,6 +37,8 @@ impl Region {
             self.outbox_sender = OutboxSender::new(system.clone(), self.shard, placements.clone());
             self.arrived.clear();
             self.holds.clear();
+            self.new_keys.clear();
+            self.reset_workflows();
             if self.tenure.is_some() {
                 self.redate();
             }
@@ -55,6 +57,7 @@ impl Region {
                 }
             }
         }
+        self.advance_workflows(ctx);
         self.post(ctx);
         self.work(ctx);
     }

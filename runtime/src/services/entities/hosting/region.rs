@@ -21,6 +21,7 @@ use crate::services::entities::hosting::metrics::{HostMetrics, RegionMetrics};
 use crate::services::entities::hosting::reply_batch::Ticket;
 use crate::services::entities::hosting::resident_entities::Residents;
 use crate::services::entities::hosting::unrecorded_replies::Unrecorded;
+use crate::services::entities::idempotency::messages::KeptAnswer;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::options::EntityOptions;
 use crate::services::entities::persistence::change::ShardChange;
@@ -33,6 +34,8 @@ use crate::services::entities::routing::messages::{AskStatus, ClientShardApi, Sh
 use crate::services::entities::routing::outbox_sender::{OutboxSender, sender_of};
 use crate::services::entities::routing::packing::{CallResult, EntityCall};
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::workflows::call_permits::CallPermits;
+use crate::services::entities::workflows::executions::Executions;
 use crate::services::replicated::Replicated;
 use crate::wire::Decoder;
 
@@ -58,6 +61,7 @@ pub(crate) struct HostContext {
     pub(crate) placements: Arc<PlacementStore>,
     pub(crate) pages: Arc<Pages>,
     pub(crate) metrics: Arc<HostMetrics>,
+    pub(crate) calls: CallPermits,
     /// How many shards this node leads.
     pub(crate) hosted: AtomicUsize,
 }
@@ -91,6 +95,9 @@ pub(crate) struct Region {
     pub(crate) parked: BTreeMap<EntityName, (u64, Vec<(CallOrigin, EntityCall)>)>,
     /// Records that were read from the disk for the bundle that is being handled.
     pub(crate) fetched: BTreeMap<EntityName, io::Result<EntityRecord>>,
+    pub(crate) workflows: Executions,
+    /// The answers to idempotency keys that the journal may lack, each with its round.
+    pub(crate) new_keys: BTreeMap<String, (u64, KeptAnswer)>,
     /// Who waits for which answer.
     pub(crate) counter: InFlightMessages<Ticket>,
     /// Takes the messages of entities to others.
@@ -152,6 +159,8 @@ impl Region {
             residents: Residents::default(),
             parked: BTreeMap::new(),
             fetched: BTreeMap::new(),
+            workflows: Executions::default(),
+            new_keys: BTreeMap::new(),
             counter: InFlightMessages::default(),
             outbox_sender: OutboxSender::new(host.system.clone(), shard, host.placements.clone()),
             arrived: Vec::new(),
@@ -208,6 +217,8 @@ impl Region {
             self.outbox_sender = OutboxSender::new(system.clone(), self.shard, placements.clone());
             self.go_on(Vec::new(), ctx);
         }
+        self.tick_workflows(ctx);
+        self.new_keys.retain(|_, (round, _)| !self.owner.is_settled(*round));
         self.evict_idle();
         self.publish_metrics();
         self.unrecorded.sweep(|sender| self.counter.is_waiting(sender));
@@ -259,6 +270,7 @@ impl Actor for Region {
         self.watch(ctx);
         self.observe(ctx);
         ctx.run_interval(TICK, Self::tick);
+        Self::schedule_workflows(ctx);
         let (host, journal) = (self.host.clone(), self.journal.clone());
         let paging = async move {
             loop {

@@ -11,7 +11,7 @@ impl Region {
         changes: impl AsRef<[ShardChange]> + IntoIterator<Item = ShardChange>,
     ) -> u64 {
         let size = size_of_all(changes.as_ref());
-        let Backlog { rounds, bytes } = &mut self.backlog;
+        let Backlog { rounds, bytes, last } = &mut self.backlog;
         // The backlog's last round is the open one, because rounds go to the log in order.
         let round = match rounds.back_mut() {
             Some((round, gathered)) if *gathered + size <= self.round_bytes_max => {
@@ -24,7 +24,7 @@ impl Region {
                 round
             }
         };
-        *bytes += size;
+        (*bytes, *last) = (*bytes + size, round);
         self.owner.change(changes);
         round
     }

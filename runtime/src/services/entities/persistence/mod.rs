@@ -8,3 +8,4 @@ pub(crate) mod pages;
 pub(crate) mod paging;
 pub(crate) mod record;
 pub(crate) mod record_table;
+pub(crate) mod side_records;

@@ -170,8 +170,13 @@ impl Outbox {
         while self.next().is_some_and(|due| due <= now) {
             let (_, entity, name) = self.due.pop_first().expect("one is due");
             if let Some((key, (_, posted))) = self.reminders.remove_entry(&(entity, name)) {
+                // A side record's reminder goes to its entity, and is harmless when it comes too late.
+                let is_own = posted.to == key.0;
                 self.send(posted);
                 self.notes.dates.remove(&key);
+                if !is_own {
+                    continue;
+                }
                 self.notes.fired.insert(self.last, Some(key.1.clone()));
                 self.notes.standing.insert(key, self.last);
             }

@@ -1,12 +1,14 @@
 //! Finds the node that owns a shard, among those that keep it.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use synod_transport::Role;
 use tokio::time::{sleep, timeout};
 
-use crate::actor::{ActorRef, ActorSystem};
+use crate::actor::{ActorRef, ActorSystem, EntityTarget};
 use crate::error::AskError;
 use crate::retry::{Backoff, Pauses};
 use crate::services::entities::pool::PoolName;
@@ -14,6 +16,7 @@ use crate::services::entities::routing::messages::{
     AskStatus, ClientShardApi, Deliver, DeliverForClient, DeliverReply, ShardApi, ShardStatus,
 };
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::workflows::messages::{AwaitForClient, AwaitReply, AwaitWorkflow};
 
 /// The first pause between two nodes, and the longest.
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(5), Duration::from_millis(100));
@@ -31,6 +34,9 @@ pub(crate) struct ShardLocator {
     pauses: Pauses,
 }
 
+/// The node that last answered for each shard, and its region. For callers that have no queue with a locator.
+pub(crate) type KnownOwners = Mutex<BTreeMap<u32, (String, RegionRef)>>;
+
 /// A region, by the interface that this node may call.
 #[derive(Clone)]
 pub(crate) enum RegionRef {
@@ -42,6 +48,18 @@ impl ShardLocator {
     pub(crate) fn new(system: ActorSystem, shard: u32, placements: Arc<PlacementStore>) -> Self {
         let node = placements.nodes(shard).into_iter().next().unwrap_or_default();
         Self { pauses: system.pauses(BACKOFF), system, shard, placements, node, region: None }
+    }
+
+    /// Begins with the known owner, if there is one.
+    pub(crate) fn recall(self, owners: &KnownOwners) -> Self {
+        match owners.lock().get(&self.shard).cloned() {
+            Some((node, region)) => Self { node, region: Some(region), ..self },
+            None => self,
+        }
+    }
+
+    pub(crate) fn remember(self, owners: &KnownOwners) {
+        owners.lock().extend(self.region.map(|region| (self.shard, (self.node, region))));
     }
 
     /// The region of the node that is asked now; `None` if that cannot be reached.
@@ -107,6 +125,20 @@ impl RegionRef {
         match self {
             Self::Member(region) => region.ask(deliver).deadline(deadline).await,
             Self::Client(region) => region.ask(DeliverForClient(deliver)).deadline(deadline).await,
+        }
+    }
+
+    /// `caller` says whether the request comes from outside the cluster.
+    pub(crate) async fn await_workflow(
+        &self,
+        request: AwaitWorkflow,
+        caller: &EntityTarget,
+        deadline: Duration,
+    ) -> Result<AwaitReply, AskError> {
+        match self {
+            Self::Member(region) if !caller.is_foreign => region.ask(request).deadline(deadline).await,
+            Self::Member(region) => region.ask(AwaitForClient(request)).deadline(deadline).await,
+            Self::Client(region) => region.ask(AwaitForClient(request)).deadline(deadline).await,
         }
     }
 }

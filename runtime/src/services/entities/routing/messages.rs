@@ -8,6 +8,7 @@ use synod_macros::{Wire, interface};
 use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, RetrySend,
 };
+use crate::services::entities::workflows::messages::{AwaitForClient, AwaitWorkflow};
 
 /// The name of the actor on each host that answers [`PlacementApi`].
 pub(crate) const PLACEMENT_SERVER: &str = "entities/signpost";
@@ -234,7 +235,7 @@ interface!(
 
 interface!(
     #[in_quarantine]
-    pub(crate) ClientShardApi = "synod.entities.clients" { DeliverForClient, AskStatus }
+    pub(crate) ClientShardApi = "synod.entities.clients" { DeliverForClient, AskStatus, AwaitForClient }
 );
 
 interface!(
@@ -242,6 +243,6 @@ interface!(
     #[in_quarantine]
     pub(crate) ShardApi = "synod.entities" {
         Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica,
-        AskKinds, AskIds, AskEntity, AskPending, RetrySend
+        AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient
     }
 );

@@ -15,7 +15,7 @@ use crate::services::entities::entity::{Entity, EntityName, EntityTurn, Receive,
 use crate::services::entities::hosting::resident_entities::Resident;
 use crate::services::entities::hosting::saving::Saving;
 use crate::services::entities::hosting::turn::run_turn;
-use crate::services::entities::kinds::{IncomingMessage, Kinds, Reaches};
+use crate::services::entities::kinds::{EntityWork, IncomingMessage, Kinds, Reaches};
 use crate::services::entities::persistence::annotations::{count_in, counter_of, set_count};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, ShardCommand};
 use crate::services::entities::persistence::journal::Journal;
@@ -245,7 +245,7 @@ impl<E: Entity> TestEntity<E> {
         turn.token = self.tenure;
         // References in messages belong to no node.
         let (decoder, limit) = (&mut Decoder::new(Arc::new(())), Limits::default().message_bytes_max);
-        let call = IncomingMessage { message, body, decoder, limit };
+        let call = IncomingMessage { work: EntityWork::Message(message, body), decoder, limit };
         let (answer, changed) = match run_turn(&mut self.resident, call, turn, usize::MAX) {
             Ok(ran) => ran,
             Err(failed) => {

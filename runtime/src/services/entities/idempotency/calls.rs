@@ -1,0 +1,85 @@
+//! The calls that send an entity a message with an idempotency key.
+
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+
+use crate::actor::{Accepts, EntityTarget, Invocation, RemoteMessage, number_of};
+use crate::error::{AskError, Cause};
+use crate::services::entities::entity::{is_kind, name_of};
+use crate::services::entities::handle::Entities;
+use crate::services::entities::idempotency::messages::{KeyedMessage, KeyedReply};
+use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
+use crate::wire::{Decoder, Form, encode};
+
+/// Why a message with an idempotency key has no answer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum IdempotencyError {
+    /// The message was not delivered or not answered. Repeating it with the same key is safe.
+    #[error("{0}")]
+    Ask(#[from] AskError),
+    /// The key breaks its rule. Nothing was sent.
+    #[error("an idempotency key has {LABEL_RULE}")]
+    Key,
+    /// The entity has handled another message with this key. This one had no effect.
+    #[error("the idempotency key belongs to another message to this entity: choose a new key")]
+    Conflict,
+    /// The message took effect before. Its answer had more than 64 KiB, and was not kept.
+    #[error("the message took effect before, and its answer was too large to keep")]
+    NotKept,
+}
+
+impl<I: Accepts<M>, M: RemoteMessage> Invocation<I, M> {
+    /// Asks an entity, which handles the message once for this key and gives each repetition the first answer.
+    ///
+    /// A key is kept for 24 hours, or as [`Kinds::with_keys_kept`](crate::services::entities::Kinds::with_keys_kept) says.
+    ///
+    /// # Errors
+    /// [`IdempotencyError`]. An actor takes no keys, and the ask fails with `Unsupported`.
+    pub async fn idempotent(self, key: &str) -> Result<M::Result, IdempotencyError> {
+        let entity = self.to.entity_target().ok_or(AskError::not_executed(Cause::Unsupported))?;
+        let (core, mut body) = (entity.core()?, BytesMut::new());
+        encode(&self.message, Form::Named, &mut body).map_err(|_| AskError::not_executed(Cause::Encode))?;
+        let answer = ask_once(entity, key, M::ID, body.freeze(), core.settings.limits.ask_timeout).await?;
+        let answer = Decoder::new(core.clone()).decode(&answer, core.settings.limits.message_bytes_max);
+        Ok(answer.map_err(|_| AskError::unknown(Cause::Decode))?)
+    }
+}
+
+impl Entities {
+    /// As [`Entities::call`] for the entity `(kind, id)`, with an idempotency key.
+    ///
+    /// # Errors
+    /// [`IdempotencyError`].
+    pub async fn call_once(
+        &self,
+        (kind, id): (&str, &str),
+        key: &str,
+        message: &str,
+        body: Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, IdempotencyError> {
+        let cause = if is_kind(kind) { Cause::TooLarge } else { Cause::Denied };
+        let name = name_of(kind, id).ok_or(AskError::not_executed(cause))?;
+        let entity = EntityTarget::new(name.into(), Some(self.system().core.clone())).for_outsider();
+        ask_once(&entity, key, message, body, limit).await
+    }
+}
+
+async fn ask_once(
+    entity: &EntityTarget,
+    key: &str,
+    message: &str,
+    body: Bytes,
+    limit: Duration,
+) -> Result<Bytes, IdempotencyError> {
+    if !is_label(key) {
+        return Err(IdempotencyError::Key);
+    }
+    match entity.ask(KeyedMessage { key: key.to_owned(), message: number_of(message), body }, limit).await? {
+        KeyedReply::Answer(answer) => Ok(answer),
+        KeyedReply::NotKept => Err(IdempotencyError::NotKept),
+        KeyedReply::Conflict => Err(IdempotencyError::Conflict),
+    }
+}

@@ -1,0 +1,33 @@
+//! A message with an idempotency key, and its stored answer.
+
+use actix::Message;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use synod_macros::Wire;
+
+/// Wraps a message to an entity. Release dea9174 refuses it, so no host ignores a key.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "KeyedReply")]
+#[wire(id = "synod.entities.Keyed")]
+pub(crate) struct KeyedMessage {
+    pub(crate) key: String,
+    pub(crate) message: u32,
+    pub(crate) body: Bytes,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) enum KeyedReply {
+    Answer(Bytes),
+    /// The message took effect before, and its answer was too large to keep.
+    NotKept,
+    /// The key belongs to another message.
+    Conflict,
+}
+
+/// The value of a key's record. It is positional, so add fields only at the end.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct KeptAnswer {
+    pub(crate) message: u32,
+    pub(crate) fingerprint: u64,
+    pub(crate) answer: Option<Bytes>,
+}

@@ -1,0 +1,6 @@
+//! Idempotency keys: an entity handles a message with a key once, and answers each repetition as it did the first time.
+
+pub(crate) mod calls;
+pub(crate) mod fingerprint;
+mod handling;
+pub(crate) mod messages;

@@ -1,0 +1,71 @@
+//! Records that belong to an entity and are not its state: workflows, and the answers to idempotency keys.
+//!
+//! They are ordinary records with a name that no entity can have, so release dea9174 keeps them without reading them.
+
+use bytes::Bytes;
+
+use crate::actor::number_of;
+use crate::services::entities::persistence::annotations::changes_of;
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::outbox::OutboxMessage;
+
+/// The id of the message that deletes a side record. Its body is the record's name.
+pub(crate) const EXPIRE: &str = "synod.entities.Expire";
+/// Maximum size of a workflow's id, a step's name and an idempotency key.
+const LABEL_BYTES_MAX: usize = 255;
+pub(crate) const LABEL_RULE: &str = "1 to 255 bytes without control characters";
+
+/// What a side record holds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SideRecord {
+    /// The history of a workflow that has not ended.
+    Open,
+    /// The result of a workflow.
+    Ended,
+    /// Nothing. It marks a workflow that the next owner has to replay.
+    Runnable,
+    /// Nothing. It marks a workflow that waits for an operator.
+    Paused,
+    /// The answer to a message with an idempotency key.
+    Answer,
+}
+
+impl SideRecord {
+    /// How the names of these records begin.
+    pub(crate) const fn prefix(self) -> &'static str {
+        match self {
+            Self::Open => "#:w/",
+            Self::Ended => "#:e/",
+            Self::Runnable => "#:r/",
+            Self::Paused => "#:p/",
+            Self::Answer => "#:k/",
+        }
+    }
+
+    /// The name of the record for a workflow's id or a key.
+    pub(crate) fn name(self, entity: &str, label: &str) -> String {
+        [self.prefix(), entity, "\n", label].concat()
+    }
+}
+
+/// Whether the text can be a workflow's id, a step's name or an idempotency key.
+pub(crate) fn is_label(text: &str) -> bool {
+    (1..=LABEL_BYTES_MAX).contains(&text.len()) && !text.contains(char::is_control)
+}
+
+/// The entity and the label in the name of a side record.
+pub(crate) fn split_owner(record: &str) -> (&str, &str) {
+    record.split_once('/').and_then(|(_, owner)| owner.rsplit_once('\n')).unwrap_or_default()
+}
+
+/// Stores a record, and deletes it after a while.
+pub(crate) fn kept_for(
+    record: &str,
+    value: Bytes,
+    after_ms: u64,
+) -> impl Iterator<Item = ShardChange> + use<> {
+    let (to, body) = (split_owner(record).0.to_owned(), Bytes::copy_from_slice(record.as_bytes()));
+    let posted = OutboxMessage { to, message: number_of(EXPIRE), body };
+    let expiry = EntityAction::Remind { name: String::new(), after_ms, posted, date_ms: None };
+    changes_of(record, EntityAction::State(value)).chain(changes_of(record, expiry))
+}

@@ -1,0 +1,75 @@
+//! The workflows that a program has for a kind, without their types.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
+
+use crate::actor::RemoteMessage;
+use crate::scope::DecodeGuard;
+use crate::services::entities::entity::{Entity, stored};
+use crate::services::entities::workflows::context::Workflow;
+use crate::services::entities::workflows::error::StepError;
+use crate::services::entities::workflows::history::StepResult;
+use crate::services::entities::workflows::options::WorkflowOptions;
+use crate::services::entities::workflows::pending::SharedScope;
+use crate::wire::{DecodeError, decode};
+
+/// A function that runs. It gives its result, or the reason why that cannot be stored.
+pub(crate) type WorkflowFuture = LocalBoxFuture<'static, Result<StepResult, String>>;
+
+type BeginFn = dyn Fn(SharedScope, &Bytes) -> Result<WorkflowFuture, DecodeError> + Send + Sync;
+
+/// One workflow of a kind. `#[entity]` makes it from an `async fn`.
+#[derive(Clone)]
+pub struct WorkflowDefinition {
+    id: &'static str,
+    /// Reads the arguments, and runs none of the function's code yet.
+    pub(crate) begin: Arc<BeginFn>,
+}
+
+impl WorkflowDefinition {
+    /// The workflow that the message `M` starts.
+    pub fn of<E, M, F>(function: fn(Workflow<E>, M) -> F) -> Self
+    where
+        E: Entity,
+        M: RemoteMessage,
+        F: Future<Output = Result<M::Result, StepError>> + 'static,
+    {
+        let begin = move |scope: SharedScope, input: &Bytes| -> Result<WorkflowFuture, DecodeError> {
+            let mut node = Some(scope.node.clone());
+            let bound = DecodeGuard::enter(&mut node, None);
+            let message: M = decode(input, usize::MAX)?;
+            drop(bound);
+            let running = async move {
+                match function(Workflow::new(scope), message).await.map(|value| stored(&value)) {
+                    Ok(Ok((bytes, _))) => Ok(Ok(bytes)),
+                    Ok(Err(cause)) => Err(format!("its result cannot be stored: {cause}")),
+                    Err(error) => Ok(Err(error)),
+                }
+            };
+            Ok(running.boxed_local())
+        };
+        Self { id: M::ID, begin: Arc::new(begin) }
+    }
+}
+
+/// The workflows of one kind, and their limits.
+#[derive(Clone, Default)]
+pub(crate) struct KindWorkflows {
+    /// By the id of the message that starts them.
+    pub(crate) definitions: BTreeMap<&'static str, WorkflowDefinition>,
+    pub(crate) options: WorkflowOptions,
+}
+
+impl KindWorkflows {
+    /// Those of a kind that has none.
+    pub(crate) const NONE: &'static Self =
+        &Self { definitions: BTreeMap::new(), options: WorkflowOptions::DEFAULT };
+
+    pub(crate) fn add(&mut self, definitions: Vec<WorkflowDefinition>) {
+        self.definitions.extend(definitions.into_iter().map(|definition| (definition.id, definition)));
+    }
+}

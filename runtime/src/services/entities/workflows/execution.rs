@@ -1,0 +1,243 @@
+//! One workflow in memory: its history, its function, and its changes for the shard's log.
+//!
+//! It knows no region. Its host stores the changes, runs the closures that change the entity, and says what is committed.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use synod_protocols::Outcome;
+use tokio::sync::Semaphore;
+
+use crate::actor::number_of;
+use crate::scope::AnyNode;
+use crate::services::entities::entity::millis;
+use crate::services::entities::persistence::annotations::changes_of;
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::persistence::side_records::{SideRecord, kept_for};
+use crate::services::entities::settings::EntitySettings;
+use crate::services::entities::workflows::definition::KindWorkflows;
+use crate::services::entities::workflows::error::{StepError, shortened};
+use crate::services::entities::workflows::history::{
+    HistoryEntry, StepChange, StepResult, StepState, WorkflowEnd, WorkflowHistory,
+};
+use crate::services::entities::workflows::messages::{WorkflowOperation, WorkflowRequest};
+use crate::services::entities::workflows::name::WorkflowName;
+use crate::services::entities::workflows::pending::{PendingSteps, TaskScope};
+use crate::services::entities::workflows::task::{ReadyWorkflows, WorkflowTask};
+use crate::wire::{WireId, encode_body};
+
+/// Maximum size of a workflow's arguments, of a message that it sends, of a signal, and of any result.
+pub(crate) const VALUE_BYTES_MAX: usize = 256 << 10;
+/// Steps that run at once can pass a kind's limit of bytes. Beyond this size their results are refused.
+const HISTORY_BYTES_MAX: usize = 64 << 20;
+
+/// What an execution needs of its host.
+pub(crate) struct ExecutionEnv<'a> {
+    pub(crate) workflows: &'a KindWorkflows,
+    pub(crate) settings: &'a EntitySettings,
+    pub(crate) node: AnyNode,
+    pub(crate) calls: &'a Arc<Semaphore>,
+    pub(crate) ready: Arc<ReadyWorkflows>,
+    /// Milliseconds since 1970.
+    pub(crate) now_ms: u64,
+    /// [`VALUE_BYTES_MAX`], or less if entries of the log are small.
+    pub(crate) value_bytes_max: usize,
+}
+
+pub(crate) struct Execution {
+    pub(crate) name: WorkflowName,
+    pub(crate) history: WorkflowHistory,
+    pub(crate) task: Option<WorkflowTask>,
+    /// For the log. They take effect together.
+    pub(crate) changes: Vec<ShardChange>,
+    /// Whether its record [`SideRecord::Runnable`] exists.
+    pub(crate) is_runnable: bool,
+    /// How many entries follow the stored state.
+    pub(super) unsaved: usize,
+    /// The rounds that are not committed, each with the position of its last entry.
+    rounds: VecDeque<(u64, u64)>,
+    /// The position up to which the history is committed. `None` before its start is.
+    pub(super) committed: Option<u64>,
+    /// Whether nothing was stored since the last [`Execution::tick`].
+    is_idle: bool,
+}
+
+impl Execution {
+    /// A workflow that starts now. Fails if the program does not have it, or cannot read its arguments.
+    pub(crate) fn start(
+        name: WorkflowName,
+        history: WorkflowHistory,
+        env: &ExecutionEnv<'_>,
+    ) -> Result<Self, String> {
+        let mut execution = Self { committed: None, ..Self::load(name, history, 0) };
+        execution.spawn(0, env)?;
+        execution.save();
+        execution.mark_runnable();
+        Ok(execution)
+    }
+
+    /// A workflow from the journal, whose record has so many entries. The host sets `is_runnable`.
+    pub(crate) fn load(name: WorkflowName, history: WorkflowHistory, unsaved: usize) -> Self {
+        let (committed, changes, rounds) = (Some(history.length), Vec::new(), VecDeque::new());
+        Self {
+            name,
+            history,
+            task: None,
+            changes,
+            is_runnable: false,
+            unsaved,
+            rounds,
+            committed,
+            is_idle: false,
+        }
+    }
+
+    /// The changes so far are in this round.
+    pub(crate) fn written(&mut self, round: u64) {
+        self.rounds.pop_back_if(|(last, _)| *last == round);
+        self.rounds.push_back((round, self.history.length));
+    }
+
+    pub(crate) fn settle(&mut self, is_settled: impl Fn(u64) -> bool) {
+        while let Some((_, position)) = self.rounds.pop_front_if(|(round, _)| is_settled(*round)) {
+            self.committed = Some(position);
+        }
+    }
+
+    /// The last round that changed it, unless that is committed.
+    pub(crate) fn open_round(&self) -> Option<u64> {
+        self.rounds.back().map(|(round, _)| *round)
+    }
+
+    /// Drops the function if it has only waited since the last call.
+    pub(crate) fn tick(&mut self) {
+        if std::mem::replace(&mut self.is_idle, true)
+            && self.task.as_ref().is_some_and(WorkflowTask::only_waits)
+        {
+            self.stop();
+        }
+    }
+
+    /// Stores the result of a step, and removes its timer.
+    pub(crate) fn store(&mut self, step: String, result: StepResult, env: &ExecutionEnv<'_>) {
+        let result = result.and_then(|value| {
+            let (bytes, most) = (value.len(), env.value_bytes_max);
+            let reason = match bytes {
+                0 => return Ok(value),
+                _ if bytes > most => format!("its result has {bytes} bytes, and the maximum is {most}"),
+                _ if self.history.bytes > HISTORY_BYTES_MAX => {
+                    "the workflow's results exceed 64 MiB".to_owned()
+                }
+                _ => return Ok(value),
+            };
+            Err(StepError::failed(&step, reason, Outcome::Unknown))
+        });
+        if matches!(self.history.state_of(&step), StepState::Waiting(_)) {
+            self.change(SideRecord::Open, EntityAction::Forget(timer_name(&step)));
+        }
+        self.record(HistoryEntry::Step(step, StepChange::Done(result)));
+    }
+
+    /// Drops the function, and waits for an operator.
+    pub(crate) fn pause(&mut self, reason: String) {
+        let (entity, id, reason) = (self.name.entity(), self.name.id(), shortened(reason));
+        tracing::warn!(
+            entity,
+            id,
+            reason,
+            "a workflow pauses: remove the cause, then run `synod workflows resume`"
+        );
+        self.record(HistoryEntry::Paused(reason));
+        self.change(SideRecord::Paused, EntityAction::State(Bytes::new()));
+        self.stop();
+    }
+
+    pub(crate) fn resume(&mut self) {
+        if self.history.paused.is_some() {
+            self.change(SideRecord::Paused, EntityAction::Delete);
+            self.record(HistoryEntry::Resumed);
+        }
+    }
+
+    /// Replaces the history by the result, which expires later.
+    pub(crate) fn end(&mut self, end: WorkflowEnd, env: &ExecutionEnv<'_>) {
+        self.stop();
+        if self.history.paused.is_some() {
+            self.change(SideRecord::Paused, EntityAction::Delete);
+        }
+        self.change(SideRecord::Open, EntityAction::Delete);
+        self.history.end(end, env.now_ms);
+        let (record, kept_ms) =
+            (self.name.record(SideRecord::Ended), millis(env.workflows.options.results_kept));
+        self.changes.extend(kept_for(&record, encode_body(&self.history), kept_ms));
+    }
+
+    /// Adds an entry to the history. The function then runs, unless the workflow is paused.
+    pub(crate) fn record(&mut self, entry: HistoryEntry) {
+        self.change(SideRecord::Open, EntityAction::Event(encode_body(&entry)));
+        match (&self.task, &entry) {
+            (Some(task), HistoryEntry::Step(step, _)) => task.reconsider(step.clone()),
+            (Some(task), HistoryEntry::Cancelled) => task.reconsider_all(),
+            (Some(_), HistoryEntry::Paused(_) | HistoryEntry::Resumed) | (None, _) => {}
+        }
+        self.history.apply(entry);
+        (self.unsaved, self.is_idle) = (self.unsaved + 1, false);
+        if self.history.paused.is_none() {
+            self.mark_runnable();
+        }
+    }
+
+    pub(super) fn spawn(&mut self, doubtful_before: u64, env: &ExecutionEnv<'_>) -> Result<(), String> {
+        let WorkflowHistory { workflow, input, .. } = &self.history;
+        let definition = env.workflows.definitions.get(workflow.as_str());
+        let definition = definition.ok_or_else(|| format!("this program has no workflow {workflow:?}"))?;
+        let scope = Rc::new(TaskScope {
+            name: self.name.clone(),
+            settings: env.settings.clone(),
+            node: env.node.clone(),
+            retry: env.workflows.options.retry,
+            calls: env.calls.clone(),
+            steps: PendingSteps { doubtful_before, ..PendingSteps::default() }.into(),
+        });
+        let future = (definition.begin)(scope.clone(), input);
+        let future = future.map_err(|error| format!("this program cannot read its arguments: {error}"))?;
+        self.task = Some(WorkflowTask::new(scope, future, env.ready.clone()));
+        Ok(())
+    }
+
+    fn mark_runnable(&mut self) {
+        if !std::mem::replace(&mut self.is_runnable, true) {
+            self.change(SideRecord::Runnable, EntityAction::State(Bytes::new()));
+        }
+    }
+
+    fn stop(&mut self) {
+        self.task = None;
+        if std::mem::take(&mut self.is_runnable) {
+            self.change(SideRecord::Runnable, EntityAction::Delete);
+        }
+    }
+
+    pub(super) fn save(&mut self) {
+        self.change(SideRecord::Open, EntityAction::State(encode_body(&self.history)));
+        self.unsaved = 0;
+    }
+
+    pub(super) fn change(&mut self, record: SideRecord, action: EntityAction) {
+        self.changes.extend(changes_of(&self.name.record(record), action));
+    }
+}
+
+/// A request as an outbox stores it.
+pub(crate) fn request_to(entity: &str, id: &str, operation: WorkflowOperation) -> OutboxMessage {
+    let body = encode_body(&WorkflowRequest { id: id.to_owned(), operation });
+    OutboxMessage { to: entity.to_owned(), message: number_of(WorkflowRequest::ID), body }
+}
+
+/// It begins with no number, which would make its cancellation look like the date of a reminder.
+pub(super) fn timer_name(step: &str) -> String {
+    format!("t{step}")
+}

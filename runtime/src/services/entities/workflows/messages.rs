@@ -1,0 +1,90 @@
+//! The messages about workflows. Requests travel like messages to their entity, and only the wait for a result goes straight to the region.
+
+use actix::Message;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use synod_macros::Wire;
+
+use crate::services::entities::workflows::history::WorkflowEnd;
+
+/// Changes a workflow of the receiving entity. Outboxes store it by position, so add variants and fields only at the end.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "WorkflowReply")]
+#[wire(id = "synod.workflows.Request")]
+pub(crate) struct WorkflowRequest {
+    pub(crate) id: String,
+    pub(crate) operation: WorkflowOperation,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) enum WorkflowOperation {
+    Start { workflow: String, input: Bytes },
+    Signal { step: String, value: Bytes },
+    Cancel,
+    Resume,
+    Kill,
+    Timer { nonce: u64, step: String },
+    Reply { nonce: u64, step: String, answer: Result<Bytes, String> },
+}
+
+impl WorkflowOperation {
+    /// Whether a client of an open kind may ask for it.
+    pub(crate) const fn is_for_clients(&self) -> bool {
+        match self {
+            Self::Start { .. } | Self::Signal { .. } | Self::Cancel => true,
+            Self::Resume | Self::Kill | Self::Timer { .. } | Self::Reply { .. } => false,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub(crate) enum WorkflowReply {
+    /// It took effect, now or before.
+    Accepted,
+    NotFound,
+    Conflict,
+    TooLate,
+    TooManySignals,
+}
+
+/// A workflow's message to an entity. The receiver's outbox carries the answer back, because the answer to a delivery is not durable.
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+#[wire(id = "synod.workflows.Ask")]
+pub(crate) struct StepAsk {
+    pub(crate) message: u32,
+    pub(crate) body: Bytes,
+    /// The entity of the workflow, as `kind/id`.
+    pub(crate) entity: String,
+    pub(crate) id: String,
+    pub(crate) nonce: u64,
+    pub(crate) step: String,
+}
+
+/// Waits until a workflow has ended, for so long at most.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "AwaitReply")]
+#[wire(id = "synod.workflows.Await")]
+pub(crate) struct AwaitWorkflow {
+    pub(crate) entity: String,
+    pub(crate) id: String,
+    pub(crate) wait_ms: u64,
+}
+
+/// The same from outside the cluster, which reaches only the kinds that are open to it.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "AwaitReply")]
+#[wire(id = "synod.workflows.AwaitForClient")]
+pub(crate) struct AwaitForClient(pub(crate) AwaitWorkflow);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub(crate) enum AwaitReply {
+    /// The node does not own the shard. Names the one that does, if that is known.
+    Elsewhere(Option<String>),
+    Denied,
+    /// The host cannot read the result.
+    Unreadable,
+    NotFound,
+    Running,
+    Paused,
+    Ended(WorkflowEnd),
+}

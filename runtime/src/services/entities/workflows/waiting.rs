@@ -1,0 +1,86 @@
+//! A region's answer to a caller that waits for a workflow. The wait is outside the shard's queue, which one waiting message would stop.
+
+use std::future::ready;
+use std::time::Duration;
+
+use actix::{Context, Handler, ResponseFuture};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use crate::services::entities::entity::kind_of;
+use crate::services::entities::hosting::region::{HostContext, Region};
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::side_records::{SideRecord, is_label};
+use crate::services::entities::workflows::history::WorkflowHistory;
+use crate::services::entities::workflows::messages::{AwaitForClient, AwaitReply, AwaitWorkflow};
+use crate::services::entities::workflows::name::WorkflowName;
+use crate::services::replicated::{LeaderRequest, Proof, Replicated};
+
+/// Maximum time for which one request waits.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+impl Handler<AwaitForClient> for Region {
+    type Result = ResponseFuture<AwaitReply>;
+
+    fn handle(&mut self, AwaitForClient(request): AwaitForClient, ctx: &mut Context<Self>) -> Self::Result {
+        if !self.host.kinds.is_open(kind_of(&request.entity)) {
+            return Box::pin(ready(AwaitReply::Denied));
+        }
+        Handler::<AwaitWorkflow>::handle(self, request, ctx)
+    }
+}
+
+impl Handler<AwaitWorkflow> for Region {
+    type Result = ResponseFuture<AwaitReply>;
+
+    fn handle(
+        &mut self,
+        AwaitWorkflow { entity, id, wait_ms }: AwaitWorkflow,
+        _: &mut Context<Self>,
+    ) -> Self::Result {
+        let Some(tenure) = self.owner.tenure() else {
+            return Box::pin(ready(AwaitReply::Elsewhere(self.host_elsewhere())));
+        };
+        if !is_label(&id) {
+            return Box::pin(ready(AwaitReply::NotFound));
+        }
+        let (name, host, journal) =
+            (WorkflowName::new(&entity, &id), self.host.clone(), self.journal.clone());
+        let is_open = self.workflows.by_name.contains_key(&name) || has(&journal, &name, SideRecord::Open);
+        let end = (is_open && wait_ms > 0).then(|| {
+            let (waiter, end) = oneshot::channel();
+            self.workflows.waiters.entry(name.clone()).or_default().push(waiter);
+            end
+        });
+        let is_current = self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Either));
+        Box::pin(async move {
+            if let Some(end) = end
+                && let Ok(Ok(end)) = timeout(Duration::from_millis(wait_ms).min(WAIT_MAX), end).await
+            {
+                return AwaitReply::Ended(end);
+            }
+            // A result never changes, so a replaced owner may give it too.
+            if !has(&journal, &name, SideRecord::Ended) && !is_current.await {
+                return AwaitReply::Elsewhere(None);
+            }
+            stored_state(&host, &journal, &name).await
+        })
+    }
+}
+
+fn has(journal: &Replicated<Journal>, name: &WorkflowName, record: SideRecord) -> bool {
+    journal.inspect(|journal| journal.find(&name.record(record))).is_some()
+}
+
+async fn stored_state(host: &HostContext, journal: &Replicated<Journal>, name: &WorkflowName) -> AwaitReply {
+    let records = [SideRecord::Ended, SideRecord::Paused, SideRecord::Open].map(|it| name.record(it));
+    let ended = match journal.inspect(|journal| records.map(|record| journal.find(&record))) {
+        [Some(ended), ..] if ended.paged_bytes() == 0 => Some(ended),
+        [Some(ended), ..] => host.pages.on_reader(move || ended.whole().ok()).await.flatten(),
+        [None, Some(_), _] => return AwaitReply::Paused,
+        [None, None, Some(_)] => return AwaitReply::Running,
+        [None, None, None] => return AwaitReply::NotFound,
+    };
+    let end = ended.and_then(|record| WorkflowHistory::read(&record)?.ended);
+    end.map_or(AwaitReply::Unreadable, |(end, _)| AwaitReply::Ended(end))
+}
