@@ -69,6 +69,7 @@
 //! | [guarantees](../../../docs/reference/guarantees.md) | what each part promises, and its limits |
 //! | [errors](../../../docs/reference/errors.md) | what an error means, and what to do |
 //! | [entities](../../../docs/guide/entities.md) | many small states that survive their nodes |
+//! | [workflows](../../../docs/guide/workflows.md) | steps that call the outside world, wait, and survive their host |
 //! | [attributes](../../../docs/guide/attributes.md) | make an `impl` block remote |
 //! | [testing-applications](../../../docs/guide/testing-applications.md) | test one entity, or a cluster with faults |
 //! | [registers](../../../docs/guide/registers.md), [cache](../../../docs/guide/cache.md) | values without a leader, values in memory |

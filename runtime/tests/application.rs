@@ -8,3 +8,4 @@ mod manual;
 mod shop;
 mod singletons;
 mod versions;
+mod workflows;

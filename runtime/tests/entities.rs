@@ -2,6 +2,7 @@
 
 mod backup;
 mod duplicates;
+mod idempotency;
 mod inspection;
 pub(crate) mod ledger;
 mod limits;
@@ -18,4 +19,5 @@ mod tape;
 mod transfers;
 mod transient;
 mod versions;
+mod workflows;
 mod world;

@@ -1,4 +1,4 @@
-//! The pages on the attributes and on testing quote these tests.
+//! The pages on attributes, workflows, idempotency keys and testing quote these tests.
 
 #[test]
 fn each_excerpt_stands_in_a_test() {
@@ -9,9 +9,10 @@ fn each_excerpt_stands_in_a_test() {
         include_str!("kit.rs"),
         include_str!("shop.rs"),
         include_str!("versions.rs"),
+        include_str!("workflows.rs"),
     ];
     let sources = flat(&sources.concat());
-    for name in ["attributes", "testing-applications"] {
+    for name in ["attributes", "idempotency", "testing-applications", "workflows"] {
         let path = format!("{}/../docs/guide/{name}.md", env!("CARGO_MANIFEST_DIR"));
         let page = std::fs::read_to_string(path).unwrap();
         let blocks: Vec<_> =

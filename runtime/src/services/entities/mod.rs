@@ -54,6 +54,7 @@ pub use routing::admin_messages::KindSummary;
 pub use routing::messages::{FailedSend, ShardStatus};
 pub use testing::sent_message::SentMessage;
 pub use testing::test_entity::{StoredStateError, TestEntity};
+pub use testing::test_workflow::TestWorkflow;
 pub use typed::{EntitiesOf, EntityKind, HostedEntity};
 pub use workflows::context::Workflow;
 #[doc(hidden)]

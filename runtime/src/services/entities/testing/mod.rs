@@ -2,3 +2,4 @@
 
 pub(crate) mod sent_message;
 pub(crate) mod test_entity;
+pub(crate) mod test_workflow;

@@ -32,8 +32,8 @@ const REMINDERS_AT_ONCE_MAX: u32 = 10_000;
 
 /// One entity without a node, with a clock that the test advances.
 pub struct TestEntity<E: Entity> {
-    name: EntityName,
-    kinds: Kinds,
+    pub(super) name: EntityName,
+    pub(super) kinds: Kinds,
     journal: Journal,
     resident: Resident,
     /// The index of the last claim, which is also the fencing token.
@@ -241,11 +241,15 @@ impl<E: Entity> TestEntity<E> {
     }
 
     fn handle(&mut self, message: u32, body: &Bytes) -> Result<Bytes, AskError> {
+        self.run(EntityWork::Message(message, body))
+    }
+
+    pub(super) fn run(&mut self, work: EntityWork<'_>) -> Result<Bytes, AskError> {
         let mut turn = EntityTurn::new(self.name.clone(), self.now(), self.kinds.settings.clone());
         turn.token = self.tenure;
         // References in messages belong to no node.
         let (decoder, limit) = (&mut Decoder::new(Arc::new(())), Limits::default().message_bytes_max);
-        let call = IncomingMessage { work: EntityWork::Message(message, body), decoder, limit };
+        let call = IncomingMessage { work, decoder, limit };
         let (answer, changed) = match run_turn(&mut self.resident, call, turn, usize::MAX) {
             Ok(ran) => ran,
             Err(failed) => {

@@ -17,7 +17,7 @@ use crate::services::entities::routing::locator::ShardLocator;
 use crate::services::entities::workflows::error::{StepError, WorkflowError};
 use crate::services::entities::workflows::history::WorkflowEnd;
 use crate::services::entities::workflows::messages::{
-    AwaitReply, AwaitWorkflow, WorkflowOperation, WorkflowReply, WorkflowRequest,
+    AwaitReply, AwaitWorkflow, WorkflowOperation, WorkflowRequest,
 };
 
 /// How long one request waits for the end. The caller then learns whether the node still owns the shard.
@@ -185,13 +185,7 @@ impl RawWorkflow {
 
     async fn request(&self, operation: WorkflowOperation) -> Result<(), WorkflowError> {
         let (entity, deadline) = self.target()?;
-        match entity.ask(WorkflowRequest { id: self.id.clone(), operation }, deadline).await? {
-            WorkflowReply::Accepted => Ok(()),
-            WorkflowReply::NotFound => Err(WorkflowError::NotFound),
-            WorkflowReply::Conflict => Err(WorkflowError::Conflict),
-            WorkflowReply::TooLate => Err(WorkflowError::TooLate),
-            WorkflowReply::TooManySignals => Err(WorkflowError::TooManySignals),
-        }
+        entity.ask(WorkflowRequest { id: self.id.clone(), operation }, deadline).await?.into_result()
     }
 }
 

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
+use crate::services::entities::workflows::error::WorkflowError;
 use crate::services::entities::workflows::history::WorkflowEnd;
 
 /// Changes a workflow of the receiving entity. Outboxes store it by position, so add variants and fields only at the end.
@@ -45,6 +46,18 @@ pub(crate) enum WorkflowReply {
     Conflict,
     TooLate,
     TooManySignals,
+}
+
+impl WorkflowReply {
+    pub(crate) const fn into_result(self) -> Result<(), WorkflowError> {
+        match self {
+            Self::Accepted => Ok(()),
+            Self::NotFound => Err(WorkflowError::NotFound),
+            Self::Conflict => Err(WorkflowError::Conflict),
+            Self::TooLate => Err(WorkflowError::TooLate),
+            Self::TooManySignals => Err(WorkflowError::TooManySignals),
+        }
+    }
 }
 
 /// A workflow's message to an entity. The receiver's outbox carries the answer back, because the answer to a delivery is not durable.

@@ -110,10 +110,14 @@ impl WorkflowTask {
         TaskPoll::Busy
     }
 
+    pub(crate) fn is_woken(&self) -> bool {
+        self.wake_flag.is_woken.load(Ordering::SeqCst)
+    }
+
     /// The execution stops advancing it. From here on, a wake-up puts it into the queue.
     pub(crate) fn rest(&self) {
         self.wake_flag.is_queued.store(false, Ordering::SeqCst);
-        if self.wake_flag.is_woken.load(Ordering::SeqCst) {
+        if self.is_woken() {
             self.wake_flag.clone().wake();
         }
     }
@@ -155,9 +159,7 @@ impl WorkflowTask {
     /// Whether the function waits for entries of the history and for no call, so that it can be dropped.
     pub(crate) fn only_waits(&self) -> bool {
         let steps = self.scope.steps.borrow();
-        let has_work = self.wake_flag.is_woken.load(Ordering::SeqCst)
-            || !steps.changed.is_empty()
-            || !self.agenda.is_empty();
+        let has_work = self.is_woken() || !steps.changed.is_empty() || !self.agenda.is_empty();
         let phases = || steps.by_name.values().map(|step| &step.phase);
         !has_work
             && phases().any(|phase| *phase == StepPhase::Idle)
