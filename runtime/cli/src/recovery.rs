@@ -89,6 +89,9 @@ fn recover_shards(connection: &Connection, options: &ShardOptions, form: Form) -
         }
         lost = ask(Request::change(Method::POST, path().with("empty", options.empty), Vec::new()))?;
     }
+    if let Some(floor) = lost.shards.iter().filter_map(|shard| shard.floor).max() {
+        note(format!("to restore a backup from before this recovery, give --floor {floor}"));
+    }
     let (mut told, mut since) = (0, Instant::now());
     while let left @ 1.. = lost.count(ShardFate::Recovering) {
         if left != told {

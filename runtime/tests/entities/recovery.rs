@@ -106,6 +106,7 @@ fn a_shard_goes_on_from_a_replica_that_lags_and_its_new_sends_arrive() {
         for _ in 0..2 {
             let begun = cluster.recover_shards(&lost, WithoutReplica::Wait).await.unwrap();
             assert!(begun.iter().all(|it| it.fate == ShardFate::Recovering), "{begun:?}");
+            assert!(begun.iter().all(|it| it.floor == Some(STRIDE)), "{begun:?}");
         }
         assert_eq!(payments.counts().await, (2, 5));
         payments.pay(1).await;
@@ -240,5 +241,55 @@ fn shards_are_recovered_after_the_first_map() {
         payments.pay(1).await;
         is_whole(&world, 3).await;
         assert_eq!(payments.counts().await, (3, 3));
+    });
+}
+
+#[test]
+fn a_replica_that_the_recovered_map_does_not_list_is_found_on_its_disk() {
+    run_cluster(&NAMES, 6, |world| async move {
+        let (payments, entities) = (Payments::new(&world).await, world.entities());
+        world.start("d").await;
+        sleep(PAUSE).await;
+        entities.drain("d").await.unwrap();
+        world.rest().await;
+        payments.pay(2).await;
+        // The shards move from c to d, and the map of c does not record that.
+        world.kill("c");
+        sleep(PAUSE).await;
+        entities.undrain("d").await.unwrap();
+        entities.drain("c").await.unwrap();
+        world.rest().await;
+        payments.pay(3).await;
+        ["a", "b", "d"].iter().for_each(|name| world.kill(name));
+        synod::sim::recover(&world.simulation.boot(&named("c")), &named("c"), "default").await.unwrap();
+        world.simulation.kill(&named("c"));
+        for name in ["c", "d"] {
+            world.start(name).await;
+        }
+        sleep(TIMEOUT).await;
+        let begun = cluster(&world).recover_shards(&["a", "b"], WithoutReplica::Wait).await.unwrap();
+        assert_eq!((begun[0].node.as_deref(), begun[0].replicas.len()), (Some("d"), 2), "{begun:?}");
+        assert_eq!(payments.counts().await, (5, 5));
+    });
+}
+
+#[test]
+fn no_shard_begins_empty_while_a_host_runs_that_does_not_report_its_disk() {
+    run_cluster(&HOSTS, 7, |world| async move {
+        let (payments, cluster) = (Payments::new(&world).await, cluster(&world));
+        let lost = payments.nodes;
+        let mute = HOSTS.into_iter().find(|it| !lost.contains(it)).expect("there are five");
+        lost.iter().chain([&mute]).for_each(|name| world.kill(name));
+        // Like a host of release dea9174, it has a link and answers no question of a recovery.
+        let node = world.boot(mute).await;
+        Cluster::join(&node).await.expect("it joins");
+        sleep(TIMEOUT).await;
+        let kept = cluster.recover_shards(&lost, WithoutReplica::BeginEmpty).await.unwrap();
+        assert_eq!((kept[0].fate, &*kept[0].waiting_for), (ShardFate::Waiting, &[mute.to_owned()][..]));
+        world.kill(mute);
+        world.start(mute).await;
+        sleep(TIMEOUT).await;
+        let begun = cluster.recover_shards(&lost, WithoutReplica::BeginEmpty).await.unwrap();
+        assert_eq!(fate(&begun), Some(ShardFate::Recovering));
     });
 }

@@ -36,6 +36,11 @@ fn the_shards_of_a_recovered_node_go_on_after_the_operator_has_agreed() {
     ] {
         let (done, said) = recover(more);
         assert!(done == succeeds && said.contains(words), "{more}: {said}");
+        assert_eq!(
+            said.contains(&format!("--floor {}", 2_u64 << 40)),
+            words.contains("doubled"),
+            "{more}: {said}"
+        );
     }
     assert_eq!(access(&cluster, r#""Read""#), "8");
 }

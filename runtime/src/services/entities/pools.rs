@@ -31,7 +31,7 @@ const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(50), Duratio
 
 /// All pools of shards of a cluster, as one node reaches them. [`Node::reach_pools`] gives it.
 pub struct Pools {
-    system: ActorSystem,
+    pub(crate) system: ActorSystem,
     cluster: Option<Cluster>,
     /// The default pool, and whether it is the only one. Messages then take no lock.
     sole: (OnceLock<Arc<Entities>>, AtomicBool),

@@ -76,6 +76,20 @@ pub(crate) async fn term_at(store: &Store, service: &str, index: LogIndex) -> Op
     entry(&record).ok().map(|entry| entry.term)
 }
 
+/// Where a service's log ends, and the configuration in force there. `None` if the disk has no data of it. The service can still start afterwards.
+pub(crate) async fn end_at_rest(store: &Store, service: &str) -> Result<Option<SnapshotMeta>, OfflineFault> {
+    let (machine, (sender, found)) = (MachineId::of(Raft::NAME, service), oneshot::channel());
+    store.log().extent(machine, move |extent| drop(sender.send(extent)));
+    let extent = found.await.map_err(|_| OfflineFault::Stopped)?;
+    let mut meta = store.snapshots().newest(machine).unwrap_or_else(|| before_the_log(Bytes::new()));
+    let mut next = meta.index.max(extent.compacted).next();
+    while next <= extent.last {
+        read_on(store, machine, (next, extent.last), &mut meta).await?;
+        next = meta.index.next();
+    }
+    Ok(Some(meta).filter(|meta| meta.index != LogIndex::ZERO))
+}
+
 /// Asks the state of a service that a stopped node has.
 ///
 /// # Errors
@@ -116,8 +130,7 @@ pub(super) async fn replay<S: StateMachine>(
     }
     let shared = Arc::new(SharedReplica::new(initial, sessions));
     let mut host = ReplicaHost::new(shared.clone(), Arc::default());
-    let (index, time) = (LogIndex::ZERO, LogTime::ZERO);
-    let mut meta = SnapshotMeta { index, term: Term::ZERO, time, configuration };
+    let mut meta = before_the_log(configuration);
     if snapshot.is_some() {
         let (sender, loaded) = oneshot::channel();
         // Whoever dropped the future does not want to know.
@@ -128,26 +141,41 @@ pub(super) async fn replay<S: StateMachine>(
     }
     let mut next = after.next();
     while next <= last {
-        let batch = store.entries(machine, next, last, BATCH_BYTES).await?;
-        let batch = batch.iter().map(|(_, record)| entry(record)).collect::<Result<Vec<_>, _>>()?;
-        let Some(end) = batch.last() else {
-            return Err(OfflineFault::Record(format!("entry {next} is missing")));
-        };
-        (meta.index, meta.term, meta.time) = (end.index, end.term, end.time);
-        next = end.index.next();
-        let configurations = batch.iter().filter_map(|entry| match &entry.body {
-            Body::Configuration(bytes) => Some(bytes),
-            Body::Noop | Body::Command { .. } | Body::Withheld => None,
-        });
-        if let Some(newest) = configurations.last() {
-            meta.configuration = newest.clone();
-        }
+        let batch = read_on(store, machine, (next, last), &mut meta).await?;
+        next = meta.index.next();
         if let Some(next) = host.apply_unheard(batch.into()).left.first() {
             let what = format!("entry {} is a command that this version does not know", next.index);
             return Err(OfflineFault::Record(what));
         }
     }
     Ok(Replayed { shared, host, term: term.max(meta.term), meta })
+}
+
+fn before_the_log(configuration: Bytes) -> SnapshotMeta {
+    SnapshotMeta { index: LogIndex::ZERO, term: Term::ZERO, time: LogTime::ZERO, configuration }
+}
+
+/// Reads one batch of the entries `next..=last`, and moves `meta` to its end.
+async fn read_on(
+    store: &Store,
+    machine: MachineId,
+    (next, last): (LogIndex, LogIndex),
+    meta: &mut SnapshotMeta,
+) -> Result<Vec<Entry>, OfflineFault> {
+    let batch = store.entries(machine, next, last, BATCH_BYTES).await?;
+    let batch = batch.iter().map(|(_, record)| entry(record)).collect::<Result<Vec<_>, _>>()?;
+    let Some(end) = batch.last() else {
+        return Err(OfflineFault::Record(format!("entry {next} is missing")));
+    };
+    (meta.index, meta.term, meta.time) = (end.index, end.term, end.time);
+    let configurations = batch.iter().filter_map(|entry| match &entry.body {
+        Body::Configuration(bytes) => Some(bytes),
+        Body::Noop | Body::Command { .. } | Body::Withheld => None,
+    });
+    if let Some(newest) = configurations.last() {
+        meta.configuration = newest.clone();
+    }
+    Ok(batch)
 }
 
 /// The term in which the disk has promised something last, and the configuration that its group began with.

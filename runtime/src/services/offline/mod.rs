@@ -13,7 +13,7 @@ mod restore_cluster;
 mod tests;
 
 pub use at_rest::{AtRest, state_at_rest};
-pub(crate) use at_rest::{amended_at_rest, query_at_rest, term_at};
+pub(crate) use at_rest::{amended_at_rest, end_at_rest, query_at_rest, term_at};
 pub use error::OfflineFault;
 pub use recover::{MapFate, MapRemains, Remains};
 pub(crate) use recover::{recover, survey};

@@ -102,6 +102,11 @@ impl Log {
         });
     }
 
+    /// Finds where the entries of a machine begin and end now, and hands nothing over. `done` runs on the worker.
+    pub(crate) fn extent(&self, machine: MachineId, done: impl FnOnce(RecoveredLog) + Send + 'static) {
+        self.shared.submit(move |shared| done(shared.extent(machine)));
+    }
+
     /// The last entry found of a machine that was not handed over, or the last one compacted away.
     pub(in crate::storage) fn recovered_last(&self, machine: MachineId) -> LogIndex {
         let recovered = self.shared.recovered.lock();

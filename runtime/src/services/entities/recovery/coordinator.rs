@@ -1,6 +1,6 @@
 //! Asks the replicas of all shards of all pools, and writes the recoveries into the placements. It runs on any member.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -8,6 +8,7 @@ use futures_util::{StreamExt, stream};
 use synod_protocols::NodeId;
 use synod_protocols::shard::Placement;
 use synod_transport::PeerName;
+use tokio::time::timeout;
 
 use crate::address::node_id;
 use crate::services::entities::backup::cut::read_placements;
@@ -16,7 +17,9 @@ use crate::services::entities::pool::PoolName;
 use crate::services::entities::recovery::verdict::{LostShard, PoolSurvey, Reports, ShardFate, has_majority};
 use crate::services::entities::recovery_epoch::{STRIDE, ShardRecovery};
 use crate::services::entities::routing::locator::RegionRef;
-use crate::services::entities::routing::messages::AskReplica;
+use crate::services::entities::routing::messages::{
+    AskReplica, AskStoredReplica, HostDiskApi, PLACEMENT_SERVER, ReplicaReport,
+};
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::kv::{Consistency, Read};
 use crate::services::members::Cluster;
@@ -30,6 +33,8 @@ const LEAD_KEY: &str = "synod/entities/lead";
 const CONCURRENT_MAX: usize = 64;
 /// How long a replica may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a host may take to read the log of a replica that does not run.
+const DISK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What [`Cluster::recover_shards`] does with shards of which no replica is left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,7 +82,7 @@ impl Cluster {
         for PoolLosses { pool, placement, shards } in pools {
             let recoveries: Vec<ShardRecovery> =
                 shards.iter().filter_map(|(_, it)| it.clone()).filter(is_allowed).collect();
-            let mut begun = BTreeSet::new();
+            let mut begun = BTreeMap::new();
             if !recoveries.is_empty() {
                 let indexes = shards.iter().flat_map(|(shard, _)| &shard.replicas).map(|it| it.index);
                 let reached = indexes.chain(placement.shards.iter().map(|place| place.epoch)).max();
@@ -86,7 +91,7 @@ impl Cluster {
                     begun = recoveries
                         .iter()
                         .filter(|it| it.enter(placement, since))
-                        .map(|it| it.shard)
+                        .map(|it| (it.shard, since))
                         .collect();
                     // No move begins while a wanted host is down. One that returns enrols again.
                     gone.iter().for_each(|node| placement.dismiss(placement.view, *node));
@@ -94,9 +99,9 @@ impl Cluster {
                 };
                 PlacementStore::new(pool, placement, Some(self.clone())).amend(decide).await?;
             }
-            all.extend(shards.into_iter().map(|(shard, _)| {
-                let fate = if begun.contains(&shard.shard) { ShardFate::Recovering } else { shard.fate };
-                LostShard { fate, ..shard }
+            all.extend(shards.into_iter().map(|(shard, _)| match begun.get(&shard.shard) {
+                Some(since) => LostShard { fate: ShardFate::Recovering, floor: Some(*since), ..shard },
+                None => shard,
             }));
         }
         Ok(all)
@@ -140,9 +145,8 @@ impl Cluster {
         shard: u32,
     ) -> Option<(LostShard, Option<ShardRecovery>)> {
         let (placement, mut reports) = (survey.placement, Reports::new());
-        let running = placement.hosts.keys().copied().filter(|node| survey.linked.contains(node));
         let (listed, others): (Vec<_>, Vec<_>) =
-            running.partition(|node| placement.shards[shard as usize].on(*node).is_some());
+            survey.running().partition(|node| placement.shards[shard as usize].on(*node).is_some());
         let ask = |node: NodeId| async move {
             let region = RegionRef::on(self.system(), pool, placement.name_of(node), shard).await?;
             let RegionRef::Member(region) = region else { return None };
@@ -150,10 +154,35 @@ impl Cluster {
         };
         reports.extend(join_all(listed.into_iter().map(ask)).await.into_iter().flatten());
         // The placement may be older than the shard's members, after a recovery of the first map.
+        let mut vacant = BTreeSet::new();
         if !has_majority(&reports) {
-            reports.extend(join_all(others.into_iter().map(ask)).await.into_iter().flatten());
+            reports.extend(join_all(others.iter().copied().map(ask)).await.into_iter().flatten());
+            // After a restart, a host opens only the replicas that the placement lists.
+            let unopened: Vec<_> = others.into_iter().filter(|node| !reports.contains_key(node)).collect();
+            let stored =
+                unopened.iter().map(|node| self.stored_replica(placement.name_of(*node), pool, shard));
+            for (node, stored) in unopened.iter().zip(join_all(stored.collect::<Vec<_>>()).await) {
+                match stored {
+                    Some(Some(report)) => _ = reports.insert(*node, report),
+                    Some(None) => _ = vacant.insert(*node),
+                    None => {}
+                }
+            }
         }
-        survey.judge(shard, &reports)
+        survey.judge(shard, &reports, &vacant)
+    }
+
+    /// What a host's disk has of a shard. `None` if the host does not tell, as one of release dea9174.
+    async fn stored_replica(&self, node: &str, pool: &PoolName, shard: u32) -> Option<Option<ReplicaReport>> {
+        let host =
+            timeout(TIMEOUT, self.system().lookup_on::<HostDiskApi>(node, PLACEMENT_SERVER)).await.ok()??;
+        let stored =
+            host.ask(AskStoredReplica { pool: pool.to_string(), shard }).deadline(DISK_TIMEOUT).await.ok()?;
+        stored
+            .inspect_err(
+                |error| tracing::warn!(host = node, %pool, shard, %error, "a replica cannot be read"),
+            )
+            .ok()
     }
 
     /// An epoch above `reached`, and above every index that a shard has ever had, even one of which nothing is left.

@@ -1,11 +1,13 @@
-//! Tells where the log of this node's replica ends, and whether its vote counts.
+//! Tells where the log of this node's replica ends, and whether its vote counts. A replica that does not run is read from the disk.
 
 use actix::{Context, Handler, ResponseFuture};
 
 use crate::node::Node;
 use crate::services::entities::hosting::region::Region;
-use crate::services::entities::routing::messages::{AskReplica, ReplicaReport};
-use crate::services::offline::term_at;
+use crate::services::entities::pool::PoolName;
+use crate::services::entities::routing::messages::{AskReplica, AskStoredReplica, ReplicaReport};
+use crate::services::entities::routing::placement_server::PlacementServer;
+use crate::services::offline::{end_at_rest, term_at};
 
 impl Handler<AskReplica> for Region {
     type Result = ResponseFuture<Option<ReplicaReport>>;
@@ -26,6 +28,24 @@ impl Handler<AskReplica> for Region {
                 has_voice: membership.member(status.id).is_some() && !status.flaws.contains_key(&status.id),
                 knows_leader: status.leader.is_some(),
             })
+        })
+    }
+}
+
+impl Handler<AskStoredReplica> for PlacementServer {
+    type Result = ResponseFuture<Result<Option<ReplicaReport>, String>>;
+
+    fn handle(&mut self, ask: AskStoredReplica, _: &mut Context<Self>) -> Self::Result {
+        let (node, service) = (Node::around(&self.0.system), PoolName::new(&ask.pool).group(ask.shard));
+        Box::pin(async move {
+            let store = node.as_ref().and_then(|node| node.drivers()).ok_or("it shuts down")?.store();
+            let end = end_at_rest(store, &service).await.map_err(|fault| fault.to_string())?;
+            Ok(end.map(|meta| ReplicaReport {
+                end: (meta.term.0, meta.index.0),
+                membership: meta.configuration,
+                has_voice: false,
+                knows_leader: false,
+            }))
         })
     }
 }

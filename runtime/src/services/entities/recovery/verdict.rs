@@ -25,8 +25,11 @@ pub struct LostShard {
     pub node: Option<String>,
     /// The replicas that have data, the best one first.
     pub replicas: Vec<SurvivingReplica>,
-    /// Its nodes that did not answer and are not known to be lost.
+    /// The hosts that may have a replica, did not answer, and are not known to be lost.
     pub waiting_for: Vec<String>,
+    /// While it is recovering, the index at which it goes on. The restore of an earlier backup needs this as its floor.
+    #[serde(default)]
+    pub floor: Option<u64>,
 }
 
 /// A replica of a [`LostShard`].
@@ -83,7 +86,14 @@ pub(crate) fn has_majority(reports: &Reports) -> bool {
 
 impl PoolSurvey<'_> {
     /// `None` if the shard works. Otherwise what the operator sees, and the recovery if one is possible.
-    pub(crate) fn judge(&self, shard: u32, reports: &Reports) -> Option<(LostShard, Option<ShardRecovery>)> {
+    ///
+    /// `vacant` are the hosts that have reported that their disks have nothing of the shard.
+    pub(crate) fn judge(
+        &self,
+        shard: u32,
+        reports: &Reports,
+        vacant: &BTreeSet<NodeId>,
+    ) -> Option<(LostShard, Option<ShardRecovery>)> {
         let (place, name) =
             (&self.placement.shards[shard as usize], |it| self.placement.name_of(it).to_owned());
         let listed = || place.replicas.iter().map(|replica| replica.node);
@@ -102,11 +112,14 @@ impl PoolSurvey<'_> {
         let is_down = |node: &NodeId| self.placement.hosts.contains_key(node) && !self.linked.contains(node);
         let unlisted =
             voters.iter().flat_map(Membership::voters).filter(|it| is_down(it) && place.on(*it).is_none());
-        let silent = listed().chain(unlisted.filter(|_| !is_recovering(place)));
+        // Any host that runs may have a replica on its disk. One that has answered also runs a version that can recover a shard.
+        let others =
+            self.running().filter(|it| !is_under_way && place.on(*it).is_none() && !vacant.contains(it));
+        let silent = listed().chain(unlisted.filter(|_| !is_recovering(place))).chain(others);
         let silent = silent.filter(|node| !reports.contains_key(node) && !self.gone.contains(node));
-        let best = survivors.first().map(|(best, _)| **best).or_else(|| self.spare_host(shard, reports));
+        let best = survivors.first().map(|(best, _)| **best);
         let waiting_for: Vec<String> = silent.map(name).collect();
-        let (fate, node) = match (best, self.empty_host(shard, reports)) {
+        let (fate, node) = match (best, self.empty_host(shard)) {
             _ if is_under_way => (ShardFate::Recovering, listed().next()),
             _ if !waiting_for.is_empty() => (ShardFate::Waiting, None),
             (Some(best), _) => (ShardFate::Recoverable, Some(best)),
@@ -129,25 +142,21 @@ impl PoolSurvey<'_> {
             index: report.end.1,
         });
         let (pool, node, replicas) = (self.pool.clone(), node.map(name), replicas.collect());
-        Some((LostShard { pool, shard, fate, node, replicas, waiting_for }, recovery))
+        let floor = is_under_way.then_some(place.epoch);
+        Some((LostShard { pool, shard, fate, node, replicas, waiting_for, floor }, recovery))
     }
 
-    /// A host that has kept its replica during a recovery, and has not opened it since a restart.
-    fn spare_host(&self, shard: u32, reports: &Reports) -> Option<NodeId> {
-        let place = &self.placement.shards[shard as usize];
-        let keepers = self.placement.hosts.iter().filter(|(_, host)| host.leftovers.contains(&shard));
-        let mut unopened =
-            keepers.map(|(node, _)| *node).filter(|it| self.linked.contains(it) && !reports.contains_key(it));
-        unopened.next().filter(|_| is_recovering(place) && place.has_moved)
-    }
-
-    /// Where a shard without data would begin. A node that has reported runs a version that can do that.
-    fn empty_host(&self, shard: u32, reports: &Reports) -> Option<NodeId> {
-        let running = || self.placement.hosts.keys().copied().filter(|node| self.linked.contains(node));
-        let rank = |node: &NodeId| (reports.contains_key(node), self.placement.hosts[node].is_wanted());
-        let best = running().map(|node| rank(&node)).max()?;
-        let hosts: Vec<NodeId> = running().filter(|node| rank(node) == best).collect();
+    /// Where a shard without data would begin.
+    fn empty_host(&self, shard: u32) -> Option<NodeId> {
+        let is_wanted = |node: &NodeId| self.placement.hosts[node].is_wanted();
+        let best = self.running().map(|node| is_wanted(&node)).max()?;
+        let hosts: Vec<NodeId> = self.running().filter(|node| is_wanted(node) == best).collect();
         Some(hosts[shard as usize % hosts.len()])
+    }
+
+    /// The hosts that have a link.
+    pub(crate) fn running(&self) -> impl Iterator<Item = NodeId> {
+        self.placement.hosts.keys().copied().filter(|node| self.linked.contains(node))
     }
 }
 
@@ -175,7 +184,7 @@ mod tests {
         let (linked, gone) =
             (reports.iter().map(|it| it.0).collect(), gone.iter().copied().map(NodeId).collect());
         let survey = PoolSurvey { pool: String::new(), placement, linked: &linked, gone: &gone };
-        survey.judge(0, &reports.iter().cloned().collect())
+        survey.judge(0, &reports.iter().cloned().collect(), &BTreeSet::new())
     }
 
     #[test]
@@ -226,7 +235,9 @@ mod tests {
         assert!(judge(&placement, &[2, 3], &reports).unwrap().1.unwrap().enter(&mut placement, STRIDE));
         let (linked, gone) = ([NodeId(2)].into(), [NodeId(1)].into());
         let survey = PoolSurvey { pool: String::new(), placement: &placement, linked: &linked, gone: &gone };
-        let (shard, _) = survey.judge(0, &Reports::new()).unwrap();
+        let (shard, _) = survey.judge(0, &Reports::new(), &BTreeSet::new()).unwrap();
+        assert_eq!((shard.fate, shard.waiting_for), (ShardFate::Waiting, vec!["n2".to_owned()]));
+        let (shard, _) = survey.judge(0, &[report(2, 2, 7)].into(), &BTreeSet::new()).unwrap();
         assert_eq!((shard.fate, shard.node.as_deref()), (ShardFate::Recoverable, Some("n2")));
     }
 }

@@ -10,7 +10,7 @@ use crate::services::entities::routing::admin_messages::{
 };
 use crate::services::entities::workflows::messages::{AwaitForClient, AwaitWorkflow};
 
-/// The name of the actor on each host that answers [`PlacementApi`].
+/// The name of the actor on each host that answers [`PlacementApi`] and [`HostDiskApi`].
 pub(crate) const PLACEMENT_SERVER: &str = "entities/signpost";
 
 /// Messages for entities of one shard, in order.
@@ -163,6 +163,15 @@ pub(crate) enum CutStep {
 #[wire(id = "synod.entities.Replica")]
 pub(crate) struct AskReplica;
 
+/// Asks a host what its disk has of a shard that it does not run. `Ok(None)` if it has no data.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Result<Option<ReplicaReport>, String>")]
+#[wire(id = "synod.entities.StoredReplica")]
+pub(crate) struct AskStoredReplica {
+    pub(crate) pool: String,
+    pub(crate) shard: u32,
+}
+
 /// What a recovery has to know of a replica.
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]
 pub(crate) struct ReplicaReport {
@@ -231,6 +240,11 @@ pub(crate) struct PlacementReply {
 interface!(
     #[in_quarantine]
     pub(crate) PlacementApi = "synod.entities.signpost" { AskPlacement, AskPoolPlacement, AskPools }
+);
+
+interface!(
+    #[in_quarantine]
+    pub(crate) HostDiskApi = "synod.entities.disk" { AskStoredReplica }
 );
 
 interface!(

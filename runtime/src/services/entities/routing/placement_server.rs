@@ -9,13 +9,13 @@ use crate::address::node_id;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::pools::Pools;
 use crate::services::entities::routing::messages::{
-    AskPlacement, AskPoolPlacement, AskPools, PlacementApi, PlacementReply,
+    AskPlacement, AskPoolPlacement, AskPools, HostDiskApi, PlacementApi, PlacementReply,
 };
 use crate::wire::encode_body;
 
 /// Runs on each host, and answers for all pools.
 #[derive(crate::Remote)]
-#[remote(PlacementApi, clients)]
+#[remote(PlacementApi, HostDiskApi, clients(PlacementApi))]
 pub(crate) struct PlacementServer(pub(crate) Arc<Pools>);
 
 impl Actor for PlacementServer {
