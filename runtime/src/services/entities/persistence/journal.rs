@@ -141,7 +141,7 @@ impl Journal {
         &self.news
     }
 
-    /// A copy that shares the records until they change.
+    /// A copy that shares the records and the reminders until they change.
     pub(crate) fn freeze(&self) -> FrozenJournal {
         let mut outbox = self.outbox.clone();
         let notes = Some(outbox.take_notes());

@@ -8,4 +8,5 @@ pub(crate) mod pages;
 pub(crate) mod paging;
 pub(crate) mod record;
 pub(crate) mod record_table;
+mod shared_map;
 pub(crate) mod side_records;

@@ -1,11 +1,13 @@
 //! Messages that entities of a shard have sent and that are not answered yet, and those that are sent later: a part of the shard's log.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_protocols::LogTime;
+
+use crate::services::entities::persistence::shared_map::{SharedMap, SharedSet};
 
 /// A message on its way from one entity to another.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,9 +27,9 @@ pub(crate) struct Outbox {
     last: u64,
     sent: BTreeMap<u64, OutboxMessage>,
     /// By entity and name.
-    reminders: BTreeMap<(String, String), (LogTime, OutboxMessage)>,
+    reminders: SharedMap<(String, String), (LogTime, OutboxMessage)>,
     /// When each of them is due.
-    due: BTreeSet<(LogTime, String, String)>,
+    due: SharedSet<(LogTime, String, String)>,
     #[serde(skip)]
     notes: ReminderNotes,
     /// The size of the messages in `sent`.
@@ -46,7 +48,7 @@ pub(crate) struct ReminderNotes {
     /// The numbers of those that are not cancelled.
     standing: BTreeMap<ReminderKey, u64>,
     /// Milliseconds since 1970, for reminders with a date.
-    dates: BTreeMap<ReminderKey, u64>,
+    dates: SharedMap<ReminderKey, u64>,
 }
 
 impl OutboxMessage {
@@ -128,7 +130,7 @@ impl Outbox {
     pub(crate) fn forget_all(&mut self, entity: &str) {
         let from = (entity.to_owned(), String::new());
         let is_its = |(of, _): &&ReminderKey| of == entity;
-        let set = self.reminders.range(&from..).map(|(key, _)| key).take_while(is_its);
+        let set = self.reminders.starting_at(&from).map(|(key, _)| key).take_while(is_its);
         let sent = self.notes.standing.range(&from..).map(|(key, _)| key).take_while(is_its);
         let names: Vec<String> = set.chain(sent).map(|(_, name)| name.clone()).collect();
         names.iter().for_each(|name| self.forget(entity, name));
@@ -150,7 +152,7 @@ impl Outbox {
         &'a self,
         entity: &'a str,
     ) -> impl Iterator<Item = (&'a str, LogTime, &'a OutboxMessage, Option<u64>)> {
-        let from = self.reminders.range((entity.to_owned(), String::new())..);
+        let from = self.reminders.starting_at(&(entity.to_owned(), String::new()));
         from.take_while(move |(key, _)| key.0 == entity)
             .map(|(key, (due, posted))| (key.1.as_str(), *due, posted, self.notes.dates.get(key).copied()))
     }
