@@ -23,8 +23,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::entities::ledger::{Add, Count, Note};
 use crate::entities::sweep::{seeds, trouble_while_shards_move};
-use crate::entities::transfers::{PURSES, Pay, Purses, check, open};
-use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, named, run_cluster};
+use crate::entities::transfers::{Open, PURSES, Pay, Purses, check, open};
+use crate::entities::world::{HOSTS, NAMES, SHARDS, TIMEOUT, World, id_in, named, run_cluster};
 
 /// For each purse, the number of coins that it was known to have sent.
 type Acknowledged = BTreeMap<&'static str, usize>;
@@ -122,6 +122,51 @@ fn a_backup_under_load_loses_and_doubles_no_coin_and_keeps_no_client_waiting() {
             check_all(&world, backups).await;
         });
     }
+}
+
+/// The sender is far from the node that takes the backup, so it freezes one `DISTANCE` after the receiver. The receiver is far from its
+/// followers, so a coin that left before the hold takes effect between the two freezes, and is answered at once.
+#[test]
+fn a_coin_that_arrives_between_the_freezes_of_receiver_and_sender_is_not_lost() {
+    run_cluster(&HOSTS, 6, |world| async move {
+        world.rest().await;
+        let shards = world.entities().shards().await;
+        let mut pairs = shards.iter().flat_map(|from| shards.iter().map(move |to| (from, to)));
+        let (from, to) =
+            pairs.find(|(from, to)| !to.nodes.contains(&from.nodes[0])).expect("there are five hosts");
+        let [payer, payee] = [from, to].map(|it| id_in("purse", "purse", it.shard));
+        world.simulation.distance(&named("writer"), &named(&from.nodes[0]), DISTANCE);
+        for follower in &to.nodes[1..] {
+            world.simulation.distance(&named(&to.nodes[0]), &named(follower), DISTANCE * 6 / 7);
+        }
+        let (purse, mut files) = (world.entity::<Purses>(&from.nodes[0], "purse", &payer), Vec::new());
+        // Coins leave in bundles, one for each commit of the receiver. One of these delays puts a bundle just before the hold.
+        for delay_ms in [0, 0, 20, 40] {
+            let is_over = Cell::new(false);
+            let paying = async {
+                while !is_over.get() {
+                    purse.ask(Pay { to: payee.clone() }).deadline(TIMEOUT).await.expect("nothing fails");
+                    sleep(Duration::from_millis(4)).await;
+                }
+            };
+            let backing_up = async {
+                sleep(Duration::from_millis(delay_ms)).await;
+                files.push(back_up(&world.node("writer"), within(10)).await.expect("nothing fails"));
+                is_over.set(true);
+            };
+            tokio::join!(biased; paying, backing_up);
+            sleep(Duration::from_secs(2)).await;
+        }
+        for file in files {
+            let world = world.restore(TARGETS[0], TARGETS[0], &file, &RestoreOptions::default()).await;
+            let open = async |id: &str| {
+                world.entity::<Purses>("writer", "purse", id).ask(Open).deadline(TIMEOUT).await.unwrap()
+            };
+            let sent = open(&payer).await.sent.len();
+            sleep(Duration::from_secs(4)).await;
+            assert_eq!(open(&payee).await.got.len(), sent);
+        }
+    });
 }
 
 #[test]
@@ -274,6 +319,32 @@ fn a_backup_fails_without_a_part_unless_that_is_skipped() {
         let mut options = within(10);
         options.skip.extend(failure.rsplit(' ').next().map(str::to_owned));
         assert_eq!(contents(&back_up(&world.node("writer"), options).await.unwrap()).left_out.len(), 1);
+    });
+}
+
+#[test]
+fn a_service_with_one_member_fails_the_backup_while_that_is_down_until_it_is_removed() {
+    run_cluster(&NAMES, 7, |world| async move {
+        world.start("d").await;
+        world.rest().await;
+        // After the loss of its disk, the only founder still begins anew.
+        for _ in 0..2 {
+            put(&world.node("d").kv("stock", ["d"]).await.unwrap(), "old").await;
+            sleep(Duration::from_secs(3)).await;
+            let found = contents(&back_up(&world.node("writer"), within(10)).await.unwrap());
+            assert!(found.parts.iter().any(|part| part.name == "service/stock"));
+            world.kill("d");
+            sleep(Duration::from_secs(5)).await;
+            let failure = back_up(&world.node("writer"), within(5)).await.unwrap_err().to_string();
+            assert!(failure.starts_with("no node that answers runs a replicated service of d:"), "{failure}");
+            world.simulation.replace_disk(&named("d"));
+            world.start("d").await;
+            world.rest().await;
+        }
+        world.node("d").kv("stock", ["d"]).await.unwrap();
+        assert!(world.node("d").remove_replicated("stock").await.unwrap());
+        sleep(Duration::from_secs(3)).await;
+        back_up(&world.node("writer"), within(10)).await.expect("nothing is missing");
     });
 }
 

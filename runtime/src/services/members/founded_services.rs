@@ -16,6 +16,8 @@ use crate::services::rows::list;
 
 /// A row's key goes on with a number for the service and its founders, and the node's name. Its value is empty.
 pub(crate) const FOUNDER_KEYS: &str = "synod/names/founders/";
+/// Follows the number in the row of an only founder that has its service alone. Only backups read such rows.
+const ALONE: &str = "-alone";
 
 /// The rows as one node reads and writes them.
 pub(crate) struct FoundedServices {
@@ -49,8 +51,19 @@ impl FoundingRecords for FoundedServices {
         })
     }
 
+    fn note_alone(&self, machine: MachineId) -> BoxFuture<'_, Option<()>> {
+        Box::pin(async move {
+            self.map
+                .put(Put::new(self.alone_key(machine), Bytes::new()), Call::default())
+                .await
+                .ok()
+                .map(drop)
+        })
+    }
+
     fn forget(&self, machine: MachineId) -> BoxFuture<'_, Option<()>> {
         Box::pin(async move {
+            self.map.delete(&self.alone_key(machine), Expect::Any, Call::default()).await.ok()?;
             self.map.delete(&self.key(machine), Expect::Any, Call::default()).await.ok().map(drop)
         })
     }
@@ -60,18 +73,25 @@ impl FoundedServices {
     fn key(&self, machine: MachineId) -> String {
         format!("{}{}", prefix(machine), self.own)
     }
+
+    fn alone_key(&self, MachineId(number): MachineId) -> String {
+        format!("{FOUNDER_KEYS}{number:016x}{ALONE}/{}", self.own)
+    }
 }
 
-/// For each service with a record, the nodes that have had it.
+/// For each service with a row, the nodes that have had it.
 pub(crate) async fn holders_of_services(map: &Kv) -> Result<BTreeMap<MachineId, Vec<String>>, KvError> {
     let rows = list(map, FOUNDER_KEYS).await?;
     let index = map.get(FOUNDER_KEYS, Consistency::Linearizable).await?.index;
     let mut services = BTreeMap::<_, Vec<String>>::new();
     for row in rows.iter().filter(|row| !Restoration::parts(row.index, index)) {
         if let Some((service, node)) = row.key[FOUNDER_KEYS.len()..].split_once('/')
-            && let Ok(founding) = u64::from_str_radix(service, 16)
+            && let Ok(founding) = u64::from_str_radix(service.trim_end_matches(ALONE), 16)
         {
-            services.entry(MachineId(founding)).or_default().push(node.to_owned());
+            let nodes = services.entry(MachineId(founding)).or_default();
+            if nodes.iter().all(|known| known != node) {
+                nodes.push(node.to_owned());
+            }
         }
     }
     Ok(services)

@@ -91,7 +91,17 @@ impl Node {
         replicas.own.lock().insert(name.into(), (is_founder, founding));
         let (driver, replica) = (self.driver()?, Arc::new(replicated.replica().clone()));
         let part = part_of_service(name);
-        let founder = Founder { records, driver, machine, founding, part, is_founder, replica, withheld };
+        let founder = Founder {
+            records,
+            driver,
+            machine,
+            founding,
+            part,
+            is_founder,
+            replica,
+            withheld,
+            is_noted: false,
+        };
         self.system().core.run(0, founder.run(self.env().seed));
         Ok(replicated)
     }

@@ -33,6 +33,8 @@ pub(crate) struct Founder {
     pub(crate) replica: Arc<dyn ErasedReplica>,
     /// The settings with the founders, if the replica was empty and started without them.
     pub(crate) withheld: Option<Arc<Config>>,
+    /// Whether the cluster has the note that this node has the service alone.
+    pub(crate) is_noted: bool,
 }
 
 impl Founder {
@@ -59,8 +61,12 @@ impl Founder {
             }
             self.withheld = None;
         }
+        if status.commit == LogIndex::ZERO {
+            return None;
+        }
         // The data of an only founder goes with its disk. It starts empty then.
-        if status.commit == LogIndex::ZERO || self.is_founder && status.membership.members().len() < 2 {
+        if self.is_founder && status.membership.members().len() < 2 {
+            self.is_noted = self.is_noted || self.records.note_alone(self.founding).await.is_some();
             return None;
         }
         self.records.record(self.founding).await

@@ -18,6 +18,9 @@ pub(crate) trait FoundingRecords: Send + Sync {
     /// Writes this node's record.
     fn record(&self, machine: MachineId) -> BoxFuture<'_, Option<()>>;
 
-    /// Deletes this node's record.
+    /// Notes for backups that this node has the service alone. That is no record: the node may found the service again.
+    fn note_alone(&self, machine: MachineId) -> BoxFuture<'_, Option<()>>;
+
+    /// Deletes this node's record and note.
     fn forget(&self, machine: MachineId) -> BoxFuture<'_, Option<()>>;
 }
