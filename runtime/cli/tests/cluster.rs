@@ -4,6 +4,7 @@ mod entities;
 mod identity;
 mod outsider;
 mod recovery;
+mod schedule;
 
 use std::fs::{self, File};
 use std::hash::{BuildHasher, Hasher, RandomState};

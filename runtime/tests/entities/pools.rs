@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use synod::Node;
 use synod::env::Env;
+use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::NetworkConfig;
@@ -166,6 +167,24 @@ fn a_backup_of_two_pools_restores_every_coin_on_other_hosts_and_each_kind_keeps_
         assert!(refused.contains("the kind \"cart\" belongs to the pool shop"), "{refused}");
         site.start_all(&[on(&["b", "c"], DEFAULT), on(&["b"], SHOP)]).await;
         assert!(site.count(&WALLETS).await > 100);
+    });
+}
+
+#[test]
+fn a_restore_skips_all_pools_or_none() {
+    run(3, &[on(&["a"], DEFAULT), on(&["d"], SHOP)], |site| async move {
+        let file = back_up(&site.node(CORE), ClusterBackupOptions::default()).await.unwrap();
+        let (name, mut options, mut results) = (named("f"), RestoreOptions::default(), Vec::new());
+        for part in ["entities/shop", "entities/default"] {
+            options.skip.insert(part.to_owned());
+            let env = site.simulation.boot(&name);
+            let restored = synod::sim::restore(&env, (&name, &[named("f")]), &file, &options).await;
+            results.push(restored.map_err(|error| error.to_string()));
+            site.simulation.kill(&name);
+            site.simulation.replace_disk(&name);
+        }
+        let refusal = "cannot skip entities/shop alone: skip all pools of entities, or none";
+        assert_eq!(results, [Err(refusal.to_owned()), Ok(())]);
     });
 }
 

@@ -314,3 +314,24 @@ fn a_recovered_store_gives_no_lost_version_again() {
         }
     });
 }
+
+#[test]
+fn a_backup_after_a_recovery_has_the_registers() {
+    simulate(8, &NAMES, |simulation| async move {
+        let (members, a) = (OLD.start(&simulation, OLD.voters).await, named("a"));
+        members[0].1.put("kept", "v").await.expect("all are there");
+        sleep(Duration::from_secs(1)).await;
+        assert!(OLD.voters.iter().all(|name| simulation.kill(&named(name))));
+        synod::sim::recover(&simulation.boot(&a), &a, "locks").await.expect("it is recovered");
+        assert!(simulation.kill(&a));
+        let (node, store) = ALONE.start(&simulation, &["a"]).await.remove(0);
+        let version = store.put("later", "w").await.expect("it decides alone");
+        let file = back_up(&node).await.expect("nothing fails");
+
+        ALONE.restore(&simulation, &["a"], &file, 0).await;
+        let (_, store) = ALONE.start(&simulation, &["a"]).await.remove(0);
+        assert_eq!(value(&store, "kept").await, Some("v".into()));
+        assert_eq!(value(&store, "later").await, Some("w".into()));
+        assert!(store.put("later", "x").await.expect("it decides alone") > version);
+    });
+}
