@@ -152,6 +152,18 @@ tests:
               action: "Replace the files. Then send the node SIGUSR1, or restart it if the purpose is http, http_clients or redis."
   - interval: 1m
     input_series:
+      - { series: 'synod_projection_lag_milliseconds{job="synod", projection="orders"}', values: "90000x5" }
+      - { series: 'synod_projection_lag_milliseconds{job="synod", projection="calm"}', values: "40x5" }
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: SynodProjectionBehind
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, projection: orders }
+            exp_annotations:
+              summary: "The projection orders is 1m 30s behind"
+              action: "synod status has the error of its sink. Without one, the sink is too slow, or it copies the states after a reset."
+  - interval: 1m
+    input_series:
       - { series: 'synod_backup_interval_seconds{instance="a:8080"}', values: "600x60" }
       - { series: 'synod_backup_last_success_timestamp_seconds{instance="a:8080"}', values: "0x9 600x50" }
       - { series: 'synod_backup_interval_seconds{instance="b:8080"}', values: "600x60" }

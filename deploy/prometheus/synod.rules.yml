@@ -124,6 +124,14 @@ groups:
           summary: "{{ $value }} reminders in pool {{ $labels.pool }} are more than 10 s late"
           action: "synod entities sends lists those that fail. If none does, their hosts are overloaded."
 
+      - alert: SynodProjectionBehind
+        expr: max by (job, projection) (synod_projection_lag_milliseconds) / 1000 > 60
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The projection {{ $labels.projection }} is {{ $value | humanizeDuration }} behind"
+          action: "synod status has the error of its sink. Without one, the sink is too slow, or it copies the states after a reset."
+
       - alert: SynodDiskAlmostFull
         expr: synod_disk_free_bytes / synod_disk_size_bytes < 0.1
         for: 5m

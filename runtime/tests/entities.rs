@@ -2,6 +2,8 @@
 
 mod backup;
 mod duplicates;
+mod feed_sink;
+mod feeds;
 mod idempotency;
 mod inspection;
 pub(crate) mod ledger;

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use synod::actor::{Factory, Remote, Scope};
 use synod::node::{ConfigError, Node, NodeBuilder};
 use synod::services::caches::CacheOptions;
-use synod::services::entities::{EntityOptions, HostedEntity, Kinds};
+use synod::services::entities::{EntityKind, EntityOptions, HostedEntity, Kinds, Projection};
 use synod::services::locks::Ownership;
 use synod::services::singletons::{Schedule, ScheduledRun};
 use synod_gateway::Route;
@@ -86,6 +86,24 @@ impl App {
     pub fn entity_options(mut self, options: EntityOptions) -> Self {
         self.program.options = options;
         self
+    }
+
+    /// Gives a kind a feed, and runs a projection of it on the owner of each shard, as [`Node::projection`] does. Add the kind first.
+    ///
+    /// `make` runs on every host at each start. An error ends the process, so connect to a database only when a batch needs it.
+    pub fn projection<P: Projection<Entity: EntityKind>>(
+        self,
+        name: &'static str,
+        make: impl AsyncFnOnce(Node) -> Result<P, Box<dyn Error>> + 'static,
+    ) -> Self {
+        let kind = <P::Entity as EntityKind>::KIND;
+        let app = self.kinds(|kinds| kinds.with_feed(kind));
+        app.step(format!("start the projection {name}"), async move |node| {
+            if !node.cluster()?.founders().witnesses.contains(node.name()) {
+                node.projection(name, kind, make(node.clone()).await?)?;
+            }
+            Ok(())
+        })
     }
 
     /// Runs an actor under this name on every node, as [`Node::spawn`] does.

@@ -2,6 +2,7 @@
 
 mod added_routes;
 mod entity_admin;
+mod feeds;
 mod node;
 mod owners;
 mod redis;

@@ -50,7 +50,7 @@ interface!(pub(crate) Ledgers = "test.ledgers" { Add, Count, List, Stumble, Burn
 
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Ledger {
-    notes: Vec<Note>,
+    pub(crate) notes: Vec<Note>,
 }
 
 #[derive(Serialize, Deserialize)]

@@ -62,7 +62,7 @@ pub(crate) async fn retry(request: HttpRequest, state: Data<GatewayState>) -> Re
 }
 
 /// The pool of a kind. Any pool can say that no pool has it.
-async fn pool_of(state: &GatewayState, kind: &str) -> Result<Arc<Entities>, Fault> {
+pub(crate) async fn pool_of(state: &GatewayState, kind: &str) -> Result<Arc<Entities>, Fault> {
     let any = for_call(state, kind).await?;
     Ok(any.pool_of(kind).await.unwrap_or(any))
 }
@@ -71,7 +71,7 @@ fn required(query: &Query<'_>, name: &str) -> Result<String, Fault> {
     query.text(name)?.ok_or_else(|| Fault::Malformed(format!("the parameter {name:?} is missing")))
 }
 
-fn answer(result: Result<impl Serialize, InspectError>) -> Result<HttpResponse, HttpError> {
+pub(crate) fn answer(result: Result<impl Serialize, InspectError>) -> Result<HttpResponse, HttpError> {
     let error = match result {
         Ok(value) => return Ok(HttpResponse::Ok().json(value)),
         Err(error) => error,
@@ -79,8 +79,10 @@ fn answer(result: Result<impl Serialize, InspectError>) -> Result<HttpResponse, 
     let status = match error {
         InspectError::Invalid(_) => StatusCode::BAD_REQUEST,
         InspectError::Client => StatusCode::FORBIDDEN,
-        InspectError::NoKind(_) => StatusCode::NOT_FOUND,
-        InspectError::Failed { .. } => StatusCode::INTERNAL_SERVER_ERROR,
+        InspectError::NoKind(_) | InspectError::NoFeed(_) => StatusCode::NOT_FOUND,
+        InspectError::Failed { .. } | InspectError::UnreadableFeed { .. } => {
+            StatusCode::INTERNAL_SERVER_ERROR
+        }
         InspectError::Unsupported { .. } => StatusCode::NOT_IMPLEMENTED,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     };

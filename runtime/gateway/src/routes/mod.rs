@@ -5,6 +5,7 @@ pub(crate) mod backup_frames;
 pub(crate) mod cluster_backup;
 pub(crate) mod entities;
 pub(crate) mod entity_admin;
+pub(crate) mod feeds;
 pub(crate) mod groups;
 pub(crate) mod health;
 pub(crate) mod leader;

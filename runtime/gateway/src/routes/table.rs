@@ -5,7 +5,7 @@ use actix_web::http::Method;
 use crate::auth::clients::Need;
 use crate::request::key::KEYS;
 use crate::routes::map::{kv, leases, txn};
-use crate::routes::{backup, cluster_backup, entities, entity_admin, groups, health, recovery};
+use crate::routes::{backup, cluster_backup, entities, entity_admin, feeds, groups, health, recovery};
 use crate::routes::{leader, members, nodes, pools, registers, sends, shards, snapshot};
 use crate::routing::{Right, Route};
 
@@ -24,6 +24,7 @@ pub(crate) fn built_in() -> Vec<Route> {
     routes.extend(of_a_map().map(|route| route.below("/groups/{group}")));
     routes.extend(of_the_cluster());
     routes.extend(of_entity_admin());
+    routes.push(Route::new(GET, "/feeds/{kind}/{shard}", Right::read("entities/{kind}/"), feeds::get));
     routes
 }
 

@@ -13,6 +13,7 @@ mod backup;
 mod control;
 mod entity;
 mod error;
+mod feeds;
 mod handle;
 mod hosting;
 mod idempotency;
@@ -31,6 +32,7 @@ mod typed;
 mod workflows;
 
 pub use admin::failed_sends::FailedSends;
+pub use admin::feed_pages::FeedPage;
 pub use admin::plan::{PlannedMove, PlannedNode, ShardPlan};
 pub use admin::reports::{
     EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage, RetryOutcome,
@@ -40,6 +42,9 @@ pub(crate) use backup::cut::EntityBackup;
 pub(crate) use entity::checked_name;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
 pub use error::PlacementError;
+pub use feeds::batch::{FeedBatch, FeedChange, FeedItem};
+pub use feeds::offset::{FeedOffset, ParseOffsetError, ResetReason};
+pub use feeds::projection::Projection;
 pub use handle::Entities;
 pub use idempotency::calls::IdempotencyError;
 #[doc(hidden)]

@@ -21,6 +21,7 @@ use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::control::reconfiguration::reconfigure;
 use crate::services::entities::entity::checked_name;
 use crate::services::entities::error::PlacementError;
+use crate::services::entities::feeds::registry::Projections;
 use crate::services::entities::handle::Entities;
 use crate::services::entities::hosting::metrics::HostMetrics;
 use crate::services::entities::hosting::region::HostContext;
@@ -104,6 +105,7 @@ impl Node {
         self.check_undeclared(&placements.pool)?;
         let resources = self.host_resources(&pools, store).await?;
         let (system, pages, hosted) = (self.system().clone(), resources.pages.clone(), AtomicUsize::new(0));
+        Projections::host(self, &kinds);
         let metrics = HostMetrics::new(self, &placements.pool, &kinds);
         let calls = CallPermits::new(&kinds);
         let host = HostContext {

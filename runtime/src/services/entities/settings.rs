@@ -27,6 +27,10 @@ impl EntitySettings {
         })
     }
 
+    pub(crate) fn peek<T: Any>(&self) -> Option<&T> {
+        self.values().find_map(|value| value.downcast_ref())
+    }
+
     fn values(&self) -> impl Iterator<Item = &SettingValue> {
         self.0.iter().flat_map(|values| values.iter())
     }

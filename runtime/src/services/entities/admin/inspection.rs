@@ -190,7 +190,7 @@ impl Entities {
     }
 
     /// The end of a request. Hosts refuse a client in any case, and this tells it why.
-    fn deadline_of_member(&self, limit: Duration) -> Result<Instant, InspectError> {
+    pub(crate) fn deadline_of_member(&self, limit: Duration) -> Result<Instant, InspectError> {
         const LIMIT_MAX: Duration = Duration::from_secs(365 * 86_400);
         if self.system().role() == Role::Client {
             return Err(InspectError::Client);
@@ -238,7 +238,12 @@ impl Entities {
     }
 
     /// Asks whichever node hosts the shard, until one answers as its host.
-    async fn ask_host<M, T>(&self, shard: u32, message: M, until: Instant) -> Result<T, InspectError>
+    pub(crate) async fn ask_host<M, T>(
+        &self,
+        shard: u32,
+        message: M,
+        until: Instant,
+    ) -> Result<T, InspectError>
     where
         M: RemoteMessage + Message<Result = Option<T>> + Clone,
         T: RemoteValue,

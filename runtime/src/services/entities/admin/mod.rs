@@ -1,6 +1,7 @@
 //! Requests from outside the actors: status of shards, plans, failed sends, inspection and untyped calls.
 
 pub(crate) mod failed_sends;
+pub(crate) mod feed_pages;
 pub(crate) mod inspected_shard;
 pub(crate) mod inspection;
 pub(crate) mod json;

@@ -129,6 +129,17 @@ pub enum InspectError {
     /// No host has the kind, and no shard stores an entity of it.
     #[error("there is no kind of entities called {0:?}")]
     NoKind(String),
+    /// The program of the shard's host has no open feed of this kind.
+    #[error("the shard's host has no open feed of {0:?}: check the spelling, or call Kinds::with_open_feed")]
+    NoFeed(String),
+    /// The host cannot read an event or a state of a feed.
+    #[error("the feed of shard {shard} cannot be read: {reason}")]
+    UnreadableFeed {
+        /// The shard.
+        shard: u32,
+        /// Why.
+        reason: String,
+    },
     /// No host of this shard answered in time.
     #[error("shard {0} has no host that answers")]
     NoHost(u32),

@@ -2,8 +2,10 @@
 
 pub(crate) mod backlog;
 pub(crate) mod delivery;
+pub(crate) mod feeding;
 pub(crate) mod handling;
 pub(crate) mod metrics;
+pub(crate) mod owned_feeds;
 pub(crate) mod owner_effects;
 pub(crate) mod receipts;
 pub(crate) mod region;

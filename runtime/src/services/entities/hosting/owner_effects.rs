@@ -37,6 +37,7 @@ impl Region {
             self.outbox_sender = OutboxSender::new(system.clone(), self.shard, placements.clone());
             self.arrived.clear();
             self.holds.clear();
+            self.renew_feeds();
             self.new_keys.clear();
             self.reset_workflows();
             if self.tenure.is_some() {
@@ -58,6 +59,7 @@ impl Region {
             }
         }
         self.advance_workflows(ctx);
+        self.feeds.announce(|round| self.owner.is_settled(round));
         self.post(ctx);
         self.work(ctx);
     }

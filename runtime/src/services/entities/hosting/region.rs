@@ -18,6 +18,7 @@ use crate::actor::{ActorSystem, Backoff, Restarts, Scope};
 use crate::services::entities::entity::EntityName;
 use crate::services::entities::hosting::backlog::{Backlog, ROUND_HEAD_BYTES};
 use crate::services::entities::hosting::metrics::{HostMetrics, RegionMetrics};
+use crate::services::entities::hosting::owned_feeds::OwnedFeeds;
 use crate::services::entities::hosting::reply_batch::Ticket;
 use crate::services::entities::hosting::resident_entities::Residents;
 use crate::services::entities::hosting::unrecorded_replies::Unrecorded;
@@ -107,6 +108,7 @@ pub(crate) struct Region {
     /// The cuts for which the outbox is held in this tenure: nothing more is sent, or recorded as delivered.
     pub(crate) holds: BTreeSet<u64>,
     pub(crate) backlog: Backlog,
+    pub(crate) feeds: OwnedFeeds,
     /// Maximum size of the changes in one round.
     pub(crate) round_bytes_max: usize,
     pub(crate) unrecorded: Unrecorded,
@@ -166,6 +168,7 @@ impl Region {
             arrived: Vec::new(),
             holds: BTreeSet::new(),
             backlog: Backlog::default(),
+            feeds: OwnedFeeds::default(),
             round_bytes_max: entry_bytes_max.saturating_sub(ROUND_HEAD_BYTES),
             unrecorded: Unrecorded::default(),
             own_sender: sender_of(shard, shard),
@@ -220,6 +223,7 @@ impl Region {
         self.tick_workflows(ctx);
         self.new_keys.retain(|_, (round, _)| !self.owner.is_settled(*round));
         self.evict_idle();
+        self.tend_projections(ctx);
         self.publish_metrics();
         self.unrecorded.sweep(|sender| self.counter.is_waiting(sender));
         let owner = &self.owner;

@@ -25,7 +25,10 @@ impl Region {
             }
         };
         (*bytes, *last) = (*bytes + size, round);
-        self.owner.change(changes);
+        self.owner.change(changes.into_iter().map(|change| self.feeds.place(change, round)));
+        for trimmed in self.feeds.trim() {
+            self.gather([trimmed]);
+        }
         round
     }
 

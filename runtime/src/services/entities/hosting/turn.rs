@@ -6,6 +6,8 @@ use bytes::Bytes;
 
 use crate::error::Cause;
 use crate::services::entities::entity::EntityTurn;
+use crate::services::entities::feeds::declaration::has_feed;
+use crate::services::entities::feeds::records::entry_for;
 use crate::services::entities::hosting::resident_entities::Resident;
 use crate::services::entities::hosting::saving::Save;
 use crate::services::entities::kinds::{Failed, IncomingMessage};
@@ -38,8 +40,11 @@ pub(crate) fn run_turn(
     saving.prepare(&**entity);
     turn.event_number = saving.event_number();
     let (answer, mut changed) = (entity.receive(call, &mut turn)?, Changed::default());
-    let EntityTurn { name, actions, .. } = turn;
+    let EntityTurn { name, actions, now, settings, .. } = turn;
     check_size(actions.iter().map(EntityAction::size).sum(), DEEDS_BYTES_MAX)?;
+    if has_feed(&settings, &name) {
+        changed.actions.extend(entry_for(&name, now, saving.event_number(), &actions));
+    }
     let has_count = saving.saved() > 0 && actions.contains(&EntityAction::Delete);
     match saving.count(&**entity, &actions, round_bytes_max.saturating_sub(STATE_HEAD_BYTES))? {
         Save::NotDue => {}

@@ -170,6 +170,11 @@ impl RecordTable {
     }
 }
 
+/// Compares as the order of [`RecordTable::after`] does.
+pub(crate) fn rank_of(name: String) -> (usize, String) {
+    (bucket_of(&name), name)
+}
+
 /// The kind of the entity whose record has this name, unless the record counts events.
 fn counted_kind(name: &str) -> Option<&str> {
     name.split('/').next().filter(|_| !is_counter(name))

@@ -1,0 +1,222 @@
+//! Reads a feed from the journal of the shard's owner, which has only committed changes.
+//!
+//! A reader that begins again copies the states page by page, in the order of the record table. Its offset has the last id that it copied.
+//! It gets the events of entities up to that id. Whenever it has read all events, it gets the next page as of that same moment.
+//! So the owner keeps nothing for a reader, and a copy goes on after a failover.
+
+use std::sync::Arc;
+
+use synod_protocols::shard::OwnerEpoch;
+
+use crate::actor::ActorSystem;
+use crate::services::entities::entity::id_of;
+use crate::services::entities::feeds::messages::{EncodedChange, EncodedEntry};
+use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
+use crate::services::entities::feeds::records::{
+    FeedHead, length_of, offset_name, read_entry, segment_name, segments_of, span_of,
+};
+use crate::services::entities::kinds::Kinds;
+use crate::services::entities::persistence::annotations::{count_in, counter_of};
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::pages::Pages;
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::record_table::{RecordTable, rank_of};
+use crate::services::replicated::{Audience, LeaderRequest, Proof, Replicated, Watched};
+
+/// A batch takes no further segment, or no further state, once these have so many bytes.
+const BATCH_BYTES: u64 = 256 << 10;
+/// Maximum number of states in a batch.
+const STATES_MAX: usize = 256;
+
+/// One feed in one tenure.
+pub(crate) struct FeedReader {
+    pub(crate) system: ActorSystem,
+    pub(crate) kinds: Kinds,
+    pub(crate) pages: Arc<Pages>,
+    pub(crate) journal: Replicated<Journal>,
+    pub(crate) kind: String,
+    pub(crate) shard: u32,
+    pub(crate) tenure: OwnerEpoch,
+    /// Changes when the journal may have more of the feed.
+    pub(crate) news: Watched<()>,
+}
+
+pub(crate) struct EncodedBatch {
+    pub(crate) reset: Option<ResetReason>,
+    pub(crate) offset: FeedOffset,
+    pub(crate) entries: Vec<EncodedEntry>,
+}
+
+#[derive(Debug)]
+pub(crate) enum FeedFailure {
+    /// The tenure has ended, or its first round is not committed yet.
+    NotOwner,
+    Failed(String),
+}
+
+/// The records for one batch, as they were at one moment.
+struct Extract {
+    reset: Option<ResetReason>,
+    from: FeedOffset,
+    to: FeedOffset,
+    /// Each with its position.
+    segments: Vec<(u64, EntityRecord)>,
+    /// Each with its id, and the number of events that its saved state replaces.
+    states: Vec<(String, EntityRecord, u64)>,
+}
+
+impl FeedReader {
+    /// Whether the journal has all that any reader has seen. A replaced owner would take a newer offset for that of another history.
+    pub(crate) async fn confirm(&self) -> Result<(), FeedFailure> {
+        let proof = self.journal.replica().answer(Audience::Members, LeaderRequest::ReadIndex(Proof::Either));
+        proof.await.map(drop).map_err(|_| FeedFailure::NotOwner)
+    }
+
+    /// The batch that follows an offset. It has the same offset if there is nothing new.
+    pub(crate) async fn read(
+        self: &Arc<Self>,
+        after: Option<&FeedOffset>,
+    ) -> Result<EncodedBatch, FeedFailure> {
+        if let Some(batch) = self.read_from(after.ok_or(ResetReason::New)).await? {
+            return Ok(batch);
+        }
+        self.read_from(Err(ResetReason::Restored)).await?.ok_or(FeedFailure::NotOwner)
+    }
+
+    /// The offset that the shard's log has for a projection.
+    pub(crate) async fn recorded(&self, projection: &str) -> Result<Option<FeedOffset>, FeedFailure> {
+        let name = offset_name(&self.kind, projection);
+        let Some(record) = self.journal.inspect(|journal| journal.find(&name)) else { return Ok(None) };
+        let record = self.pages.on_reader(move || whole(&record)).await.ok_or(FeedFailure::NotOwner)??;
+        Ok(record.read().0.and_then(|text| std::str::from_utf8(text).ok()?.parse().ok()))
+    }
+
+    pub(crate) fn now_ms(&self) -> u64 {
+        self.system.env().clock.wall().as_millis() as u64
+    }
+
+    /// `None` if the offset points into the middle of an entry.
+    async fn read_from(
+        self: &Arc<Self>,
+        after: Result<&FeedOffset, ResetReason>,
+    ) -> Result<Option<EncodedBatch>, FeedFailure> {
+        let extract = self.journal.inspect(|it| self.extract(it, after)).ok_or(FeedFailure::NotOwner)?;
+        if extract.states.is_empty() && extract.segments.iter().all(|(_, record)| record.paged_bytes() == 0) {
+            return self.batch_of(extract);
+        }
+        // Reading pages blocks, and replaying events may take long.
+        let reader = self.clone();
+        self.pages.on_reader(move || reader.batch_of(extract)).await.ok_or(FeedFailure::NotOwner)?
+    }
+
+    fn extract(&self, journal: &mut Journal, after: Result<&FeedOffset, ResetReason>) -> Option<Extract> {
+        let is_owner = journal.succession().tenure() == self.tenure;
+        let table = &*journal.table();
+        let head =
+            FeedHead::find(table, &self.kind).filter(|head| is_owner && head.tenure == self.tenure.0)?;
+        let (reset, from) = match after.and_then(|offset| self.locate(table, head, offset)) {
+            Ok(from) => (None, from),
+            Err(reason) => {
+                let (starts, position) = segments_of(table, &self.kind);
+                (Some(reason), FeedOffset { era: head.era, segment: *starts.last()?, position, copied: None })
+            }
+        };
+        let mut extract = Extract { reset, to: from.clone(), from, segments: Vec::new(), states: Vec::new() };
+        let mut start = extract.from.segment;
+        while let Some(record) = table.find(&segment_name(&self.kind, start)).filter(|it| length_of(it) > 0) {
+            if extract.to.position - extract.from.position >= BATCH_BYTES {
+                return Some(extract);
+            }
+            let end = start + length_of(record);
+            if end > extract.to.position {
+                extract.segments.push((start, record.clone()));
+                (extract.to.segment, extract.to.position) = (start, end);
+            }
+            start = end;
+        }
+        if reset.is_some() || extract.from.is_copying() {
+            self.add_states(table, &mut extract);
+        }
+        Some(extract)
+    }
+
+    /// The same offset with a segment that the feed has.
+    fn locate(
+        &self,
+        table: &RecordTable,
+        head: FeedHead,
+        offset: &FeedOffset,
+    ) -> Result<FeedOffset, ResetReason> {
+        if offset.era != head.era {
+            return Err(head.reason);
+        }
+        let find = |start| table.find(&segment_name(&self.kind, start));
+        match find(offset.segment) {
+            Some(record) if offset.position <= offset.segment + length_of(record) => Ok(offset.clone()),
+            Some(_) => Err(ResetReason::Restored),
+            None if find(offset.position).is_some() => {
+                Ok(FeedOffset { segment: offset.position, ..offset.clone() })
+            }
+            None => Err(ResetReason::Behind),
+        }
+    }
+
+    fn add_states(&self, table: &RecordTable, extract: &mut Extract) {
+        let (prefix, mut bytes) = (format!("{}/", self.kind), 0);
+        let last = extract.from.copied.as_ref().map(|id| format!("{prefix}{id}"));
+        extract.to.copied = None;
+        for name in table.names_after(&prefix, last.as_deref()) {
+            if extract.states.len() == STATES_MAX || bytes >= BATCH_BYTES {
+                extract.to.copied = extract.states.last().map(|(id, ..)| id.clone());
+                return;
+            }
+            let record = table.find(name).expect("the table has listed it");
+            bytes += length_of(record);
+            let saved = table.find(&counter_of(name)).map_or(0, count_in);
+            extract.states.push((id_of(name).to_owned(), record.clone(), saved));
+        }
+    }
+
+    /// Blocks if records are on the disk.
+    fn batch_of(&self, extract: Extract) -> Result<Option<EncodedBatch>, FeedFailure> {
+        let (Extract { reset, from, to, segments, states }, mut entries) = (extract, Vec::new());
+        let rank = |id: &str| rank_of(format!("{}/{id}", self.kind));
+        let copied = from.copied.as_deref().map(rank);
+        for (mut position, record) in segments {
+            let record = whole(&record)?;
+            for stored in record.read().1 {
+                let start = position;
+                position += span_of(stored);
+                if position <= from.position {
+                    continue;
+                } else if start < from.position {
+                    return Ok(None);
+                }
+                let unknown = || FeedFailure::Failed("a later version wrote the feed".to_owned());
+                let mut entry = read_entry(stored).ok_or_else(unknown)?;
+                if copied.as_ref().is_some_and(|copied| rank(&entry.id) > *copied) {
+                    // Its state follows. A sink that gets batches again may have it already, and needs the deletion.
+                    entry.changes.retain(|(_, change)| *change == EncodedChange::Deleted);
+                }
+                entries.push(entry);
+            }
+        }
+        for (id, record, saved) in states {
+            entries.push(self.state_of(id, &whole(&record)?, saved)?);
+        }
+        Ok(Some(EncodedBatch { reset, offset: to, entries }))
+    }
+
+    fn state_of(&self, id: String, record: &EntityRecord, saved: u64) -> Result<EncodedEntry, FeedFailure> {
+        let failed = |reason| FeedFailure::Failed(format!("{}/{id} cannot wake: {reason}", self.kind));
+        let kind = self.kinds.find(&self.kind).expect("a host has the kinds of its feeds");
+        let state = kind.wake(Some(record)).map_err(failed)?.encoded();
+        let state = state.ok_or_else(|| failed("its state cannot be encoded".to_owned()))?.freeze();
+        let number = record.read().0.map_or(0, |_| saved) + u64::from(record.unsaved().0);
+        Ok(EncodedEntry { id, time_ms: self.now_ms(), changes: vec![(number, EncodedChange::State(state))] })
+    }
+}
+
+fn whole(record: &EntityRecord) -> Result<EntityRecord, FeedFailure> {
+    record.whole().map_err(|error| FeedFailure::Failed(format!("the host cannot read its disk: {error}")))
+}

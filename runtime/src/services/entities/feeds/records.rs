@@ -1,0 +1,135 @@
+//! The records in which a shard stores its feeds. Replicas of every release keep them, without reading them.
+//!
+//! | name | content |
+//! |---|---|
+//! | `#:f/KIND` | the [`FeedHead`] |
+//! | `#:f/KIND/POSITION` | a segment: entries as its events. `POSITION` counts the bytes of the era before it. |
+//! | `#:o/KIND/PROJECTION` | the offset of a projection, as text |
+//!
+//! An entry has the events of one message: time in milliseconds `u64`, the entity's event number before them `u64`, and the id. Then follow
+//! the events, and [`DELETED`] for each deletion. The id and each event stand behind their length as a `u32`.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use bytes::{Buf, BufMut, Bytes};
+use serde::{Deserialize, Serialize};
+
+use crate::services::entities::entity::{id_of, kind_of};
+use crate::services::entities::feeds::messages::{EncodedChange, EncodedEntry};
+use crate::services::entities::feeds::offset::ResetReason;
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::record_table::RecordTable;
+use crate::wire::{decode, encode_body};
+
+const FEEDS: &str = "#:f/";
+/// The length that stands for a deletion.
+const DELETED: u32 = u32::MAX;
+/// The bytes that a record adds to each of its parts.
+const LENGTH_BYTES: usize = 4;
+
+/// Says that a feed is complete from the start of its era up to the end of a tenure. It is too short to be paged out.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct FeedHead {
+    /// The last tenure whose owner kept the feed.
+    pub(crate) tenure: u64,
+    pub(crate) era: u64,
+    /// What readers with an offset of another era are told.
+    pub(crate) reason: ResetReason,
+}
+
+impl FeedHead {
+    pub(crate) fn find(table: &RecordTable, kind: &str) -> Option<Self> {
+        decode(table.find(&format!("{FEEDS}{kind}"))?.read().0?, usize::MAX).ok()
+    }
+
+    pub(crate) fn store(self, kind: &str) -> ShardChange {
+        ShardChange::Entity { name: format!("{FEEDS}{kind}"), deed: EntityAction::State(encode_body(&self)) }
+    }
+}
+
+pub(crate) fn segment_name(kind: &str, start: u64) -> String {
+    format!("{FEEDS}{kind}/{start:016x}")
+}
+
+/// The kind of the feed to which a segment belongs.
+pub(crate) fn kind_of_segment(name: &str) -> Option<&str> {
+    name.strip_prefix(FEEDS).map(kind_of)
+}
+
+pub(crate) fn offset_name(kind: &str, projection: &str) -> String {
+    format!("#:o/{kind}/{projection}")
+}
+
+/// The positions at which the segments of a feed begin, in order, and at which the last one ends.
+pub(crate) fn segments_of(table: &RecordTable, kind: &str) -> (Vec<u64>, u64) {
+    let prefix = format!("{FEEDS}{kind}/");
+    let start_of = |name: &str| u64::from_str_radix(&name[prefix.len()..], 16).ok();
+    let mut starts: Vec<u64> = table.names_after(&prefix, None).filter_map(start_of).collect();
+    starts.sort_unstable();
+    let last = starts.last().copied().unwrap_or_default();
+    (starts, last + table.find(&segment_name(kind, last)).map_or(0, length_of))
+}
+
+/// The positions that a segment takes.
+pub(crate) fn length_of(segment: &EntityRecord) -> u64 {
+    (segment.bytes().len() + segment.paged_bytes() - LENGTH_BYTES) as u64
+}
+
+/// The positions that an entry takes.
+pub(crate) const fn span_of(entry: &[u8]) -> u64 {
+    (LENGTH_BYTES + entry.len()) as u64
+}
+
+/// The entry for what a message did, if it has events or a deletion. The shard's owner puts the segment into its name.
+pub(crate) fn entry_for(
+    entity: &str,
+    time: SystemTime,
+    event_number: u64,
+    actions: &[EntityAction],
+) -> Option<ShardChange> {
+    actions.iter().find(|action| matches!(action, EntityAction::Event(_) | EntityAction::Delete))?;
+    let id = id_of(entity);
+    let mut entry = Vec::with_capacity(20 + id.len() + actions.iter().map(|it| 4 + it.size()).sum::<usize>());
+    entry.put_u64_le(time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64);
+    entry.put_u64_le(event_number);
+    put_part(&mut entry, id.as_bytes());
+    for action in actions {
+        match action {
+            EntityAction::Event(event) => put_part(&mut entry, event),
+            EntityAction::Delete => entry.put_u32_le(DELETED),
+            EntityAction::State(_)
+            | EntityAction::Send(_)
+            | EntityAction::Remind { .. }
+            | EntityAction::Forget(_) => {}
+        }
+    }
+    let name = segment_name(kind_of(entity), 0);
+    Some(ShardChange::Entity { name, deed: EntityAction::Event(entry.into()) })
+}
+
+/// `None` if the bytes are no entry.
+pub(crate) fn read_entry(entry: &[u8]) -> Option<EncodedEntry> {
+    let mut rest = Bytes::copy_from_slice(entry);
+    let (time_ms, mut number) = (rest.try_get_u64_le().ok()?, rest.try_get_u64_le().ok()?);
+    let length = rest.try_get_u32_le().ok()?;
+    let (id, mut changes) = (String::from_utf8(take_part(&mut rest, length)?.to_vec()).ok()?, Vec::new());
+    while !rest.is_empty() {
+        let change = match rest.try_get_u32_le().ok()? {
+            DELETED => (0, EncodedChange::Deleted),
+            length => (number + 1, EncodedChange::Event(take_part(&mut rest, length)?)),
+        };
+        number = change.0;
+        changes.push(change);
+    }
+    Some(EncodedEntry { id, time_ms, changes })
+}
+
+fn put_part(entry: &mut Vec<u8>, part: &[u8]) {
+    entry.put_u32_le(part.len() as u32);
+    entry.put_slice(part);
+}
+
+fn take_part(rest: &mut Bytes, length: u32) -> Option<Bytes> {
+    (length as usize <= rest.len()).then(|| rest.split_to(length as usize))
+}

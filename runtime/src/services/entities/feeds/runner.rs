@@ -1,0 +1,142 @@
+//! Runs one projection for one shard during a tenure, as a task beside the region.
+
+use std::convert::Infallible;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use parking_lot::Mutex;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use crate::env::spawn_boxed;
+use crate::retry::{Backoff, Pauses};
+use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
+use crate::services::entities::feeds::projection::SinkFuture;
+use crate::services::entities::feeds::reader::{FeedFailure, FeedReader};
+use crate::services::entities::feeds::records::offset_name;
+use crate::services::entities::feeds::registry::{AddedProjection, ShardProgress};
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(5));
+/// How long one call of a sink may take.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The region's handle. Dropping it ends the task.
+pub(crate) struct RunningProjection {
+    task: JoinHandle<()>,
+    progress: Arc<Mutex<ShardProgress>>,
+    /// The name of the offset's record, and the last offset that went there.
+    record: (String, Option<FeedOffset>),
+}
+
+struct ProjectionRunner {
+    projection: Arc<AddedProjection>,
+    reader: Arc<FeedReader>,
+    progress: Arc<Mutex<ShardProgress>>,
+    pauses: Pauses,
+}
+
+impl RunningProjection {
+    pub(crate) fn start(projection: Arc<AddedProjection>, reader: Arc<FeedReader>) -> Self {
+        let progress = ShardProgress { behind_since_ms: Some(reader.now_ms()), ..ShardProgress::default() };
+        let (progress, pauses) = (Arc::new(Mutex::new(progress)), reader.system.pauses(BACKOFF));
+        projection.shards.lock().insert(reader.shard, Arc::downgrade(&progress));
+        let record = (offset_name(&projection.kind, &projection.name), None);
+        let runner = ProjectionRunner { projection, reader, progress: progress.clone(), pauses };
+        Self { task: spawn_boxed(runner.run()), progress, record }
+    }
+
+    /// The change that records the offset in the shard's log, if the sink has advanced since the last one.
+    pub(crate) fn record(&mut self) -> Option<ShardChange> {
+        let (name, recorded) = &mut self.record;
+        let offset = self.progress.lock().offset.clone().filter(|it| Some(it) != recorded.as_ref())?;
+        let action = EntityAction::State(recorded.insert(offset).to_string().into());
+        Some(ShardChange::Entity { name: name.clone(), deed: action })
+    }
+}
+
+impl Drop for RunningProjection {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl ProjectionRunner {
+    async fn run(mut self) {
+        loop {
+            let Err(failure) = self.follow().await;
+            if let FeedFailure::Failed(reason) = failure {
+                self.report(reason);
+            }
+            sleep(self.pauses.take()).await;
+        }
+    }
+
+    /// Finds the offset, and delivers batches until something fails.
+    async fn follow(&mut self) -> Result<Infallible, FeedFailure> {
+        let (projection, reader) = (self.projection.clone(), self.reader.clone());
+        let taken = self.progress.lock().offset.clone();
+        let recorded = if taken.is_some() { taken } else { reader.recorded(&projection.name).await? };
+        let mut offset = guarded(projection.sink.resume(reader.shard, recorded)).await?;
+        reader.confirm().await?;
+        loop {
+            let mut news = reader.news.watch();
+            let batch = reader.read(offset.as_ref()).await?;
+            if Some(&batch.offset) == offset.as_ref() {
+                *self.progress.lock() = ShardProgress { offset: offset.clone(), ..ShardProgress::default() };
+                self.pauses.reset();
+                news.changed().await;
+                continue;
+            }
+            let oldest_ms = batch.entries.first().map_or_else(|| reader.now_ms(), |entry| entry.time_ms);
+            self.progress.lock().behind_since_ms.get_or_insert(oldest_ms);
+            let (reset, next) = (batch.reset, batch.offset.clone());
+            let items: usize = batch.entries.iter().map(|entry| entry.changes.len()).sum();
+            guarded(projection.sink.deliver(&reader, offset.take(), batch)).await?;
+            projection.items.inc_by(items as u64);
+            self.advance(reset, offset.insert(next));
+            // A sink that never waits must not hold up the shard.
+            tokio::task::yield_now().await;
+        }
+    }
+
+    fn advance(&mut self, reset: Option<ResetReason>, offset: &FeedOffset) {
+        let mut progress = self.progress.lock();
+        let behind_since_ms = progress.behind_since_ms.filter(|_| offset.is_copying());
+        *progress = ShardProgress { offset: Some(offset.clone()), behind_since_ms, failure: None };
+        self.pauses.reset();
+        let Some(reset) = reset else { return };
+        let (projection, reason) = (&self.projection.name, reset.as_str());
+        let labels = vec![("projection", projection.clone()), ("reason", reason.to_owned())];
+        self.projection.resets.get_or_create(&labels).inc();
+        if reset != ResetReason::New {
+            let (node, shard) = (self.reader.system.name(), self.reader.shard);
+            tracing::warn!(%node, projection, shard, reason, "a projection begins again from the states");
+        }
+    }
+
+    fn report(&self, reason: String) {
+        let mut progress = self.progress.lock();
+        self.projection.failures.inc();
+        progress.behind_since_ms.get_or_insert_with(|| self.reader.now_ms());
+        if progress.failure.is_none() {
+            let (node, projection, shard) =
+                (self.reader.system.name(), &self.projection.name, self.reader.shard);
+            tracing::warn!(%node, projection, shard, reason, "a projection fails, and is tried again");
+        }
+        progress.failure = Some(reason);
+    }
+}
+
+/// Turns the error, panic or silence of a sink into a failure.
+async fn guarded<T>(call: SinkFuture<'_, T>) -> Result<T, FeedFailure> {
+    let reason = match timeout(TIMEOUT, AssertUnwindSafe(call).catch_unwind()).await {
+        Ok(Ok(Ok(value))) => return Ok(value),
+        Ok(Ok(Err(error))) => error.to_string(),
+        Ok(Err(_panic)) => "it panicked".to_owned(),
+        Err(_late) => format!("it took longer than {} s", TIMEOUT.as_secs()),
+    };
+    Err(FeedFailure::Failed(reason))
+}
