@@ -8,7 +8,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use synod::Wire;
 use synod::node::{Groups, Node, NodeBuilder};
-use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
+use synod::services::entities::{
+    Entity, EntityKind, EntityOptions, FeedBatch, Kinds, Live, Projection, Receive,
+};
 use synod::services::kv::KvLimits;
 use synod::services::members::Cluster;
 use synod::transport::{Address, Authority, Identity, PeerName, Role, Validity};
@@ -310,6 +312,16 @@ async fn a_register_refuses_an_idempotency_key_and_stays_as_it_is() {
     served.stop().await;
 }
 
+struct Discard;
+
+impl Projection for Discard {
+    type Entity = Notes;
+
+    async fn apply(&self, _: FeedBatch<Notes>) -> Result<(), Box<dyn std::error::Error>> {
+        Ok(())
+    }
+}
+
 /// Every name in the text that a metric of synod may have.
 fn metrics_in(text: &str) -> BTreeSet<&str> {
     let words = text.split(|letter: char| !letter.is_ascii_lowercase() && letter != '_');
@@ -326,7 +338,9 @@ async fn what_the_alerts_and_the_dashboard_read_is_served() {
         .connect(Address { endpoint: "127.0.0.1:9".to_owned(), name: PeerName::new("absent") });
     assert_eq!(served.ask("PUT", "/kv/a?timeout_ms=20000", None, "one").await.status(), 201);
     let options = EntityOptions { shards: 1, ..EntityOptions::default() };
-    served.node.host_entities(["only"], Kinds::default().entity::<Notes>(), options).await.unwrap();
+    let kinds = Kinds::default().entity::<Notes>().with_feed(Notes::KIND);
+    served.node.host_entities(["only"], kinds, options).await.unwrap();
+    served.node.projection("nothing", Notes::KIND, Discard).unwrap();
     let lines = [
         "synod_service_has_leader{service=\"kv\"} 1",
         "synod_service_stopped{service=\"kv\"} 0",

@@ -178,7 +178,8 @@ fn a_failing_projection_is_shown_and_gets_a_reset_once_the_feed_has_dropped_its_
             write(&world, &ids, 10).await;
         }
         assert_equal(&world, &ids, &[&side]).await;
-        assert_eq!((side.lock().resets_of(0), side.lock().events), (vec![New], 120));
+        assert_eq!(side.lock().resets_of(0), [New]);
+        assert_eq!(side.lock().events, 120);
 
         side.lock().down = NAMES.map(str::to_owned).into();
         write(&world, &ids, 40).await;
@@ -215,7 +216,8 @@ fn a_restart_repeats_nothing_and_a_host_without_the_feed_causes_a_reset() {
             world.restart(None).await;
         }
         sleep(PAUSE).await;
-        assert_eq!((side.lock().resets_of(0), side.lock().events), (vec![New], 12));
+        assert_eq!(side.lock().resets_of(0), [New]);
+        assert_eq!(side.lock().events, 12);
 
         world.restart(Some(without_feed())).await;
         write(&world, &ids, 1).await;
@@ -225,7 +227,8 @@ fn a_restart_repeats_nothing_and_a_host_without_the_feed_causes_a_reset() {
         write(&world, &ids, 1).await;
         assert_equal(&world, &ids, &[&side]).await;
         // The other shards did not change meanwhile.
-        assert_eq!((side.lock().resets_of(0), side.lock().resets_of(1)), (vec![New, Interrupted], vec![New]));
+        assert_eq!(side.lock().resets_of(0), [New, Interrupted]);
+        assert_eq!(side.lock().resets_of(1), [New]);
     });
 }
 
@@ -303,6 +306,7 @@ fn an_offset_from_before_a_recovery_gets_a_reset() {
         cluster.recover_shards(&["a", "b"], WithoutReplica::Wait).await.unwrap();
         write(&world, &ids, 3).await;
         assert_equal(&world, &ids, &[&side]).await;
-        assert_eq!((side.lock().resets_of(0), side.lock().notes()[&ids[0]].len()), (vec![New, Restored], 4));
+        assert_eq!(side.lock().resets_of(0), [New, Restored]);
+        assert_eq!(side.lock().notes()[&ids[0]].len(), 4);
     });
 }

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use synod::services::entities::{FeedBatch, Projection};
+use synod::services::kv::{Call, Consistency, Put};
 use synod::services::members::MemberState;
 use synod::services::singletons::Schedule;
 use synod::sim::SimCluster;
@@ -38,6 +40,21 @@ impl Tally {
     }
 }
 
+/// Keeps the event number of each tally in the cluster's map.
+struct Numbers(Node);
+
+impl Projection for Numbers {
+    type Entity = Tally;
+
+    async fn apply(&self, batch: FeedBatch<Tally>) -> Result<(), Box<dyn std::error::Error>> {
+        for item in batch.items {
+            let put = Put::new(format!("numbers/{}", item.id), item.number.to_string());
+            self.0.cluster()?.map().put(put, Call::default()).await?;
+        }
+        Ok(())
+    }
+}
+
 struct Echo;
 
 #[actor("echo")]
@@ -57,6 +74,7 @@ fn app(hooks: Arc<AtomicU64>) -> App {
         .entity::<Tally>()
         .entity_options(EntityOptions { shards: 2, ..EntityOptions::default() })
         .actor("local", || Echo)
+        .projection("numbers", async |node| Ok(Numbers(node)))
         .singleton("single", |_, _| Echo)
         .singleton_task("task", async |node, _| {
             raise(&node, "task").await;
@@ -96,6 +114,9 @@ fn all_parts_start_and_start_again_after_a_kill() {
         cluster.restart("n2");
         raise(&cluster.node("n2").await, "other").await;
         assert_eq!(tallies.get("other").total().deadline(DEADLINE).await, Ok(7));
+        cluster.sleep(Duration::from_secs(10)).await;
+        let number = node.cluster().unwrap().map().get("numbers/other", Consistency::Linearizable).await;
+        assert_eq!(number.unwrap().value.expect("it is projected").value, "1");
     });
     assert_eq!(hooks.load(Ordering::Relaxed), 4 * 7);
 }

@@ -16,7 +16,7 @@ use crate::config::Config;
 /// Clients by their tokens, and what stands in the file of each.
 const CLIENTS: [(&str, &str); 6] = [
     ("nothing", ""),
-    ("reader", "read = ['orders/', 'registers/r/']"),
+    ("reader", "read = ['orders/', 'registers/r/', 'entities/cart/', 'entities/stock/1']"),
     ("writer", "write = ['orders/', 'registers/r/', 'entities/cart/']"),
     ("both", "read = ['orders/']\nwrite = ['orders/ci/', 'tmp/']"),
     ("admin", "administer = true"),
@@ -119,6 +119,8 @@ async fn each_request_needs_its_rights() {
         ("POST /admin/entities/sends/0/1/retry", "", [403, 403, 403, 403, 503, 403]),
         ("POST /entities/cart/1/Add", "", [403, 403, 503, 403, 403, 403]),
         ("POST /entities/stock/1/Add", "", [403, 403, 403, 403, 403, 403]),
+        ("GET /feeds/cart/0", "", [403, 503, 403, 403, 403, 403]),
+        ("GET /feeds/stock/0", "", [403, 403, 403, 403, 403, 403]),
         ("GET /registers/r", "", [403, 404, 403, 403, 403, 403]),
         ("GET /registers/r/a", "", [403, 404, 403, 403, 403, 403]),
         ("GET /registers/s/a", "", [403, 403, 403, 403, 403, 403]),

@@ -6,12 +6,14 @@ use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
+use crate::actor::ActorRef;
 use crate::services::entities::admin::json::json_of;
 use crate::services::entities::admin::reports::InspectError;
 use crate::services::entities::entity::checked_name;
 use crate::services::entities::feeds::messages::{AskFeed, EncodedChange, EncodedEntry, FeedReply};
 use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
 use crate::services::entities::handle::Entities;
+use crate::services::entities::routing::messages::ShardApi;
 
 /// How long a host waits for news in one request.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -54,10 +56,11 @@ impl Entities {
             return Err(InspectError::Invalid(format!("the shards of this feed are 0 to {}", shards - 1)));
         }
         let (begun, unreadable) = (Instant::now(), |reason| InspectError::UnreadableFeed { shard, reason });
+        let mut host = None;
         loop {
             let wait_ms = wait.saturating_sub(begun.elapsed()).min(WAIT_MAX).as_millis() as u64;
             let ask = AskFeed { kind: kind.to_owned(), after: after.map(FeedOffset::to_string), wait_ms };
-            let (reset, offset, entries) = match self.ask_host(shard, ask, until).await? {
+            let (reset, offset, entries) = match self.ask_feed(shard, ask, &mut host, until).await? {
                 FeedReply::Batch { reset, offset, entries } => (reset, offset, entries),
                 FeedReply::Closed => return Err(InspectError::NoFeed(kind.to_owned())),
                 FeedReply::Unreadable(reason) => return Err(unreadable(reason)),
@@ -68,6 +71,24 @@ impl Entities {
                 return Ok(FeedPage { shards, reset, copying: offset.is_copying(), offset, items });
             }
         }
+    }
+
+    /// Asks the last `host` first: a search is slow while one of the shard's nodes is down.
+    async fn ask_feed(
+        &self,
+        shard: u32,
+        ask: AskFeed,
+        host: &mut Option<ActorRef<ShardApi>>,
+        until: Instant,
+    ) -> Result<FeedReply, InspectError> {
+        if let Some(region) = host
+            && let Ok(Some(reply)) = region.ask(ask.clone()).deadline(2 * WAIT_MAX).await
+        {
+            return Ok(reply);
+        }
+        let (reply, region) = self.find_host(shard, AskFeed { wait_ms: 0, ..ask }, until).await?;
+        *host = Some(region);
+        Ok(reply)
     }
 }
 

@@ -10,7 +10,7 @@ use synod_protocols::shard::shard_of;
 use synod_transport::Role;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::actor::{Accepts, RemoteMessage, RemoteValue, number_of};
+use crate::actor::{Accepts, ActorRef, RemoteMessage, RemoteValue, number_of};
 use crate::error::Cause;
 use crate::services::entities::admin::json::json_of;
 use crate::services::entities::admin::reports::{
@@ -238,12 +238,22 @@ impl Entities {
     }
 
     /// Asks whichever node hosts the shard, until one answers as its host.
-    pub(crate) async fn ask_host<M, T>(
+    async fn ask_host<M, T>(&self, shard: u32, message: M, until: Instant) -> Result<T, InspectError>
+    where
+        M: RemoteMessage + Message<Result = Option<T>> + Clone,
+        T: RemoteValue,
+        ShardApi: Accepts<M>,
+    {
+        Ok(self.find_host(shard, message, until).await?.0)
+    }
+
+    /// The same, and gives the region that has answered too.
+    pub(crate) async fn find_host<M, T>(
         &self,
         shard: u32,
         message: M,
         until: Instant,
-    ) -> Result<T, InspectError>
+    ) -> Result<(T, ActorRef<ShardApi>), InspectError>
     where
         M: RemoteMessage + Message<Result = Option<T>> + Clone,
         T: RemoteValue,
@@ -254,7 +264,7 @@ impl Entities {
                 let status = self.shard(shard).await;
                 if let Some(region) = self.hosting(&status).await {
                     match region.ask(message.clone()).deadline(TIMEOUT).await.map_err(|error| error.cause) {
-                        Ok(Some(answer)) => return Ok(answer),
+                        Ok(Some(answer)) => return Ok((answer, region)),
                         Err(Cause::Unsupported) => {
                             let host = status.host.unwrap_or_default();
                             return Err(InspectError::Unsupported { shard, host });
