@@ -37,8 +37,8 @@ impl Refund {
                 return Err(StepError::new("the refund was not approved"));
             }
             workflow.ask("restock", Stock::at("apple").add(1)).await?;
-            let bank = workflow.settings::<Bank>();
-            workflow.call("pay", async |key| Ok(bank.pay(&key, amount).await?)).await
+            let bank = || workflow.settings::<Bank>();
+            workflow.call("pay", async |key| Ok(bank().pay(&key, amount).await?)).await
         };
         let paid = paid.await;
         let state = if paid.is_ok() { "paid" } else { "dropped" };

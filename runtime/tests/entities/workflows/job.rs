@@ -106,7 +106,8 @@ impl Job {
 
     pub(crate) fn note(job: &mut Live<Self>, workflow: String, step: String) -> String {
         let outside = job.settings::<Mutex<Outside>>();
-        let (result, mishap) = (outside.lock().draw(), outside.lock().mishaps.get(&step).copied());
+        let result = outside.lock().draw();
+        let mishap = outside.lock().mishaps.get(&step).copied();
         job.persist(format!("{workflow} {step}={result}"));
         assert_ne!(mishap, Some(Mishap::Panics), "on purpose");
         result
@@ -124,7 +125,8 @@ impl Job {
     /// Gives `STEP=RESULT` for each step. It goes on after an error.
     pub(crate) async fn follow(workflow: Workflow<Self>, steps: Vec<Step>) -> Result<Vec<String>, StepError> {
         let outside = workflow.settings::<Mutex<Outside>>();
-        let (_function, program) = (outside.lock().functions.clone(), outside.lock().program.clone());
+        let _function = outside.lock().functions.clone();
+        let program = outside.lock().program.clone();
         let mut results = Vec::new();
         for step in program.unwrap_or(steps) {
             let result = take(&workflow, step, &results).await;

@@ -199,6 +199,7 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
     }
 
     fn outcome_of_attempt(&self, step: &str) -> Outcome {
+        assert_eq!(self.pause_reason(), None, "the workflow is paused");
         let task = self.execution.task.as_ref();
         let phase = task.and_then(|task| Some(task.scope.steps.borrow().by_name.get(step)?.phase.clone()));
         match (phase, self.execution.history.state_of(step)) {
