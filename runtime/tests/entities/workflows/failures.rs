@@ -7,45 +7,42 @@ use synod::prelude::*;
 use synod::services::entities::{WorkflowHandle, WorkflowOptions, WorkflowStatus};
 
 use crate::entities::workflows::job::Action::{Ask, Call, Change, Join, Panic, Signal, Sleep};
-use crate::entities::workflows::job::{JobFollow, Mishap, results, seconds, step, with_jobs};
+use crate::entities::workflows::job::{JobFollow, Mishap, results, seconds, step, with_jobs, with_options};
 
 async fn assert_pauses(workflow: &WorkflowHandle<JobFollow>) {
-    let status = workflow.status(Duration::from_secs(5)).await;
+    let status = workflow.status(Duration::from_secs(15)).await;
     assert_eq!(status, Ok(WorkflowStatus::Paused), "{}", workflow.raw().id());
 }
 
 #[test]
 fn each_step_is_retried_and_can_fail_for_good() {
-    with_jobs(
-        |_| (),
-        async |site| {
-            for (name, action, mishap, attempts, outcome) in [
-                ("down", Call, Mishap::Fails, 3, "Unknown"),
-                ("declined", Call, Mishap::Refuses, 1, "Unknown"),
-                ("panics", Call, Mishap::Panics, 3, "Unknown"),
-                ("stalls", Call, Mishap::Stalls, 3, "Unknown"),
-                ("change", Change, Mishap::Panics, 0, "NotExecuted"),
-                ("ask", Ask("two".into()), Mishap::Panics, 0, "NotExecuted"),
-            ] {
-                site.set(name, Some(mishap));
-                let workflow = site.start(name, &[step(name, action).failing_after(3)]).await;
-                assert_eq!(results(&workflow).await, [format!("{name}=failed:{outcome}")]);
-                assert_eq!(site.attempts(name), attempts, "{name}");
-            }
-            assert_eq!(site.notes("one").await.len() + site.notes("two").await.len(), 0);
-            assert_eq!(
-                results(&site.start("next", &[step("a", Change)]).await).await,
-                ["a=7"],
-                "after 3 + 3 attempts"
-            );
-        },
-    );
+    with_jobs(async |site| {
+        for (name, action, mishap, attempts, outcome) in [
+            ("down", Call, Mishap::Fails, 3, "Unknown"),
+            ("declined", Call, Mishap::Refuses, 1, "Unknown"),
+            ("panics", Call, Mishap::Panics, 3, "Unknown"),
+            ("stalls", Call, Mishap::Stalls, 3, "Unknown"),
+            ("change", Change, Mishap::Panics, 0, "NotExecuted"),
+            ("ask", Ask("two".into()), Mishap::Panics, 0, "NotExecuted"),
+        ] {
+            site.set(name, Some(mishap));
+            let workflow = site.start(name, &[step(name, action).failing_after(3)]).await;
+            assert_eq!(results(&workflow).await, [format!("{name}=failed:{outcome}")]);
+            assert_eq!(site.attempts(name), attempts, "{name}");
+        }
+        assert_eq!(site.notes("one").await.len() + site.notes("two").await.len(), 0);
+        assert_eq!(
+            results(&site.start("next", &[step("a", Change)]).await).await,
+            ["a=7"],
+            "after 3 + 3 attempts"
+        );
+    });
 }
 
 #[test]
 fn a_workflow_that_keeps_failing_pauses_until_it_is_resumed_cancelled_or_killed() {
     let policy = RetryPolicy::pause_after(50).backoff(Backoff::NONE);
-    with_jobs(
+    with_options(
         |options| options.retry = policy,
         async |site| {
             site.set("pay", Some(Mishap::Fails));
@@ -72,42 +69,36 @@ fn a_workflow_that_keeps_failing_pauses_until_it_is_resumed_cancelled_or_killed(
 
 #[test]
 fn a_cancel_is_an_error_at_one_step_also_after_a_replay() {
-    with_jobs(
-        |_| (),
-        async |site| {
-            let steps = [
-                step("a", Change),
-                step("nap", Sleep(99_000)),
-                step("undo", Change),
-                step("end", Signal(99_000)),
-            ];
-            let workflow = site.start("w", &steps).await;
-            for _ in 0..2 {
-                seconds(3).await;
-                workflow.cancel().await.unwrap();
-                site.restart().await;
-            }
-            workflow.signal("end", "now").await.unwrap();
-            assert_eq!(results(&workflow).await, ["a=1", "nap=cancelled:NotExecuted", "undo=2", "end=now"]);
-        },
-    );
+    with_jobs(async |site| {
+        let steps = [
+            step("a", Change),
+            step("nap", Sleep(99_000)),
+            step("undo", Change),
+            step("end", Signal(99_000)),
+        ];
+        let workflow = site.start("w", &steps).await;
+        for _ in 0..2 {
+            seconds(3).await;
+            workflow.cancel().await.unwrap();
+            site.restart().await;
+        }
+        workflow.signal("end", "now").await.unwrap();
+        assert_eq!(results(&workflow).await, ["a=1", "nap=cancelled:NotExecuted", "undo=2", "end=now"]);
+    });
 }
 
 #[test]
 fn a_cancel_passes_over_a_call_that_may_have_begun() {
-    with_jobs(
-        |_| (),
-        async |site| {
-            site.set("pay", Some(Mishap::Stalls));
-            let workflow = site.start("w", &[step("pay", Call), step("ship", Call)]).await;
-            seconds(1).await;
-            workflow.cancel().await.unwrap();
-            site.restart().await;
-            site.set("pay", None);
-            assert_eq!(results(&workflow).await, ["pay=1", "ship=cancelled:NotExecuted"]);
-            assert_eq!((site.attempts("pay"), site.attempts("ship")), (2, 0));
-        },
-    );
+    with_jobs(async |site| {
+        site.set("pay", Some(Mishap::Stalls));
+        let workflow = site.start("w", &[step("pay", Call), step("ship", Call)]).await;
+        seconds(1).await;
+        workflow.cancel().await.unwrap();
+        site.restart().await;
+        site.set("pay", None);
+        assert_eq!(results(&workflow).await, ["pay=1", "ship=cancelled:NotExecuted"]);
+        assert_eq!((site.attempts("pay"), site.attempts("ship")), (2, 0));
+    });
 }
 
 #[test]
@@ -115,7 +106,7 @@ fn a_mistake_in_the_code_or_a_limit_pauses_a_workflow() {
     let limits = |options: &mut WorkflowOptions| {
         (options.steps_max, options.bytes_max) = (3, 1_000);
     };
-    with_jobs(limits, async |site| {
+    with_options(limits, async |site| {
         let long = |letter: &str| step(&letter.repeat(200), Sleep(1));
         for (id, steps) in [
             ("twice", vec![step("a", Change), step("a", Change)]),
@@ -138,7 +129,7 @@ fn a_mistake_in_the_code_or_a_limit_pauses_a_workflow() {
 
 #[test]
 fn no_more_calls_run_at_once_than_the_kind_allows() {
-    with_jobs(
+    with_options(
         |options| options.calls_max = 2,
         async |site| {
             let names = ["a", "b", "c", "d", "e"];

@@ -11,7 +11,7 @@ use synod::prelude::*;
 use synod::services::entities::{WorkflowHandle, WorkflowOptions, WorkflowStatus};
 use tokio::time::sleep;
 
-use crate::entities::world::{TIMEOUT, World, run_with};
+use crate::entities::world::{NAMES, TIMEOUT, World, run_cluster, run_with};
 
 #[derive(Clone, Debug, Wire, Serialize, Deserialize)]
 pub(crate) struct Step {
@@ -195,10 +195,23 @@ pub(crate) fn kinds(outside: &Shared, options: WorkflowOptions) -> Kinds {
 }
 
 /// Runs a test on hosts of jobs.
-pub(crate) fn with_jobs(options: impl FnOnce(&mut WorkflowOptions), test: impl AsyncFnOnce(&Site)) {
+pub(crate) fn with_jobs(test: impl AsyncFnOnce(&Site)) {
+    with_options(|_| (), test);
+}
+
+pub(crate) fn with_options(options: impl FnOnce(&mut WorkflowOptions), test: impl AsyncFnOnce(&Site)) {
     let (outside, mut changed) = (Shared::default(), WorkflowOptions::default());
     options(&mut changed);
     run_with(kinds(&outside, changed), 1 << 20, 1, async |world| test(&Site { world, outside }).await);
+}
+
+/// The same in a cluster, which takes backups and tells clients where its hosts are.
+pub(crate) fn with_jobs_in_cluster(test: impl AsyncFnOnce(Site)) {
+    run_cluster(&NAMES, 1, async |world| {
+        let outside = Shared::default();
+        world.restart(Some(kinds(&outside, WorkflowOptions::default()))).await;
+        test(Site { world, outside }).await;
+    });
 }
 
 pub(crate) struct Site {
