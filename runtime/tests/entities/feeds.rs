@@ -14,7 +14,7 @@ use synod::protocols::prng::Prng;
 use synod::protocols::sim::NetworkConfig;
 use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::ResetReason::{Behind, Interrupted, New, Restored};
-use synod::services::entities::{FeedBatch, FeedOffset, FeedPage, Projection, WithoutReplica};
+use synod::services::entities::{FeedBatch, FeedOffset, FeedPage, InspectError, Projection, WithoutReplica};
 use tokio::time::{Instant, sleep};
 
 use crate::entities::backup::back_up;
@@ -82,7 +82,8 @@ async fn host_of_first_shard(world: &World) -> String {
 fn each_projection_equals_the_states_while_nodes_and_sinks_fail_and_shards_move() {
     for seed in crate::seeds::seeds_or(0..1) {
         run_cluster(&NAMES, seed, |world| async move {
-            world.restart(with_feed(8)).await;
+            // With the smaller feed, projections fall behind now and then.
+            world.restart(with_feed(if seed % 2 == 0 { 8 } else { 1 })).await;
             // The first shard has two pages of states.
             let ids = [ids_in(1, 2), ids_in(2, 2), ids_in(3, 2), ids_in(0, 300)].concat();
             write(&world, &ids, 1).await;
@@ -154,16 +155,18 @@ fn a_new_reader_copies_the_states_page_by_page_across_writes_and_a_failover() {
         assert_eq!([&deletion["id"], &deletion["deleted"]], [&json!(open[1]), &json!(true)]);
         assert_eq!(states.iter().find(|state| state["id"] == open[0]).unwrap()["number"], 121);
 
-        let (entities, begun) = (world.entities(), Instant::now());
+        let entities = world.entities();
         let poll = entities.read_feed(KIND, 0, Some(&second.offset), TIMEOUT, TIMEOUT);
         let writing = async {
             sleep(Duration::from_millis(2_300)).await;
             write(&world, &open[..1], 1).await;
+            Instant::now()
         };
-        let third = tokio::join!(biased; poll, writing).0.unwrap();
+        let (third, written) = tokio::join!(biased; poll, writing);
+        let third = third.unwrap();
         assert_eq!((third.items.len(), &third.items[0]["number"]), (1, &json!(122)));
         // In virtual time.
-        assert!(begun.elapsed() < Duration::from_millis(2_400), "{:?}", begun.elapsed());
+        assert!(written.elapsed() < Duration::from_millis(50), "{:?}", written.elapsed());
     });
 }
 
@@ -223,7 +226,9 @@ fn a_restart_repeats_nothing_and_a_host_without_the_feed_causes_a_reset() {
         write(&world, &ids, 1).await;
         let refused = world.node("a").projection("other", KIND, Unused).unwrap_err().to_string();
         assert!(refused.contains("needs a feed"), "{refused}");
-        world.restart(with_feed(64)).await;
+        world.restart(Some(without_feed().with_feed(KIND))).await;
+        let closed = world.entities().read_feed(KIND, 0, None, Duration::ZERO, TIMEOUT).await;
+        assert_eq!(closed, Err(InspectError::NoFeed(KIND.to_owned())));
         write(&world, &ids, 1).await;
         assert_equal(&world, &ids, &[&side]).await;
         // The other shards did not change meanwhile.
