@@ -191,6 +191,27 @@ fn a_restore_fills_a_new_volume_after_however_many_attempts_and_no_directory_wit
 }
 
 #[test]
+fn no_node_starts_where_a_restore_into_an_absent_directory_was_killed() {
+    run(async {
+        let (authority, root) = (authority(), tempfile::tempdir().expect("a directory"));
+        let (file, config) = (backed_up(&authority, root.path()).await, config(root.path(), "data"));
+        let [data, saved] = ["data", "saved"].map(|name| root.path().join(name));
+        drop(restored(&config, &file).await.expect("a directory"));
+        assert!(!data.exists());
+
+        // A process that is killed cleans nothing up.
+        let killed = restored(&config, &file).await.expect("a directory");
+        fs::rename(&data, &saved).expect("the restore has made it");
+        drop(killed);
+        fs::rename(&saved, &data).expect("it is back");
+        let refused = builder(&authority, "a").directory(&data).start().await.err().expect("it is half");
+        assert!(refused.to_string().contains("run `synod restore` again"), "{refused}");
+        restored(&config, &file).await.expect("a directory").keep().expect("in its place");
+        goes_on(&authority, &data).await;
+    });
+}
+
+#[test]
 fn the_metrics_show_whom_the_network_refused() {
     run(async {
         let node = builder(&authority(), "a").start().await.expect("a node");

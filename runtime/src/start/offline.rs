@@ -106,8 +106,8 @@ impl NodeConfig {
     /// # Errors
     /// [`RestingFault`]; nothing was changed.
     pub fn has_room_for_restore(&self) -> Result<(), RestingFault> {
-        let room = Restored::beside(&self.directory)?;
-        RealDisk::new(&room.beside).map_err(refused("use", &room.beside))?;
+        let room = Restored::at(&self.directory)?;
+        RealDisk::new(&room.draft).map_err(refused("use", &room.draft))?;
         Ok(())
     }
 
@@ -164,12 +164,12 @@ impl NodeConfig {
         if !self.founders.witnesses.is_empty() {
             return Err(RestingFault::Witnesses);
         }
-        let mut restored = Restored::beside(&self.directory)?;
-        let store = open(&restored.beside).await?;
+        let mut restored = Restored::at(&self.directory)?;
+        let store = open(&restored.draft).await?;
         let put = fill(&store).await;
         let closed = store.close().await.map_err(|fault| self.state(fault.into()));
         put.and(closed)?;
-        restored.claim = Some(claim(&restored.beside)?);
+        restored.claim = Some(claim(&restored.draft)?);
         Ok(restored)
     }
 

@@ -1,7 +1,7 @@
 //! A node's directory that a restore is making.
 //!
-//! It is made beside its place and put there when it is whole and durable, so that an interruption leaves either nothing or all
-//! of it. Where the place is there already, it may be a volume: the directory is made inside, and its parts are moved up.
+//! It is made in the folder `restoring` inside its place, which may be a volume, and its parts are moved up when it is whole and durable.
+//! No node starts beside that folder without a log, so an interruption never looks like a first start.
 
 use std::fs::{self, File};
 use std::io;
@@ -18,37 +18,36 @@ const SNAPSHOTS: &str = "snapshots";
 #[derive(Debug)]
 pub struct Restored {
     place: PathBuf,
-    pub(super) beside: PathBuf,
+    pub(super) draft: PathBuf,
+    /// Whether the place was absent before.
+    is_new: bool,
     /// Once it is whole: no other restore clears it away.
     pub(super) claim: Option<RealDisk>,
 }
 
 impl Restored {
     /// Room for a directory that is to be at `place`, where no data is. What an interrupted attempt has left goes.
-    pub(super) fn beside(place: &Path) -> Result<Self, RestingFault> {
-        let beside = if is_vacant_directory(place)? {
-            // It may be a volume: nothing can take its place, and what is made outside cannot be moved into it.
-            place.join(RESTORING)
-        } else {
+    pub(super) fn at(place: &Path) -> Result<Self, RestingFault> {
+        let (is_new, draft) = (!is_vacant_directory(place)?, place.join(RESTORING));
+        let left = if is_new {
+            // Earlier releases worked beside an absent directory.
             let mut name = place.file_name().unwrap_or_default().to_owned();
             name.push(".restoring");
             place.with_file_name(name)
+        } else {
+            draft.clone()
         };
-        if beside.exists() {
+        if left.exists() {
             // Another process may be restoring there.
-            let claim = claim(&beside)?;
+            let claim = claim(&left)?;
             if is_half_in_place(place) {
                 let snapshots = place.join(SNAPSHOTS);
                 fs::remove_dir_all(&snapshots).map_err(refused("remove", &snapshots))?;
             }
-            fs::remove_dir_all(&beside).map_err(refused("remove", &beside))?;
+            fs::remove_dir_all(&left).map_err(refused("remove", &left))?;
             drop(claim);
         }
-        Ok(Self { place: place.to_owned(), beside, claim: None })
-    }
-
-    fn is_inside(&self) -> bool {
-        self.beside.parent() == Some(&self.place)
+        Ok(Self { place: place.to_owned(), draft, is_new, claim: None })
     }
 
     /// Puts the directory in its place, durably.
@@ -57,18 +56,14 @@ impl Restored {
     /// [`RestingFault`]; nothing is in its place then.
     pub fn keep(self) -> Result<(), RestingFault> {
         is_vacant_directory(&self.place)?;
-        if self.is_inside() {
-            // No node begins beside what is left here unless it has a log, which therefore comes last.
-            return self.move_in(SNAPSHOTS).and_then(|()| self.move_in(LOG)).inspect_err(|_| self.move_out());
-        }
-        fs::rename(&self.beside, &self.place).map_err(refused("make", &self.place))?;
-        sync(parent(&self.place))
+        // No node begins beside what is left here unless it has a log, which therefore comes last.
+        self.move_in(SNAPSHOTS).and_then(|()| self.move_in(LOG)).inspect_err(|_| self.move_out())
     }
 
     /// Puts one of the directories in its place, durably.
     fn move_in(&self, name: &str) -> Result<(), RestingFault> {
         let place = self.place.join(name);
-        fs::rename(self.beside.join(name), &place).map_err(refused("make", &place))?;
+        fs::rename(self.draft.join(name), &place).map_err(refused("make", &place))?;
         sync(&self.place)
     }
 
@@ -76,7 +71,7 @@ impl Restored {
     fn move_out(&self) {
         for name in [LOG, SNAPSHOTS] {
             // What was not put in place cannot be taken back.
-            let _ = fs::rename(self.place.join(name), self.beside.join(name));
+            let _ = fs::rename(self.place.join(name), self.draft.join(name));
         }
     }
 }
@@ -84,7 +79,11 @@ impl Restored {
 impl Drop for Restored {
     fn drop(&mut self) {
         // It was kept, or never made.
-        let _ = fs::remove_dir_all(&self.beside);
+        let _ = fs::remove_dir_all(&self.draft);
+        if self.is_new {
+            // This fails if it was kept.
+            let _ = fs::remove_dir(&self.place);
+        }
     }
 }
 
