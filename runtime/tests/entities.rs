@@ -1,6 +1,7 @@
 //! Entities on three nodes in virtual time: what they keep, and what becomes of messages while nodes fail.
 
 mod backup;
+mod backup_advice;
 mod duplicates;
 mod feed_sink;
 mod feeds;

@@ -10,6 +10,7 @@ use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
 use tokio::time::{Instant, sleep};
 
+use crate::error::Cause;
 use crate::node::{BackupError, Node};
 use crate::retry::Backoff;
 use crate::services::backup::exports::Exports;
@@ -128,15 +129,21 @@ impl ClusterBackup {
         let (mut pauses, mut failure) = (node.system().pauses(BACKOFF), BackupError::Elsewhere);
         while Instant::now() < until {
             for source in sources {
+                let is_short = until.saturating_duration_since(Instant::now()) < self.options.timeout / 2;
                 match open_at(&node, source, until).await {
-                    Ok(exports) => {
+                    Ok(Some(exports)) => {
                         for other in sources.iter().filter(|other| other.1 != source.1) {
-                            if open_at(&node, other, until).await.is_ok() {
+                            if matches!(open_at(&node, other, until).await, Ok(Some(_))) {
                                 let (one, two) = (&source.0, &other.0);
                                 return Err(BackupError::Failed(ambiguous(one, two)));
                             }
                         }
                         return Ok(exports.pieces(&source.0, 0).boxed());
+                    }
+                    // The deadline has cut this attempt short, and an earlier one has found the cause.
+                    Ok(None) if is_short && !matches!(failure, BackupError::Elsewhere) => {}
+                    Ok(None) => {
+                        failure = BackupError::Failed(format!("{} did not prepare it in time", source.0))
                     }
                     Err(BackupError::Elsewhere) => {}
                     Err(error) => failure = error,
@@ -154,11 +161,12 @@ impl fmt::Debug for ClusterBackup {
     }
 }
 
+/// `None` if the node has not answered by `until`.
 async fn open_at(
     own: &Node,
     (node, part): &PartSource,
     until: Instant,
-) -> Result<RemoteExports, BackupError> {
+) -> Result<Option<RemoteExports>, BackupError> {
     let left = until.saturating_duration_since(Instant::now());
     if left.is_zero() || !is_linked(own, node) {
         return Err(BackupError::Elsewhere);
@@ -166,10 +174,11 @@ async fn open_at(
     let exports = RemoteExports::new(own, [node.clone()].into());
     let request = OpenExport { id: exports.id, part: part.clone() };
     match server(own.system(), node).ask(request).deadline(left).await {
-        Ok(Ok(true)) => Ok(exports),
+        Ok(Ok(true)) => Ok(Some(exports)),
         Ok(Ok(false)) => Err(BackupError::Elsewhere),
-        Ok(Err(reason)) => Err(BackupError::Failed(format!("{reason} (at {node})"))),
+        Ok(Err(reason)) => Err(BackupError::Failed(format!("{reason} (reported by {node})"))),
         Err(error) if error.outcome == synod_protocols::Outcome::NotExecuted => Err(BackupError::Elsewhere),
+        Err(error) if error.cause == Cause::Timeout => Ok(None),
         Err(error) => Err(BackupError::Failed(format!("{node} did not prepare it: {}", error.cause))),
     }
 }

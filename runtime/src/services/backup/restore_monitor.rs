@@ -11,6 +11,7 @@ use crate::actor::ActorSystem;
 use crate::node::{Node, Problem, Service};
 use crate::retry::Backoff;
 use crate::services::backup::pending::{finish, pending_parts, read_pending_row};
+use crate::services::backup::restored_part::RESTORE_AGAIN;
 use crate::services::kv::Kv;
 use crate::storage::Store;
 
@@ -62,8 +63,8 @@ async fn step(node: &Node, map: &Kv, store: &Store) -> Option<Option<String>> {
         Err(fault) => return Some(Some(fault.to_string())),
     };
     if !read_pending_row(map, "").await.ok()?.is_some_and(|row| row.is_of(&header)) {
-        let text = "this node was restored from another backup or with other options than the voters: stop it, empty its directory, and restore it like them";
-        return Some(Some(text.to_owned()));
+        let text = "this node was restored from another backup or with other options than the voters";
+        return Some(Some(format!("{text}: {RESTORE_AGAIN}")));
     }
     let mut waiting = Vec::new();
     for part in pending_parts(map).await.ok()?.into_keys() {
@@ -75,7 +76,8 @@ async fn step(node: &Node, map: &Kv, store: &Store) -> Option<Option<String>> {
     }
     let problem = (!waiting.is_empty()).then(|| {
         format!(
-            "the restored data of {} is not in use yet: start the nodes that run it, on restored directories",
+            "the restored data of {} is not in use yet: start the nodes that run it, on restored directories. \
+             If they already run unrestored, {RESTORE_AGAIN}",
             waiting.join(", ")
         )
     });

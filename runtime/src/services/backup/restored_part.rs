@@ -4,6 +4,10 @@ use crate::node::{BackupError, Node};
 use crate::services::backup::pending::{PendingPart, pending_part};
 use crate::storage::RestoredPart;
 
+/// What to do about nodes that were not restored like the others. Emptying voters one by one would cost the first map its majority.
+pub(super) const RESTORE_AGAIN: &str = "stop ALL nodes, empty their directories and restore each alike, which loses the writes since \
+    the restore. Only a node without a vote can be restored alone";
+
 impl Node {
     /// The data that a service gave to the backup from which this cluster was restored. Call it at the start of a service that has no data.
     ///
@@ -38,7 +42,7 @@ impl Node {
     ) -> Result<RestoredPart, BackupError> {
         let unrestored = |how: &str| {
             BackupError::Failed(format!(
-                "the cluster was restored with {name}, and this node {how}: stop it, empty its directory, and restore it like the voters"
+                "the cluster was restored with {name}, and this node {how}. If that part stays unavailable, {RESTORE_AGAIN}"
             ))
         };
         let store = self.drivers().map(|drivers| drivers.store()).filter(|_| self.has_restored_part(name));

@@ -68,7 +68,10 @@ impl Service for EntityBackup {
             let mut failure = BackupError::Elsewhere;
             for attempt in 0..ATTEMPTS {
                 let limit = STEP_TIMEOUT * (1 << attempt);
-                match cut(&node, &map, limit).await {
+                // A shard without a host is reported at once, before the time of the backup is over. The backup asks again.
+                let pools = started_pools(&map).await?;
+                let owners = find_owners(node.system(), &pools).await?;
+                match cut(&node, &map, &pools, &owners, limit).await {
                     Ok(parts) => return Ok(parts),
                     Err(error) => failure = error,
                 }
@@ -116,17 +119,30 @@ impl EntityBackup {
     }
 }
 
-/// One attempt. Gives a section for each shard.
-async fn cut(node: &Node, map: &Kv, limit: Duration) -> Result<Vec<BackupPart>, BackupError> {
+/// The placements of all pools. Fails if a restored one has none yet.
+async fn started_pools(map: &Kv) -> Result<BTreeMap<PoolName, Placement>, BackupError> {
     let pending = pending_parts(map).await.map_err(BackupError::of)?;
     let pools = placements(map).await?;
     // After a restore without it, the pool would number its sends anew, and the others would drop them as duplicates.
     let is_missing =
         |part: &&String| PoolName::is_backup_part(part) && pools.keys().all(|it| it.backup_part() != **part);
     if let Some(part) = pending.keys().find(is_missing) {
-        return Err(BackupError::Failed(format!("{part} was restored, and its hosts have not started")));
+        let advice = "run the program that has its kinds, or skip entities";
+        return Err(BackupError::Failed(format!(
+            "{part} was restored, and its hosts have not started: {advice}"
+        )));
     }
-    let owners = find_owners(node.system(), &pools).await?;
+    Ok(pools)
+}
+
+/// One attempt. Gives a section for each shard.
+async fn cut(
+    node: &Node,
+    map: &Kv,
+    pools: &BTreeMap<PoolName, Placement>,
+    owners: &[ShardOwner],
+    limit: Duration,
+) -> Result<Vec<BackupPart>, BackupError> {
     let exports = RemoteExports::new(node, owners.iter().map(|owner| owner.node.clone()).collect());
     let all = |step: fn(u64, Duration) -> CutStep, deadline| {
         let ask = move |(slot, owner): (u64, &ShardOwner)| {
@@ -136,7 +152,7 @@ async fn cut(node: &Node, map: &Kv, limit: Duration) -> Result<Vec<BackupPart>, 
                 .deadline(deadline)
                 .into_future()
         };
-        let answers = join_all((0..).zip(&owners).map(ask));
+        let answers = join_all((0..).zip(owners).map(ask));
         async { answers.await.into_iter().all(|answer| answer == Ok(true)) }
     };
     let is_frozen = all(|_, limit| CutStep::Hold { lease_ms: 3 * limit.as_millis() as u64 }, limit).await
@@ -150,7 +166,7 @@ async fn cut(node: &Node, map: &Kv, limit: Duration) -> Result<Vec<BackupPart>, 
         section: *shard,
         ..BackupPart::new(pool.backup_part(), exports.data(node, slot))
     };
-    Ok((0..).zip(&owners).map(section).collect())
+    Ok((0..).zip(owners).map(section).collect())
 }
 
 /// The owners of all shards, in order.
@@ -175,7 +191,8 @@ async fn find_owners(
         return Ok(owners);
     }
     let (count, listed) = (missing.len(), missing[..missing.len().min(LISTED_MAX)].join(", "));
-    Err(BackupError::Failed(format!("{count} shards have no host that answers: {listed}")))
+    let advice = "Start their nodes. If those are lost, run `synod recover --shards`";
+    Err(BackupError::Failed(format!("{count} shards have no host that answers: {listed}. {advice}")))
 }
 
 /// The error names the shard.

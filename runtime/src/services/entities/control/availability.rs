@@ -49,7 +49,8 @@ pub(crate) fn monitor(replicas: Arc<LocalReplicas>) -> impl Future<Output = ()> 
                     grace = GRACE;
                 }
                 replicas.host.metrics.hostless_shards.set(late.len() as i64);
-                *availability.0.lock() = (!late.is_empty()).then(|| pool.label(&explain(&late)));
+                let cause = || likely_cause(&replicas, &placement, &late);
+                *availability.0.lock() = (!late.is_empty()).then(|| pool.label(&explain(&late, cause())));
                 mark_founded(&replicas, &placement).await;
             }
             sleep(POLL_INTERVAL).await;
@@ -70,11 +71,20 @@ fn without_leader(replicas: &LocalReplicas, placement: &Placement) -> Vec<u32> {
     kept.map(|(shard, _)| shard).filter(|shard| !has_leader(*shard)).collect()
 }
 
-fn explain(shards: &[u32]) -> String {
+fn likely_cause(replicas: &LocalReplicas, placement: &Placement, shards: &[u32]) -> &'static str {
+    let has_never_begun = |shard: &u32| !placement.shards[*shard as usize].has_moved;
+    if replicas.pending.get().is_some() && shards.iter().any(has_never_begun) {
+        "are down or were not restored. If this lasts while all run, `synod recover --shards` lets them go on from a restored node"
+    } else {
+        "are down or lost their disks"
+    }
+}
+
+fn explain(shards: &[u32], cause: &str) -> String {
     let listed: Vec<String> = shards.iter().take(LISTED_MAX).map(ToString::to_string).collect();
     let more = if shards.len() > LISTED_MAX { ", …" } else { "" };
     format!(
-        "{} of this node's shards have no host ({}{more}): they are starting, or most of their nodes are down or lost their disks",
+        "{} of this node's shards have no host ({}{more}): they are starting, or most of their nodes {cause}",
         shards.len(),
         listed.join(", ")
     )

@@ -41,7 +41,7 @@ impl Service for HostProbe {
         // Probes of nodes that are down take a while, so the time alone shows nothing.
         let is_late = |served: Instant| served.elapsed() >= GRACE && !findings.late().is_empty();
         let text =
-            "this node finds no shard with a host: the hosts are starting, are down or lost their disks";
+            "this node finds no shard with a host: the hosts are starting, are down or lack their data";
         Box::pin(ready(if findings.served.is_none_or(is_late) {
             Err(Problem::new("shards", self.1.label(text)))
         } else {
@@ -52,7 +52,7 @@ impl Service for HostProbe {
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let late = self.0.lock().late();
         let text = format!(
-            "shards on other nodes have no host ({}): most of their nodes are down or lost their disks",
+            "shards on other nodes have no host ({}): most of their nodes are down or lack their data",
             late.join(", ")
         );
         Box::pin(ready(if late.is_empty() {

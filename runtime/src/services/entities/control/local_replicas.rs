@@ -106,7 +106,7 @@ impl LocalReplicas {
         let voters = place.replicas.iter().filter(|it| it.since == 0).map(|it| it.node).collect();
         let restored = restore_shard(&self.node, (&self.host.placements.pool, shard), voters, *pending).await;
         if let Err(error) = &restored {
-            tracing::error!(node = %self.node.name(), shard, %error, "a shard has to get its data from other nodes");
+            tracing::error!(node = %self.node.name(), shard, %error, "a shard has to get its data from other nodes. If it gets no host, `synod recover --shards` lets it go on from a restored one");
         }
         restored.is_ok()
     }

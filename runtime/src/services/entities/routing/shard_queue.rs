@@ -355,7 +355,7 @@ impl ShardQueue {
         if queued.failures.is_power_of_two() {
             tracing::error!(
                 %node, entity, %error, attempts = queued.failures,
-                "an entity cannot handle a send or reminder, which is repeated every 5 s: run a version that handles it, or drop it (`synod shards sends`)"
+                "an entity cannot handle a send or reminder, which is repeated every 5 s: run a version that handles it, or drop it (`synod entities sends`)"
             );
         }
         let mut state = self.state.lock();
