@@ -175,5 +175,5 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, instance: "a:8080" }
             exp_annotations:
-              summary: "a:8080 has written no backup for two intervals"
-              action: "synod status names the cause of a failure. If there is none, a backup takes longer than backup.interval_ms."
+              summary: "a:8080 has written no complete backup for two intervals"
+              action: "synod status names the cause of a failure. If there is none, backups lack a member or a part, or take longer than backup.interval_ms."

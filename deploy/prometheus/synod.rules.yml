@@ -168,5 +168,5 @@ groups:
         for: 15m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has written no backup for two intervals"
-          action: "synod status names the cause of a failure. If there is none, a backup takes longer than backup.interval_ms."
+          summary: "{{ $labels.instance }} has written no complete backup for two intervals"
+          action: "synod status names the cause of a failure. If there is none, backups lack a member or a part, or take longer than backup.interval_ms."

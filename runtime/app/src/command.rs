@@ -7,6 +7,7 @@ use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::app::App;
 use crate::cli::backup::BackupCommand;
+use crate::cli::connection::{Connection, GroupOption};
 use crate::cli::exit::finish;
 use crate::cli::failure::Failure;
 use crate::cli::output::Form;
@@ -37,7 +38,16 @@ struct Arguments {
 enum Offline {
     Backup(BackupCommand),
     Restore(RestoreCommand),
-    Recover(RecoverCommand),
+    /// Makes one surviving node the only voter, after most voters were lost for good.
+    ///
+    /// Stop the node first, and copy its directory if you may want to go back. The command shows what the node has and what may be
+    /// lost, and asks before it changes anything. For --shards, use the command `synod`.
+    Recover {
+        #[command(flatten)]
+        options: RecoverCommand,
+        #[command(flatten)]
+        connection: Connection,
+    },
 }
 
 impl App {
@@ -64,7 +74,14 @@ impl Arguments {
         match (self.offline, self.config) {
             (Some(Offline::Backup(backup)), _) => backup.skipping(sections).run(form),
             (Some(Offline::Restore(restore)), _) => restore.skipping(sections).run(form),
-            (Some(Offline::Recover(recover)), _) => recover.skipping(sections).run(form),
+            (Some(Offline::Recover { options, connection }), _) => {
+                options.skipping(sections).run_with(form, |_| {
+                    let nodes = connection.options(&GroupOption::default());
+                    Err(Failure::new(format!(
+                        "only `synod` recovers shards: run `synod recover --shards{nodes}`"
+                    )))
+                })
+            }
             (None, Some(config)) => run_node(app, config, self.node),
             (None, None) => self.development.run(app, &self.node, form),
         }
@@ -83,6 +100,7 @@ mod tests {
         {
             assert!(accepts(line), "{line}");
         }
+        assert!(accepts("a recover --shards --addr 127.0.0.1:1"));
         for line in ["a --config f --port 1", "a --nodes 0", "a --nodes 1 backup f"] {
             assert!(!accepts(line), "{line}");
         }

@@ -47,7 +47,7 @@ enum EntitiesAction {
         #[arg(long, value_name = "ID", allow_hyphen_values = true)]
         after: Option<String>,
     },
-    /// Shows an entity's state, reminders and pending messages. Exits with 1 if it cannot wake, or a shard does not answer.
+    /// Shows an entity's state, reminders and the pending messages to it. Exits with 1 if it cannot wake, or a shard does not answer.
     Show {
         /// Name of its kind.
         kind: String,
@@ -185,7 +185,7 @@ fn pending(report: &EntityReport) -> String {
         let numbers = [send.shard.to_string(), send.number.to_string(), send.attempts.to_string()];
         table.row(texts.into_iter().chain(numbers).collect());
     }
-    section("Pending messages", report.pending.len(), report.pending_count, &table.render())
+    section("Pending messages to this entity", report.pending.len(), report.pending_count, &table.render())
 }
 
 fn section(title: &str, listed: usize, count: u64, table: &str) -> String {

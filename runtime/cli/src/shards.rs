@@ -68,7 +68,7 @@ enum ShardsAction {
     },
     /// Drops a send that keeps failing, for good. The entity that sent it is not told.
     DropSend {
-        /// Its shard, as `synod shards sends` lists it.
+        /// Its shard, as `synod entities sends` lists it.
         shard: u32,
         /// Its number.
         number: u64,
@@ -187,7 +187,7 @@ pub(crate) fn drop_send(pool: &PoolClient<'_>, shard: u32, number: u64) -> Resul
     if answer["dropped"] == true {
         return Ok(());
     }
-    Err(Failure::new(format!("shard {shard} has no undelivered send {number}: see `synod shards sends`")))
+    Err(Failure::new(format!("shard {shard} has no undelivered send {number}: see `synod entities sends`")))
 }
 
 fn show(pool: &PoolClient<'_>, plan: &ShardPlan) -> Result<(), Failure> {

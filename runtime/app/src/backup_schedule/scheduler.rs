@@ -41,7 +41,7 @@ struct Scheduler {
     node: Node,
     settings: ScheduleSettings,
     service: Arc<BackupSchedule>,
-    /// When the last good backup began, in seconds since 1970. 0 if there is none, and `None` before the directory was read.
+    /// When the last backup that was written began, in seconds since 1970. 0 if there is none, and `None` before the directory was read.
     last: Option<u64>,
     /// The times of the backups since the last complete one.
     incomplete: Vec<u64>,
@@ -127,7 +127,9 @@ impl Scheduler {
         if self.last.is_none() {
             let directory = directory.clone();
             let times = on_thread(move || directory.prepare().and_then(|()| directory.times())).await?;
-            self.record(times.into_iter().rfind(|time| *time <= now).unwrap_or(0));
+            let last = times.into_iter().rfind(|time| *time <= now).unwrap_or(0);
+            self.record(last);
+            self.last_gauge.set(last.cast_signed());
         }
         if self.node.uptime() < earliest || !is_due(now, self.last.unwrap_or(0), interval) {
             return Ok(());
@@ -145,13 +147,13 @@ impl Scheduler {
             return on_thread(move || surplus.map_or(Ok(()), |time| directory.delete(time))).await;
         }
         self.incomplete.clear();
+        self.last_gauge.set(now.cast_signed());
         let keep = self.settings.keep;
         on_thread(move || directory.prune(now, keep)).await
     }
 
     fn record(&mut self, last: u64) {
         self.last = Some(last);
-        self.last_gauge.set(last.cast_signed());
         self.service.failure.send_replace(None);
     }
 

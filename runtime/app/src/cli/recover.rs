@@ -20,7 +20,7 @@ use crate::cli::table::{Align, Table};
 /// The store of registers that every cluster has.
 pub(crate) const STORE: &str = "default";
 
-/// What a node may keep beside its maps and the registers of [`STORE`].
+/// What a node may keep beside its maps and the registers of [`STORE`]. Entities are recovered in a step of their own.
 const LEFT_OUT: [&str; 3] = ["entities", "other stores of registers", "other replicated services"];
 
 /// Makes one surviving node the only voter, after most voters were lost for good.
@@ -81,20 +81,10 @@ impl RecoverCommand {
         Self { sections, ..self }
     }
 
-    /// Does it.
+    /// Does it, with `shards` for what needs a running cluster.
     ///
     /// # Errors
     /// One sentence on why nothing was changed, or that it has to be asked for again.
-    pub fn run(self, form: Form) -> Result<(), Failure> {
-        self.run_with(form, |_| {
-            Err(Failure::new("--shards asks a running cluster: use `synod recover --shards`"))
-        })
-    }
-
-    /// The same, with `shards` for what needs a running cluster.
-    ///
-    /// # Errors
-    /// As [`RecoverCommand::run`], or that of `shards`.
     pub fn run_with(
         self,
         form: Form,
@@ -245,8 +235,9 @@ impl Plan<'_> {
              If another voter still has its disk, run this command there too. Go on where the term is highest, and of those the last index.\n\
              There is no way back but a copy of the directory: cp -a {directory} {directory}.before\n"
         );
+        let [_entities, others @ ..] = LEFT_OUT;
         let _ =
-            writeln!(text, "Not recovered: {}. They stop answering or lose their data.", LEFT_OUT.join(", "));
+            writeln!(text, "Not recovered: {}. They stop answering or lose their data.", others.join(", "));
         if let Remains { shards_without_majority: lost @ 1.., shards_without_replica, .. } = self.remains {
             let _ = writeln!(
                 text,

@@ -146,6 +146,14 @@ impl RestoreCommand {
                 let (first, own) = (members(first).join(", "), members(&node).join(", "));
                 return Err(wrong(format!("its members are {own}, and those of the first node {first}")));
             }
+            // The certificate may be issued later, so only one of another node is a mistake.
+            if let Some(other) = node.tls.read().ok().filter(|it| *it.name() != node.node) {
+                return Err(wrong(format!(
+                    "its node is {}, but its certificate is for {}",
+                    node.node,
+                    other.name()
+                )));
+            }
             nodes.push(node);
         }
         if self.partly {

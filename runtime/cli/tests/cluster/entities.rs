@@ -28,7 +28,7 @@ fn an_operator_lists_and_shows_entities_whose_ids_stay_text() {
         (&["ids", "cell"], true, r"\u{1b}[2J\u{9b}"),
         (&["ids", "cell", "--limit", "1"], true, "There may be more ids."),
         (&["ids", "cel"], false, "there is no kind of entities called \"cel\""),
-        (&["show", "cell", "a/../b?c&d"], true, ". 7 Reminders: none Pending messages: none"),
+        (&["show", "cell", "a/../b?c&d"], true, ". 7 Reminders: none Pending messages to this entity: none"),
         (&["show", "cell", "-5", "--json"], true, r#""state":7"#),
         (&["show", "cell", "\u{1b}[2J\u{9b}"], true, r"cell/\u{1b}[2J\u{9b} is"),
         (&["show", "cell", ".."], true, "cell/.. has nothing stored"),

@@ -43,7 +43,7 @@ impl Cluster {
 fn lost_voters_stop_when_they_meet_the_recovered_cluster() {
     let (mut cluster, old) = Cluster::stopped();
     let (done, said) = cluster.run("recover --config node-3.toml --yes");
-    assert!(done && said.contains("Not recovered: entities"), "{said}");
+    assert!(done && said.contains("Not recovered: other stores of registers"), "{said}");
     (0..3).for_each(|place| cluster.begin(place));
     let new = cluster.identity(2);
     assert_ne!(new, old);
@@ -90,6 +90,13 @@ fn a_backup_restored_into_one_voter_does_not_replace_the_cluster() {
     let (done, said) = cluster.run("backup kv.backup --config node-1.toml");
     assert!(done && said.contains("not in this backup: entities, registers"), "{said}");
     fs::remove_dir_all(cluster.root.path().join("node-1")).unwrap();
+    let file = fs::read_to_string(cluster.root.path().join("node-1.toml")).unwrap();
+    let rename =
+        |line: &str| if line.trim().starts_with("node =") { "node = 'typo'" } else { line }.to_owned();
+    fs::write(cluster.root.path().join("typo.toml"), file.lines().map(rename).collect::<Vec<_>>().join("\n"))
+        .unwrap();
+    let (done, said) = cluster.run("restore kv.backup --config typo.toml --partly");
+    assert!(!done && said.contains("its node is typo, but its certificate is for node-1"), "{said}");
     let (done, said) = cluster.run("restore kv.backup --config node-1.toml --partly");
     assert!(done && said.contains("Not restored: entities, registers"), "{said}");
     (0..3).for_each(|place| cluster.begin(place));
