@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep};
 use crate::bench::closed_loop;
 use crate::bench::entities::failover::FailoverLoad;
 use crate::bench::entities::host::{Fill, Raise, TALLY, TallyApi, Touch};
+use crate::bench::entities::workflows::{CLIENTS, measure_failover, measure_rates, measure_sleep};
 use crate::bench::figure::{Figure, Figures};
 use crate::bench::latency::Latencies;
 use crate::bench::messaging::messages::Sink;
@@ -50,6 +51,9 @@ pub(crate) struct EntitiesCommand {
     /// Number of entities.
     #[arg(long, value_name = "N", default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1..))]
     entities: u32,
+    /// Measure workflows instead: those of 1, 3 and 9 calls, and one that sleeps at each entity.
+    #[arg(long)]
+    workflows: bool,
     /// Bytes that each entity persists before a host is killed and another one added.
     #[arg(long, value_name = "BYTES", default_value_t = 256)]
     stored: u16,
@@ -108,6 +112,9 @@ impl EntitiesCommand {
             note("waiting for the nodes that host entities");
             let client = EntityClient::of(node, self.entities)?;
             client.settle().await?;
+            if self.workflows {
+                return self.measure_workflows(&client, &mut children, &mut figures).await;
+            }
             self.measure(&client, &children, &names, &mut figures).await?;
             note("killing a host, and starting it again");
             let failover = FailoverLoad::begin(&client.node)?;
@@ -135,10 +142,7 @@ impl EntitiesCommand {
         figures: &mut Figures,
     ) -> Result<(), Failure> {
         let runs = Runs::within(self.seconds, self.runs);
-        let resident = || -> Result<f64, Failure> {
-            let usage = |host| Usage::of(&children.pid(host).to_string()).map(|usage| usage.resident_bytes);
-            (0..names.len()).map(usage).sum()
-        };
+        let resident = || resident_bytes(children);
         let (before, began) = (resident()?, Instant::now());
         client.tell(client.references.len()).await?;
         let rate = client.references.len() as f64 / began.elapsed().as_secs_f64();
@@ -170,6 +174,33 @@ impl EntitiesCommand {
         let bytes = (resident()? - before) / client.references.len() as f64;
         figures.add(Figure::of("entity_memory_with_events", "bytes", vec![bytes]))
     }
+
+    async fn measure_workflows(
+        &self,
+        client: &EntityClient,
+        children: &mut Children,
+        figures: &mut Figures,
+    ) -> Result<(), Failure> {
+        let (node, runs) = (&client.node, Runs::within(self.seconds, self.runs));
+        measure_sleep(node, self.entities, || resident_bytes(children), figures).await?;
+        for clients in CLIENTS {
+            let events =
+                client.asks(clients, runs, |reference| reference.ask(Raise).deadline(TIMEOUT)).await?;
+            add_asks(&format!("entity_event_{clients}"), &events, figures)?;
+        }
+        measure_rates(node, runs, figures).await?;
+        note("killing a host");
+        children.kill(0);
+        measure_failover(node, self.entities, figures).await?;
+        node.shutdown(GRACE).await;
+        Ok(())
+    }
+}
+
+/// The memory of all hosts.
+fn resident_bytes(children: &Children) -> Result<f64, Failure> {
+    let usage = |host| Usage::of(&children.pid(host).to_string()).map(|usage| usage.resident_bytes);
+    (0..usize::from(HOSTS)).map(usage).sum()
 }
 
 impl EntityClient {

@@ -9,6 +9,7 @@ use synod::prelude::*;
 use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
 use synod::services::members::Cluster;
 
+use crate::bench::entities::workflows::Errand;
 use crate::bench::messaging::messages::SinkActor;
 use crate::ends::{Ends, Input};
 use crate::failure::Failure;
@@ -105,7 +106,7 @@ impl EntityHostCommand {
             } else {
                 Cluster::join(&node).await.map_err(Failure::of)?;
             }
-            let kinds = Kinds::default().with::<Tally, TallyApi>(TALLY);
+            let kinds = Kinds::default().with::<Tally, TallyApi>(TALLY).entity::<Errand>();
             node.host_entities(&self.hosts, kinds, EntityOptions::default()).await.map_err(Failure::of)?;
             ends.next().await;
             node.shutdown(GRACE).await;

@@ -3,3 +3,4 @@
 pub(crate) mod command;
 pub(crate) mod failover;
 pub(crate) mod host;
+pub(crate) mod workflows;
