@@ -22,7 +22,20 @@ tests:
       - { series: 'synod_entity_failing_sends{job="synod", pool="calm"}', values: "0x20 1x4 0x54" }
       - { series: 'synod_entity_late_reminders{job="synod", pool="default"}', values: "4x80" }
       - { series: 'synod_entity_late_reminders{job="synod", pool="calm"}', values: "0x80" }
+      - { series: 'synod_workflows{job="synod", instance="a:8080", pool="default", state="paused"}', values: "2x80" }
+      - { series: 'synod_workflows{job="synod", instance="b:8080", pool="default", state="paused"}', values: "1x80" }
+      - { series: 'synod_workflows{job="synod", instance="a:8080", pool="calm", state="waiting"}', values: "9x80" }
+      - { series: 'synod_problems{instance="a:8080", service="workflows"}', values: "1x80" }
     alert_rule_test:
+      - { eval_time: 4m, alertname: SynodWorkflowsPaused, exp_alerts: [] }
+      - { eval_time: 6m, alertname: SynodProblem, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: SynodWorkflowsPaused
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, pool: default }
+            exp_annotations:
+              summary: "3 workflows in pool default are paused"
+              action: "synod workflows list --state paused says why. Remove the cause, then resume them."
       - eval_time: 2m
         alertname: SynodShardsWithoutHost
         exp_alerts:

@@ -19,8 +19,9 @@ groups:
           summary: "{{ $labels.instance }} knows no leader of {{ $labels.service }}"
           action: "Run synod status at several nodes: is a majority of the voters up, do they reach each other, and do their disks have room?"
 
+      # Paused workflows have an alert of their own.
       - alert: SynodProblem
-        expr: synod_problems > 0
+        expr: synod_problems{service!="workflows"} > 0
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -131,6 +132,14 @@ groups:
         annotations:
           summary: "The projection {{ $labels.projection }} is {{ $value | humanizeDuration }} behind"
           action: "synod status has the error of its sink. Without one, the sink is too slow, or it copies the states after a reset."
+
+      - alert: SynodWorkflowsPaused
+        expr: sum by (job, pool) (synod_workflows{state="paused"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} workflows in pool {{ $labels.pool }} are paused"
+          action: "synod workflows list --state paused says why. Remove the cause, then resume them."
 
       - alert: SynodDiskAlmostFull
         expr: synod_disk_free_bytes / synod_disk_size_bytes < 0.1

@@ -25,6 +25,7 @@ use crate::snapshot::SnapshotCommand;
 use crate::status::StatusCommand;
 use crate::token::TokenCommand;
 use crate::tools::{self, ToolCommand};
+use crate::workflows::WorkflowsCommand;
 
 /// What a new user tries first.
 const EXAMPLES: &str = "\
@@ -52,6 +53,7 @@ enum Command {
     Nodes(NodesCommand),
     Shards(ShardsCommand),
     Entities(EntitiesCommand),
+    Workflows(WorkflowsCommand),
     Status(StatusCommand),
     Kv(KvCommand),
     Register(RegisterCommand),
@@ -109,6 +111,7 @@ impl Cli {
             Command::Nodes(nodes) => nodes.run(form),
             Command::Shards(shards) => shards.run(form),
             Command::Entities(entities) => entities.run(form),
+            Command::Workflows(workflows) => workflows.run(form),
             Command::Status(status) => status.run(form),
             Command::Kv(kv) => kv.run(form),
             Command::Register(register) => register.run(form),

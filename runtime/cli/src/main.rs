@@ -21,6 +21,7 @@ mod snapshot;
 mod status;
 mod token;
 mod tools;
+mod workflows;
 
 use std::process::ExitCode;
 

@@ -205,7 +205,7 @@ fn down(nodes: &Nodes) -> Option<String> {
 }
 
 /// A time in its two largest units.
-fn ago(milliseconds: u64) -> String {
+pub(crate) fn ago(milliseconds: u64) -> String {
     let seconds = milliseconds / 1000;
     match seconds {
         0..60 => format!("{seconds} s"),
@@ -215,7 +215,7 @@ fn ago(milliseconds: u64) -> String {
     }
 }
 
-fn wall_ms() -> u64 {
+pub(crate) fn wall_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

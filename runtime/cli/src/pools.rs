@@ -1,4 +1,4 @@
-//! The option `--pool` of `synod shards` and `synod entities`: runs a command for one pool of shards, or for each.
+//! The option `--pool` of `synod shards`, `entities` and `workflows`: runs a command for one pool of shards, or for each.
 
 use clap::Args;
 use serde::de::DeserializeOwned;
@@ -92,6 +92,11 @@ impl PoolTarget {
         let several = |_| Failure::new("the cluster has several pools of shards: name one with --pool");
         let [pool]: [PoolClient<'_>; 1] = self.pools(form)?.try_into().map_err(several)?;
         Ok(pool)
+    }
+
+    /// For requests that name a kind, which selects the pool.
+    pub(crate) const fn by_kind(&self, form: Form) -> PoolClient<'_> {
+        PoolClient { connection: &self.connection, form, name: None }
     }
 
     fn pools(&self, form: Form) -> Result<Vec<PoolClient<'_>>, Failure> {

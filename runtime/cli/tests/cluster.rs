@@ -5,6 +5,7 @@ mod identity;
 mod outsider;
 mod recovery;
 mod schedule;
+mod workflows;
 
 use std::fs::{self, File};
 use std::hash::{BuildHasher, Hasher, RandomState};

@@ -6,3 +6,4 @@ mod feeds;
 mod node;
 mod owners;
 mod redis;
+mod workflows;

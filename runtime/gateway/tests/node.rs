@@ -103,6 +103,10 @@ impl Served {
         asked.await.unwrap().unwrap()
     }
 
+    pub(crate) fn address(&self) -> std::net::SocketAddr {
+        self.gateway.address()
+    }
+
     pub(crate) async fn stop(self) {
         self.gateway.stop().await;
         self.node.shutdown(Duration::from_secs(5)).await;
@@ -306,7 +310,9 @@ async fn a_register_refuses_an_idempotency_key_and_stays_as_it_is() {
     for (method, body) in [("PUT", "two"), ("DELETE", "")] {
         let mut answer = served.ask(method, path, Some("k"), body).await;
         assert_eq!(answer.status(), 400, "{method}");
-        assert!(answer.body_mut().read_to_string().unwrap().contains("only maps recognise a retry"));
+        assert!(
+            answer.body_mut().read_to_string().unwrap().contains("only maps and entities recognise a retry")
+        );
     }
     assert_eq!(served.ask("GET", path, None, "").await.body_mut().read_to_string().unwrap(), "one");
     served.stop().await;
@@ -458,11 +464,11 @@ async fn entities_are_reached_in_json_where_their_kind_is_open() {
         assert!(answer.status() == status && text.contains(expected), "{path}: {text}");
     }
     let keyed = served.ask("POST", "/entities/open/keyed/test.Add", Some("k"), r#"{"amount":1}"#).await;
-    assert_eq!(keyed.status(), 400);
+    assert_eq!(keyed.status(), 200);
     let shards = served.ask("GET", "/shards", None, "").await.body_mut().read_to_string().unwrap();
     let shards: Shards = serde_json::from_str(&shards).unwrap();
     assert_eq!(shards.shards.len(), 4);
-    assert_eq!(shards.shards.iter().map(|shard| shard.entities).sum::<u64>(), 3);
+    assert_eq!(shards.shards.iter().map(|shard| shard.entities).sum::<u64>(), 4);
     served.stop().await;
 }
 

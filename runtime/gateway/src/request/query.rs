@@ -186,7 +186,7 @@ pub(crate) fn refuse_idempotency_key(request: &HttpRequest) -> Result<(), Fault>
     if request.headers().contains_key("Idempotency-Key") {
         return Err(malformed(
             "Idempotency-Key",
-            "only maps recognise a retry, so leave the header out; a retry here would take effect again",
+            "only maps and entities recognise a retry, so leave the header out; a retry here would take effect again",
         ));
     }
     Ok(())

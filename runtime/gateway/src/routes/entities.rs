@@ -2,44 +2,46 @@
 //!
 //! JSON becomes a named map of MessagePack and back, so the gateway need not know the messages.
 
+use actix_web::http::StatusCode;
 use actix_web::web::{Data, Payload};
-use actix_web::{HttpRequest, HttpResponse};
-use bytes::BytesMut;
+use actix_web::{HttpRequest, HttpResponse, Result};
+use bytes::{Bytes, BytesMut};
 use serde_json::Value;
-use synod::error::{AskError, Cause};
+use synod::error::{AskError, Cause, Outcome};
+use synod::services::entities::IdempotencyError;
 use synod::wire::{Form, decode, encode};
 
+use crate::auth::authenticator::Caller;
+use crate::auth::clients::token_hash;
 use crate::fault::Fault;
 use crate::request::body;
+use crate::request::deadline::Deadline;
 use crate::request::key;
-use crate::request::query::{Query, refuse_idempotency_key};
+use crate::request::query::{Query, idempotency_key};
 use crate::routes::pools::for_call;
+use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
-
-/// The beginning of each path.
-const PREFIX: &str = "/entities/";
 
 /// `POST /entities/{kind}/{id}/{message}`
 pub(crate) async fn post(
     request: HttpRequest,
     payload: Payload,
     state: Data<GatewayState>,
-) -> Result<HttpResponse, Fault> {
+) -> Result<HttpResponse> {
     let (kind, id, message) = parts(request.uri().path())?;
     let entities = for_call(&state, &kind).await?;
-    refuse_idempotency_key(&request)?;
+    let key = key_of_client(&request)?;
     let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
-    let body = body::read(&request, payload, state.config.body_limit, deadline).await?;
-    // A message without fields needs no body.
-    let value: Value = if body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(&body) }
-        .map_err(|error| Fault::Malformed(format!("the body is no JSON: {error}")))?;
-    let mut encoded = BytesMut::new();
-    encode(&value, Form::Named, &mut encoded)
-        .map_err(|error| Fault::Malformed(format!("the body is no message: {error}")))?;
-    let answer = entities.call(&kind, &id, &message, encoded.freeze(), deadline.left()).await;
-    let answer = decode::<Value>(&answer.map_err(Fault::Entity)?, usize::MAX);
+    let body = message_of(&request, payload, &state, deadline).await?;
+    let answer = match key {
+        Some(key) => {
+            entities.call_once((&kind, &id), &key, &message, body, deadline.left()).await.map_err(refusal)?
+        }
+        None => entities.call(&kind, &id, &message, body, deadline.left()).await.map_err(Fault::Entity)?,
+    };
     // What has bytes in it is no JSON.
-    let answer = answer.map_err(|_| Fault::Entity(AskError::unknown(Cause::Encode)))?;
+    let answer =
+        decode::<Value>(&answer, usize::MAX).map_err(|_| Fault::Entity(AskError::unknown(Cause::Encode)))?;
     Ok(HttpResponse::Ok().json(answer))
 }
 
@@ -49,16 +51,55 @@ pub(crate) fn right_key(request: &HttpRequest) -> Result<String, Fault> {
     Ok(format!("entities/{kind}/{id}"))
 }
 
-/// Kind, id and message. The id may contain slashes.
-fn parts(path: &str) -> Result<(String, String, String), Fault> {
-    let rest = path.strip_prefix(PREFIX).unwrap_or_default();
+/// Reads a body of JSON, and encodes it as a message.
+pub(crate) async fn message_of(
+    request: &HttpRequest,
+    payload: Payload,
+    state: &GatewayState,
+    deadline: Deadline,
+) -> Result<Bytes, Fault> {
+    let body = body::read(request, payload, state.config.body_limit, deadline).await?;
+    // A message without fields needs no body.
+    let value: Value = if body.is_empty() { Ok(Value::Null) } else { serde_json::from_slice(&body) }
+        .map_err(|error| Fault::Malformed(format!("the body is no JSON: {error}")))?;
+    let mut encoded = BytesMut::new();
+    encode(&value, Form::Named, &mut encoded)
+        .map_err(|error| Fault::Malformed(format!("the body is no message: {error}")))?;
+    Ok(encoded.freeze())
+}
+
+/// The kind, the entity's id and the last segment behind `prefix`. The id may contain slashes.
+pub(crate) fn parts_below(path: &str, prefix: &str, usage: &str) -> Result<(String, String, String), Fault> {
+    let rest = path.strip_prefix(prefix).unwrap_or_default();
     let parts = rest.split_once('/').and_then(|(kind, rest)| Some((kind, rest.rsplit_once('/')?)));
-    let Some((kind, (id, message))) = parts else {
-        let usage = "write /entities/KIND/ID/MESSAGE, such as /entities/cart/user-42/carts.Add";
-        return Err(Fault::Malformed(usage.to_owned()));
-    };
+    let (kind, (id, last)) = parts.ok_or_else(|| Fault::Malformed(usage.to_owned()))?;
     let text = |part| key::text(part).map_err(|reason| Fault::Malformed(format!("bad path: {reason}")));
-    Ok((text(kind)?, text(id)?, text(message)?))
+    Ok((text(kind)?, text(id)?, text(last)?))
+}
+
+/// Kind, id and message.
+fn parts(path: &str) -> Result<(String, String, String), Fault> {
+    let usage = "write /entities/KIND/ID/MESSAGE, such as /entities/cart/user-42/carts.Add";
+    parts_below(path, "/entities/", usage)
+}
+
+/// The request's idempotency key. Each client has its own keys, so that none gets the answer of another.
+fn key_of_client(request: &HttpRequest) -> Result<Option<String>, Fault> {
+    let Some(key) = idempotency_key(request)? else { return Ok(None) };
+    Ok(Some(match Caller::of(request)? {
+        Caller::Known(client) => token_hash(&format!("{key}\n{}", client.name)),
+        Caller::Anybody => key,
+    }))
+}
+
+fn refusal(error: IdempotencyError) -> HttpError {
+    match error {
+        IdempotencyError::Ask(error) => Fault::Entity(error).into(),
+        IdempotencyError::Key => HttpError::bad_request(error),
+        IdempotencyError::Conflict => HttpError::new(StatusCode::UNPROCESSABLE_ENTITY, error),
+        // The message had its effect, and a retry cannot do better.
+        _ => HttpError::new(StatusCode::UNPROCESSABLE_ENTITY, error).with_outcome(Outcome::Unknown),
+    }
 }
 
 #[cfg(test)]

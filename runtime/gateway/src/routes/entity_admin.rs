@@ -67,7 +67,7 @@ pub(crate) async fn pool_of(state: &GatewayState, kind: &str) -> Result<Arc<Enti
     Ok(any.pool_of(kind).await.unwrap_or(any))
 }
 
-fn required(query: &Query<'_>, name: &str) -> Result<String, Fault> {
+pub(crate) fn required(query: &Query<'_>, name: &str) -> Result<String, Fault> {
     query.text(name)?.ok_or_else(|| Fault::Malformed(format!("the parameter {name:?} is missing")))
 }
 

@@ -19,3 +19,5 @@ pub(crate) mod sends;
 pub(crate) mod shards;
 pub(crate) mod snapshot;
 pub(crate) mod table;
+pub(crate) mod workflow_admin;
+pub(crate) mod workflows;

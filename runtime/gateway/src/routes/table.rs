@@ -7,6 +7,7 @@ use crate::request::key::KEYS;
 use crate::routes::map::{kv, leases, txn};
 use crate::routes::{backup, cluster_backup, entities, entity_admin, feeds, groups, health, recovery};
 use crate::routes::{leader, members, nodes, pools, registers, sends, shards, snapshot};
+use crate::routes::{workflow_admin, workflows};
 use crate::routing::{Right, Route};
 
 const GET: Method = Method::GET;
@@ -25,6 +26,7 @@ pub(crate) fn built_in() -> Vec<Route> {
     routes.extend(of_the_cluster());
     routes.extend(of_entity_admin());
     routes.push(Route::new(GET, "/feeds/{kind}/{shard}", Right::read("entities/{kind}/"), feeds::get));
+    routes.extend(of_workflows());
     routes
 }
 
@@ -69,6 +71,22 @@ fn of_entity_admin() -> [Route; 6] {
         Route::new(GET, "/admin/entities/sends", inspect, sends::list),
         Route::new(DELETE, "/admin/entities/sends/{shard}/{number}", change, sends::delete),
         Route::new(POST, "/admin/entities/sends/{shard}/{number}/retry", change, entity_admin::retry),
+    ]
+}
+
+fn of_workflows() -> [Route; 8] {
+    const WORKFLOW: &str = "/workflows/{workflow:.*}";
+    let (of_entity, change) =
+        (Right::write_of(workflows::right_key), Right::admin("lets workflows be changed"));
+    [
+        Route::new(PUT, WORKFLOW, of_entity, workflows::start),
+        Route::new(GET, WORKFLOW, of_entity, workflows::status),
+        Route::new(POST, WORKFLOW, of_entity, workflows::signal),
+        Route::new(DELETE, WORKFLOW, of_entity, workflows::cancel),
+        Route::new(GET, "/admin/workflows", Right::INSPECT, workflow_admin::list),
+        Route::new(GET, "/admin/workflows/workflow", Right::INSPECT, workflow_admin::show),
+        Route::new(POST, "/admin/workflows/resume-all", change, workflow_admin::resume_all),
+        Route::new(POST, "/admin/workflows/{change}", change, workflow_admin::change),
     ]
 }
 

@@ -38,6 +38,8 @@ pub use admin::reports::{
     EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage, RetryOutcome,
     ScheduledReminder,
 };
+pub use admin::workflow_inspection::WorkflowQuery;
+pub use admin::workflow_reports::{StepReport, WorkflowPage, WorkflowReport};
 pub(crate) use backup::cut::EntityBackup;
 pub(crate) use entity::checked_name;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
@@ -57,6 +59,7 @@ pub use recovery::coordinator::WithoutReplica;
 pub use recovery::verdict::{LostShard, ShardFate, SurvivingReplica};
 pub use routing::admin_messages::KindSummary;
 pub use routing::messages::{FailedSend, ShardStatus};
+pub use routing::workflow_messages::{WorkflowState, WorkflowSummary};
 pub use testing::sent_message::SentMessage;
 pub use testing::test_entity::{StoredStateError, TestEntity};
 pub use testing::test_workflow::TestWorkflow;

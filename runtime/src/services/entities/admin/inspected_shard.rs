@@ -139,7 +139,7 @@ impl Handler<RetrySend> for Region {
 
 impl Region {
     /// Whether this node owns the shard, and its journal has all that was acknowledged. A replaced host would show an old state.
-    fn is_current(&self) -> ResponseFuture<bool> {
+    pub(crate) fn is_current(&self) -> ResponseFuture<bool> {
         match self.owner.tenure() {
             Some(tenure) => self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Either)),
             None => Box::pin(ready(false)),

@@ -238,7 +238,12 @@ impl Entities {
     }
 
     /// Asks whichever node hosts the shard, until one answers as its host.
-    async fn ask_host<M, T>(&self, shard: u32, message: M, until: Instant) -> Result<T, InspectError>
+    pub(crate) async fn ask_host<M, T>(
+        &self,
+        shard: u32,
+        message: M,
+        until: Instant,
+    ) -> Result<T, InspectError>
     where
         M: RemoteMessage + Message<Result = Option<T>> + Clone,
         T: RemoteValue,

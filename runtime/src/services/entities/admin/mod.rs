@@ -3,8 +3,11 @@
 pub(crate) mod failed_sends;
 pub(crate) mod feed_pages;
 pub(crate) mod inspected_shard;
+mod inspected_workflows;
 pub(crate) mod inspection;
 pub(crate) mod json;
 pub(crate) mod plan;
 pub(crate) mod reports;
 pub(crate) mod status_and_calls;
+pub(crate) mod workflow_inspection;
+pub(crate) mod workflow_reports;

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use crate::error::Cause;
 use crate::node::{Node, Service};
+use crate::services::entities::hosting::workflow_gauges::WorkflowGauges;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::persistence::outbox::Outbox;
+use crate::services::entities::persistence::side_counts::SideCounts;
 use crate::services::entities::pool::PoolName;
 use crate::telemetry::{
     BatchedHistogram, BatchedHistograms, Counter, CounterFamily, DurationCounts, Gauge, GaugeFamily, Labels,
@@ -39,6 +41,8 @@ struct EntityMetricFamilies {
     failing_sends: GaugeFamily,
     late_reminders: GaugeFamily,
     hostless_shards: GaugeFamily,
+    workflows: GaugeFamily,
+    keys: GaugeFamily,
 }
 
 impl Service for EntityMetricFamilies {}
@@ -50,6 +54,7 @@ pub(crate) struct HostMetrics {
     failing_sends: Gauge,
     late_reminders: Gauge,
     pub(crate) hostless_shards: Gauge,
+    workflows: Arc<WorkflowGauges>,
 }
 
 struct KindMetrics {
@@ -68,6 +73,7 @@ pub(crate) struct RegionMetrics {
     /// What this region has added to the gauges.
     failing_sends: i64,
     late_reminders: i64,
+    side: SideCounts,
     /// The number of the outbox's last message at each of the last ticks, the oldest first.
     last_numbers: [u64; LATE_TICKS],
 }
@@ -97,6 +103,12 @@ impl EntityMetricFamilies {
             ),
             hostless_shards: metrics
                 .gauges("synod_shards_without_host", "Shards of this node that have had no host for 5 s"),
+            workflows: metrics
+                .gauges("synod_workflows", "Workflows in the shards that this node owns, by state"),
+            keys: metrics.gauges(
+                "synod_entity_idempotency_keys",
+                "Idempotency keys in the shards that this node owns",
+            ),
         });
         node.add_service(families.clone());
         families
@@ -122,6 +134,7 @@ impl HostMetrics {
             failing_sends: families.failing_sends.get_or_create_owned(&labels),
             late_reminders: families.late_reminders.get_or_create_owned(&labels),
             hostless_shards: families.hostless_shards.get_or_create_owned(&labels),
+            workflows: WorkflowGauges::new(node, pool, &families.workflows, &families.keys),
         })
     }
 
@@ -138,7 +151,8 @@ impl HostMetrics {
 impl RegionMetrics {
     pub(crate) fn new(host: Arc<HostMetrics>) -> Self {
         let seconds = vec![DurationCounts::default(); host.kinds.len()];
-        Self { host, seconds, failing_sends: 0, late_reminders: 0, last_numbers: [0; LATE_TICKS] }
+        let side = SideCounts::default();
+        Self { host, seconds, failing_sends: 0, late_reminders: 0, side, last_numbers: [0; LATE_TICKS] }
     }
 
     pub(crate) fn count_message(&mut self, kind: &str, time: Duration, failure: Option<Cause>) {
@@ -148,6 +162,11 @@ impl RegionMetrics {
             let cause = CAUSES.iter().position(|it| *it == cause).unwrap_or(CAUSES.len() - 1);
             self.host.kinds[position].failures[cause].inc();
         }
+    }
+
+    /// `counts` is `None` unless the region owns its shard.
+    pub(crate) fn publish_workflows(&mut self, counts: Option<SideCounts>) {
+        self.host.workflows.replace(&mut self.side, counts.unwrap_or_default());
     }
 
     /// Call it once a tick. `outbox` is `None` unless the region owns its shard.
@@ -169,5 +188,6 @@ impl RegionMetrics {
 impl Drop for RegionMetrics {
     fn drop(&mut self) {
         self.publish(None, 0);
+        self.publish_workflows(None);
     }
 }

@@ -17,3 +17,4 @@ pub(crate) mod saving;
 pub(crate) mod side_messages;
 pub(crate) mod turn;
 pub(crate) mod unrecorded_replies;
+mod workflow_gauges;

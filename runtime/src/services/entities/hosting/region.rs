@@ -239,6 +239,7 @@ impl Region {
         let Self { metrics, journal, owner, outbox_sender, .. } = self;
         let failing = outbox_sender.queues().map(|queue| queue.retrying_count()).sum();
         journal.inspect(|journal| metrics.publish(owner.tenure().map(|_| journal.outbox()), failing));
+        metrics.publish_workflows(owner.tenure().map(|_| journal.inspect(|it| it.table().side_counts())));
     }
 
     /// Whether so many changes wait for the log that further messages are sent back.

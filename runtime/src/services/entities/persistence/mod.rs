@@ -9,4 +9,5 @@ pub(crate) mod paging;
 pub(crate) mod record;
 pub(crate) mod record_table;
 mod shared_map;
+pub(crate) mod side_counts;
 pub(crate) mod side_records;

@@ -8,6 +8,7 @@ use crate::address::stable_hash;
 use crate::services::entities::persistence::annotations::is_counter;
 use crate::services::entities::persistence::pages::RecordPage;
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::side_counts::SideCounts;
 
 /// The first write to a bucket after a snapshot copies the bucket.
 const BUCKETS: usize = 64;
@@ -29,6 +30,7 @@ pub(crate) struct RecordTable {
     has_pages: bool,
     /// How many entities of each kind have a record. Records that count events are no entity's.
     kinds: BTreeMap<Box<str>, usize>,
+    side: SideCounts,
 }
 
 impl Default for RecordTable {
@@ -39,6 +41,7 @@ impl Default for RecordTable {
             bytes: 0,
             has_pages: false,
             kinds: BTreeMap::new(),
+            side: SideCounts::default(),
         }
     }
 }
@@ -61,6 +64,7 @@ impl RecordTable {
                         None => _ = self.kinds.insert(kind.into(), 1),
                     }
                 }
+                self.side.change(entity, 1);
                 bucket.entry(entity.into()).or_default()
             }
         };
@@ -75,6 +79,7 @@ impl RecordTable {
     pub(crate) fn remove(&mut self, entity: &str) {
         if let Some((record, _)) = Arc::make_mut(&mut self.buckets[bucket_of(entity)]).remove(entity) {
             self.bytes -= weight(&record);
+            self.side.change(entity, -1);
             if let Some(kind) = counted_kind(entity) {
                 match self.kinds.get_mut(kind) {
                     Some(count) if *count > 1 => *count -= 1,
@@ -133,6 +138,10 @@ impl RecordTable {
     /// The same for each kind that has any.
     pub(crate) const fn kinds(&self) -> &BTreeMap<Box<str>, usize> {
         &self.kinds
+    }
+
+    pub(crate) const fn side_counts(&self) -> SideCounts {
+        self.side
     }
 
     /// How many records there are.

@@ -9,6 +9,7 @@ use crate::services::entities::feeds::messages::AskFeed;
 use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, RetrySend,
 };
+use crate::services::entities::routing::workflow_messages::{AskWorkflow, AskWorkflows};
 use crate::services::entities::workflows::messages::{AwaitForClient, AwaitWorkflow};
 
 /// The name of the actor on each host that answers [`PlacementApi`] and [`HostDiskApi`].
@@ -258,6 +259,7 @@ interface!(
     #[in_quarantine]
     pub(crate) ShardApi = "synod.entities" {
         Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica,
-        AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed
+        AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed,
+        AskWorkflows, AskWorkflow
     }
 );

@@ -11,3 +11,4 @@ pub(crate) mod placement_server;
 pub(crate) mod placement_store;
 pub(crate) mod routes;
 pub(crate) mod shard_queue;
+pub(crate) mod workflow_messages;

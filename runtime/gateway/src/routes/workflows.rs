@@ -1,0 +1,175 @@
+//! `/workflows/{kind}/{entity}/{id}`: a client starts, follows, signals and cancels a workflow, in JSON.
+//!
+//! The entity's id may contain slashes, so the workflow's id is the last segment, and all other names are in the query.
+
+use std::time::Duration;
+
+use actix_web::http::StatusCode;
+use actix_web::web::{Data, Payload};
+use actix_web::{HttpRequest, HttpResponse, Result};
+use bytes::Bytes;
+use serde_json::{Value, json};
+use synod::error::{AskError, Cause, Outcome, outcome_text};
+use synod::services::entities::{RawWorkflow, WorkflowError, WorkflowStatus};
+use synod::wire::decode;
+use tokio::sync::SemaphorePermit;
+
+use crate::fault::Fault;
+use crate::request::deadline::Deadline;
+use crate::request::query::Query;
+use crate::routes::entities::{message_of, parts_below};
+use crate::routes::entity_admin::required;
+use crate::routes::pools::for_call;
+use crate::routing::HttpError;
+use crate::state::gateway_state::GatewayState;
+
+/// `PUT /workflows/{kind}/{entity}/{id}?workflow=`
+pub(crate) async fn start(
+    request: HttpRequest,
+    payload: Payload,
+    state: Data<GatewayState>,
+) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["workflow", "wait_ms", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let (workflow, name) = (named(&request, &state, deadline).await?, required(&query, "workflow")?);
+    let (wait, _place) = admit_wait(&query, &state)?;
+    let input = message_of(&request, payload, &state, deadline).await?;
+    workflow.clone().deadline(deadline.left()).start(&name, input).await.map_err(refusal)?;
+    if wait.is_zero() {
+        return Ok(accepted());
+    }
+    Ok(match poll(workflow, wait, deadline, &state).await {
+        Ok(status @ (WorkflowStatus::Running | WorkflowStatus::Paused)) => {
+            HttpResponse::Accepted().json(shown(status)?)
+        }
+        Ok(status) => HttpResponse::Ok().json(shown(status).map_err(|it| it.with_outcome(Outcome::Unknown))?),
+        // The start is committed, and an error would deny that.
+        Err(_) => accepted(),
+    })
+}
+
+/// `GET /workflows/{kind}/{entity}/{id}`
+pub(crate) async fn status(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["wait_ms", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let workflow = named(&request, &state, deadline).await?;
+    let (wait, _place) = admit_wait(&query, &state)?;
+    Ok(HttpResponse::Ok().json(shown(poll(workflow, wait, deadline, &state).await?)?))
+}
+
+/// `POST /workflows/{kind}/{entity}/{id}?signal=`
+pub(crate) async fn signal(
+    request: HttpRequest,
+    payload: Payload,
+    state: Data<GatewayState>,
+) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["signal", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let (workflow, name) = (named(&request, &state, deadline).await?, required(&query, "signal")?);
+    let value = message_of(&request, payload, &state, deadline).await?;
+    workflow.deadline(deadline.left()).signal(&name, value).await.map_err(refusal)?;
+    Ok(accepted())
+}
+
+/// `DELETE /workflows/{kind}/{entity}/{id}`
+pub(crate) async fn cancel(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
+    named(&request, &state, deadline).await?.deadline(deadline.left()).cancel().await.map_err(refusal)?;
+    Ok(accepted())
+}
+
+/// The key of the first map whose rights cover a workflow. It is that of its entity.
+pub(crate) fn right_key(request: &HttpRequest) -> Result<String, Fault> {
+    let (kind, entity, _) = parts(request)?;
+    Ok(format!("entities/{kind}/{entity}"))
+}
+
+/// The answer to a request about a workflow that failed.
+pub(crate) fn refusal(error: WorkflowError) -> HttpError {
+    let status = match error {
+        WorkflowError::Ask(AskError { cause: Cause::NoSuchActor, outcome: Outcome::NotExecuted }) => {
+            return HttpError::bad_request("the kind is not a valid name, or the entity's id is too long");
+        }
+        WorkflowError::Ask(error) => return Fault::Entity(error).into(),
+        WorkflowError::Name => StatusCode::BAD_REQUEST,
+        WorkflowError::NotFound => StatusCode::NOT_FOUND,
+        WorkflowError::TooLate => StatusCode::CONFLICT,
+        WorkflowError::Conflict => StatusCode::UNPROCESSABLE_ENTITY,
+        WorkflowError::TooManySignals => StatusCode::TOO_MANY_REQUESTS,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    };
+    HttpError::new(status, error)
+}
+
+/// The workflow of the path, as an outsider reaches it.
+async fn named(
+    request: &HttpRequest,
+    state: &GatewayState,
+    deadline: Deadline,
+) -> Result<RawWorkflow, Fault> {
+    let (kind, entity, id) = parts(request)?;
+    let pool = deadline.wait(for_call(state, &kind)).await??;
+    Ok(pool.workflow(&kind, &entity, &id).for_outsider())
+}
+
+fn parts(request: &HttpRequest) -> Result<(String, String, String), Fault> {
+    let usage = "write /workflows/KIND/ENTITY/ID, such as /workflows/order/1042/checkout-1";
+    parts_below(request.uri().path(), "/workflows/", usage)
+}
+
+/// How long the request waits for the end. It keeps its connection meanwhile, so it takes the place of a watch.
+fn admit_wait<'a>(
+    query: &Query<'_>,
+    state: &'a GatewayState,
+) -> Result<(Duration, Option<SemaphorePermit<'a>>), Fault> {
+    let wait = Duration::from_millis(query.number("wait_ms")?.unwrap_or(0)).min(state.config.timeout_max);
+    let place = (!wait.is_zero()).then(|| state.watches.try_acquire()).transpose();
+    Ok((wait, place.map_err(|_| Fault::ManyWatches { limit: state.config.watches_max() })?))
+}
+
+/// The status at the workflow's end or after `wait`, which is added to the deadline. A shutdown ends the wait.
+async fn poll(
+    workflow: RawWorkflow,
+    wait: Duration,
+    deadline: Deadline,
+    state: &GatewayState,
+) -> Result<WorkflowStatus<Bytes>, HttpError> {
+    let (workflow, deadline) = (workflow.deadline(deadline.left()), Deadline::new(wait + deadline.left()));
+    let mut stopping = state.stopping.clone();
+    tokio::select! {
+        biased;
+        status = deadline.wait(workflow.status(wait)) => status?.map_err(refusal),
+        () = stopping.wait(), if !wait.is_zero() => {
+            Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, "the node shuts down: ask another one"))
+        }
+    }
+}
+
+fn shown(status: WorkflowStatus<Bytes>) -> Result<Value, HttpError> {
+    let unshown = |text| HttpError::new(StatusCode::INTERNAL_SERVER_ERROR, text);
+    Ok(match status {
+        WorkflowStatus::Running => json!({ "state": "running" }),
+        WorkflowStatus::Paused => json!({ "state": "paused" }),
+        WorkflowStatus::Done(value) => {
+            let result = decode::<Value>(&value, usize::MAX);
+            let result =
+                result.map_err(|_| unshown("the workflow is done, but its result has no JSON form"))?;
+            json!({ "state": "done", "result": result })
+        }
+        WorkflowStatus::Failed(error) => json!({
+            "state": "failed",
+            "failure": {
+                "step": error.step(),
+                "reason": error.reason(),
+                "cancelled": error.is_cancelled(),
+                "outcome": outcome_text(error.outcome()),
+            },
+        }),
+        WorkflowStatus::Killed => json!({ "state": "killed" }),
+        _ => return Err(unshown("the workflow is in a state that this gateway does not know")),
+    })
+}
+
+fn accepted() -> HttpResponse {
+    HttpResponse::Accepted().json(json!({ "state": "accepted" }))
+}

@@ -1,0 +1,186 @@
+//! A host's answers to an operator who inspects workflows. They read the journal, and never touch a function that runs.
+//!
+//! The search is bounded, because it holds the journal's lock. Histories are read and decoded on another thread.
+
+use actix::{Context, Handler, ResponseFuture};
+use bytes::Bytes;
+use serde_json::Value;
+
+use crate::services::entities::admin::json::json_of;
+use crate::services::entities::admin::workflow_reports::{StepReport, WorkflowReport};
+use crate::services::entities::entity::id_of;
+use crate::services::entities::hosting::region::Region;
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::record_table::RecordTable;
+use crate::services::entities::persistence::side_records::SideRecord;
+use crate::services::entities::routing::workflow_messages::{
+    AskWorkflow, AskWorkflows, ShardWorkflows, StoredWorkflow, WorkflowState, WorkflowSummary,
+};
+use crate::services::entities::workflows::history::{StepRecord, StepState, WorkflowEnd, WorkflowHistory};
+use crate::services::entities::workflows::name::WorkflowName;
+
+/// Maximum number of workflows that one answer looks at, and that it lists.
+const SEARCHED_MAX: usize = 2_000;
+const LISTED_MAX: usize = 250;
+/// A list ends with the history that reaches this size in all.
+const READ_BYTES_MAX: usize = 4 << 20;
+/// Maximum number of steps in a report.
+const STEPS_MAX: usize = 1_000;
+/// Maximum size of a step's value that is shown, and of all of them.
+const STEP_BYTES_MAX: usize = 4 << 10;
+const SHOWN_BYTES_MAX: usize = 256 << 10;
+
+/// A workflow as the journal had it at one moment.
+struct FoundWorkflow {
+    name: WorkflowName,
+    state: WorkflowState,
+    record: EntityRecord,
+}
+
+impl Handler<AskWorkflows> for Region {
+    type Result = ResponseFuture<Option<ShardWorkflows>>;
+
+    fn handle(&mut self, ask: AskWorkflows, _: &mut Context<Self>) -> Self::Result {
+        let (is_current, pages, journal) = (self.is_current(), self.host.pages.clone(), self.journal.clone());
+        let is_hosted = ask.kind.as_ref().is_none_or(|kind| self.host.kinds.find(kind).is_some());
+        Box::pin(async move {
+            is_current.await.then_some(())?;
+            let (found, next) = journal.inspect(|journal| search(journal.table(), &ask));
+            let workflows = pages.on_reader(move || found.iter().map(|it| it.read().0).collect()).await?;
+            Some(ShardWorkflows { workflows, next, is_hosted })
+        })
+    }
+}
+
+impl Handler<AskWorkflow> for Region {
+    type Result = ResponseFuture<Option<StoredWorkflow>>;
+
+    fn handle(&mut self, AskWorkflow { entity, id }: AskWorkflow, _: &mut Context<Self>) -> Self::Result {
+        let (is_current, pages, journal) = (self.is_current(), self.host.pages.clone(), self.journal.clone());
+        let (shard, host) = (self.shard, self.host.system.name().to_string());
+        Box::pin(async move {
+            is_current.await.then_some(())?;
+            let found = journal.inspect(|journal| find(journal.table(), WorkflowName::new(&entity, &id)));
+            let report = move || serde_json::to_string(&found.map(|it| it.report(shard, host)));
+            Some(StoredWorkflow { json: pages.on_reader(report).await?.unwrap_or_default() })
+        })
+    }
+}
+
+/// The workflows that match, and where the search stopped if it reached a limit.
+fn search(table: &RecordTable, ask: &AskWorkflows) -> (Vec<FoundWorkflow>, Option<String>) {
+    let records = match ask.state {
+        None | Some(WorkflowState::Waiting) => SideRecord::Open,
+        Some(WorkflowState::Running) => SideRecord::Runnable,
+        Some(WorkflowState::Paused) => SideRecord::Paused,
+        Some(WorkflowState::Ended) => SideRecord::Ended,
+    };
+    let start = records.prefix();
+    let prefix = ask.kind.as_ref().map_or_else(|| start.to_owned(), |kind| format!("{start}{kind}/"));
+    let last = ask.after.as_ref().map(|after| format!("{start}{after}"));
+    let (mut found, mut bytes, limit) = (Vec::new(), 0, LISTED_MAX.min(ask.limit as usize));
+    for (searched, record) in (1..).zip(table.names_after(&prefix, last.as_deref())) {
+        if let Some(workflow) = find(table, WorkflowName::of_record(record))
+            && ask.state.is_none_or(|state| state == workflow.state)
+        {
+            bytes += workflow.record.bytes().len() + workflow.record.paged_bytes();
+            found.push(workflow);
+        }
+        if searched == SEARCHED_MAX || found.len() >= limit || bytes >= READ_BYTES_MAX {
+            return (found, record.strip_prefix(start).map(str::to_owned));
+        }
+    }
+    (found, None)
+}
+
+fn find(table: &RecordTable, name: WorkflowName) -> Option<FoundWorkflow> {
+    let side = |record| table.find(&name.record(record));
+    let (state, record) = match side(SideRecord::Open) {
+        None => (WorkflowState::Ended, side(SideRecord::Ended)?),
+        Some(open) if side(SideRecord::Paused).is_some() => (WorkflowState::Paused, open),
+        Some(open) if side(SideRecord::Runnable).is_some() => (WorkflowState::Running, open),
+        Some(open) => (WorkflowState::Waiting, open),
+    };
+    Some(FoundWorkflow { record: record.clone(), state, name })
+}
+
+impl FoundWorkflow {
+    /// The history is empty if it cannot be read, and the summary says why. Blocks.
+    fn read(&self) -> (WorkflowSummary, WorkflowHistory) {
+        let record = self.record.whole().map_err(|error| format!("its host cannot read its disk: {error}"));
+        let history = record.and_then(|record| {
+            WorkflowHistory::read(&record)
+                .ok_or_else(|| "its host cannot read it: upgrade that node".to_owned())
+        });
+        let (end, reason) = match history.as_ref().map(|history| (&history.ended, &history.paused)) {
+            Err(reason) => (None, Some(reason.clone())),
+            Ok((None, paused)) => (None, paused.clone()),
+            Ok((Some((WorkflowEnd::Done(_), _)), _)) => (Some("done"), None),
+            Ok((Some((WorkflowEnd::Failed(error), _)), _)) => (Some("failed"), Some(error.to_string())),
+            Ok((Some((WorkflowEnd::Killed, _)), _)) => (Some("killed"), None),
+        };
+        let known = history.as_ref().ok();
+        let summary = WorkflowSummary {
+            kind: self.name.kind().to_owned(),
+            entity: id_of(self.name.entity()).to_owned(),
+            id: self.name.id().to_owned(),
+            state: self.state,
+            workflow: known.map(|history| history.workflow.clone()),
+            started_ms: known.map(|history| history.started_ms),
+            ended_ms: known.and_then(|history| Some(history.ended.as_ref()?.1)),
+            end: end.map(str::to_owned),
+            reason,
+        };
+        (summary, history.unwrap_or_default())
+    }
+
+    /// Blocks.
+    fn report(&self, shard: u32, host: String) -> WorkflowReport {
+        let (summary, history) = self.read();
+        let mut records: Vec<_> = history.steps.iter().collect();
+        records.sort_by_key(|(_, step)| if let StepState::Done(at, _) = step.state { at } else { u64::MAX });
+        let (last_first, mut room) = (records.into_iter().rev().take(STEPS_MAX), SHOWN_BYTES_MAX);
+        let mut steps: Vec<_> = last_first.map(|(name, step)| step_report(name, step, &mut room)).collect();
+        steps.reverse();
+        let result = match &history.ended {
+            Some((WorkflowEnd::Done(value), _)) => json_of(value).unwrap_or_default(),
+            Some((WorkflowEnd::Failed(_) | WorkflowEnd::Killed, _)) | None => Value::Null,
+        };
+        WorkflowReport {
+            summary,
+            shard,
+            host,
+            cancelled: history.cancelled.is_some(),
+            arguments: json_of(&history.input).unwrap_or_default(),
+            steps,
+            step_count: history.steps.len() as u64,
+            result,
+        }
+    }
+}
+
+/// `room` is how many bytes of values the report may still show.
+fn step_report(name: &str, step: &StepRecord, room: &mut usize) -> StepReport {
+    let signal = step.signal.as_ref().map(|(_, value)| value);
+    let (state, value, failure) = match &step.state {
+        StepState::Done(_, Ok(value)) => ("done", Some(value), None),
+        StepState::Done(_, Err(error)) => ("failed", None, Some(error.reason())),
+        _ if signal.is_some() => ("signalled", signal, None),
+        StepState::Open => ("open", None, None),
+        StepState::Refused(reason) => ("open", None, Some(reason.as_str())),
+        StepState::Waiting(_) => ("waiting", None, None),
+        StepState::Due(_) => ("due", None, None),
+        StepState::Asked => ("asked", None, None),
+    };
+    let shown = value.filter(|value| value.len() <= STEP_BYTES_MAX.min(*room));
+    *room -= shown.map_or(0, Bytes::len);
+    StepReport {
+        name: name.to_owned(),
+        state: state.to_owned(),
+        result: shown.and_then(|value| json_of(value).ok()).unwrap_or_default(),
+        bytes: value.map_or(0, Bytes::len) as u64,
+        failures: step.failures,
+        failure: failure.or(step.failure.as_deref()).map(str::to_owned),
+        due_ms: if let StepState::Waiting(due_ms) = step.state { Some(due_ms) } else { None },
+    }
+}
