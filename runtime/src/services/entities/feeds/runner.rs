@@ -91,7 +91,8 @@ impl ProjectionRunner {
                 continue;
             }
             let oldest_ms = batch.entries.first().map_or_else(|| reader.now_ms(), |entry| entry.time_ms);
-            self.progress.lock().behind_since_ms.get_or_insert(oldest_ms);
+            let known_ms = self.progress.lock().behind_since_ms.unwrap_or(oldest_ms);
+            self.progress.lock().behind_since_ms = Some(known_ms.min(oldest_ms));
             let (reset, next) = (batch.reset, batch.offset.clone());
             let items: usize = batch.entries.iter().map(|entry| entry.changes.len()).sum();
             guarded(projection.sink.deliver(&reader, offset.take(), batch)).await?;
