@@ -115,3 +115,11 @@ async fn use_both(node: &Node) -> Result<(), Box<dyn std::error::Error>> {
 fn a_caller_starts_signals_and_waits() {
     SimCluster::run(0, &["n1"], start, async |cluster| use_both(&cluster.node("n1").await).await.unwrap());
 }
+
+#[test]
+fn signals_of_a_wrong_type_do_not_add_up_without_end() {
+    let (mut refund, large) =
+        (TestEntity::<Refund>::new("r1").start(|it| it.settle(30)), "x".repeat(200_000));
+    let accepted = (0..100).take_while(|_| refund.signal("approved", &large).is_ok()).count();
+    assert_eq!((accepted, refund.signal("approved", &large)), (21, Err(WorkflowError::TooManySignals)));
+}

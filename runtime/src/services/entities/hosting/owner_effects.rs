@@ -1,7 +1,9 @@
 //! Carries out the decisions of a shard's owner: writes claims and changes into the log, requests proofs, and releases answers.
 
-use actix::fut::WrapFuture;
-use actix::{ActorFutureExt, AsyncContext, Context};
+use actix::fut::{WrapFuture, WrapStream};
+use actix::{ActorFutureExt, ActorStreamExt, AsyncContext, Context};
+use futures_util::FutureExt;
+use futures_util::stream::FuturesUnordered;
 use synod_protocols::shard::{Ended, InFlightMessages, Verdict, Want};
 use tokio::time::sleep;
 
@@ -73,14 +75,17 @@ impl Region {
             let posted = journal.outbox().after(last).take_while(|_| journal.succession().tenure() == tenure);
             posted.map(|(number, posted)| (number, posted.clone())).collect()
         });
-        for (number, posted) in posted {
-            let (answer, tenure) = (self.outbox_sender.take(number, posted), self.tenure);
-            ctx.spawn(answer.into_actor(self).map(move |answer, region, _| {
-                if answer.is_ok() && region.tenure == tenure {
-                    region.arrived.push(number);
-                }
-            }));
+        if posted.is_empty() {
+            return;
         }
+        // One future for all, because actix polls each future of an actor at each wake-up.
+        let take =
+            |(number, posted)| self.outbox_sender.take(number, posted).map(move |it| it.map(|_| number));
+        let (answers, tenure) = (posted.into_iter().map(take).collect::<FuturesUnordered<_>>(), self.tenure);
+        let arrivals = WrapStream::into_actor(answers, self).map(move |answer, region, _| {
+            region.arrived.extend(answer.ok().filter(|_| region.tenure == tenure));
+        });
+        ctx.spawn(arrivals.finish());
     }
 
     /// Does what the owner wants.

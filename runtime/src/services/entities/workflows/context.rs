@@ -16,7 +16,7 @@ use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
 use crate::actor::{Accepts, Invocation, RemoteMessage, number_of};
-use crate::scope::DecodeGuard;
+use crate::scope::{AnyNode, DecodeGuard};
 use crate::services::entities::entity::{Entity, Live, checked_name, id_of, kind_of, millis, stored};
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
@@ -26,7 +26,7 @@ use crate::services::entities::workflows::options::RetryPolicy;
 use crate::services::entities::workflows::pending::{
     ChangeFn, PendingStep, SharedScope, StepAction, StepPhase, StepTimer,
 };
-use crate::wire::decode;
+use crate::wire::{DecodeError, Decoder, decode};
 
 /// A running workflow of an entity of type `E`. Each step has a name of its own, and its result is stored under that name.
 ///
@@ -130,7 +130,7 @@ impl<E: Entity> Workflow<E> {
         deadline: Duration,
     ) -> Result<Option<T>, StepError> {
         let check =
-            |bytes: &[u8]| decode::<T>(bytes, usize::MAX).map(drop).map_err(|error| error.to_string());
+            |bytes: &Bytes| decode_foreign::<T>(Arc::new(()), bytes).map(drop).map_err(|it| it.to_string());
         let step = self.enter(name.into(), StepAction::Signal(StepTimer::After(millis(deadline)), check));
         let bytes = step.result().await?;
         Ok(if bytes.is_empty() { None } else { Some(step.decoded(&bytes).await) })
@@ -240,9 +240,13 @@ impl<'a> AwaitedStep<'a> {
 
     /// Waits until an attempt may begin. `None` once the step has a result.
     async fn next_attempt(&self) -> Option<SemaphorePermit<'a>> {
+        let allowed = || self.until(|phase| (*phase == StepPhase::Allowed).then_some(()));
         let permit = async {
-            self.until(|phase| (*phase == StepPhase::Allowed).then_some(())).await;
-            self.scope.calls.acquire().await.expect("the semaphore is never closed")
+            allowed().await;
+            let permit = self.scope.calls.acquire().await.expect("the semaphore is never closed");
+            // The step may have received a cancel meanwhile.
+            allowed().await;
+            permit
         };
         let permit = tokio::select! {
             biased;
@@ -274,6 +278,11 @@ impl Drop for AwaitedStep<'_> {
             self.scope.steps.borrow_mut().doubtful_before = u64::MAX;
         }
     }
+}
+
+/// Decodes what a client may have sent. A `Deserialize` that panics or takes more than 32 MiB fails, and the shard goes on.
+pub(crate) fn decode_foreign<T: DeserializeOwned>(node: AnyNode, bytes: &Bytes) -> Result<T, DecodeError> {
+    Decoder::new(node).decode_guarded(bytes, 4 << 20)
 }
 
 /// Pauses the workflow, which drops its function.

@@ -8,14 +8,13 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 
 use crate::actor::RemoteMessage;
-use crate::scope::DecodeGuard;
 use crate::services::entities::entity::{Entity, stored};
-use crate::services::entities::workflows::context::Workflow;
+use crate::services::entities::workflows::context::{Workflow, decode_foreign};
 use crate::services::entities::workflows::error::StepError;
 use crate::services::entities::workflows::history::StepResult;
 use crate::services::entities::workflows::options::WorkflowOptions;
 use crate::services::entities::workflows::pending::SharedScope;
-use crate::wire::{DecodeError, decode};
+use crate::wire::DecodeError;
 
 /// A function that runs. It gives its result, or the reason why that cannot be stored.
 pub(crate) type WorkflowFuture = LocalBoxFuture<'static, Result<StepResult, String>>;
@@ -39,10 +38,7 @@ impl WorkflowDefinition {
         F: Future<Output = Result<M::Result, StepError>> + 'static,
     {
         let begin = move |scope: SharedScope, input: &Bytes| -> Result<WorkflowFuture, DecodeError> {
-            let mut node = Some(scope.node.clone());
-            let bound = DecodeGuard::enter(&mut node, None);
-            let message: M = decode(input, usize::MAX)?;
-            drop(bound);
+            let message: M = decode_foreign(scope.node.clone(), input)?;
             let running = async move {
                 match function(Workflow::new(scope), message).await.map(|value| stored(&value)) {
                     Ok(Ok((bytes, _))) => Ok(Ok(bytes)),

@@ -122,8 +122,8 @@ pub enum WorkflowError {
     /// The workflow has ended, or no longer waits for the signal. Nothing changed.
     #[error("too late: the workflow has ended, or no longer waits for this signal")]
     TooLate,
-    /// The workflow holds its maximum of signals that it has not asked for. Nothing changed.
-    #[error("the workflow holds too many signals that it has not asked for: send this one later")]
+    /// The workflow has its maximum of signals that it has not asked for, or could not read. Nothing changed.
+    #[error("the workflow has too many signals that it has not asked for, or could not read")]
     TooManySignals,
     /// The workflow returned this error.
     #[error("the workflow failed: {0}")]

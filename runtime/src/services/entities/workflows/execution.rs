@@ -25,7 +25,8 @@ use crate::services::entities::workflows::history::{
 };
 use crate::services::entities::workflows::messages::{WorkflowOperation, WorkflowRequest};
 use crate::services::entities::workflows::name::WorkflowName;
-use crate::services::entities::workflows::pending::{PendingSteps, TaskScope};
+use crate::services::entities::workflows::options::RetryPolicy;
+use crate::services::entities::workflows::pending::{PendingSteps, StepPhase, TaskScope};
 use crate::services::entities::workflows::task::{ReadyWorkflows, WorkflowTask};
 use crate::wire::{WireId, encode_body};
 
@@ -135,10 +136,20 @@ impl Execution {
             };
             Err(StepError::failed(&step, reason, Outcome::Unknown))
         });
+        // A call that waits for a permit must not begin before the function gets the result.
+        self.withdraw(&step);
         if matches!(self.history.state_of(&step), StepState::Waiting(_)) {
             self.change(SideRecord::Open, EntityAction::Forget(timer_name(&step)));
         }
         self.record(HistoryEntry::Step(step, StepChange::Done(result)));
+    }
+
+    /// Lets a step wait for the execution again. Gives its policy, if the function awaits it.
+    pub(super) fn withdraw(&self, step: &str) -> Option<RetryPolicy> {
+        let mut steps = self.task.as_ref()?.scope.steps.borrow_mut();
+        let pending = steps.by_name.get_mut(step)?;
+        pending.phase = StepPhase::Idle;
+        Some(pending.retry)
     }
 
     /// Drops the function, and waits for an operator.

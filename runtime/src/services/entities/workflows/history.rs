@@ -12,6 +12,9 @@ use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::workflows::error::StepError;
 use crate::wire::decode;
 
+/// About how many bytes the two entries of a dropped signal take beside it.
+const DROP_BYTES: usize = 1_024;
+
 /// The encoded value of a step, or its error. A sleep and a signal that did not come have no bytes.
 pub(crate) type StepResult = Result<Bytes, StepError>;
 
@@ -41,6 +44,8 @@ pub(crate) struct WorkflowHistory {
     pub(crate) bytes: usize,
     /// How many signals no step has taken.
     pub(crate) signals: u32,
+    /// About how many bytes the entries of dropped signals take.
+    pub(crate) dropped_bytes: usize,
     /// How it ended, and when.
     pub(crate) ended: Option<(WorkflowEnd, u64)>,
 }
@@ -152,6 +157,9 @@ impl WorkflowHistory {
             && let Some((_, signal)) = step.signal.take()
         {
             (self.signals, self.bytes) = (self.signals - 1, self.bytes - signal.len());
+            if matches!(change, StepChange::SignalDropped(_)) {
+                self.dropped_bytes += signal.len() + DROP_BYTES;
+            }
         }
         match change {
             StepChange::Waiting(due_ms) => step.state = StepState::Waiting(due_ms),

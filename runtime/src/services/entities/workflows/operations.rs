@@ -63,7 +63,7 @@ impl Execution {
                     || history.bytes + value.len() > options.bytes_max / 2
             }
         };
-        if is_full {
+        if is_full || history.dropped_bytes > options.bytes_max {
             return WorkflowReply::TooManySignals;
         }
         self.record(HistoryEntry::Step(step, StepChange::Signalled(value)));

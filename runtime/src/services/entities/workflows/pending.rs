@@ -72,7 +72,7 @@ pub(crate) enum StepAction {
     Call,
     Sleep(StepTimer),
     /// The deadline, and the check that a signal has the step's type.
-    Signal(StepTimer, fn(&[u8]) -> Result<(), String>),
+    Signal(StepTimer, fn(&Bytes) -> Result<(), String>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

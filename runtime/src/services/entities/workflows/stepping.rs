@@ -17,6 +17,9 @@ use crate::services::entities::workflows::pending::{ChangeFn, StepAction, StepPh
 use crate::services::entities::workflows::task::TaskPoll;
 use crate::wire::{WireId, encode_body};
 
+/// Maximum number of entries that failures add to a history whose state does not fit into a round.
+const ENTRIES_MAX: usize = 100_000;
+
 /// What the host has to do before it advances the execution again.
 pub(crate) enum ExecutionNeed {
     /// Store the changes, and call [`Execution::written`].
@@ -78,13 +81,7 @@ impl Execution {
 
     /// An attempt has failed: waits for the next one, pauses or fails the step, as its policy says.
     pub(crate) fn fail(&mut self, step: String, error: CallError, outcome: Outcome, env: &ExecutionEnv<'_>) {
-        let policy = self.task.as_ref().and_then(|task| {
-            let mut steps = task.scope.steps.borrow_mut();
-            let pending = steps.by_name.get_mut(&step)?;
-            pending.phase = StepPhase::Idle;
-            Some(pending.retry)
-        });
-        let policy = policy.unwrap_or(env.workflows.options.retry);
+        let policy = self.withdraw(&step).unwrap_or(env.workflows.options.retry);
         let before = self.history.steps.get(&step).map_or(0, |record| record.failures);
         let (CallError { reason, is_permanent }, is_last) =
             (error, before >= policy.attempts.saturating_sub(1));
@@ -102,6 +99,8 @@ impl Execution {
         // Failures replace each other, so a state is smaller than their entries.
         if self.unsaved > 64 + 4 * steps && self.history.bytes + 1_100 * steps <= 2 * env.value_bytes_max {
             self.save();
+        } else if self.unsaved > ENTRIES_MAX + 8 * steps {
+            self.pause("its history is too large to drop its many failures".to_owned());
         }
     }
 
@@ -125,6 +124,11 @@ impl Execution {
                 self.record(HistoryEntry::Step(name, StepChange::SignalDropped(reason)));
             }
             StepDecision::Begin(start) => match (self.broken_limit(&name, &start, env), start) {
+                // A call that may have begun can be neither repeated nor passed over.
+                (Some(_), _) if self.history.pending_cancel().is_some() => {
+                    let error = StepError::cancelled(&name, Outcome::Unknown);
+                    self.store(name, Err(error), env);
+                }
                 (Some(reason), _) => self.pause(format!("step {name:?}: {reason}")),
                 (None, StepStart::Change) => return Some(ExecutionNeed::Change(name)),
                 (None, StepStart::Ask(message)) => self.ask(name, message),

@@ -59,6 +59,14 @@ enum StepUrgency {
     Other,
 }
 
+impl Drop for WorkflowTask {
+    /// A `Drop` of the function that panics would end the region, and again after each replay.
+    fn drop(&mut self) {
+        let future = std::mem::replace(&mut self.future, std::future::pending().boxed_local());
+        let _panic = catch_unwind(AssertUnwindSafe(|| drop(future)));
+    }
+}
+
 struct WakeFlag {
     name: WorkflowName,
     is_woken: AtomicBool,
