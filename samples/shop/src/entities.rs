@@ -1,7 +1,9 @@
-//! Stock, users and orders. A checkout is a saga: step 0 takes the credit, and each further step one line from the stock.
-//! After a refusal the earlier steps are undone. `send` delivers each message exactly once, whichever nodes fail.
+//! Stock, users and orders. [`Order::checkout`] is a workflow: if its node dies, another one goes on with the next step.
 
 use synod_app::prelude::*;
+
+use crate::provider::Payment;
+use crate::settings::Settings;
 
 /// Why a request was refused. It has changed nothing.
 #[derive(Clone, Debug, PartialEq, Wire, Serialize, Deserialize)]
@@ -18,10 +20,16 @@ impl From<Refusal> for HttpError {
     }
 }
 
+impl From<Refusal> for StepError {
+    fn from(refusal: Refusal) -> Self {
+        Self::new(refusal.0)
+    }
+}
+
 #[derive(Default, Serialize, Deserialize)]
 pub struct Stock {
     price: Option<u64>,
-    /// Wider than what `add` accepts, so that `release` cannot overflow.
+    /// Wider than what `add` accepts, so that `put_back` cannot overflow.
     pieces: u128,
 }
 
@@ -63,22 +71,16 @@ impl Stock {
         Ok(())
     }
 
-    /// A step of a checkout. The event and the reply are stored together.
-    pub fn reserve(stock: &mut Live<Self>, order: String, n: u64) {
-        Order::at(&order).step_ended(Self::subtract(stock, n)).send(stock);
-    }
-
-    /// Undoes `reserve`.
-    pub fn release(stock: &mut Live<Self>, order: String, n: u64) {
+    /// Undoes `subtract`, and cannot be refused.
+    pub fn put_back(stock: &mut Live<Self>, n: u64) {
         stock.persist(StockEvent::Added(n));
-        Order::at(&order).step_ended(Ok(())).send(stock);
     }
 }
 
 #[derive(Default, Serialize, Deserialize)]
 pub struct User {
     exists: bool,
-    /// Wider than what `add_funds` accepts, so that `refund` cannot overflow.
+    /// Wider than what `add_funds` accepts, so that `repay` cannot overflow.
     credit: u128,
 }
 
@@ -119,15 +121,9 @@ impl User {
         Ok(())
     }
 
-    /// A step of a checkout. The event and the reply are stored together.
-    pub fn charge(user: &mut Live<Self>, order: String, n: u64) {
-        Order::at(&order).step_ended(Self::pay(user, n)).send(user);
-    }
-
-    /// Undoes `charge`.
-    pub fn refund(user: &mut Live<Self>, order: String, n: u64) {
+    /// Undoes `pay`, and cannot be refused.
+    pub fn repay(user: &mut Live<Self>, n: u64) {
         user.persist(UserEvent::Credited(n));
-        Order::at(&order).step_ended(Ok(())).send(user);
     }
 }
 
@@ -137,11 +133,9 @@ pub struct Order {
     pub items: Vec<(String, u64)>,
     pub total_cost: u64,
     pub phase: Phase,
-    /// How many checkouts were undone, and the last reason.
-    pub failures: u64,
-    pub refusal: Option<Refusal>,
 }
 
+/// `CheckingOut` has the id of the workflow. Only earlier versions wrote `Taking` and `GivingBack`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Wire, Serialize, Deserialize)]
 pub enum Phase {
     #[default]
@@ -150,8 +144,10 @@ pub enum Phase {
     Taking(usize),
     GivingBack(usize),
     Paid,
+    CheckingOut(u64),
 }
 
+/// Only earlier versions wrote `Refused`.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub enum OrderEvent {
     Created { user: String },
@@ -162,6 +158,8 @@ pub enum OrderEvent {
 
 #[entity("order")]
 impl Order {
+    const REMOVED: &'static [&'static str] = &["failures", "refusal"];
+
     fn apply(&mut self, event: OrderEvent) {
         match event {
             OrderEvent::Created { user } => *self = Self { user, phase: Phase::Open, ..Self::default() },
@@ -169,11 +167,8 @@ impl Order {
                 self.items.push((item, n));
                 self.total_cost += cost;
             }
-            OrderEvent::Entered(phase) => {
-                self.failures += u64::from(phase == Phase::Open);
-                self.phase = phase;
-            }
-            OrderEvent::Refused(reason) => self.refusal = Some(reason),
+            OrderEvent::Entered(phase) => self.phase = phase,
+            OrderEvent::Refused(_) => {}
         }
     }
 
@@ -197,37 +192,65 @@ impl Order {
         Ok(())
     }
 
-    /// Begins a checkout, unless one is running or the order is paid. Returns the failures so far.
-    pub fn checkout(order: &mut Live<Self>) -> Result<u64, Refusal> {
-        if order.find()?.phase == Phase::Open {
-            Self::enter(order, Phase::Taking(0));
+    /// Locks the order and starts its checkout, unless one is running. Gives the workflow's id, or `None` if the order is paid.
+    pub fn begin_checkout(order: &mut Live<Self>) -> Result<Option<u64>, Refusal> {
+        match order.find()?.phase {
+            Phase::Paid => Ok(None),
+            Phase::CheckingOut(id) => Ok(Some(id)),
+            Phase::Open => {
+                let id = order.event_number();
+                let has_provider = order.settings::<Settings>().provider.is_some();
+                order.persist(OrderEvent::Entered(Phase::CheckingOut(id)));
+                order.this().checkout(order.find()?, has_provider).send(&id.to_string(), order);
+                Ok(Some(id))
+            }
+            _ => Err(Refusal("an earlier version of the shop left this checkout half way".to_owned())),
         }
-        Ok(order.failures)
     }
 
-    /// The reply to the one step that is under way.
-    pub fn step_ended(order: &mut Live<Self>, result: Result<(), Refusal>) {
-        let next = match (order.phase, &result) {
-            (Phase::Taking(step), Ok(())) if step == order.items.len() => Phase::Paid,
-            (Phase::Taking(step), Ok(())) => Phase::Taking(step + 1),
-            (Phase::Taking(0) | Phase::GivingBack(0), _) => Phase::Open,
-            (Phase::Taking(step) | Phase::GivingBack(step), _) => Phase::GivingBack(step - 1),
-            (Phase::Absent | Phase::Open | Phase::Paid, _) => return,
+    /// Takes the credit, the payment and the stock. After a refusal, a failure or a cancel, it gives back what it took.
+    pub async fn checkout(flow: Workflow<Self>, order: Order, has_provider: bool) -> Result<(), StepError> {
+        let (user, cost) = (User::at(&order.user), order.total_cost);
+        let id = format!("{}/{}", flow.entity_id(), flow.id());
+        let payment = Payment { id, user: order.user.clone(), amount: cost };
+        let post = async |path, key| payment.post(&flow.settings::<Settings>().provider, path, key).await;
+        let enter = |phase| move |order: &mut Live<Self>| order.persist(OrderEvent::Entered(phase));
+
+        let (mut has_credit, mut lines_taken) = (false, 0);
+        let taking = async {
+            flow.ask("take credit", user.pay(cost)).await??;
+            has_credit = true;
+            if has_provider {
+                let flow = flow.with_retry(RetryPolicy::fail_after(8));
+                flow.call("charge", async |key| post("charges", key).await).await?;
+            }
+            for (line, (item, n)) in order.items.iter().enumerate() {
+                flow.ask(format!("take {line}"), Stock::at(item).subtract(*n)).await??;
+                lines_taken += 1;
+            }
+            flow.change("close", enter(Phase::Paid)).await
         };
-        result.unwrap_or_else(|reason| order.persist(OrderEvent::Refused(reason)));
-        Self::enter(order, next);
-    }
+        let Err(error) = taking.await else { return Ok(()) };
 
-    fn enter(order: &mut Live<Self>, phase: Phase) {
-        order.persist(OrderEvent::Entered(phase));
-        let (id, user) = (order.id(), User::at(&order.user));
-        let line = |step: usize| (Stock::at(&order.items[step - 1].0), order.items[step - 1].1);
-        match phase {
-            Phase::Taking(0) => user.charge(id, order.total_cost).send(order),
-            Phase::Taking(step) => line(step).0.reserve(id, line(step).1).send(order),
-            Phase::GivingBack(0) => user.refund(id, order.total_cost).send(order),
-            Phase::GivingBack(step) => line(step).0.release(id, line(step).1).send(order),
-            Phase::Absent | Phase::Open | Phase::Paid => {}
+        for (line, (item, n)) in order.items[..lines_taken].iter().enumerate() {
+            undo(&format!("put back {line}"), |name| flow.ask(name, Stock::at(item).put_back(*n))).await?;
         }
+        if has_credit {
+            undo("repay credit", |name| flow.ask(name, user.repay(cost))).await?;
+        }
+        // Also if the charge failed, because an attempt without an answer may have gone through.
+        if has_credit && has_provider {
+            undo("refund", |name| flow.call(name, async |key| post("refunds", key).await)).await?;
+        }
+        undo("reopen", |name| flow.change(name, enter(Phase::Open))).await?;
+        Err(error)
+    }
+}
+
+/// Takes a step that a cancel must not skip. A cancel fails only one step, so the second one runs.
+async fn undo(name: &str, step: impl AsyncFn(String) -> Result<(), StepError>) -> Result<(), StepError> {
+    match step(name.to_owned()).await {
+        Err(error) if error.is_cancelled() => step(format!("{name} after the cancel")).await,
+        result => result,
     }
 }

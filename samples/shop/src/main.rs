@@ -1,6 +1,10 @@
 //! A shop whose stock, users and orders are entities. In a route, `?` answers 400 to a refusal and 503 to a failed call.
 
+mod database;
 mod entities;
+mod order_list;
+mod provider;
+mod settings;
 #[cfg(test)]
 mod tests;
 
@@ -10,7 +14,9 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use synod_app::actix_web::rt::time::{sleep, timeout};
 use synod_app::prelude::*;
 
-use crate::entities::{Order, Phase, Refusal, Stock, User, require};
+use crate::entities::{Order, OrderCheckout, Phase, Refusal, Stock, User, require};
+use crate::order_list::{OrderList, list_orders};
+use crate::settings::Settings;
 
 /// Maximum time that a request waits for a checkout. The checkout itself goes on.
 const CHECKOUT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -25,10 +31,12 @@ fn main() -> std::process::ExitCode {
 
 fn app() -> App {
     App::new("shop")
+        .settings::<Settings>()
         .entity::<Stock>()
         .entity::<User>()
         .entity::<Order>()
         .entity_options(EntityOptions { shards: 12, ..EntityOptions::default() })
+        .projection("orders", async |node| Ok(OrderList::of(&node)?))
         .post("/stock/item/create/{price}", create_item)
         .get("/stock/find/{item}", find_item)
         .post("/stock/add/{item}/{n}", add_stock)
@@ -41,6 +49,7 @@ fn app() -> App {
         .post("/payment/batch_init/{n}/{credit}", init_users)
         .post("/orders/create/{user}", create_order)
         .get("/orders/find/{order}", find_order)
+        .get("/orders/list/{user}", list_orders)
         .post("/orders/addItem/{order}/{item}/{n}", add_item)
         .post("/orders/checkout/{order}", async |node: Data<Node>, id: Path<String>| {
             done(check_out(&node, &id).await?)
@@ -104,8 +113,7 @@ async fn create_order(node: Data<Node>, user: Path<String>) -> Reply {
 }
 
 async fn find_order(node: Data<Node>, id: Path<String>) -> Reply {
-    let Order { user, items, total_cost, phase, .. } =
-        node.entities_of::<Order>()?.get(&*id).find().await??;
+    let Order { user, items, total_cost, phase } = node.entities_of::<Order>()?.get(&*id).find().await??;
     let (id, paid) = (id.as_str(), phase == Phase::Paid);
     Ok(Json(json!({"order_id": id, "paid": paid, "items": items, "user_id": user, "total_cost": total_cost})))
 }
@@ -119,20 +127,19 @@ async fn add_item(node: Data<Node>, path: Path<(String, String, u64)>) -> Reply 
 /// Begins a checkout or joins the one that is running, and waits for its end. After an error it is safe to call this again.
 async fn check_out(node: &Node, id: &str) -> HttpResult<Result<(), Refusal>> {
     let order = node.entities_of::<Order>()?.get(id);
-    let before = order.checkout().await??;
+    let Some(id) = order.begin_checkout().await?? else { return Ok(Ok(())) };
     let wait = async {
-        let mut pause = Duration::from_millis(4);
         loop {
-            sleep(pause).await;
-            pause = (pause * 3 / 2).min(Duration::from_millis(250));
-            match order.find().await {
-                Ok(Ok(Order { phase: Phase::Paid, .. })) => return Ok(()),
-                Ok(Ok(Order { failures, refusal: Some(why), .. })) if failures > before => return Err(why),
-                _ => {}
+            match order.workflow::<OrderCheckout>(&id.to_string()).result().await {
+                Ok(()) => return Ok(Ok(())),
+                Err(WorkflowError::Failed(error)) => return Ok(Err(Refusal(error.reason().to_owned()))),
+                // Its start is still on the way.
+                Err(WorkflowError::NotFound) => sleep(Duration::from_millis(5)).await,
+                Err(error) => return Err(HttpError::unknown(error)),
             }
         }
     };
-    timeout(CHECKOUT_TIMEOUT, wait).await.map_err(|_| HttpError::unknown("the checkout has not ended yet"))
+    timeout(CHECKOUT_TIMEOUT, wait).await.map_err(|_| HttpError::unknown("the checkout has not ended yet"))?
 }
 
 async fn init_orders(node: Data<Node>, path: Path<(u64, u64, u64, u64)>) -> Reply {

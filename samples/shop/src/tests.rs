@@ -1,6 +1,7 @@
 //! Tests of single entities without a node, and of the whole shop in simulation.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
@@ -8,20 +9,13 @@ use synod_app::prelude::*;
 use synod_app::synod::services::entities::TestEntity;
 use synod_app::synod::sim::{SimCluster, for_each_seed};
 
-use crate::entities::{Order, Phase, Refusal, Stock, User};
+use crate::entities::{Order, OrderCheckout, OrderEvent, Phase, Refusal, Stock, User};
+use crate::order_list::OrderList;
+use crate::settings::Settings;
 use crate::{app, check_out};
 
 fn refused<T>(reason: &str) -> Result<T, Refusal> {
     Err(Refusal(reason.to_owned()))
-}
-
-/// Ada's order of an apple and a pear for 3 each, whose checkout has begun.
-fn order_in_checkout() -> Result<TestEntity<Order>, AskError> {
-    let mut order = TestEntity::<Order>::new("o");
-    order.call(|it| it.create("ada", vec!["apple".into(), "pear".into()], 3))?.unwrap();
-    assert_eq!(order.call(|it| it.checkout())?, Ok(0));
-    assert_eq!(order.take_sent(), [User::at("ada").charge("o", 6).into()]);
-    Ok(order)
 }
 
 #[test]
@@ -31,10 +25,9 @@ fn stock_never_becomes_negative_and_refuses_to_overflow() -> Result<(), AskError
     stock.call(|it| it.create(3, 2))?;
     assert_eq!(stock.call(|it| it.subtract(3))?, refused("there is too little stock"));
     assert_eq!(stock.call(|it| it.add(u64::MAX))?, refused("the stock would overflow"));
-    stock.call(|it| it.reserve("o", 2))?;
-    assert_eq!(stock.take_sent(), [Order::at("o").step_ended(Ok(())).into()]);
+    assert_eq!(stock.call(|it| it.subtract(2))?, Ok(()));
     assert_eq!(stock.call(|it| it.add(u64::MAX))?, Ok(()));
-    stock.call(|it| it.release("o", 2))?;
+    stock.call(|it| it.put_back(2))?;
     stock.restart().unwrap();
     assert_eq!(stock.call(|it| it.find())?, Ok((u128::from(u64::MAX) + 2, 3)));
     Ok(())
@@ -44,42 +37,69 @@ fn stock_never_becomes_negative_and_refuses_to_overflow() -> Result<(), AskError
 fn a_charge_beyond_the_credit_takes_nothing() -> Result<(), AskError> {
     let mut user = TestEntity::<User>::new("ada");
     user.call(|it| it.create(5))?;
-    user.call(|it| it.charge("o", 6))?;
-    let reply = Order::at("o").step_ended(refused("the user has too little credit"));
-    assert_eq!(user.take_sent(), [reply.into()]);
+    assert_eq!(user.call(|it| it.pay(6))?, refused("the user has too little credit"));
     assert_eq!(user.call(|it| it.credit())?, Ok(5));
     Ok(())
 }
 
 #[test]
-fn an_order_is_charged_once_however_often_it_is_checked_out() -> Result<(), AskError> {
-    let mut order = order_in_checkout()?;
+fn an_order_starts_one_workflow_however_often_it_is_checked_out() -> Result<(), AskError> {
+    let mut order = TestEntity::<Order>::new("o").with_settings(Settings::default());
+    order.call(|it| it.create("ada", vec!["apple".into(), "pear".into()], 3))?.unwrap();
+    let id = order.call(|it| it.begin_checkout())?;
+    assert_eq!(order.take_sent().len(), 1);
+    order.restart().unwrap();
+    assert_eq!(order.call(|it| it.begin_checkout())?, id);
+    assert_eq!(order.take_sent(), []);
     assert_eq!(order.call(|it| it.add_item("fig", 1, 1))?, refused("the order is not open any more"));
-    for _ in 0..3 {
-        order.call(|it| it.checkout())?.unwrap();
-        order.restart().unwrap();
-        order.call(|it| it.step_ended(Ok(())))?;
-    }
-    order.call(|it| it.checkout())?.unwrap();
-    let reserved = ["apple", "pear"].map(|item| Stock::at(item).reserve("o", 1).into());
-    assert_eq!(order.take_sent(), reserved);
-    assert_eq!(order.state().phase, Phase::Paid);
+    assert_eq!(order.call(|it| it.create("bob", vec![], 1))?, refused("the order is being checked out"));
     Ok(())
 }
 
-#[test]
-fn a_checkout_fails_only_after_everything_is_given_back() -> Result<(), AskError> {
-    let mut order = order_in_checkout()?;
-    for reply in [Ok(()), Ok(()), refused("no pears"), Ok(())] {
-        order.call(|it| it.step_ended(reply))?;
-        assert_eq!(order.state().failures, 0);
+/// An order as the version without workflows stored it.
+#[derive(Default, Serialize, Deserialize)]
+pub struct EarlierOrder {
+    user: String,
+    items: Vec<(String, u64)>,
+    total_cost: u64,
+    phase: Phase,
+    failures: u64,
+    refusal: Option<Refusal>,
+}
+
+#[entity("order")]
+impl EarlierOrder {
+    fn apply(&mut self, event: OrderEvent) {
+        match event {
+            OrderEvent::Refused(reason) => (self.failures, self.refusal) = (1, Some(reason)),
+            OrderEvent::Entered(phase) => self.phase = phase,
+            OrderEvent::Created { .. } | OrderEvent::ItemAdded { .. } => {}
+        }
     }
-    let undone = [Stock::at("apple").release("o", 1).into(), User::at("ada").refund("o", 6).into()];
-    assert_eq!(order.take_sent()[2..], undone);
-    order.call(|it| it.step_ended(Ok(())))?;
-    assert_eq!(order.state().refusal, Some(Refusal("no pears".into())));
-    assert_eq!(order.call(|it| it.checkout())?, Ok(1));
-    assert_eq!(order.take_sent(), [User::at("ada").charge("o", 6).into()]);
+
+    pub fn fail_into(order: &mut Live<Self>, phase: Phase) {
+        order.persist(OrderEvent::Refused(Refusal("no pears".into())));
+        order.persist(OrderEvent::Entered(phase));
+    }
+}
+
+#[test]
+fn orders_of_the_earlier_version_open_and_one_that_is_half_way_stays_locked() -> Result<(), AskError> {
+    let half_way = refused("an earlier version of the shop left this checkout half way");
+    for (phase, answer) in [
+        (Phase::Open, Ok(Some(4))),
+        (Phase::Paid, Ok(None)),
+        (Phase::Taking(1), half_way.clone()),
+        (Phase::GivingBack(0), half_way),
+    ] {
+        let mut earlier = TestEntity::<EarlierOrder>::new("o");
+        earlier.call(|it| it.fail_into(Phase::Open))?;
+        earlier.save_state().unwrap();
+        earlier.call(|it| it.fail_into(phase))?;
+        let mut order = TestEntity::<Order>::new("o").with_settings(Settings::default());
+        order.restore(&earlier.stored()).unwrap();
+        assert_eq!(order.call(|it| it.begin_checkout())?, answer);
+    }
     Ok(())
 }
 
@@ -119,6 +139,7 @@ fn no_seed_sells_more_than_there_is() {
                 };
                 let (answers, ()) = join(join_all(buyers), faults).await;
                 audit(&cluster.any_node().await, &answers).await;
+                audit_lists(&cluster, &answers).await;
             },
         );
     });
@@ -162,4 +183,73 @@ async fn audit(node: &Node, answers: &[(u32, bool)]) {
     let sold = answers[..USERS as usize].iter().filter(|(_, paid)| *paid).count();
     let stock = node.entities_of::<Stock>().unwrap().get("ticket").find().deadline(DEADLINE).await.unwrap();
     assert_eq!((sold as u64, stock), (PIECES, Ok((0, 1))));
+}
+
+/// Waits until the list of each user has the one order as it ended.
+async fn audit_lists(cluster: &SimCluster, answers: &[(u32, bool)]) {
+    let (lists, mut waited) = (OrderList::of(&cluster.any_node().await).unwrap(), Duration::ZERO);
+    for (user, paid) in &answers[..USERS as usize] {
+        let id = user.to_string();
+        let expected = json!([{ "order_id": id, "user_id": id, "paid": paid, "total_cost": 1 }]);
+        while !lists.page(&id, "").await.is_ok_and(|rows| json!(rows) == expected) {
+            assert!(waited < DEADLINE, "user {id}: {:?}", lists.page(&id, "").await.map(|rows| json!(rows)));
+            cluster.sleep(Duration::from_millis(100)).await;
+            waited += Duration::from_millis(100);
+        }
+    }
+}
+
+#[test]
+fn a_checkout_that_is_cancelled_at_any_step_takes_everything_or_nothing() {
+    SimCluster::run(
+        0,
+        &NODES,
+        |boot| app().start_simulated(boot, ""),
+        async |cluster| {
+            let mut ends = BTreeSet::new();
+            for pears in [1, 0] {
+                let mut delay = Duration::ZERO;
+                while let Some(end) = cancel_after(&cluster, pears, delay).await {
+                    ends.insert(end);
+                    delay += Duration::from_millis(1);
+                }
+            }
+            for step in ["take 0", "take 1", "close", "giving back"] {
+                assert!(ends.contains(step), "no cancel came at {step}: {ends:?}");
+            }
+        },
+    );
+}
+
+/// Orders an apple and a pear, cancels, and checks the books. Gives the step that got the cancel, or `None` if it was too late.
+async fn cancel_after(cluster: &SimCluster, pears: u64, delay: Duration) -> Option<String> {
+    let node = cluster.node("n1").await;
+    let [apple, pear] = ["apple", "pear"].map(|id| node.entities_of::<Stock>().unwrap().get(id));
+    let user = node.entities_of::<User>().unwrap().get("ada");
+    let order = node.entities_of::<Order>().unwrap().get("o");
+    apple.create(3, 1).deadline(DEADLINE).await.unwrap();
+    pear.create(3, pears).deadline(DEADLINE).await.unwrap();
+    user.create(6).deadline(DEADLINE).await.unwrap();
+    order.create("ada", vec!["apple".into(), "pear".into()], 3).deadline(DEADLINE).await.unwrap().unwrap();
+
+    let id = order.begin_checkout().await.unwrap().unwrap().unwrap();
+    let checkout = order.workflow::<OrderCheckout>(&id.to_string());
+    cluster.sleep(delay).await;
+    let mut cancel = checkout.cancel().await;
+    while cancel == Err(WorkflowError::NotFound) {
+        cancel = checkout.cancel().await;
+    }
+    let (step, expected) = match checkout.result().await {
+        Ok(()) => ("none".to_owned(), (Phase::Paid, 0, 0, 0)),
+        Err(WorkflowError::Failed(error)) => {
+            assert!(error.is_cancelled() || error.reason() == "there is too little stock", "{error}");
+            let step = if error.is_cancelled() { error.step() } else { "giving back" };
+            (step.to_owned(), (Phase::Open, 6, 1, pears.into()))
+        }
+        Err(error) => panic!("{error}"),
+    };
+    let (phase, credit) = (order.find().await.unwrap().unwrap().phase, user.credit().await.unwrap().unwrap());
+    let (apples, pears) = (apple.find().await.unwrap().unwrap().0, pear.find().await.unwrap().unwrap().0);
+    assert_eq!((phase, credit, apples, pears), expected, "cancelled after {delay:?}, at {step}");
+    cancel.ok().map(|()| step)
 }

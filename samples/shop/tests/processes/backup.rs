@@ -79,7 +79,14 @@ fn a_backup_under_load_restores_every_order_and_credit_into_another_cluster() {
     assert_eq!(restored, created);
     assert!(east.request("http", 0, "GET /status").1["commit_index"].as_u64().unwrap() > 7_000_000_000_000);
     in_parallel(ORDERS, |id| east.ok(&format!("POST /orders/checkout/{id}")));
-    assert!(is_balanced(&east, &orders(&east)));
+    let paid = orders(&east);
+    assert!(is_balanced(&east, &paid));
+    for user in (0..USERS).map(|id| id.to_string()) {
+        let row = |it: &Value| json!({ "order_id": it["order_id"], "user_id": user, "paid": true, "total_cost": 2 });
+        let mut rows: Vec<_> = paid.iter().filter(|it| it["user_id"] == user).map(row).collect();
+        rows.sort_by_key(|row| row["order_id"].as_str().unwrap().to_owned());
+        west.lists(&user, &json!(rows));
+    }
 }
 
 #[test]

@@ -1,9 +1,13 @@
 //! The shop as three processes, through HTTP.
 
 mod backup;
+mod checkout;
+mod mock_provider;
+mod postgres;
 mod schedule;
 mod site;
 
+use std::fmt::Display;
 use std::io::{BufRead, BufReader, Lines};
 use std::net::TcpListener;
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -26,10 +30,14 @@ struct Shop {
 
 impl Shop {
     fn start() -> Self {
+        Self::start_with(&[])
+    }
+
+    fn start_with(arguments: &[&str]) -> Self {
         let is_free =
             |first: &u16| (*first..first + 3).all(|it| TcpListener::bind(("127.0.0.1", it)).is_ok());
         let port = std::iter::repeat_with(|| fastrand::u16(24_000..24_900)).find(is_free).unwrap();
-        let mut shop = Self::spawn(&["--json", "--port", &port.to_string()]);
+        let mut shop = Self::spawn(&[&["--json", "--port", &port.to_string()], arguments].concat());
         shop.nodes = (0..3).map(|_| shop.wait_for("started")).collect();
         shop.wait_for("ready");
         shop
@@ -77,6 +85,30 @@ impl Shop {
         body
     }
 
+    /// What the operator sees of an order.
+    fn inspect(&self, order: &str) -> Value {
+        let line = format!("GET /admin/entities/entity?kind=order&id={order}");
+        let (status, body) = self.request("http", fastrand::usize(..3), &line);
+        assert_eq!(status, 200, "{line}: {body}");
+        body
+    }
+
+    /// Kills a node with signal 9, and waits until it is back.
+    fn kill(&mut self, name: &Value) {
+        let index = self.nodes.iter().position(|node| node["node"] == *name).unwrap();
+        signal("KILL", &self.nodes[index]["pid"]);
+        self.nodes[index] = self.wait_for("started");
+        assert_eq!(self.wait_for("back")["node"], *name);
+    }
+
+    /// Waits until the list of a user is this one.
+    fn lists(&self, user: &str, orders: &Value) {
+        let line = format!("GET /orders/list/{user}");
+        site::until(&format!("{line} gives {orders}"), || {
+            (self.ok(&line)["orders"] == *orders).then_some(())
+        });
+    }
+
     fn refuses(&self, line: &str, reason: &str) {
         let (status, body) = self.request("app", fastrand::usize(..3), line);
         assert!(status == 400 && body["error"].as_str().unwrap().contains(reason), "{line}: {status} {body}");
@@ -88,6 +120,10 @@ impl Drop for Shop {
         // Closes its standard input first.
         let _ = self.program.wait();
     }
+}
+
+fn signal(name: &str, pid: impl Display) {
+    assert!(Command::new("sh").args(["-c", &format!("kill -s {name} {pid}")]).status().unwrap().success());
 }
 
 /// Calls `work` with 0 to `n - 1` on many threads.
@@ -124,6 +160,8 @@ fn the_routes_answer_as_documented() {
     let paid =
         json!({ "order_id": order, "paid": true, "items": [[item, 2]], "user_id": user, "total_cost": 10 });
     assert_eq!(shop.ok(&format!("GET /orders/find/{order}")), paid);
+    shop.lists(&user, &json!([{ "order_id": order, "user_id": user, "paid": true, "total_cost": 10 }]));
+    assert_eq!(shop.ok(&format!("GET /orders/list/{user}?after={order}")), json!({ "orders": [] }));
 
     shop.ok("POST /stock/batch_init/3/9/2");
     shop.ok("POST /orders/batch_init/2/3/200/2");
@@ -134,6 +172,7 @@ fn the_routes_answer_as_documented() {
         ("GET /stock/find/3", "no such item"),
         ("GET /orders/find/2", "no such order"),
         ("POST /orders/checkout/2", "no such order"),
+        ("GET /orders/list/200", "no such user"),
         ("POST /orders/create/200", "no such user"),
         ("POST /orders/addItem/1/0/1", "not open"),
         ("POST /orders/addItem/0/0/18446744073709551615", "overflow"),
@@ -145,6 +184,13 @@ fn the_routes_answer_as_documented() {
         (&format!("GET /stock/find/{}", "x".repeat(2000)), "too_large"),
     ] {
         shop.refuses(line, reason);
+    }
+    // An order that is replaced leaves the list of its earlier user.
+    shop.ok("POST /orders/batch_init/2/3/1/4");
+    let row = |id| json!({ "order_id": id, "user_id": "0", "paid": false, "total_cost": 8 });
+    shop.lists("0", &json!([row("0"), row("1")]));
+    if random["user_id"] != "0" {
+        shop.lists(random["user_id"].as_str().unwrap(), &json!([]));
     }
     for route in ["GET /nodes", "GET /shards", "GET /status"] {
         let (status, body) = shop.request("http", 0, route);
@@ -175,8 +221,7 @@ fn a_thousand_users_race_for_a_hundred_pieces_while_a_node_is_killed() {
         let (status, body) = shop.request("app", user, &format!("POST /orders/checkout/{}", orders[user].1));
         assert!([200, 400].contains(&status), "{status} {body}");
         if answered.fetch_add(1, Ordering::Relaxed) == 20 {
-            let kill = format!("kill -9 {}", victim["pid"]);
-            assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
+            signal("KILL", &victim["pid"]);
         }
         (user, status == 200)
     });
