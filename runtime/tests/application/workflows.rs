@@ -42,7 +42,7 @@ impl Refund {
         };
         let paid = paid.await;
         let state = if paid.is_ok() { "paid" } else { "dropped" };
-        workflow.change("close", move |refund| refund.persist(state.to_owned())).await?;
+        workflow.without_cancel().change("close", move |it| it.persist(state.to_owned())).await?;
         paid
     }
 }

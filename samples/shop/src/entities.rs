@@ -2,7 +2,7 @@
 
 use synod_app::prelude::*;
 
-use crate::provider::Payment;
+use crate::payment::Payment;
 use crate::settings::Settings;
 
 /// Why a request was refused. It has changed nothing.
@@ -17,12 +17,6 @@ pub fn require<T>(value: Option<T>, reason: &str) -> Result<T, Refusal> {
 impl From<Refusal> for HttpError {
     fn from(refusal: Refusal) -> Self {
         Self::bad_request(refusal.0)
-    }
-}
-
-impl From<Refusal> for StepError {
-    fn from(refusal: Refusal) -> Self {
-        Self::new(refusal.0)
     }
 }
 
@@ -211,46 +205,30 @@ impl Order {
     /// Takes the credit, the payment and the stock. After a refusal, a failure or a cancel, it gives back what it took.
     pub async fn checkout(flow: Workflow<Self>, order: Order, has_provider: bool) -> Result<(), StepError> {
         let (user, cost) = (User::at(&order.user), order.total_cost);
-        let id = format!("{}/{}", flow.entity_id(), flow.id());
-        let payment = Payment { id, user: order.user.clone(), amount: cost };
-        let post = async |path, key| payment.post(&flow.settings::<Settings>().provider, path, key).await;
+        let payment = Payment::new(&flow, &order.user, cost, has_provider);
         let enter = |phase| move |order: &mut Live<Self>| order.persist(OrderEvent::Entered(phase));
-
+        let refused = |refusal: Refusal| StepError::new(refusal.0);
         let (mut has_credit, mut lines_taken) = (false, 0);
         let taking = async {
-            flow.ask("take credit", user.pay(cost)).await??;
+            flow.ask("take credit", user.pay(cost)).await?.map_err(refused)?;
             has_credit = true;
-            if has_provider {
-                let flow = flow.with_retry(RetryPolicy::fail_after(8));
-                flow.call("charge", async |key| post("charges", key).await).await?;
-            }
+            payment.charge(&flow).await?;
             for (line, (item, n)) in order.items.iter().enumerate() {
-                flow.ask(format!("take {line}"), Stock::at(item).subtract(*n)).await??;
+                flow.ask(format!("take {line}"), Stock::at(item).subtract(*n)).await?.map_err(refused)?;
                 lines_taken += 1;
             }
             flow.change("close", enter(Phase::Paid)).await
         };
-        let Err(error) = taking.await else { return Ok(()) };
-
+        let (Err(error), undo) = (taking.await, flow.without_cancel()) else { return Ok(()) };
         for (line, (item, n)) in order.items[..lines_taken].iter().enumerate() {
-            undo(&format!("put back {line}"), |name| flow.ask(name, Stock::at(item).put_back(*n))).await?;
+            undo.ask(format!("put back {line}"), Stock::at(item).put_back(*n)).await?;
         }
         if has_credit {
-            undo("repay credit", |name| flow.ask(name, user.repay(cost))).await?;
+            undo.ask("repay credit", user.repay(cost)).await?;
+            // Also if the charge failed, because an attempt without an answer may have gone through.
+            payment.refund(&undo).await?;
         }
-        // Also if the charge failed, because an attempt without an answer may have gone through.
-        if has_credit && has_provider {
-            undo("refund", |name| flow.call(name, async |key| post("refunds", key).await)).await?;
-        }
-        undo("reopen", |name| flow.change(name, enter(Phase::Open))).await?;
+        undo.change("reopen", enter(Phase::Open)).await?;
         Err(error)
-    }
-}
-
-/// Takes a step that a cancel must not skip. A cancel fails only one step, so the second one runs.
-async fn undo(name: &str, step: impl AsyncFn(String) -> Result<(), StepError>) -> Result<(), StepError> {
-    match step(name.to_owned()).await {
-        Err(error) if error.is_cancelled() => step(format!("{name} after the cancel")).await,
-        result => result,
     }
 }

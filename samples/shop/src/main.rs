@@ -3,6 +3,7 @@
 mod database;
 mod entities;
 mod order_list;
+mod payment;
 mod provider;
 mod settings;
 #[cfg(test)]
@@ -11,7 +12,7 @@ mod tests;
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use synod_app::actix_web::rt::time::{sleep, timeout};
+use synod_app::actix_web::rt::time::timeout;
 use synod_app::prelude::*;
 
 use crate::entities::{Order, OrderCheckout, Phase, Refusal, Stock, User, require};
@@ -128,18 +129,11 @@ async fn add_item(node: Data<Node>, path: Path<(String, String, u64)>) -> Reply 
 async fn check_out(node: &Node, id: &str) -> HttpResult<Result<(), Refusal>> {
     let order = node.entities_of::<Order>()?.get(id);
     let Some(id) = order.begin_checkout().await?? else { return Ok(Ok(())) };
-    let wait = async {
-        loop {
-            match order.workflow::<OrderCheckout>(&id.to_string()).result().await {
-                Ok(()) => return Ok(Ok(())),
-                Err(WorkflowError::Failed(error)) => return Ok(Err(Refusal(error.reason().to_owned()))),
-                // Its start is still on the way.
-                Err(WorkflowError::NotFound) => sleep(Duration::from_millis(5)).await,
-                Err(error) => return Err(HttpError::unknown(error)),
-            }
-        }
-    };
-    timeout(CHECKOUT_TIMEOUT, wait).await.map_err(|_| HttpError::unknown("the checkout has not ended yet"))?
+    match timeout(CHECKOUT_TIMEOUT, order.workflow::<OrderCheckout>(&id.to_string()).result()).await {
+        Ok(Err(WorkflowError::Failed(error))) => Ok(Err(Refusal(error.reason().to_owned()))),
+        Ok(result) => result.map(Ok).map_err(HttpError::unknown),
+        Err(_late) => Err(HttpError::unknown("the checkout has not ended yet")),
+    }
 }
 
 async fn init_orders(node: Data<Node>, path: Path<(u64, u64, u64, u64)>) -> Reply {

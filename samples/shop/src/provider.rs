@@ -26,21 +26,10 @@ impl TryFrom<String> for Provider {
     }
 }
 
-#[derive(Serialize)]
-pub struct Payment {
-    /// Tells the provider which charge a refund belongs to.
-    pub id: String,
-    pub user: String,
-    pub amount: u64,
-}
-
-impl Payment {
+impl Provider {
     /// One attempt of a charge or a refund. Only a declined charge is not repeated.
-    pub async fn post(&self, to: &Option<Provider>, path: &str, key: String) -> Result<(), CallError> {
-        let Provider { url, agent } =
-            to.as_ref().ok_or_else(|| CallError::retry("app.provider is not set"))?;
-        let request = agent.post(format!("{url}/{path}")).header("Idempotency-Key", key);
-        let body = serde_json::to_string(self)?;
+    pub async fn post(&self, path: &str, key: String, body: String) -> Result<(), CallError> {
+        let request = self.agent.post(format!("{}/{path}", self.url)).header("Idempotency-Key", key);
         // This client blocks, so it must leave the shard's thread.
         let answer = web::block(move || request.content_type("application/json").send(body)).await??;
         match (answer.status().as_u16(), path) {

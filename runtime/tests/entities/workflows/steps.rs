@@ -215,3 +215,14 @@ fn a_backup_holds_open_and_ended_workflows_and_keys() {
         assert_eq!(site.job("one").note("key", "b").idempotent("key").await.unwrap(), "2");
     });
 }
+
+#[test]
+fn a_caller_can_wait_at_once_for_a_workflow_that_an_entity_starts_on_itself() {
+    with_jobs(async |site| {
+        for (id, host) in ["a", "b", "c"].into_iter().enumerate() {
+            let job = site.world.node(host).entities_of::<Job>().unwrap().get("one");
+            job.hand_over("one", id.to_string(), vec![step("nap", Sleep(1))]).await.unwrap();
+            assert_eq!(results(&job.workflow(&id.to_string())).await, ["nap=slept"]);
+        }
+    });
+}

@@ -24,7 +24,7 @@ use crate::services::entities::workflows::error::{CallError, StepError};
 use crate::services::entities::workflows::history::StepResult;
 use crate::services::entities::workflows::options::RetryPolicy;
 use crate::services::entities::workflows::pending::{
-    ChangeFn, PendingStep, SharedScope, StepAction, StepPhase, StepTimer,
+    ChangeFn, PendingStep, SharedScope, StepAction, StepPhase, StepPolicy, StepTimer,
 };
 use crate::wire::{DecodeError, Decoder, decode};
 
@@ -34,7 +34,7 @@ use crate::wire::{DecodeError, Decoder, decode};
 /// So code between steps may depend only on arguments and results. Join and select steps with any combinator.
 pub struct Workflow<E> {
     scope: SharedScope,
-    retry: RetryPolicy,
+    policy: StepPolicy,
     entity: PhantomData<fn() -> E>,
 }
 
@@ -90,13 +90,15 @@ impl<E: Entity> Workflow<E> {
         while let Some(_permit) = step.next_attempt().await {
             let key = self.scope.name.key(&step.name);
             let running = AssertUnwindSafe(async { attempt(key).await }).catch_unwind();
-            step.attempted(match timeout(self.retry.timeout, running).await {
+            step.attempted(match timeout(self.policy.retry.timeout, running).await {
                 Ok(Ok(Ok(value))) => stored(&value)
                     .map(|(bytes, _)| bytes)
                     .map_err(|cause| CallError::permanent(format!("its result cannot be stored: {cause}"))),
                 Ok(Ok(Err(error))) => Err(error),
                 Ok(Err(_panic)) => Err(CallError::retry("it panicked")),
-                Err(_late) => Err(CallError::retry(format!("no result within {:?}", self.retry.timeout))),
+                Err(_late) => {
+                    Err(CallError::retry(format!("no result within {:?}", self.policy.retry.timeout)))
+                }
             });
         }
         step.value().await
@@ -141,7 +143,13 @@ impl<E> Workflow<E> {
     /// The same workflow, whose steps have this retry policy.
     #[must_use]
     pub fn with_retry(&self, retry: RetryPolicy) -> Self {
-        Self { retry, ..self.clone() }
+        Self { policy: StepPolicy { retry, ..self.policy }, ..self.clone() }
+    }
+
+    /// The same workflow, whose steps never get a cancel. Compensate with it, because a cancel may come while you do.
+    #[must_use]
+    pub fn without_cancel(&self) -> Self {
+        Self { policy: StepPolicy { takes_cancel: false, ..self.policy }, ..self.clone() }
     }
 
     /// The id under which the caller started it.
@@ -166,17 +174,17 @@ impl<E> Workflow<E> {
     }
 
     pub(crate) fn new(scope: SharedScope) -> Self {
-        Self { retry: scope.retry, scope, entity: PhantomData }
+        Self { policy: StepPolicy { retry: scope.retry, takes_cancel: true }, scope, entity: PhantomData }
     }
 
     fn enter(&self, name: String, action: StepAction) -> AwaitedStep<'_> {
-        AwaitedStep::enter(&self.scope, name, action, self.retry)
+        AwaitedStep::enter(&self.scope, name, action, self.policy)
     }
 }
 
 impl<E> Clone for Workflow<E> {
     fn clone(&self) -> Self {
-        Self { scope: self.scope.clone(), retry: self.retry, entity: PhantomData }
+        Self { scope: self.scope.clone(), policy: self.policy, entity: PhantomData }
     }
 }
 
@@ -187,7 +195,7 @@ struct AwaitedStep<'a> {
 }
 
 impl<'a> AwaitedStep<'a> {
-    fn enter(scope: &'a SharedScope, name: String, action: StepAction, retry: RetryPolicy) -> Self {
+    fn enter(scope: &'a SharedScope, name: String, action: StepAction, policy: StepPolicy) -> Self {
         let mut steps = scope.steps.borrow_mut();
         if !is_label(&name) {
             steps.fault.get_or_insert(format!("a step's name has {LABEL_RULE}, unlike {name:?}"));
@@ -196,7 +204,7 @@ impl<'a> AwaitedStep<'a> {
         } else {
             steps.entered += 1;
             let (number, reached_at, phase) = (steps.entered, steps.position, StepPhase::Idle);
-            let step = PendingStep { number, reached_at, action, retry, phase, waker: None };
+            let step = PendingStep { number, reached_at, action, policy, phase, waker: None };
             steps.by_name.insert(name.clone(), step);
             steps.changed.push(name.clone());
         }

@@ -52,7 +52,7 @@ pub(crate) fn decide(
             StepState::Open | StepState::Waiting(_) | StepState::Due(_),
         ) => {}
     }
-    let cancel = history.pending_cancel();
+    let cancel = history.pending_cancel().filter(|_| step.policy.takes_cancel);
     if let Some((_, decision)) = arrival(step, record).filter(|(at, _)| cancel.is_none_or(|it| *at < it)) {
         return decision;
     }

@@ -149,7 +149,7 @@ impl Execution {
         let mut steps = self.task.as_ref()?.scope.steps.borrow_mut();
         let pending = steps.by_name.get_mut(step)?;
         pending.phase = StepPhase::Idle;
-        Some(pending.retry)
+        Some(pending.policy.retry)
     }
 
     /// Drops the function, and waits for an operator.

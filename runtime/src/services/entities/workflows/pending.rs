@@ -60,9 +60,15 @@ pub(crate) struct PendingStep {
     /// The position of the last result that precedes it.
     pub(crate) reached_at: u64,
     pub(crate) action: StepAction,
-    pub(crate) retry: RetryPolicy,
+    pub(crate) policy: StepPolicy,
     pub(crate) phase: StepPhase,
     pub(crate) waker: Option<Waker>,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct StepPolicy {
+    pub(crate) retry: RetryPolicy,
+    pub(crate) takes_cancel: bool,
 }
 
 pub(crate) enum StepAction {

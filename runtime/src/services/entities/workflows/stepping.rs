@@ -106,9 +106,10 @@ impl Execution {
 
     fn consider(&mut self, name: String, env: &ExecutionEnv<'_>) -> Option<ExecutionNeed> {
         let scope = self.task.as_ref()?.scope.clone();
-        let decision = {
+        let (decision, takes_cancel) = {
             let steps = scope.steps.borrow();
-            decide((&name, steps.by_name.get(&name)?), &self.history, steps.doubtful_before)
+            let step = steps.by_name.get(&name)?;
+            (decide((&name, step), &self.history, steps.doubtful_before), step.policy.takes_cancel)
         };
         match decision {
             StepDecision::Nothing => {}
@@ -125,7 +126,7 @@ impl Execution {
             }
             StepDecision::Begin(start) => match (self.broken_limit(&name, &start, env), start) {
                 // A call that may have begun can be neither repeated nor passed over.
-                (Some(_), _) if self.history.pending_cancel().is_some() => {
+                (Some(_), _) if takes_cancel && self.history.pending_cancel().is_some() => {
                     let error = StepError::cancelled(&name, Outcome::Unknown);
                     self.store(name, Err(error), env);
                 }

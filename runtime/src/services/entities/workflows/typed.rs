@@ -55,6 +55,8 @@ impl<I: Interface, M: RemoteMessage> WorkflowCall<I, M> {
     }
 
     /// Starts it together with the events of `from`, as [`Live::send`] sends. If the id is taken, nothing starts.
+    ///
+    /// Callers can wait at once for a workflow that an entity starts on itself. One of another entity is not found until the start has arrived.
     pub fn send<E: Entity>(self, id: &str, from: &mut Live<'_, E>) {
         let to = self.to.entity_name().ok_or(Cause::NoSuchActor);
         let posted = to.and_then(|to| {

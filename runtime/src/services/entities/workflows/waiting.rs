@@ -7,17 +7,23 @@ use actix::{Context, Handler, ResponseFuture};
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
+use crate::actor::number_of;
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::hosting::region::{HostContext, Region};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::side_records::{SideRecord, is_label};
 use crate::services::entities::workflows::history::WorkflowHistory;
-use crate::services::entities::workflows::messages::{AwaitForClient, AwaitReply, AwaitWorkflow};
+use crate::services::entities::workflows::messages::{
+    AwaitForClient, AwaitReply, AwaitWorkflow, WorkflowOperation, WorkflowRequest,
+};
 use crate::services::entities::workflows::name::WorkflowName;
 use crate::services::replicated::{LeaderRequest, Proof, Replicated};
+use crate::wire::{WireId, decode};
 
 /// Maximum time for which one request waits.
 const WAIT_MAX: Duration = Duration::from_secs(60);
+/// How many of the shard's latest sends are searched for a start.
+const SEARCHED_MAX: u64 = 100_000;
 
 impl Handler<AwaitForClient> for Region {
     type Result = ResponseFuture<AwaitReply>;
@@ -46,7 +52,9 @@ impl Handler<AwaitWorkflow> for Region {
         }
         let (name, host, journal) =
             (WorkflowName::new(&entity, &id), self.host.clone(), self.journal.clone());
-        let is_open = self.workflows.by_name.contains_key(&name) || has(&journal, &name, SideRecord::Open);
+        let is_open = self.workflows.by_name.contains_key(&name)
+            || has(&journal, &name, SideRecord::Open)
+            || (!has(&journal, &name, SideRecord::Ended) && journal.inspect(|it| is_starting(it, &name)));
         let end = (is_open && wait_ms > 0).then(|| {
             let (waiter, end) = oneshot::channel();
             self.workflows.waiters.entry(name.clone()).or_default().push(waiter);
@@ -72,13 +80,29 @@ fn has(journal: &Replicated<Journal>, name: &WorkflowName, record: SideRecord) -
     journal.inspect(|journal| journal.find(&name.record(record))).is_some()
 }
 
+/// Whether an entity of this shard has sent the workflow's start, which is still on its way.
+fn is_starting(journal: &Journal, name: &WorkflowName) -> bool {
+    let outbox = journal.outbox();
+    let sent = outbox.after(outbox.last_number().saturating_sub(SEARCHED_MAX)).map(|(_, sent)| sent);
+    sent.filter(|sent| sent.message == number_of(WorkflowRequest::ID) && sent.to == name.entity()).any(|sent| {
+        let request = decode(&sent.body, usize::MAX);
+        matches!(request, Ok(WorkflowRequest { id, operation: WorkflowOperation::Start { .. } }) if id == name.id())
+    })
+}
+
 async fn stored_state(host: &HostContext, journal: &Replicated<Journal>, name: &WorkflowName) -> AwaitReply {
     let records = [SideRecord::Ended, SideRecord::Paused, SideRecord::Open].map(|it| name.record(it));
-    let ended = match journal.inspect(|journal| records.map(|record| journal.find(&record))) {
+    let (found, is_starting) = journal.inspect(|journal| {
+        let found = records.map(|record| journal.find(&record));
+        let is_starting = found.iter().all(Option::is_none) && is_starting(journal, name);
+        (found, is_starting)
+    });
+    let ended = match found {
         [Some(ended), ..] if ended.paged_bytes() == 0 => Some(ended),
         [Some(ended), ..] => host.pages.on_reader(move || ended.whole().ok()).await.flatten(),
         [None, Some(_), _] => return AwaitReply::Paused,
         [None, None, Some(_)] => return AwaitReply::Running,
+        [None, None, None] if is_starting => return AwaitReply::Running,
         [None, None, None] => return AwaitReply::NotFound,
     };
     let end = ended.and_then(|record| WorkflowHistory::read(&record)?.ended);
