@@ -246,31 +246,45 @@ fn shards_are_recovered_after_the_first_map() {
 
 #[test]
 fn a_replica_that_the_recovered_map_does_not_list_is_found_on_its_disk() {
-    run_cluster(&NAMES, 6, |world| async move {
-        let (payments, entities) = (Payments::new(&world).await, world.entities());
-        world.start("d").await;
-        sleep(PAUSE).await;
-        entities.drain("d").await.unwrap();
-        world.rest().await;
-        payments.pay(2).await;
-        // The shards move from c to d, and the map of c does not record that.
-        world.kill("c");
-        sleep(PAUSE).await;
-        entities.undrain("d").await.unwrap();
-        entities.drain("c").await.unwrap();
-        world.rest().await;
-        payments.pay(3).await;
-        ["a", "b", "d"].iter().for_each(|name| world.kill(name));
-        synod::sim::recover(&world.simulation.boot(&named("c")), &named("c"), "default").await.unwrap();
-        world.simulation.kill(&named("c"));
-        for name in ["c", "d"] {
-            world.start(name).await;
-        }
-        sleep(TIMEOUT).await;
-        let begun = cluster(&world).recover_shards(&["a", "b"], WithoutReplica::Wait).await.unwrap();
-        assert_eq!((begun[0].node.as_deref(), begun[0].replicas.len()), (Some("d"), 2), "{begun:?}");
-        assert_eq!(payments.counts().await, (5, 5));
-    });
+    // The recovered map may also say that d has to erase replicas, which it did before the shards came back.
+    for is_marked in [false, true] {
+        run_cluster(&NAMES, 6, |world| async move {
+            let (payments, entities) = (Payments::new(&world).await, world.entities());
+            world.start("d").await;
+            sleep(PAUSE).await;
+            if is_marked {
+                world.rest().await;
+                world.kill("d");
+            }
+            entities.drain("d").await.unwrap();
+            world.rest().await;
+            payments.pay(2).await;
+            // The shards move from c to d, and the map of c does not record that.
+            world.kill("c");
+            if is_marked {
+                world.start("d").await;
+            }
+            sleep(PAUSE).await;
+            entities.undrain("d").await.unwrap();
+            entities.drain("c").await.unwrap();
+            world.rest().await;
+            payments.pay(3).await;
+            ["a", "b", "d"].iter().for_each(|name| world.kill(name));
+            synod::sim::recover(&world.simulation.boot(&named("c")), &named("c"), "default").await.unwrap();
+            world.simulation.kill(&named("c"));
+            for name in ["c", "d"] {
+                world.start(name).await;
+            }
+            sleep(TIMEOUT).await;
+            let begun = cluster(&world).recover_shards(&["a", "b"], WithoutReplica::Wait).await.unwrap();
+            assert!(
+                begun.len() == 4
+                    && begun.iter().all(|it| (it.node.as_deref(), it.replicas.len()) == (Some("d"), 2)),
+                "{begun:?}"
+            );
+            assert_eq!(payments.counts().await, (5, 5));
+        });
+    }
 }
 
 #[test]

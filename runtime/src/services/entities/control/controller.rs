@@ -5,15 +5,18 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::{StreamExt, stream};
 use synod_protocols::NodeId;
 use synod_protocols::shard::{Placement, ShardHost};
 use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
 use crate::services::backup::pending_part;
+use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::recovery_epoch::is_recovering;
+use crate::services::entities::routing::locator::status_on;
 use crate::services::members::{Cluster, MemberState, View};
 
 /// How often the placement is read while shards move, and otherwise.
@@ -64,11 +67,9 @@ impl Controller<'_> {
             tracing::error!(%node, %error, "a shard does not run on this node");
         }
         let mut erased = Vec::new();
-        for shard in placement.hosts.get(&own).map(|host| host.leftovers.clone()).unwrap_or_default() {
-            // This replica may be needed if the chosen one is lost too.
-            if placement.shards.get(shard as usize).is_some_and(is_recovering) {
-                continue;
-            }
+        let leftovers = placement.hosts.get(&own).map(|host| host.leftovers.clone()).unwrap_or_default();
+        let checks = stream::iter(leftovers).map(|shard| spare(replicas, &placement, shard));
+        for shard in checks.buffered(CONCURRENT_MAX).collect::<Vec<_>>().await.into_iter().flatten() {
             match replicas.erase(shard).await {
                 Ok(()) => erased.push(shard),
                 Err(error) => {
@@ -112,4 +113,21 @@ impl Controller<'_> {
         }
         Ok(())
     }
+}
+
+/// Gives the shard if it does not need the replica that this node has left of it.
+async fn spare(replicas: &LocalReplicas, placement: &Placement, shard: u32) -> Option<u32> {
+    let Some(place) = placement.shards.get(shard as usize) else { return Some(shard) };
+    // This replica may be needed if the chosen one is lost too.
+    if is_recovering(place) {
+        return None;
+    }
+    // A recovered first map may have forgotten that the shard moved back here. Only its host is sure to have all of it.
+    for node in placement.names(shard) {
+        let status = status_on(replicas.node.system(), &replicas.host.placements.pool, &node, shard).await;
+        if status.is_some_and(|status| status.host == Some(node)) {
+            return Some(shard);
+        }
+    }
+    None
 }
