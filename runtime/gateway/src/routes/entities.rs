@@ -34,9 +34,10 @@ pub(crate) async fn post(
     let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
     let body = message_of(&request, payload, &state, deadline).await?;
     let answer = match key {
-        Some(key) => {
-            entities.call_once((&kind, &id), &key, &message, body, deadline.left()).await.map_err(refusal)?
-        }
+        Some(key) => entities
+            .call_once((&kind, &id), &key, &message, body, deadline.left())
+            .await
+            .map_err(HttpError::from)?,
         None => entities.call(&kind, &id, &message, body, deadline.left()).await.map_err(Fault::Entity)?,
     };
     // What has bytes in it is no JSON.
@@ -92,13 +93,15 @@ fn key_of_client(request: &HttpRequest) -> Result<Option<String>, Fault> {
     }))
 }
 
-fn refusal(error: IdempotencyError) -> HttpError {
-    match error {
-        IdempotencyError::Ask(error) => Fault::Entity(error).into(),
-        IdempotencyError::Key => HttpError::bad_request(error),
-        IdempotencyError::Conflict => HttpError::new(StatusCode::UNPROCESSABLE_ENTITY, error),
-        // The message had its effect, and a retry cannot do better.
-        _ => HttpError::new(StatusCode::UNPROCESSABLE_ENTITY, error).with_outcome(Outcome::Unknown),
+impl From<IdempotencyError> for HttpError {
+    fn from(error: IdempotencyError) -> Self {
+        match error {
+            IdempotencyError::Ask(error) => Fault::Entity(error).into(),
+            IdempotencyError::Key => Self::bad_request(error),
+            IdempotencyError::Conflict => Self::new(StatusCode::UNPROCESSABLE_ENTITY, error),
+            // The message had its effect, and a retry cannot do better.
+            _ => Self::new(StatusCode::UNPROCESSABLE_ENTITY, error).with_outcome(Outcome::Unknown),
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use crate::request::deadline::Deadline;
 use crate::request::query::{Query, malformed};
 use crate::routes::entity_admin::{answer, pool_of, required};
 use crate::routes::pools::chosen;
-use crate::routes::workflows::refusal;
+use crate::routing::HttpError;
 use crate::state::gateway_state::GatewayState;
 
 /// `GET /admin/workflows`
@@ -35,7 +35,7 @@ pub(crate) async fn resume_all(request: HttpRequest, state: Data<GatewayState>) 
 pub(crate) async fn show(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
     let (pool, [kind, entity, id], deadline) = named(&request, &state).await?;
     let report = pool.inspect_workflow(&kind, &entity, &id, deadline.left()).await;
-    Ok(answer(report.transpose().ok_or_else(|| refusal(WorkflowError::NotFound))?)?)
+    Ok(answer(report.transpose().ok_or_else(|| HttpError::from(WorkflowError::NotFound))?)?)
 }
 
 /// `POST /admin/workflows/{change}`. Answers with the state and the steps that the workflow had just before.
@@ -50,7 +50,7 @@ pub(crate) async fn change(request: HttpRequest, state: Data<GatewayState>) -> R
         "kill" => workflow.kill().await,
         _ => return Err(Fault::NoRoute(request.path().to_owned()).into()),
     };
-    changed.map_err(refusal)?;
+    changed.map_err(HttpError::from)?;
     let steps = |wanted: fn(&StepReport) -> bool| {
         let steps = before.iter().flat_map(|report| &report.steps);
         Vec::from_iter(steps.filter(|step| wanted(step)).map(|step| step.name.as_str()))

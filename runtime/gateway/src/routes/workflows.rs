@@ -34,7 +34,7 @@ pub(crate) async fn start(
     let (workflow, name) = (named(&request, &state, deadline).await?, required(&query, "workflow")?);
     let (wait, _place) = admit_wait(&query, &state)?;
     let input = message_of(&request, payload, &state, deadline).await?;
-    workflow.clone().deadline(deadline.left()).start(&name, input).await.map_err(refusal)?;
+    workflow.clone().deadline(deadline.left()).start(&name, input).await.map_err(HttpError::from)?;
     if wait.is_zero() {
         return Ok(accepted());
     }
@@ -67,14 +67,19 @@ pub(crate) async fn signal(
     let deadline = query.deadline(&request, &state.config)?;
     let (workflow, name) = (named(&request, &state, deadline).await?, required(&query, "signal")?);
     let value = message_of(&request, payload, &state, deadline).await?;
-    workflow.deadline(deadline.left()).signal(&name, value).await.map_err(refusal)?;
+    workflow.deadline(deadline.left()).signal(&name, value).await.map_err(HttpError::from)?;
     Ok(accepted())
 }
 
 /// `DELETE /workflows/{kind}/{entity}/{id}`
 pub(crate) async fn cancel(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
     let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
-    named(&request, &state, deadline).await?.deadline(deadline.left()).cancel().await.map_err(refusal)?;
+    named(&request, &state, deadline)
+        .await?
+        .deadline(deadline.left())
+        .cancel()
+        .await
+        .map_err(HttpError::from)?;
     Ok(accepted())
 }
 
@@ -84,21 +89,22 @@ pub(crate) fn right_key(request: &HttpRequest) -> Result<String, Fault> {
     Ok(format!("entities/{kind}/{entity}"))
 }
 
-/// The answer to a request about a workflow that failed.
-pub(crate) fn refusal(error: WorkflowError) -> HttpError {
-    let status = match error {
-        WorkflowError::Ask(AskError { cause: Cause::NoSuchActor, outcome: Outcome::NotExecuted }) => {
-            return HttpError::bad_request("the kind is not a valid name, or the entity's id is too long");
-        }
-        WorkflowError::Ask(error) => return Fault::Entity(error).into(),
-        WorkflowError::Name => StatusCode::BAD_REQUEST,
-        WorkflowError::NotFound => StatusCode::NOT_FOUND,
-        WorkflowError::TooLate => StatusCode::CONFLICT,
-        WorkflowError::Conflict => StatusCode::UNPROCESSABLE_ENTITY,
-        WorkflowError::TooManySignals => StatusCode::TOO_MANY_REQUESTS,
-        _ => StatusCode::INTERNAL_SERVER_ERROR,
-    };
-    HttpError::new(status, error)
+impl From<WorkflowError> for HttpError {
+    fn from(error: WorkflowError) -> Self {
+        let status = match error {
+            WorkflowError::Ask(AskError { cause: Cause::NoSuchActor, outcome: Outcome::NotExecuted }) => {
+                return Self::bad_request("the kind is not a valid name, or the entity's id is too long");
+            }
+            WorkflowError::Ask(error) => return Fault::Entity(error).into(),
+            WorkflowError::Name => StatusCode::BAD_REQUEST,
+            WorkflowError::NotFound => StatusCode::NOT_FOUND,
+            WorkflowError::TooLate => StatusCode::CONFLICT,
+            WorkflowError::Conflict => StatusCode::UNPROCESSABLE_ENTITY,
+            WorkflowError::TooManySignals => StatusCode::TOO_MANY_REQUESTS,
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        Self::new(status, error)
+    }
 }
 
 /// The workflow of the path, as an outsider reaches it.
@@ -138,7 +144,7 @@ async fn poll(
     let mut stopping = state.stopping.clone();
     tokio::select! {
         biased;
-        status = deadline.wait(workflow.status(wait)) => status?.map_err(refusal),
+        status = deadline.wait(workflow.status(wait)) => status?.map_err(HttpError::from),
         () = stopping.wait(), if !wait.is_zero() => {
             Err(HttpError::new(StatusCode::SERVICE_UNAVAILABLE, "the node shuts down: ask another one"))
         }
