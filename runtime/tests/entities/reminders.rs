@@ -124,6 +124,16 @@ fn a_reminder_that_is_due_and_fails_can_be_cancelled() {
 }
 
 #[test]
+fn a_reminder_without_a_delay_comes_in_a_quiet_shard() {
+    run(|world| async move {
+        ask(&world, "one", Do::Ring).await;
+        ask(&world, "one", Do::Failing).await;
+        sleep(Duration::from_millis(500)).await;
+        assert_eq!(ask(&world, "one", Do::Look).await.len(), 3);
+    });
+}
+
+#[test]
 fn a_message_that_needs_missing_settings_fails() {
     run_with(Kinds::default().with::<Alarm, Alarms>("alarm"), 8 << 20, 1, |world| async move {
         let answer = world.entity::<Alarms>("a", "alarm", "one").ask(Do::Look).deadline(TIMEOUT).await;

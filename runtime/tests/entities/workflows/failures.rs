@@ -10,7 +10,7 @@ use crate::entities::workflows::job::Action::{Ask, Call, Change, Join, Panic, Si
 use crate::entities::workflows::job::{JobFollow, Mishap, results, seconds, step, with_jobs, with_options};
 
 async fn assert_pauses(workflow: &WorkflowHandle<JobFollow>) {
-    let status = workflow.status(Duration::from_secs(15)).await;
+    let status = workflow.status(Duration::from_secs(5)).await;
     assert_eq!(status, Ok(WorkflowStatus::Paused), "{}", workflow.raw().id());
 }
 

@@ -2,7 +2,7 @@
 
 use crate::services::entities::hosting::backlog::Backlog;
 use crate::services::entities::hosting::region::Region;
-use crate::services::entities::persistence::change::ShardChange;
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 
 impl Region {
     /// Adds changes that take effect together, and fit into one round. Gives the number of their round.
@@ -25,7 +25,7 @@ impl Region {
             }
         };
         (*bytes, *last) = (*bytes + size, round);
-        self.owner.change(changes.into_iter().map(|change| self.feeds.place(change, round)));
+        self.owner.change(changes.into_iter().map(|change| self.feeds.place(with_delay(change), round)));
         for trimmed in self.feeds.trim() {
             self.gather([trimmed]);
         }
@@ -45,4 +45,12 @@ impl Region {
 
 pub(crate) fn size_of_all(changes: &[ShardChange]) -> usize {
     changes.iter().map(ShardChange::size).sum()
+}
+
+/// Gives a reminder a delay of at least 1 ms. The leader writes no entry for a time that the log has reached, so in a quiet shard it would never come.
+fn with_delay(mut change: ShardChange) -> ShardChange {
+    if let ShardChange::Entity { deed: EntityAction::Remind { after_ms, .. }, .. } = &mut change {
+        *after_ms = (*after_ms).max(1);
+    }
+    change
 }
