@@ -53,7 +53,7 @@ fn address(folder: &Path) -> String {
     format!("host={} port=5432 user=shop dbname=postgres", folder.display())
 }
 
-/// Waits until the list of user 0, who has all orders, equals the orders.
+/// Waits until the list of user 0 matches the order entities. All orders belong to that user.
 fn agrees(shop: &Shop) {
     let mut rows = in_parallel(ORDERS, |id| shop.ok(&format!("GET /orders/find/{id}")));
     rows.iter_mut().for_each(|order| drop(order.as_object_mut().unwrap().remove("items")));
