@@ -25,4 +25,5 @@ pub use app::App;
 pub use feature::Feature;
 pub use settings::settings;
 pub use synod;
+pub use synod_discovery as discovery;
 pub use tracing;

@@ -1,0 +1,1 @@
+//! Services find, balance and protect each other: the registry, calls by name, and the configuration centre.

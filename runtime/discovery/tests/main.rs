@@ -1,0 +1,1 @@
+//! Tests of the registry, of calls and of the configuration centre on whole nodes.
