@@ -90,7 +90,8 @@ pub mod error;
 mod inbound;
 pub mod node;
 pub mod prelude;
-mod retry;
+#[doc(hidden)]
+pub mod retry;
 #[doc(hidden)]
 pub mod scope;
 pub mod services;

@@ -8,8 +8,35 @@ use crate::error::{AskError, Outcome};
 use crate::retry::backoff::Pauses;
 use crate::retry::resolver::Resolver;
 
+/// The failure of one attempt.
+pub trait AttemptError: Copy {
+    /// Whether the attempt may have taken effect.
+    fn outcome(self) -> Outcome;
+
+    /// Whether another attempt may succeed.
+    fn is_passing(self) -> bool;
+
+    /// The same cause with the outcome of all attempts.
+    #[must_use]
+    fn with_outcome(self, outcome: Outcome) -> Self;
+}
+
+impl AttemptError for AskError {
+    fn outcome(self) -> Outcome {
+        self.outcome
+    }
+
+    fn is_passing(self) -> bool {
+        self.cause.is_passing()
+    }
+
+    fn with_outcome(self, outcome: Outcome) -> Self {
+        Self { outcome, ..self }
+    }
+}
+
 /// The attempts of one request.
-pub(crate) struct Retry {
+pub struct Retry {
     until: Instant,
     pauses: Pauses,
     is_repeatable: bool,
@@ -19,23 +46,25 @@ pub(crate) struct Retry {
 
 impl Retry {
     /// Repeats only what was not executed, and begins no retry after `until`.
-    pub(crate) const fn new(until: Instant, pauses: Pauses) -> Self {
+    #[must_use]
+    pub const fn new(until: Instant, pauses: Pauses) -> Self {
         Self { until, pauses, is_repeatable: false, outcome: Outcome::NotExecuted }
     }
 
     /// Also repeats what may have been executed.
-    pub(crate) const fn repeatable(self) -> Self {
+    #[must_use]
+    pub const fn repeatable(self) -> Self {
         Self { is_repeatable: true, ..self }
     }
 
     /// Calls `send` with one target after the other. `send` has to end by the request's deadline.
     ///
     /// The error has the cause of the last attempt. Its outcome is unknown if that of any attempt was.
-    pub(crate) async fn run<R: Resolver, T, F: Future<Output = Result<T, AskError>>>(
+    pub async fn run<E: AttemptError, R: Resolver<E>, T, F: Future<Output = Result<T, E>>>(
         mut self,
         mut resolver: R,
         mut send: impl FnMut(R::Target) -> F,
-    ) -> Result<T, AskError> {
+    ) -> Result<T, E> {
         loop {
             let failure = match resolver.resolve(self.until).await {
                 Ok(target) => match send(target).await {
@@ -52,17 +81,17 @@ impl Retry {
             };
             match self.pause_after(failure) {
                 Some(pause) if resolver.wait(pause, self.until).await => {}
-                Some(_) | None => return Err(AskError { outcome: self.outcome, ..failure }),
+                Some(_) | None => return Err(failure.with_outcome(self.outcome)),
             }
         }
     }
 
     /// `None` if the request must not be repeated.
-    fn pause_after(&mut self, failure: AskError) -> Option<Duration> {
-        if failure.outcome == Outcome::Unknown {
+    fn pause_after(&mut self, failure: impl AttemptError) -> Option<Duration> {
+        if failure.outcome() == Outcome::Unknown {
             self.outcome = Outcome::Unknown;
         }
         let is_safe = self.is_repeatable || self.outcome == Outcome::NotExecuted;
-        (is_safe && failure.cause.is_passing()).then(|| self.pauses.take())
+        (is_safe && failure.is_passing()).then(|| self.pauses.take())
     }
 }

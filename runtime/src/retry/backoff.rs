@@ -18,7 +18,7 @@ pub struct Backoff {
 }
 
 /// The progress of one loop through a [`Backoff`].
-pub(crate) struct Pauses {
+pub struct Pauses {
     backoff: Backoff,
     taken: u32,
     rng: Prng,
@@ -60,14 +60,16 @@ impl Backoff {
     }
 
     /// The waits of one loop. Equal seeds give equal waits.
-    pub(crate) const fn pauses(self, seed: u64) -> Pauses {
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn pauses(self, seed: u64) -> Pauses {
         Pauses { backoff: self, taken: 0, rng: Prng::new(seed) }
     }
 }
 
 impl Pauses {
     /// The next pause. The one after it is longer.
-    pub(crate) fn take(&mut self) -> Duration {
+    pub fn take(&mut self) -> Duration {
         let pause = self.peek();
         self.taken = self.taken.saturating_add(1);
         pause
@@ -79,7 +81,7 @@ impl Pauses {
     }
 
     /// Begins with the first pause again.
-    pub(crate) fn reset(&mut self) {
+    pub fn reset(&mut self) {
         self.taken = 0;
     }
 

@@ -4,7 +4,7 @@ mod attempts;
 mod backoff;
 mod resolver;
 
-pub(crate) use attempts::Retry;
+pub use attempts::{AttemptError, Retry};
 pub use backoff::Backoff;
-pub(crate) use backoff::Pauses;
-pub(crate) use resolver::Resolver;
+pub use backoff::Pauses;
+pub use resolver::Resolver;

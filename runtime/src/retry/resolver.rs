@@ -9,15 +9,16 @@ use tokio::time::{Instant, sleep};
 use crate::error::AskError;
 
 /// Finds the targets of one request.
-pub(crate) trait Resolver {
+#[expect(async_fn_in_trait, reason = "the loop is generic, so its future is `Send` where the resolver's is")]
+pub trait Resolver<E = AskError> {
     /// The receiver of an attempt.
     type Target;
 
     /// The target of the next attempt, by `until` at the latest. An error counts as a failed attempt.
-    async fn resolve(&mut self, until: Instant) -> Result<Self::Target, AskError>;
+    async fn resolve(&mut self, until: Instant) -> Result<Self::Target, E>;
 
     /// Receives the result of the attempt at the last target.
-    fn report(&mut self, _result: Result<(), AskError>) {}
+    fn report(&mut self, _result: Result<(), E>) {}
 
     /// Waits before the next attempt. Returns `false` if that would not begin before `until`.
     async fn wait(&mut self, pause: Duration, until: Instant) -> bool {

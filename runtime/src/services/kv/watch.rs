@@ -109,10 +109,9 @@ impl PrefixWatches {
                 return Err(KvError::not_executed(KvCause::Compacted { oldest: self.oldest }));
             }
             let mut waiting = queue.waiting.lock();
-            for change in &self.history {
-                if change.index >= from && change.concerns(prefix) {
-                    waiting.push(change);
-                }
+            let first = self.history.partition_point(|change| change.index < from);
+            for change in self.history.range(first..).filter(|change| change.concerns(prefix)) {
+                waiting.push(change);
             }
         }
         let from = from.unwrap_or(LogIndex::ZERO);

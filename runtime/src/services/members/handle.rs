@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use tokio::sync::watch;
 
@@ -75,26 +76,22 @@ impl Cluster {
         Exports::start(node).await?;
         let cluster = Self { local: local.clone() };
         node.add_service(Arc::new(cluster.clone()));
-        let run = |task: std::pin::Pin<Box<dyn Future<Output = ()> + Send>>| {
-            let local = local.clone();
-            system.core.run(0, async move { local.until_end(task).await });
-        };
-        run(Box::pin(maintain(local.clone())));
-        run(Box::pin(agree(local.clone())));
-        run(Box::pin(await_entries(local.clone())));
-        run(Box::pin(remind(local.clone())));
-        run(Box::pin(follow(local.clone())));
-        run(Box::pin(announce(local.clone(), profile)));
-        run(Box::pin(coordinate(local.clone())));
-        run(Box::pin(log_events(local.clone())));
+        cluster.spawn_task(maintain(local.clone()));
+        cluster.spawn_task(agree(local.clone()));
+        cluster.spawn_task(await_entries(local.clone()));
+        cluster.spawn_task(remind(local.clone()));
+        cluster.spawn_task(follow(local.clone()));
+        cluster.spawn_task(announce(local.clone(), profile));
+        cluster.spawn_task(coordinate(local.clone()));
+        cluster.spawn_task(log_events(local.clone()));
         if let Some(replicas) = node.service::<Replicas>() {
             let records = FoundedServices { map: local.map.clone(), own: node.name().clone() };
             replicas.records.get_or_init(|| Arc::new(records));
         }
-        run(Box::pin(replace_leavers(local.clone())));
-        run(Box::pin(watch_over(local.clone(), detector)));
+        cluster.spawn_task(replace_leavers(local.clone()));
+        cluster.spawn_task(watch_over(local.clone(), detector));
         match system.env().spawner.worker("members") {
-            Ok(worker) => run(Box::pin(remember(local.clone(), worker))),
+            Ok(worker) => cluster.spawn_task(remember(local.clone(), worker)),
             Err(error) => tracing::warn!(node = %node.name(), %error, "does not remember the members"),
         }
         Ok(cluster)
@@ -146,8 +143,14 @@ impl Cluster {
     }
 
     /// Completes when the node has shut down.
-    pub(crate) async fn ended(&self) {
+    pub async fn ended(&self) {
         self.local.until_end(std::future::pending()).await;
+    }
+
+    /// Runs a task on one of the node's threads, such as the controller of a service. It is dropped when the node shuts down.
+    pub fn spawn_task(&self, task: impl Future<Output = ()> + Send + 'static) {
+        let (local, task) = (self.local.clone(), task.boxed());
+        self.system().core.run(0, async move { local.until_end(task).await });
     }
 
     /// Completes when this node has left the cluster for good: it was drained, or removed while it was down.

@@ -19,7 +19,9 @@ use crate::services::kv::{Consistency, KeyValue};
 use crate::services::members::Cluster;
 use crate::services::replicated::DEADLINE;
 use crate::services::rows::error::RowsError;
+use crate::services::rows::follow::{RowChange, follow};
 use crate::services::rows::leadership;
+use crate::services::rows::long_poll::EncodedRow;
 use crate::services::rows::prefix::prefix_of;
 use crate::services::rows::requests::{compare_and_set, list};
 use crate::services::rows::watch::watch;
@@ -154,6 +156,21 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
     ) -> impl Stream<Item = Result<BTreeMap<String, T>, RowsError>> + Send + Unpin + use<T> {
         let prefix_bytes = self.prefix.len();
         watch(&self.cluster, self.full(prefix)).map(move |rows| decoded_all(prefix_bytes, rows))
+    }
+
+    /// All rows whose keys begin with `prefix`, and then the rows that changed. Use it instead of [`Rows::watch`] for many or large rows.
+    ///
+    /// A row never goes back to an earlier value, and its last change always arrives. Earlier ones are skipped only after a gap, such as a
+    /// long partition. A node without the map's data gets each change at once from a voter that also follows rows, and otherwise polls.
+    ///
+    /// The stream waits while the map does not answer, and ends with the node.
+    pub fn follow(&self, prefix: &str) -> impl Stream<Item = Vec<RowChange<T>>> + Send + Unpin + use<T> {
+        let prefix_bytes = self.prefix.len();
+        let change = move |EncodedRow { key, value, index }| {
+            let key = key.get(prefix_bytes..).unwrap_or_default().to_owned();
+            RowChange { value: value.map(|value| decoded(&key, &value)).transpose(), key, index }
+        };
+        follow(&self.cluster, self.full(prefix)).map(move |rows| rows.into_iter().map(change).collect())
     }
 
     /// Runs a task while this node leads the first map. It drops the task when the node loses that role, and starts a new one when it leads again.

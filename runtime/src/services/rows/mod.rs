@@ -4,13 +4,16 @@
 
 mod changes;
 mod error;
+mod follow;
 mod handle;
 mod leadership;
+mod long_poll;
 mod prefix;
 mod requests;
 mod watch;
 
 pub(crate) use changes::Changes;
 pub use error::RowsError;
+pub use follow::RowChange;
 pub use handle::Rows;
 pub(crate) use requests::{compare_and_set, list};

@@ -12,7 +12,7 @@ use crate::services::kv::{
 };
 
 /// Maximum number of rows in one read.
-const PAGE: usize = 1000;
+pub(super) const PAGE: usize = 1000;
 
 /// All rows whose keys begin with `prefix`, in order. Each page is a linearizable read.
 pub(crate) async fn list(map: &Kv, prefix: &str) -> Result<Vec<KeyValue>, KvError> {
