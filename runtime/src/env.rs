@@ -33,7 +33,11 @@ pub struct Env {
 
 impl Env {
     /// Runs a blocking job on the disk, on a worker of its own. `None` without a disk.
-    pub(crate) async fn on_disk<T: Send + 'static>(
+    ///
+    /// # Errors
+    /// Those of the job, or the worker did not start.
+    #[doc(hidden)]
+    pub async fn on_disk<T: Send + 'static>(
         &self,
         name: &str,
         job: impl FnOnce(&dyn Disk) -> io::Result<T> + Send + 'static,

@@ -32,7 +32,7 @@ pub use keys::{
 };
 pub use log::{DamagedLog, Log, LogFailure, LogOptions, OpenError, OpenReport, ReadFault};
 pub use log::{RecoveredLog, SetAside, Write, WriteFault};
-pub(crate) use page::{read_page, write_page};
+pub use page::{read_page, write_page};
 pub use real_disk::RealDisk;
 pub use sim_disk::{DiskCosts, DiskFaults, SimDisk};
 pub use snapshot::{SnapshotBody, SnapshotFault, SnapshotReader, SnapshotReceiver, Snapshots};

@@ -11,7 +11,10 @@ const CHECKSUM: usize = 4;
 const PART: usize = 4096;
 
 /// The bytes of a file of at most `limit`. `None` when there is none, or none that is whole.
-pub(crate) fn read_page(disk: &dyn Disk, path: &Path, limit: usize) -> io::Result<Option<Vec<u8>>> {
+///
+/// # Errors
+/// Those of the disk.
+pub fn read_page(disk: &dyn Disk, path: &Path, limit: usize) -> io::Result<Option<Vec<u8>>> {
     let file = match disk.open(path, false) {
         Ok(file) => file,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
@@ -34,7 +37,10 @@ pub(crate) fn read_page(disk: &dyn Disk, path: &Path, limit: usize) -> io::Resul
 }
 
 /// Replaces a file. A crash leaves the one before or this one.
-pub(crate) fn write_page(disk: &dyn Disk, path: &Path, page: &[u8]) -> io::Result<()> {
+///
+/// # Errors
+/// Those of the disk.
+pub fn write_page(disk: &dyn Disk, path: &Path, page: &[u8]) -> io::Result<()> {
     let draft = path.with_extension("new");
     let file = disk.open(&draft, true)?;
     file.set_length(0)?;
