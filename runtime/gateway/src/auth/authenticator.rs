@@ -7,7 +7,7 @@ use std::time::Duration;
 use actix_web::HttpRequest;
 use actix_web::dev::ServiceRequest;
 use actix_web::http::Method;
-use actix_web::http::header::AUTHORIZATION;
+use actix_web::http::header::{AUTHORIZATION, HeaderValue};
 use actix_web::{HttpMessage, rt};
 use futures_util::future::BoxFuture;
 use synod::node::{Node, Problem, Service};
@@ -43,7 +43,7 @@ pub struct TokensError {
 pub(crate) struct CertificateNames(pub(crate) Vec<String>);
 
 /// Who makes a request.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Caller {
     /// There is no file.
     Anybody,
@@ -204,6 +204,9 @@ pub(crate) fn check<'a>(
     needs.into_iter().try_for_each(|need| caller.check(group.as_deref(), need))
 }
 
+/// The header in which Consul's clients send their token.
+const CONSUL_TOKEN: &str = "X-Consul-Token";
+
 const NO_TOKEN: &str =
     "this needs a token: `Authorization: Bearer TOKEN`, or --token-file of synod's commands";
 
@@ -215,11 +218,11 @@ const NO_CLIENTS: &str =
 fn find(clients: &Clients, request: &ServiceRequest) -> Result<Arc<Client>, Fault> {
     let unless_empty = |reason| if clients.clients.is_empty() { NO_CLIENTS } else { reason };
     let no_token = || Fault::Unauthenticated(unless_empty(NO_TOKEN));
-    let found = match request.headers().get(AUTHORIZATION) {
-        Some(value) => {
-            let scheme = value.to_str().ok().and_then(|text| text.split_once(' '));
-            let token = scheme.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-            let (_, token) = token.ok_or_else(no_token)?;
+    let consul_token = request.headers().get(CONSUL_TOKEN).filter(|value| !value.is_empty());
+    let sent = consul_token.map(|value| value.to_str().ok());
+    let found = match sent.or_else(|| request.headers().get(AUTHORIZATION).map(bearer_token)) {
+        Some(token) => {
+            let token = token.ok_or_else(no_token)?;
             let unknown = Fault::InvalidToken(unless_empty("the token is not known here"));
             clients.find(Proof::Token(token.trim())).ok_or(unknown)?
         }
@@ -234,6 +237,11 @@ fn find(clients: &Clients, request: &ServiceRequest) -> Result<Arc<Client>, Faul
         },
     };
     Ok(Arc::new(found.clone()))
+}
+
+fn bearer_token(authorization: &HeaderValue) -> Option<&str> {
+    let (scheme, token) = authorization.to_str().ok()?.split_once(' ')?;
+    scheme.eq_ignore_ascii_case("bearer").then_some(token)
 }
 
 /// The text of the file, and what it says.

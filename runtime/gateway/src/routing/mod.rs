@@ -1,6 +1,7 @@
 //! Routes as values: a [`Route`] has a method, a path, a [`Right`] and a handler, and the [`Router`] serves a table of them.
 
 mod http_error;
+mod long_poll;
 mod right;
 mod route;
 mod route_request;

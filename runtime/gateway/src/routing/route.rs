@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use actix_web::dev::Payload;
 use actix_web::http::Method;
@@ -10,6 +11,7 @@ use actix_web::{FromRequest, Handler, HttpRequest, HttpResponse, Responder};
 use futures_util::future::LocalBoxFuture;
 
 use crate::routing::http_error::HttpResult;
+use crate::routing::long_poll::LongPoll;
 use crate::routing::right::Right;
 use crate::routing::route_request::RouteRequest;
 use crate::state::gateway_state::GatewayState;
@@ -27,6 +29,7 @@ pub struct Route {
     pub(super) path: &'static str,
     pub(super) right: Right,
     pub(super) is_conditional: bool,
+    pub(super) long_poll: Option<LongPoll>,
     pub(super) handler: Arc<ErasedHandler>,
 }
 
@@ -69,6 +72,19 @@ impl Route {
         Self::added(Method::DELETE, path, right, handler)
     }
 
+    /// Lets the handler of a `GET` route wait for a change for `most`. The default deadline is that much later, and `timeout_ms` can shorten it.
+    ///
+    /// A request that waits counts as a watch. It gets status 503 if `http.connections_max` allows no further watch, when the gateway
+    /// shuts down, and when its client's rights change. A client that disconnects keeps its place until the handler ends, so keep `most` short.
+    ///
+    /// # Panics
+    /// If the route has another method: an interrupted write would have an unknown outcome.
+    #[must_use]
+    pub fn long_poll(self, most: Duration) -> Self {
+        assert!(self.method == Method::GET, "{self:?} cannot wait: only GET routes can");
+        Self { long_poll: Some(LongPoll(most)), ..self }
+    }
+
     /// A route of the gateway itself, whose handler minds the limits of the body and the deadline.
     pub(crate) fn new<H, Args>(method: Method, path: &'static str, right: Right, handler: H) -> Self
     where
@@ -85,7 +101,7 @@ impl Route {
                 handler.call(arguments).await.respond_to(&request).map_into_boxed_body()
             })
         });
-        Self { method, scope: "", path, right, is_conditional: false, handler }
+        Self { method, scope: "", path, right, is_conditional: false, long_poll: None, handler }
     }
 
     /// The same route below another pattern.

@@ -3,18 +3,22 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use actix_web::HttpRequest;
 use actix_web::web::{Data, Payload};
+use actix_web::{HttpMessage, HttpRequest};
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use synod::node::{Node, Service};
 
+use crate::auth::authenticator::Caller;
+use crate::auth::clients::Need;
 use crate::fault::Fault;
 use crate::request::body;
 use crate::request::deadline::Deadline;
 use crate::request::key;
 use crate::request::query::{Query, refuse_idempotency_key};
 use crate::routing::http_error::{HttpError, HttpResult};
+use crate::routing::long_poll::{self, LongPoll};
+use crate::routing::right::Right;
 use crate::state::gateway_state::GatewayState;
 
 const NO_SERVICE: Fault = Fault::Elsewhere("this node does not run the service of this route");
@@ -25,6 +29,8 @@ pub struct RouteRequest {
     node: Node,
     body: Bytes,
     deadline: Deadline,
+    caller: Caller,
+    state: Data<GatewayState>,
 }
 
 impl RouteRequest {
@@ -77,6 +83,48 @@ impl RouteRequest {
         &self.http
     }
 
+    /// The client's name in the file of `http.tokens`. `None` without that file.
+    #[must_use]
+    pub fn client_name(&self) -> Option<&str> {
+        match &self.caller {
+            Caller::Known(client) => Some(&client.name),
+            Caller::Anybody => None,
+        }
+    }
+
+    /// Whether the client may read this key of the first map. For lists that show only a part.
+    #[must_use]
+    pub fn may_read(&self, key: &str) -> bool {
+        match &self.caller {
+            Caller::Known(client) => client.may(None, Need::Read(key)),
+            Caller::Anybody => true,
+        }
+    }
+
+    /// Checks [`Right::read`] for a key that does not stand in the path.
+    ///
+    /// # Errors
+    /// Status 403.
+    pub fn check_read(&self, key: &str) -> HttpResult<()> {
+        Ok(self.caller.check(None, Need::Read(key))?)
+    }
+
+    /// Checks [`Right::write`] for a key that does not stand in the path.
+    ///
+    /// # Errors
+    /// Status 403.
+    pub fn check_write(&self, key: &str) -> HttpResult<()> {
+        Ok(self.caller.check(None, Need::Write(key))?)
+    }
+
+    /// Checks [`Right::administer`], for a route that needs it only for some requests.
+    ///
+    /// # Errors
+    /// Status 403.
+    pub fn check_administer(&self) -> HttpResult<()> {
+        Ok(Right::admin("accepts such a request").check(&self.http, &self.state.config)?)
+    }
+
     /// Reads a request, and runs a handler until the deadline.
     pub(super) async fn serve<F: Future<Output = HttpResult<R>>, R>(
         http: HttpRequest,
@@ -84,19 +132,28 @@ impl RouteRequest {
         state: Data<GatewayState>,
         handler: fn(Self) -> F,
     ) -> Result<HttpResult<R>, Fault> {
-        let request = Self::read(http, payload, &state).await?;
+        let mut request = Self::read(http, payload, state.clone()).await?;
+        let long_poll = request.http.extensions().get::<LongPoll>().copied();
+        if let Some(LongPoll(most)) = long_poll {
+            let most = most.saturating_add(state.config.timeout);
+            let asked = Query::only(&request.http, "timeout_ms").asked_deadline_of(&request.http, most)?;
+            request.deadline = asked.unwrap_or_else(|| Deadline::new(most));
+            let (deadline, caller) = (request.deadline, request.caller.clone());
+            return deadline.wait(long_poll::run(handler(request), caller, &state)).await?;
+        }
         let (deadline, is_read) = (request.deadline, request.http.method().is_safe());
         let answer = handler(request);
         if is_read { deadline.wait(answer).await } else { deadline.finish(answer).await }
     }
 
-    async fn read(http: HttpRequest, payload: Payload, state: &GatewayState) -> Result<Self, Fault> {
+    async fn read(http: HttpRequest, payload: Payload, state: Data<GatewayState>) -> Result<Self, Fault> {
         if !http.method().is_safe() {
             refuse_idempotency_key(&http)?;
         }
         let deadline = Query::only(&http, "timeout_ms").deadline(&http, &state.config)?;
         let node = state.first.node().ok_or(NO_SERVICE)?;
         let body = body::read(&http, payload, state.config.body_limit, deadline).await?;
-        Ok(Self { http, node, body, deadline })
+        let caller = Caller::of(&http)?;
+        Ok(Self { http, node, body, deadline, caller, state })
     }
 }

@@ -8,7 +8,7 @@ use actix_web::dev::{Payload, ServiceRequest, ServiceResponse};
 use actix_web::http::Method;
 use actix_web::http::header::ALLOW;
 use actix_web::web::{self, Data, ServiceConfig};
-use actix_web::{HttpRequest, HttpResponse, Resource, Responder};
+use actix_web::{HttpMessage, HttpRequest, HttpResponse, Resource, Responder};
 use futures_util::future::LocalBoxFuture;
 
 use crate::fault::Fault;
@@ -103,7 +103,12 @@ fn dispatch(
 ) -> LocalBoxFuture<'static, HttpResponse> {
     let answer = match routes.iter().find(|route| serves(route, request.method())) {
         Some(route) => match route.right.check(request, &state.config) {
-            Ok(()) => return (route.handler)(request.clone(), payload),
+            Ok(()) => {
+                if let Some(long_poll) = route.long_poll {
+                    request.extensions_mut().insert(long_poll);
+                }
+                return (route.handler)(request.clone(), payload);
+            }
             Err(fault) => Err(fault),
         },
         None => other_method(request.method(), allowed(routes)),
