@@ -17,6 +17,7 @@ use synod::services::singletons::{Schedule, ScheduledRun};
 use synod_gateway::Route;
 
 use crate::backup_schedule;
+use crate::built_in::{BUILT_IN, BuiltInFeature};
 use crate::feature::{self, Feature, Prepare};
 use crate::pool::{POOL_SECTION, ProgramPool};
 use crate::server::Server;
@@ -26,7 +27,8 @@ use crate::startup::{Program, Step};
 /// A program that runs as a node of a cluster.
 ///
 /// [`run`](App::run) reads the command line and the node's file, enters the cluster, and serves the operator's routes. Each node
-/// starts the entities first, then the features, then the other parts in the order of these calls, then its HTTP.
+/// starts the built-in features first, then the entities, the program's features, the other parts in the order of these calls,
+/// and its HTTP.
 #[must_use = "call run"]
 pub struct App {
     pub(crate) name: &'static str,
@@ -35,7 +37,7 @@ pub struct App {
     /// In the order of the calls, each with the name of its section.
     features: Vec<(&'static str, Prepare)>,
     /// The routes of the features.
-    pub(crate) operator_routes: Vec<Route>,
+    feature_routes: Vec<Route>,
     pub(crate) server: Option<Server>,
     pub(crate) configure: Box<dyn FnOnce(NodeBuilder) -> NodeBuilder>,
     /// The first call that contradicts another one.
@@ -53,7 +55,7 @@ impl App {
             program: Program::default(),
             settings: settings::read_none,
             features: Vec::new(),
-            operator_routes: Vec::new(),
+            feature_routes: Vec::new(),
             server: None,
             configure: Box::new(|builder| builder),
             mistake: None,
@@ -171,13 +173,13 @@ impl App {
 
     /// Adds a feature: reads its section of the node's file, starts it on every node, and serves its routes on `listen.http`.
     ///
-    /// A feature called `backup` replaces the built-in schedule of backups.
+    /// It replaces a built-in feature of the same name, such as `backup` or `registry`.
     pub fn feature<F: Feature>(mut self) -> Self {
         if self.has_feature(F::NAME) {
             self.mistake = Some("App::feature: two features have the same name");
         }
         self.features.push((F::NAME, feature::prepare::<F>));
-        self.operator_routes.extend(F::routes());
+        self.feature_routes.extend(F::routes());
         self
     }
 
@@ -231,13 +233,21 @@ impl App {
 
     /// The sections of the node's file that features and the pool read.
     pub(crate) fn sections(&self) -> Vec<&'static str> {
-        let built_in = (!self.has_feature(backup_schedule::SECTION)).then_some(backup_schedule::SECTION);
+        let backup = (!self.has_feature(backup_schedule::SECTION)).then_some(backup_schedule::SECTION);
+        let built_in = self.built_in().filter(|it| it.has_section).map(|it| it.name);
         let pool = self.program.pool.as_ref().map(|_| POOL_SECTION);
-        self.features.iter().map(|(name, _)| *name).chain(pool).chain(built_in).collect()
+        self.features.iter().map(|(name, _)| *name).chain(pool).chain(backup).chain(built_in).collect()
+    }
+
+    /// The routes of all features. Those of the program come first, and so have precedence.
+    pub(crate) fn operator_routes(&self) -> Vec<Route> {
+        self.feature_routes.iter().cloned().chain(self.built_in().flat_map(|it| (it.routes)())).collect()
     }
 
     /// Reads all settings, and puts the starts of the features before the other steps. Gives the program's own settings. Call it once.
     pub(crate) fn read_settings(&mut self, source: Source<'_>) -> Result<Arc<dyn Settings>, ConfigError> {
+        let first = self.built_in().filter_map(|it| (it.prepare)(source).transpose());
+        self.program.first_steps = first.collect::<Result<_, _>>()?;
         let starts = self.features.iter().map(|(_, prepare)| prepare(source));
         self.program.steps.splice(..0, starts.collect::<Result<Vec<_>, _>>()?);
         if !self.has_feature(backup_schedule::SECTION) {
@@ -248,6 +258,11 @@ impl App {
             pool.read(source)?;
         }
         (self.settings)(source)
+    }
+
+    /// The built-in features that the program has not replaced.
+    fn built_in(&self) -> impl Iterator<Item = &'static BuiltInFeature> {
+        BUILT_IN.iter().filter(|it| !self.has_feature(it.name))
     }
 
     fn has_feature(&self, name: &str) -> bool {
@@ -269,7 +284,7 @@ impl App {
         action: String,
         run: impl AsyncFnOnce(Node) -> Result<(), Box<dyn Error>> + 'static,
     ) -> Self {
-        self.program.steps.push(Step { action, run: Box::new(|node| Box::pin(run(node))) });
+        self.program.steps.push(Step::new(action, run));
         self
     }
 }

@@ -70,7 +70,7 @@ impl Arguments {
         }
         let form = if self.json { Form::Programs } else { Form::People };
         let mut sections = app.sections();
-        sections.extend(crate::process::SECTIONS.into_iter().filter(|it| !app.sections().contains(it)));
+        sections.extend(crate::process::sections().into_iter().filter(|it| !app.sections().contains(it)));
         match (self.offline, self.config) {
             (Some(Offline::Backup(backup)), _) => backup.skipping(sections).run(form),
             (Some(Offline::Restore(restore)), _) => restore.skipping(sections).run(form),

@@ -4,6 +4,7 @@
 
 mod app;
 mod backup_schedule;
+mod built_in;
 #[doc(hidden)]
 pub mod cli;
 mod command;

@@ -29,6 +29,8 @@ pub(crate) struct Program {
     pub(crate) options: EntityOptions,
     /// `None` for the pool `default`.
     pub(crate) pool: Option<ProgramPool>,
+    /// The starts of the built-in features, which entities may use.
+    pub(crate) first_steps: Vec<Step>,
     pub(crate) steps: Vec<Step>,
 }
 
@@ -79,8 +81,22 @@ impl Services {
     }
 }
 
+impl Step {
+    pub(crate) fn new(
+        action: impl Into<String>,
+        run: impl AsyncFnOnce(Node) -> Result<(), Box<dyn Error>> + 'static,
+    ) -> Self {
+        Self { action: action.into(), run: Box::new(|node| Box::pin(run(node))) }
+    }
+
+    async fn perform(self, node: &Node) -> Result<(), Failure> {
+        let Self { action, run } = self;
+        run(node.clone()).await.map_err(|error| Failure::new(format!("cannot {action}: {error}")))
+    }
+}
+
 impl Program {
-    /// Starts the entities, then everything else in the order in which the program added it.
+    /// Starts the built-in features and the entities, then everything else in the order in which the program added it.
     pub(crate) async fn start(
         self,
         node: &Node,
@@ -89,6 +105,9 @@ impl Program {
     ) -> Result<(), Failure> {
         settings.add_to_node(node);
         node.reach_pools();
+        for step in self.first_steps {
+            step.perform(node).await?;
+        }
         if let Some(kinds) = self.kinds {
             let founders = cluster.founders();
             let voters = founders.voters.iter().map(PeerName::as_str);
@@ -101,8 +120,8 @@ impl Program {
             };
             started.map_err(|error| Failure::new(format!("cannot host the entities: {error}")))?;
         }
-        for Step { action, run } in self.steps {
-            run(node.clone()).await.map_err(|error| Failure::new(format!("cannot {action}: {error}")))?;
+        for step in self.steps {
+            step.perform(node).await?;
         }
         if let Some(guard) = node.service::<StartupGuard>() {
             guard.has_started.store(true, Ordering::Release);

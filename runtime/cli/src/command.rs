@@ -4,7 +4,7 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
-use synod_app::process::SECTIONS;
+use synod_app::process::sections;
 
 use crate::backup::BackupCommand;
 use crate::ca::CaCommand;
@@ -120,9 +120,9 @@ impl Cli {
             Command::Ca(ca) => ca.run(form),
             Command::Token(token) => token.run(form),
             Command::Snapshot(snapshot) => snapshot.run(form),
-            Command::Backup(backup) => backup.skipping(SECTIONS.into()).run(form),
-            Command::Restore(restore) => restore.skipping(SECTIONS.into()).run(form),
-            Command::Recover(recover) => recover.skipping(SECTIONS.into()).run(form),
+            Command::Backup(backup) => backup.skipping(sections()).run(form),
+            Command::Restore(restore) => restore.skipping(sections()).run(form),
+            Command::Recover(recover) => recover.skipping(sections()).run(form),
             Command::Tool(tool) => tool.run(form),
         }
     }

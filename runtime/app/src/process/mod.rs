@@ -8,4 +8,4 @@ mod options;
 mod run;
 
 pub use options::NodeOptions;
-pub use run::{SECTIONS, run_node};
+pub use run::{run_node, sections};

@@ -8,6 +8,7 @@ use serde::Deserialize;
 use synod::node::{Node, NodeBuilder, NodeConfig, TlsConfig};
 
 use crate::app::App;
+use crate::built_in::BUILT_IN;
 use crate::cli::ends::Ends;
 use crate::cli::failure::Failure;
 use crate::cli::signals::ReloadSignals;
@@ -18,7 +19,11 @@ use crate::settings::{Settings, Source};
 use crate::startup::{Program, Services, entry};
 
 /// The sections of a node's file that commands on directories skip, besides those of a program's own features.
-pub const SECTIONS: [&str; 2] = [crate::backup_schedule::SECTION, crate::pool::POOL_SECTION];
+#[must_use]
+pub fn sections() -> Vec<&'static str> {
+    let built_in = BUILT_IN.iter().filter(|it| it.has_section).map(|it| it.name);
+    built_in.chain([crate::backup_schedule::SECTION, crate::pool::POOL_SECTION]).collect()
+}
 
 /// How long each phase of an end may take.
 const GRACE: Duration = Duration::from_secs(2);
@@ -41,7 +46,8 @@ fn run_logged(mut app: App, path: PathBuf, options: NodeOptions, log: &Log) -> R
     let (input, file) = (options.input(), NodeFile { path, set: options.set });
     let config = file.config(&app.sections())?;
     let settings = app.read_settings(Source::File(&file.path, &file.set)).map_err(Failure::of)?;
-    let mut listeners = Listeners::prepare(&file, &config, app.server, app.operator_routes)?;
+    let routes = app.operator_routes();
+    let mut listeners = Listeners::prepare(&file, &config, app.server, routes)?;
     // Relative to the file, it may be another one than expected.
     let directory = absolute(&config.directory).unwrap_or_else(|_| config.directory.clone());
     tracing::info!(node = %config.node, cluster = config.cluster, directory = %directory.display(), "starting");

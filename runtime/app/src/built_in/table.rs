@@ -1,0 +1,6 @@
+//! The table of built-in features.
+
+use super::built_in_feature::BuiltInFeature;
+
+/// In the order of their starts. The registry is the first, because others use it.
+pub(crate) const BUILT_IN: &[BuiltInFeature] = &[];
