@@ -20,6 +20,7 @@ pub mod prng;
 pub mod protocol;
 pub mod quorum;
 pub mod raft;
+pub mod resilience;
 pub mod session;
 pub mod shard;
 #[cfg(feature = "sim")]

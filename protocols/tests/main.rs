@@ -9,6 +9,7 @@ mod model;
 mod paxos;
 mod placement;
 mod registers;
+mod resilience;
 mod scenarios;
 mod shards;
 mod simulation;
