@@ -132,7 +132,8 @@ impl Cluster {
     }
 
     /// The members with every change that was made before this call.
-    pub(crate) async fn read_view(&self) -> Result<View, KvError> {
+    #[doc(hidden)]
+    pub async fn read_view(&self) -> Result<View, KvError> {
         rows::read(self.map(), Consistency::Linearizable).await
     }
 

@@ -4,6 +4,7 @@
 //! node, and the node deletes it when the actor ends.
 
 mod binding;
+mod changes;
 mod choice;
 mod error;
 mod follower;
@@ -11,6 +12,8 @@ mod handle;
 mod row;
 mod workers;
 
+#[doc(hidden)]
+pub use changes::{NameChange, NameHolder};
 pub use choice::Choice;
 pub use error::NameError;
 pub use follower::NamedActors;

@@ -8,9 +8,9 @@ use crate::services::rows;
 use crate::wire::{Form, decode, encode};
 
 /// The rows of names that one actor has.
-const ACTORS: &str = "synod/names/actors/";
+pub(super) const ACTORS: &str = "synod/names/actors/";
 /// The rows of groups, one for each member.
-const GROUPS: &str = "synod/names/groups/";
+pub(super) const GROUPS: &str = "synod/names/groups/";
 /// The longest encoded reference, in bytes.
 const REFERENCE_BYTES: usize = 256;
 
@@ -78,13 +78,18 @@ pub(super) fn note<I: Interface>(actor: &ActorRef<I>) -> String {
     format!("{} {}", actor.target().actor, I::NAME)
 }
 
-/// The actor of a row, if it is named by this interface.
-fn actor<I: Interface>(system: &ActorSystem, value: &[u8]) -> Option<ActorRef<I>> {
+/// The node, incarnation, number and interface of a row's actor.
+pub(super) fn parse(value: &[u8]) -> Option<(&str, u64, u64, &str)> {
     let mut words = std::str::from_utf8(value).ok()?.splitn(5, ' ');
     let (node, incarnation, _claim) = (words.next()?, words.next()?, words.next()?);
     let (actor, interface) = (words.next()?, words.next()?);
+    Some((node, incarnation.parse().ok()?, actor.parse().ok()?, interface))
+}
+
+/// The actor of a row, if it is named by this interface.
+fn actor<I: Interface>(system: &ActorSystem, value: &[u8]) -> Option<ActorRef<I>> {
+    let (node, incarnation, actor, interface) = parse(value)?;
     // As references travel in messages.
-    let (incarnation, actor): (u64, u64) = (incarnation.parse().ok()?, actor.parse().ok()?);
     let mut encoded = BytesMut::new();
     encode(&(node, incarnation, actor), Form::Compact, &mut encoded).ok()?;
     let reference: ActorRef<I> = decode(&encoded, REFERENCE_BYTES).ok()?;

@@ -48,7 +48,7 @@ struct RowFollower {
 }
 
 /// Begins with all present rows, and ends with the node.
-pub(super) fn follow(cluster: &Cluster, prefix: String) -> BoxStream<'static, Vec<EncodedRow>> {
+pub(crate) fn follow(cluster: &Cluster, prefix: String) -> BoxStream<'static, Vec<EncodedRow>> {
     let rng = Prng::fork(cluster.system().env().seed, stable_hash(prefix.as_bytes()));
     let (given, pages, node) = (BTreeMap::new(), Vec::new(), cluster.clone());
     let follower = RowFollower { cluster: cluster.clone(), prefix, rng, given, pages, listed: 0, next: None };

@@ -23,7 +23,7 @@ use crate::services::rows::follow::{RowChange, follow};
 use crate::services::rows::leadership;
 use crate::services::rows::long_poll::EncodedRow;
 use crate::services::rows::prefix::prefix_of;
-use crate::services::rows::requests::{compare_and_set, list};
+use crate::services::rows::requests::{list, write_if_unchanged};
 use crate::services::rows::watch::watch;
 use crate::wire::{Form, decode, encode};
 
@@ -123,6 +123,17 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
         key: &str,
         mut change: impl FnMut(Option<T>) -> Result<Option<T>, E>,
     ) -> Result<Result<Option<T>, E>, RowsError> {
+        Ok(self.try_update_indexed(key, |value, _| change(value)).await?.map(|(value, _)| value))
+    }
+
+    /// Like [`Rows::try_update`], with the log indexes that [`Rows::follow`] gives. `change` gets that of the row's last write, or 0 if it is absent.
+    /// The result has that of this write, or the same one if nothing changed.
+    #[doc(hidden)]
+    pub async fn try_update_indexed<E>(
+        &self,
+        key: &str,
+        mut change: impl FnMut(Option<T>, u64) -> Result<Option<T>, E>,
+    ) -> Result<Result<(Option<T>, u64), E>, RowsError> {
         let (map, full, until) = (self.cluster.map(), self.full(key), Instant::now() + DEADLINE);
         let mut pauses = self.cluster.system().pauses(BACKOFF);
         while Instant::now() < until {
@@ -130,15 +141,18 @@ impl<T: Serialize + DeserializeOwned> Rows<T> {
             let present = row.as_ref().map(|row| decoded(key, &row.value)).transpose()?;
             // Not the stored bytes, which may have fields of a later version.
             let before = encoded(key, present.as_ref())?;
-            let value = match change(present) {
+            let written = row.map(|row| row.index);
+            let index = written.map_or(0, |index| index.0);
+            let value = match change(present, index) {
                 Ok(value) => value,
                 Err(refusal) => return Ok(Err(refusal)),
             };
             let after = encoded(key, value.as_ref())?;
-            if after == before
-                || compare_and_set(map, &full, row.map(|row| row.index), after, DEADLINE).await?
-            {
-                return Ok(Ok(value));
+            if after == before {
+                return Ok(Ok((value, index)));
+            }
+            if let Some(index) = write_if_unchanged(map, &full, written, after, DEADLINE).await? {
+                return Ok(Ok((value, index.0)));
             }
             sleep(pauses.take()).await;
         }

@@ -44,10 +44,10 @@ pub(super) enum PollReply {
 
 /// A key of the map after a write or a deletion.
 #[derive(Debug, Serialize, Deserialize, Wire)]
-pub(super) struct EncodedRow {
-    pub(super) key: String,
-    pub(super) value: Option<Bytes>,
-    pub(super) index: u64,
+pub(crate) struct EncodedRow {
+    pub(crate) key: String,
+    pub(crate) value: Option<Bytes>,
+    pub(crate) index: u64,
 }
 
 interface!(RowsApi = "synod.rows" { PollRows });

@@ -15,5 +15,7 @@ mod watch;
 pub(crate) use changes::Changes;
 pub use error::RowsError;
 pub use follow::RowChange;
+pub(crate) use follow::follow;
 pub use handle::Rows;
+pub(crate) use long_poll::EncodedRow;
 pub(crate) use requests::{compare_and_set, list};

@@ -37,12 +37,26 @@ pub(crate) async fn compare_and_set(
     value: Option<Bytes>,
     deadline: Duration,
 ) -> Result<bool, KvError> {
+    Ok(write_if_unchanged(map, key, before, value, deadline).await?.is_some())
+}
+
+/// Like [`compare_and_set`], but returns the log index of the write.
+pub(super) async fn write_if_unchanged(
+    map: &Kv,
+    key: &str,
+    before: Option<LogIndex>,
+    value: Option<Bytes>,
+    deadline: Duration,
+) -> Result<Option<LogIndex>, KvError> {
     let (expect, call) = (before.map_or(Expect::Absent, Expect::Index), Call { deadline, ..Call::default() });
     Ok(match value {
-        Some(value) => {
-            let outcome = map.put(Put { expect, ..Put::new(key, value) }, call).await?;
-            matches!(outcome, PutOutcome::Created { .. } | PutOutcome::Replaced { .. })
-        }
-        None => matches!(map.delete(key, expect, call).await?, DeleteOutcome::Deleted { .. }),
+        Some(value) => match map.put(Put { expect, ..Put::new(key, value) }, call).await? {
+            PutOutcome::Created { index } | PutOutcome::Replaced { index } => Some(index),
+            PutOutcome::Conflict { .. } => None,
+        },
+        None => match map.delete(key, expect, call).await? {
+            DeleteOutcome::Deleted { index } => Some(index),
+            DeleteOutcome::Absent { .. } | DeleteOutcome::Conflict { .. } => None,
+        },
     })
 }
