@@ -6,6 +6,7 @@
 //!
 //! `default-features = false` leaves out the feature `sim`: the simulator, the checkers and the experiments.
 
+pub mod balance;
 pub mod cache;
 pub mod coherence;
 pub mod delivery;
