@@ -161,7 +161,7 @@ impl Balancer {
         match outcome {
             PickOutcome::Success => {
                 tracked.record_success(now, &pick, self.config.decay);
-                self.baseline.record_success(now, now.since(pick.started));
+                self.baseline.record_success(now, pick.started);
             }
             PickOutcome::Failure => {
                 tracked.record_wait(now, &pick);
@@ -183,6 +183,12 @@ impl Balancer {
     /// The statistics of each backend, in the order of the list.
     pub fn backends(&self) -> impl ExactSizeIterator<Item = BackendStatus> {
         self.backends.iter().map(TrackedBackend::status)
+    }
+
+    /// The statistics of the backend with this key.
+    #[must_use]
+    pub fn status(&self, key: u64) -> Option<BackendStatus> {
+        self.position_of(key).map(|position| self.backends[position].status())
     }
 
     /// The position in the present list of the backend with this key.
@@ -282,7 +288,7 @@ impl Balancer {
         match outcome {
             PickOutcome::Success => {
                 tracked.record_success(now, pick, self.config.decay);
-                self.baseline.record_success(now, now.since(pick.started));
+                self.baseline.record_success(now, pick.started);
                 self.end_ejection(now, position);
             }
             PickOutcome::Cancelled if !was_slow => tracked.ejected_until = Some(now.after(EARLY_TRIAL)),

@@ -66,15 +66,16 @@ impl fmt::Display for EjectionCause {
 pub(super) struct Baseline {
     /// Of successful calls, in seconds.
     pub(super) mean_latency: f64,
+    /// The start of the youngest call that succeeded.
     last_success: Option<Timestamp>,
     pub(super) window: FailureWindow,
 }
 
 impl Baseline {
-    pub(super) fn record_success(&mut self, now: Timestamp, latency: Duration) {
+    pub(super) fn record_success(&mut self, now: Timestamp, started: Timestamp) {
         let calls = if self.last_success.is_some() { MEAN_CALLS } else { 1.0 };
-        self.mean_latency += (latency.as_secs_f64() - self.mean_latency) / calls;
-        self.last_success = Some(now);
+        self.mean_latency += (now.since(started).as_secs_f64() - self.mean_latency) / calls;
+        self.last_success = self.last_success.max(Some(started));
         self.window.present(now).calls += 1;
     }
 
@@ -89,7 +90,7 @@ impl Baseline {
         config.slow_call.max(Duration::from_nanos((self.mean_latency * OUTLIER_FACTOR * 1e9) as u64))
     }
 
-    /// A service that is slow as a whole has no stalled backend: another one must have answered meanwhile.
+    /// A service that is slow as a whole has no stalled backend: a much younger call must have succeeded.
     pub(super) fn has_stalled(&self, now: Timestamp, tracked: &TrackedBackend, slow_call: Duration) -> bool {
         let silence = tracked.silence(now);
         silence > slow_call && self.last_success.is_some_and(|success| now.since(success) <= silence / 2)
