@@ -1,5 +1,6 @@
 //! The integration tests of the protocols, in one binary. A new file in this folder needs a line here.
 
+mod balance;
 mod cache;
 mod cases;
 mod coherence;

@@ -1,0 +1,8 @@
+//! Tests the balancers in virtual time.
+
+mod ejection;
+mod hashing;
+mod strategies;
+mod sweep;
+mod traffic;
+mod zones;
