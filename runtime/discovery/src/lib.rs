@@ -1,1 +1,3 @@
 //! Services find, balance and protect each other: the registry, calls by name, and the configuration centre.
+
+pub mod registry;

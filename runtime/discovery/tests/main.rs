@@ -1,1 +1,4 @@
 //! Tests of the registry, of calls and of the configuration centre on whole nodes.
+
+mod registry;
+mod world;

@@ -1,0 +1,262 @@
+//! Runs the checks of the instances that this node monitors, and writes what their trackers decide.
+
+use std::collections::BTreeSet;
+use std::future::pending;
+use std::mem::take;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use parking_lot::Mutex;
+use synod::actor::Reason;
+use synod::address::stable_hash;
+use synod::protocols::prng::Prng;
+use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+use crate::registry::actor_check::HealthCheck;
+use crate::registry::check::Health;
+use crate::registry::flapping::FlapDamper;
+use crate::registry::grace::{Grace, TICK};
+use crate::registry::instance::MemberProcess;
+use crate::registry::list::RegisteredInstance;
+use crate::registry::local::{LocalRegistry, SharedTracker};
+use crate::registry::probes;
+use crate::registry::row::InstanceRow;
+use crate::registry::tracker::{HealthDecision, Tracker};
+
+/// Maximum number of active checks that run at once on a node. Further ones wait.
+const RUNS_MAX: usize = 128;
+/// Maximum number of rows that a monitor writes at once.
+const WRITES_MAX: usize = 32;
+/// A monitor whose read takes longer was cut off, and its decisions may rest on that.
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
+/// The pause after a read or write that failed.
+const PAUSE: Duration = Duration::from_millis(250);
+/// The first runs of a new registration are within this time.
+const REGISTRATION_SPREAD: Duration = Duration::from_millis(100);
+/// The first runs after a change of the monitors are within this time, because many begin at once.
+const TAKEOVER_SPREAD: Duration = Duration::from_secs(10);
+
+struct Monitor {
+    local: Arc<LocalRegistry>,
+    grace: Mutex<Grace>,
+    runs: Semaphore,
+    writes: Semaphore,
+}
+
+/// The end of something that was begun for an instance.
+enum MonitorEvent {
+    Ran(usize, Health, String),
+    Wrote,
+    ActorEnded,
+}
+
+/// Runs until the node ends.
+pub(super) async fn run(local: Arc<LocalRegistry>) {
+    let (mut changes, grace) = (local.changes.subscribe(), Mutex::new(Grace::new(Instant::now())));
+    let monitor =
+        Monitor { local, grace, runs: Semaphore::new(RUNS_MAX), writes: Semaphore::new(WRITES_MAX) };
+    let (mut instances, mut tick) = (FuturesUnordered::new(), Instant::now());
+    changes.mark_changed();
+    loop {
+        tokio::select! {
+            biased;
+            () = sleep_until(tick), if !instances.is_empty() => {
+                monitor.tick();
+                tick = Instant::now() + TICK;
+            }
+            _ = changes.changed() => {
+                if instances.is_empty() {
+                    monitor.grace.lock().resume(Instant::now());
+                }
+                instances.extend(monitor.assign().into_iter().map(|tracker| monitor.track(tracker)));
+            }
+            _ = instances.next(), if !instances.is_empty() => {}
+        }
+    }
+}
+
+impl Monitor {
+    /// Brings the trackers up to date with the mirror, and returns the new ones.
+    fn assign(&self) -> Vec<watch::Receiver<SharedTracker>> {
+        let (local, now) = (&self.local, Instant::now());
+        let (mut mirror, mut monitored) = (local.mirror.lock(), local.monitored.lock());
+        let (own, mut changed) = (MemberProcess::of(&local.system), take(&mut mirror.unmonitored));
+        let all: BTreeSet<String> =
+            if changed.is_all { mirror.ids().cloned().collect() } else { BTreeSet::new() };
+        let (spread, mut new) =
+            (if changed.is_all { TAKEOVER_SPREAD } else { REGISTRATION_SPREAD }, Vec::new());
+        changed.ids.extend(all);
+        for id in changed.ids {
+            let is_own =
+                |it: &&Arc<RegisteredInstance>| mirror.monitor_of(it).is_some_and(|it| it.process == own);
+            let Some(instance) = mirror.instance(&id).filter(is_own) else {
+                monitored.remove(&id);
+                continue;
+            };
+            let mut damper = FlapDamper::default();
+            if let Some(known) = monitored.get(&id) {
+                let tracker = known.borrow().clone();
+                let mut tracker = tracker.lock();
+                if tracker.instance.health != instance.health {
+                    tracing::info!(instance = ?id, health = %instance.health, "the health of an instance changed");
+                }
+                if tracker.instance.registration == instance.registration {
+                    tracker.observe(now, instance.clone());
+                    known.send_modify(|_| {});
+                    continue;
+                }
+                damper = tracker.damper.clone();
+            }
+            let rng = Prng::fork(local.system.env().seed, stable_hash(id.as_bytes()));
+            let tracker = Tracker::new(now, instance.clone(), damper, spread, rng);
+            let (sender, receiver) = watch::channel(Arc::new(Mutex::new(tracker)));
+            monitored.insert(id, sender);
+            new.push(receiver);
+        }
+        local.metrics.monitored.set(monitored.len() as i64);
+        new
+    }
+
+    /// Drives one tracker, until its registration ends or moves to another monitor.
+    async fn track(&self, mut changes: watch::Receiver<SharedTracker>) {
+        let shared = changes.borrow().clone();
+        let mut pending: FuturesUnordered<BoxFuture<'_, MonitorEvent>> = FuturesUnordered::new();
+        let (instance, mut has_write) = (shared.lock().instance.clone(), false);
+        if instance.actor.is_some() {
+            pending.push(self.actor_end(instance).boxed());
+        }
+        loop {
+            let wake = {
+                let (since, now, mut tracker) = (self.tick(), Instant::now(), shared.lock());
+                tracker.forgive(since);
+                while let Some(position) = tracker.take_run(now) {
+                    pending.push(self.run_check(tracker.instance.clone(), position).boxed());
+                }
+                if !has_write && tracker.decide(now).is_some() {
+                    has_write = true;
+                    pending.push(self.write(shared.clone()).boxed());
+                }
+                tracker.next_decision().filter(|_| !has_write).into_iter().chain(tracker.next_run()).min()
+            };
+            tokio::select! {
+                biased;
+                changed = changes.changed() => if changed.is_err() {
+                    return;
+                },
+                Some(event) = pending.next() => match event {
+                    MonitorEvent::Ran(position, health, output) => {
+                        shared.lock().report(Instant::now(), position, health, output);
+                    }
+                    MonitorEvent::Wrote => (has_write, shared.lock().is_writing) = (false, false),
+                    MonitorEvent::ActorEnded => shared.lock().has_actor_ended = true,
+                },
+                () = sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {}
+            }
+        }
+    }
+
+    /// Notes that the monitor runs, and returns the end of its last break.
+    fn tick(&self) -> Instant {
+        let mut grace = self.grace.lock();
+        if grace.tick(Instant::now()) {
+            self.count_grace("this node has stalled");
+        }
+        grace.since()
+    }
+
+    fn count_grace(&self, cause: &str) {
+        tracing::info!(cause, "the registry starts the times to live of this node again");
+        self.local.metrics.grace_periods.inc();
+    }
+
+    async fn run_check(&self, instance: Arc<RegisteredInstance>, position: usize) -> MonitorEvent {
+        let _permit = self.runs.acquire().await;
+        let (health, output) = probes::run(&instance, &instance.checks[position]).await;
+        self.local.metrics.runs(health).inc();
+        MonitorEvent::Ran(position, health, output)
+    }
+
+    /// Completes when the instance's actor has ended, if it is one of this process.
+    async fn actor_end(&self, instance: Arc<RegisteredInstance>) -> MonitorEvent {
+        let system = &self.local.system;
+        let own = instance.process.as_ref().filter(|process| **process == MemberProcess::of(system));
+        let actor = own
+            .zip(instance.actor.as_ref())
+            .and_then(|(own, it)| own.actor::<HealthCheck>(system, it.number));
+        match actor {
+            // A process that has just joined again keeps its actors, and registers them again.
+            Some(actor) if system.watch(&actor).await.reason != Reason::NodeDown => MonitorEvent::ActorEnded,
+            Some(_) | None => pending().await,
+        }
+    }
+
+    /// Writes what the tracker decides once a majority has confirmed this monitor. A row that has changed meanwhile stays as it is.
+    async fn write(&self, shared: SharedTracker) -> MonitorEvent {
+        let _permit = self.writes.acquire().await;
+        let instance = shared.lock().instance.clone();
+        self.confirm(&instance).await;
+        let (since, now) = (self.tick(), Instant::now());
+        let (instance, decision) = {
+            let mut tracker = shared.lock();
+            tracker.forgive(since);
+            let Some(decision) = tracker.decide(now) else { return MonitorEvent::Wrote };
+            tracker.is_writing = true;
+            (tracker.instance.clone(), decision)
+        };
+        let written = self.local.update(&instance.id, |row, index| {
+            if now.elapsed() > READ_TIMEOUT {
+                self.grace.lock().cut_off();
+                return Ok(row);
+            }
+            match row {
+                Some(row) if index == instance.index => Ok(self.carry_out(row, &decision)),
+                changed => Ok(changed),
+            }
+        });
+        if let Err(error) = written.await {
+            tracing::debug!(instance = ?instance.id, %error, "cannot write the health of an instance");
+            self.grace.lock().cut_off();
+            sleep(PAUSE).await;
+        }
+        MonitorEvent::Wrote
+    }
+
+    /// Completes when a linearizable read shows the members by which this node is the instance's monitor.
+    async fn confirm(&self, instance: &RegisteredInstance) {
+        loop {
+            if let Ok(Ok(view)) = timeout(READ_TIMEOUT, self.local.cluster.read_view()).await {
+                let (mirror, own) = (self.local.mirror.lock(), MemberProcess::of(&self.local.system));
+                if view.members == mirror.view.members
+                    && mirror.monitor_of(instance).is_some_and(|it| it.process == own)
+                {
+                    break;
+                }
+            }
+            self.grace.lock().cut_off();
+            sleep(PAUSE).await;
+        }
+        if self.grace.lock().reached(Instant::now()) {
+            self.count_grace("this node did not reach a majority");
+        }
+    }
+
+    fn carry_out(&self, row: InstanceRow, decision: &HealthDecision) -> Option<InstanceRow> {
+        match decision {
+            HealthDecision::Update { states, is_flapping } => {
+                Some(InstanceRow { states: states.clone(), is_flapping: *is_flapping, ..row })
+            }
+            HealthDecision::Deregister { reason } => {
+                tracing::info!(instance = ?row.instance.id, reason, "deregisters an instance");
+                self.local.metrics.removals.inc();
+                if row.process == Some(MemberProcess::of(&self.local.system)) {
+                    self.local.owned.lock().remove(&row.instance.id);
+                }
+                None
+            }
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Writes registrations, and remembers those that are bound to this process.
+
+use synod::error::Outcome;
+
+use crate::registry::error::RegistryError;
+use crate::registry::instance::{Instance, MemberProcess};
+use crate::registry::local::LocalRegistry;
+use crate::registry::mirror::Mirror;
+use crate::registry::row::InstanceRow;
+use crate::registry::validation::INSTANCES_MAX;
+
+/// Registers a valid instance.
+pub(super) async fn register(local: &LocalRegistry, instance: &Instance) -> Result<(), RegistryError> {
+    loop {
+        let process = MemberProcess::of(&local.system);
+        let written =
+            local.update(&instance.id, |row, _| replace(local, row, instance, &process).map(Some)).await;
+        if written.as_ref().is_err_and(|error| error.outcome() == Outcome::NotExecuted) {
+            return written;
+        }
+        if instance.binding.is_none() {
+            local.owned.lock().remove(&instance.id);
+            return written;
+        }
+        local.owned.lock().insert(instance.id.clone(), instance.clone());
+        // The process may have joined again meanwhile, and `renew` has not seen this instance.
+        if process.incarnation == local.system.incarnation() {
+            return written;
+        }
+    }
+}
+
+/// Binds this process's instances to its present incarnation. It gives up those whose ids were registered elsewhere meanwhile.
+pub(super) async fn renew(local: &LocalRegistry, process: &MemberProcess) -> Result<(), RegistryError> {
+    let ids: Vec<String> = local.owned.lock().keys().cloned().collect();
+    for id in ids {
+        let renewed = local.update(&id, |row, _| {
+            let Some(instance) = local.owned.lock().get(&id).cloned() else { return Ok(row) };
+            match row.as_ref().map(|row| row.process.as_ref()) {
+                Some(Some(bound)) if bound == process => Ok(row),
+                Some(bound) if bound.is_none_or(|bound| bound.node != process.node) => {
+                    Err(RegistryError::Conflict("its id was registered elsewhere".to_owned()))
+                }
+                Some(_) | None => replace(local, row, &instance, process).map(Some),
+            }
+        });
+        match renewed.await {
+            Err(error @ (RegistryError::Conflict(_) | RegistryError::Full(_))) => {
+                tracing::warn!(instance = ?id, %error, "cannot register an instance of this process again");
+                local.owned.lock().remove(&id);
+            }
+            other => other?,
+        }
+    }
+    Ok(())
+}
+
+fn replace(
+    local: &LocalRegistry,
+    before: Option<InstanceRow>,
+    instance: &Instance,
+    process: &MemberProcess,
+) -> Result<InstanceRow, RegistryError> {
+    let mirror = local.mirror.lock();
+    match &before {
+        // The other service is not named, because the client may have no right to read it.
+        Some(before) if before.instance.service != instance.service => {
+            let id = &instance.id;
+            return Err(RegistryError::Conflict(format!(
+                "the id {id:?} belongs to another service: choose another"
+            )));
+        }
+        None if mirror.registered >= INSTANCES_MAX => return Err(RegistryError::Full(INSTANCES_MAX)),
+        Some(_) | None => check_ids(&mirror, instance)?,
+    }
+    Ok(InstanceRow::registered(before, instance, process, mirror.index()))
+}
+
+fn check_ids(mirror: &Mirror, instance: &Instance) -> Result<(), RegistryError> {
+    let is_taken = |id: &&String| mirror.instance_by_check(id).is_some_and(|other| other.id != instance.id);
+    match instance.checks.iter().map(|check| &check.id).find(is_taken) {
+        Some(id) => Err(RegistryError::Conflict(format!("another instance has a check with the id {id:?}"))),
+        None => Ok(()),
+    }
+}
