@@ -1,3 +1,4 @@
 //! Services find, balance and protect each other: the registry, calls by name, and the configuration centre.
 
+pub mod config;
 pub mod registry;

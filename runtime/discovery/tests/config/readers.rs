@@ -1,0 +1,124 @@
+//! What a program sees, and what its node reports.
+
+use std::time::Duration;
+
+use synod_discovery::config::ReaderState::{Applied, Refused, Silent, Unused};
+use synod_discovery::config::{Document, LiveConfig, ReleaseRule, WriteOptions};
+use tokio::time::{Instant, sleep};
+
+use super::program::{ALL, NAME, Prices, SECOND, VOTERS, discount, discounts, run, toml};
+
+#[test]
+fn a_change_reaches_every_node_within_a_tenth_of_a_second() {
+    run(1, &ALL, async |shops, _| {
+        let shop = shops.node("a").await;
+        for (name, percent) in ALL.into_iter().zip(1..) {
+            sleep(3 * SECOND).await;
+            let mut prices = LiveConfig::<Prices>::of(&shops.node(name).await.node).unwrap();
+            let json = Document::from_bytes(None, format!("{{\"discount\": {percent}}}").as_bytes()).unwrap();
+            let begun = Instant::now();
+            shop.centre.put(NAME, json, WriteOptions::new()).await.unwrap();
+            assert_eq!(
+                (prices.changed().await.unwrap().discount, prices.version()),
+                (percent, Some(percent))
+            );
+            assert!(begun.elapsed() < Duration::from_millis(100), "{name}: {:?}", begun.elapsed());
+        }
+        assert!(shop.centre.subscribe::<Prices>(NAME).await.unwrap_err().to_string().contains("already"));
+        shop.centre.put("late", discount(7), WriteOptions::new()).await.unwrap();
+        let mut late = shop.centre.subscribe::<Prices>("late").await.unwrap();
+        assert_eq!(late.get().discount, 7);
+        shop.node.shutdown(SECOND).await;
+        assert!(late.changed().await.is_none() && late.get().discount == 7);
+    });
+}
+
+#[test]
+fn a_version_that_the_program_cannot_read_leaves_the_last_good_one_in_force() {
+    run(2, &["a", "b", "c", "joiner", "idle"], async |shops, _| {
+        let shop = shops.node("a").await;
+        shop.put(5).await;
+        shops.kill("joiner");
+        for ((document, reason), version) in [
+            (toml("# sale\ndiscount = 'secret'"), "line 2: invalid type: string \"secret\""),
+            (discount(101), "a discount of 101 % is too much"),
+            (discount(666), "the program panicked"),
+        ]
+        .into_iter()
+        .zip(2..)
+        {
+            shop.centre.put(NAME, document, WriteOptions::new()).await.unwrap();
+            assert_eq!(discounts(&shops, &VOTERS).await, [5; 3]);
+            let nodes = shops.node("idle").await.centre.status(NAME).await.unwrap().nodes;
+            let states: Vec<_> = nodes.values().map(|it| it.state).collect();
+            assert_eq!(states, [Refused, Refused, Refused, Unused, Silent]);
+            assert_eq!((nodes["b"].version, nodes["b"].expected), (Some(1), Some(version)));
+            assert!(nodes["b"].reason.as_ref().unwrap().starts_with(reason), "{nodes:?}");
+            let problem = format!("the program refuses version {version} of prices and uses version 1");
+            assert_eq!(shop.problems().await, problem + ": see `synod config status prices`");
+            assert!(shop.has_metric("synod_config_refused_version", version));
+            assert!(shop.has_metric("synod_config_version", 1) && shop.node.readiness().await.is_ok());
+        }
+        shop.put(6).await;
+        assert_eq!(discounts(&shops, &VOTERS).await, [6; 3]);
+        assert_eq!(shop.centre.status(NAME).await.unwrap().nodes["c"].state, Applied);
+        assert!(shop.problems().await.is_empty() && shop.has_metric("synod_config_refused_version", 0));
+        assert_eq!(shop.node.statuses().await["config"]["in_force"][NAME], 5);
+    });
+}
+
+/// Apollo's clients stored the number of a notification before they had fetched its values, and missed the update if that failed.
+#[test]
+fn a_node_that_was_cut_off_during_an_update_gets_it_later() {
+    run(3, &ALL, async |shops, _| {
+        let mut percent = 0;
+        for name in ["c", "joiner", "diskless"] {
+            for delay_ms in [0, 2, 4, 8] {
+                percent += 1;
+                let shop = shops.node("a").await;
+                let cut = async {
+                    sleep(Duration::from_millis(delay_ms)).await;
+                    shops.partition(&[name]);
+                    sleep(6 * SECOND).await;
+                };
+                let put = async {
+                    while shop.centre.put(NAME, discount(percent), WriteOptions::new()).await.is_err() {}
+                };
+                futures_util::future::join(cut, put).await;
+                shops.heal();
+                sleep(8 * SECOND).await;
+                assert_eq!(discounts(&shops, &ALL).await, [percent; 5], "{name} after {delay_ms} ms");
+            }
+        }
+    });
+}
+
+#[test]
+fn a_node_that_was_away_takes_the_newest_good_release() {
+    run(4, &ALL, async |shops, _| {
+        let shop = shops.node("a").await;
+        shop.put(1).await;
+        let to_joiner = || WriteOptions::new().only(ReleaseRule::new().node("joiner"));
+        let comes_back_with = async |percent| {
+            shops.restart("joiner");
+            sleep(5 * SECOND).await;
+            assert_eq!(discounts(&shops, &["a", "joiner"]).await, [percent; 2]);
+        };
+        shops.kill("joiner");
+        for percent in [2, 101, 102] {
+            shop.put(percent).await;
+        }
+        comes_back_with(2).await;
+
+        shop.centre.put(NAME, discount(3), to_joiner()).await.unwrap();
+        assert_eq!(discounts(&shops, &["a", "joiner"]).await, [2, 3]);
+        shops.kill("joiner");
+        shop.centre.abort(NAME, None).await.unwrap();
+        comes_back_with(2).await;
+
+        shops.kill("joiner");
+        shop.centre.delete(NAME, None).await.unwrap();
+        shop.put(103).await;
+        comes_back_with(0).await;
+    });
+}
