@@ -14,6 +14,7 @@ use synod::services::caches::CacheOptions;
 use synod::services::entities::{EntityKind, EntityOptions, HostedEntity, Kinds, Projection};
 use synod::services::locks::Ownership;
 use synod::services::singletons::{Schedule, ScheduledRun};
+use synod_discovery::config::ConfigCentre;
 use synod_gateway::Route;
 
 use crate::backup_schedule;
@@ -169,6 +170,26 @@ impl App {
     pub fn settings<T: DeserializeOwned + Send + Sync + 'static>(mut self) -> Self {
         self.settings = settings::read::<T>;
         self
+    }
+
+    /// Follows a document of the configuration centre on every node, as [`ConfigCentre::subscribe`] does.
+    ///
+    /// Handlers take a [`LiveConfig<T>`](crate::prelude::LiveConfig), and other code calls `LiveConfig::<T>::of(&node)`. Use one type for each document.
+    pub fn config<T: DeserializeOwned + Default + Send + Sync + 'static>(self, name: &'static str) -> Self {
+        self.config_with(name, T::default(), |_| Ok(()))
+    }
+
+    /// As [`config`](App::config), with a default and a check. A version that fails the check leaves the last good one in force.
+    pub fn config_with<T: DeserializeOwned + Send + Sync + 'static>(
+        self,
+        name: &'static str,
+        default: T,
+        validate: impl Fn(&T) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Self {
+        self.step(format!("follow the document {name}"), async move |node| {
+            ConfigCentre::start(&node).await?.subscribe_with(name, default, validate).await?;
+            Ok(())
+        })
     }
 
     /// Adds a feature: reads its section of the node's file, starts it on every node, and serves its routes on `listen.http`.

@@ -6,6 +6,8 @@ pub use actix_web::web::{self, Data, Json, Path};
 pub use serde_json::{self, json};
 #[doc(no_inline)]
 pub use synod::{self, prelude::*};
+#[doc(no_inline)]
+pub use synod_discovery::config::LiveConfig;
 
 pub use crate::app::App;
 pub use crate::http::{HttpError, HttpResult};

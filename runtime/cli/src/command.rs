@@ -8,6 +8,7 @@ use synod_app::process::sections;
 
 use crate::backup::BackupCommand;
 use crate::ca::CaCommand;
+use crate::config::ConfigCommand;
 use crate::demo::DemoCommand;
 use crate::entities::EntitiesCommand;
 use crate::failure::Failure;
@@ -57,6 +58,7 @@ enum Command {
     Status(StatusCommand),
     Kv(KvCommand),
     Register(RegisterCommand),
+    Config(ConfigCommand),
     Member(MemberCommand),
     Group(GroupCommand),
     Ca(CaCommand),
@@ -115,6 +117,7 @@ impl Cli {
             Command::Status(status) => status.run(form),
             Command::Kv(kv) => kv.run(form),
             Command::Register(register) => register.run(form),
+            Command::Config(config) => config.run(form),
             Command::Member(member) => member.run(form),
             Command::Group(group) => group.run(form),
             Command::Ca(ca) => ca.run(form),

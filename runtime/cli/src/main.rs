@@ -4,6 +4,7 @@ mod backup;
 mod ca;
 mod client;
 mod command;
+mod config;
 mod demo;
 mod entities;
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The features that every [`App`](crate::App) has: one file for each, and one line in the table.
 
 mod built_in_feature;
+mod config;
 mod table;
 
 pub(crate) use built_in_feature::BuiltInFeature;

@@ -6,6 +6,7 @@ use std::process::{Child, ChildStderr, Command, Stdio};
 
 use clap::Parser;
 use synod_app::cli::processes::{Place, choose_quic, prepare};
+use synod_app::discovery::config::{ConfigCentre, Document, WriteOptions};
 use synod_app::prelude::*;
 use synod_app::process::{NodeOptions, run_node};
 use tempfile::TempDir;
@@ -47,6 +48,18 @@ async fn greet(node: Data<Node>, settings: Data<Settings>) -> String {
     format!("{} from {}", settings.greeting.repeat(settings.times), node.name())
 }
 
+#[derive(Default, Deserialize)]
+struct Prices {
+    discount: u8,
+}
+
+/// Raises the discount, and answers with the values that its argument has before and after that.
+async fn discount(node: Data<Node>, mut prices: LiveConfig<Prices>) -> HttpResult<String> {
+    let (before, sale) = (prices.get(), Document::from_bytes(None, b"discount = 7")?);
+    ConfigCentre::of(&node).unwrap().put("prices", sale, WriteOptions::new()).await?;
+    Ok(format!("{} then {}", before.discount, prices.changed().await.unwrap().discount))
+}
+
 #[test]
 #[ignore = "the other tests run it as a process"]
 fn program() {
@@ -55,6 +68,7 @@ fn program() {
     let app = App::new("greeter").settings::<Settings>();
     let app = match program.as_str() {
         "routes" => app.get("/greet", greet),
+        "config" => app.config::<Prices>("prices").post("/discount", discount),
         "feature" => app.feature::<Greeter>(),
         "backup" => app.feature::<OwnBackup>(),
         "own" => app.serve(async |node, listener| {
@@ -126,6 +140,14 @@ fn a_route_gets_the_node_and_the_settings_with_their_overrides() {
     let mut process = Process::start("routes", "greeting = 'hi'\ntimes = 1", &["--set", "app.greeting=42"]);
     let answer = process.exchange("GET /greet HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("4242 from node-1"), "{answer}");
+    assert!(process.succeeds());
+}
+
+#[test]
+fn a_route_gets_the_live_value_of_a_document() {
+    let mut process = Process::start("config", "greeting = 'hi'", &[]);
+    let answer = process.exchange("POST /discount HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+    assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("0 then 7"), "{answer}");
     assert!(process.succeeds());
 }
 

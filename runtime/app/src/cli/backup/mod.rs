@@ -10,5 +10,6 @@ mod target;
 
 pub use command::BackupCommand;
 pub(crate) use description::{Description, STANDARD_STREAM, is_cluster_file, open, verify_file};
-pub(crate) use report::{described, left_out, parts_table, utc, warn_of_gaps};
+pub use report::utc;
+pub(crate) use report::{described, left_out, parts_table, warn_of_gaps};
 pub(crate) use target::Target;

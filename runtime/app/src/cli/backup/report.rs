@@ -101,7 +101,7 @@ pub(crate) fn parts_table(parts: &[ArchivePart]) -> String {
 }
 
 /// Seconds since 1970, in the form `2026-12-24T18:00:00Z`.
-pub(crate) fn utc(seconds: u64) -> String {
+pub fn utc(seconds: u64) -> String {
     let time = i64::try_from(seconds).ok().and_then(|it| OffsetDateTime::from_unix_timestamp(it).ok());
     time.and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_else(|| seconds.to_string())
 }

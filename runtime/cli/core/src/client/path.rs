@@ -36,6 +36,11 @@ impl Path {
         Self { text: format!("/registers/{store}/{}", segments(key)), queried: false }
     }
 
+    /// The path of a document of the configuration centre.
+    pub fn of_document(name: &str) -> Self {
+        Self { text: format!("/config/{}", utf8_percent_encode(name, QUERY)), queried: false }
+    }
+
     /// The path of a lease.
     pub fn of_lease(lease: u64) -> Self {
         Self { text: format!("/leases/{lease}"), queried: false }

@@ -1,0 +1,8 @@
+//! `synod config`: stores, compares and releases the documents of the configuration centre.
+
+mod command;
+mod document_client;
+mod reads;
+mod writes;
+
+pub(crate) use command::ConfigCommand;
