@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use crate::paxos::ballot::Ballot;
-use crate::paxos::registers::{Change, Command, Condition, Config, Message, Registers, Reply, Request};
+use crate::paxos::registers::members::Members;
+use crate::paxos::registers::{
+    Change, Command, Condition, Config, Message, Refusal, Registers, Reply, Request,
+};
 use crate::protocol::{Effect, Input, KeyWork, Outbox, Protocol, Recovered};
 use crate::types::{NodeId, SessionId, StoreId, Timestamp, Token};
 
@@ -106,4 +109,36 @@ fn a_change_is_not_told_to_be_without_effect_while_a_minority_may_have_accepted_
     let told = it.tell(3, Message::Accepted { key: KEY, ballot });
     let is_void = |effect: &Effect<Registers>| matches!(effect, Effect::Reply { token: Token(2), reply: Reply::Holds(register), .. } if register.value.is_none());
     assert!(told.iter().any(is_void), "{told:?}");
+}
+
+/// Proposes a change that only node 1 accepts. Gives the effects once two nodes of a later epoch have promised without a value.
+fn resumed_in(epoch: impl FnOnce(Members) -> Members) -> Vec<Effect<Registers>> {
+    let mut it = Proposer::start(1);
+    let ballot = prepared(&it.ask(1, Condition::Always, "x")).expect("it prepares");
+    it.tell(1, promised(ballot));
+    it.tell(2, promised(ballot));
+    for node in [2, 3] {
+        it.tell(node, Message::Refused { key: KEY, ballot, promised: Ballot { round: 7, ..ballot } });
+    }
+    let disks = || [1, 2, 3].map(|node| (NodeId(node), StoreId(node.into()))).into();
+    let second = Members::default().next(disks(), disks()).next(disks(), disks());
+    let ballot = prepared(&it.tell(2, Message::Members(epoch(second)))).unwrap_or_else(|| it.prepare_again());
+    it.tell(2, promised(ballot));
+    it.tell(3, promised(ballot))
+}
+
+#[test]
+fn a_change_is_not_made_again_if_the_tombstone_of_a_later_deletion_may_be_gone() {
+    let is_refusal = |effect: &Effect<Registers>| {
+        matches!(effect, Effect::Reply { token: Token(1), reply: Reply::Refused(Refusal::Overtaken), .. })
+    };
+    let writes =
+        |request: &Request| matches!(request, Request::Accept { proposal, .. } if !proposal.value.is_mark());
+
+    // Another proposer may have completed the change, and then deleted the key.
+    let effects = resumed_in(|members| members.without_marks(2));
+    assert!(effects.iter().any(is_refusal) && !asked(&effects).any(writes), "{effects:?}");
+
+    let effects = resumed_in(|members| members);
+    assert!(!effects.iter().any(is_refusal) && asked(&effects).any(writes), "{effects:?}");
 }
