@@ -6,7 +6,7 @@ use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use synod::actor::{Ask, RemoteMessage};
 use synod::node::{NodeBuilder, NodeConfig};
@@ -18,20 +18,21 @@ use tokio::time::{Instant, sleep};
 use crate::bench::closed_loop;
 use crate::bench::entities::failover::FailoverLoad;
 use crate::bench::entities::host::{Fill, Raise, TALLY, TallyApi, Touch};
-use crate::bench::entities::workflows::{CLIENTS, measure_failover, measure_rates, measure_sleep};
+use crate::bench::entities::memory::{HOSTS, measure_memory, resident_bytes};
+use crate::bench::entities::projection::{PROJECTION_CLIENTS, ProjectionLoad};
+use crate::bench::entities::workflows::{WORKFLOW_CLIENTS, measure_rates, measure_results, measure_sleep};
 use crate::bench::figure::{Figure, Figures};
 use crate::bench::latency::Latencies;
 use crate::bench::messaging::messages::Sink;
 use crate::bench::messaging::remote::{TellLoad, add_asks, tells};
 use crate::bench::runs::Runs;
-use crate::bench::usage::Usage;
 use crate::duration::seconds;
 use crate::failure::Failure;
 use crate::output::{Form, note};
 use crate::processes::{Children, Place, choose_http, choose_quic, prepare};
 
-/// Nodes that host entities; one more joins them later, and another one sends messages.
-const HOSTS: u16 = 3;
+/// So many entities reach every shard.
+const FEW_ENTITIES: u32 = 5_000;
 /// How long the nodes may take to find each other, and a message while they do.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const GRACE: Duration = Duration::from_secs(5);
@@ -48,12 +49,21 @@ const ROUND: usize = 1_000;
 /// same processes for comparison. In the end a host is killed and started again, and a fourth one is added. No event may be missing or there twice.
 #[derive(Args, Debug)]
 pub(crate) struct EntitiesCommand {
-    /// Number of entities.
-    #[arg(long, value_name = "N", default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1..))]
+    /// What to measure.
+    #[arg(long, value_name = "WHAT", value_enum, default_value_t = Measurement::Messages)]
+    measure: Measurement,
+    /// Number of entities, sleeping workflows, results or keys.
+    #[arg(long, visible_alias = "count", value_name = "N", default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1..))]
     entities: u32,
-    /// Measure workflows instead: those of 1, 3 and 9 calls, and one that sleeps at each entity.
-    #[arg(long)]
-    workflows: bool,
+    /// Numbers of steps, for `workflows`.
+    #[arg(long, value_name = "N,...", value_delimiter = ',', default_value = "1,3,9", value_parser = clap::value_parser!(u32).range(..=10_000))]
+    steps: Vec<u32>,
+    /// Numbers of clients. Default: 1,256 for `workflows`, and 256,1024,4096 for `projection`.
+    #[arg(long, value_name = "N,...", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..=16_384))]
+    clients: Vec<u32>,
+    /// Percentages of the highest rate at which `projection` measures the lag.
+    #[arg(long, value_name = "PERCENT,...", value_delimiter = ',', default_value = "50", value_parser = clap::value_parser!(u32).range(1..=100))]
+    load: Vec<u32>,
     /// Bytes that each entity persists before a host is killed and another one added.
     #[arg(long, value_name = "BYTES", default_value_t = 256)]
     stored: u16,
@@ -66,6 +76,23 @@ pub(crate) struct EntitiesCommand {
     /// Directory for the data of the nodes. Default: the one for temporary files.
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
+}
+
+/// Each one has a new cluster, so that it does not reuse the memory of another.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Measurement {
+    /// Messages and events of entities, a failover, and a new host.
+    Messages,
+    /// Workflows a second, whose steps are calls that return at once.
+    Workflows,
+    /// The memory of sleeping workflows, and the time until they go on after a host is killed.
+    Sleeping,
+    /// The memory of the kept results of workflows.
+    Results,
+    /// The memory of idempotency keys.
+    Keys,
+    /// The highest rate of events through a feed, and the lag of a projection below it.
+    Projection,
 }
 
 /// The entities as the benchmark reaches them.
@@ -98,6 +125,7 @@ impl EntitiesCommand {
             let mut command = Command::new(&binary);
             command.args(["bench", "entity-host", "--hosts", &names.join(","), "--config"]);
             command.arg(place.config());
+            command.args((self.measure == Measurement::Projection).then_some("--projection"));
             command
         };
         let mut children = Children::start(hosts, GRACE, command)?;
@@ -110,12 +138,14 @@ impl EntitiesCommand {
             let options = EntityOptions::default();
             node.reach_entities(&names, &options).map_err(Failure::of)?;
             note("waiting for the nodes that host entities");
-            let client = EntityClient::of(node, self.entities)?;
+            let entities = if self.measure == Measurement::Messages { self.entities } else { FEW_ENTITIES };
+            let client = EntityClient::of(node, entities)?;
             client.settle().await?;
-            if self.workflows {
-                return self.measure_workflows(&client, &mut children, &mut figures).await;
+            self.measure(&client, &mut children, &names, &mut figures).await?;
+            if self.measure != Measurement::Messages {
+                client.node.shutdown(GRACE).await;
+                return Ok(());
             }
-            self.measure(&client, &children, &names, &mut figures).await?;
             note("killing a host, and starting it again");
             let failover = FailoverLoad::begin(&client.node)?;
             sleep(CALM).await;
@@ -135,6 +165,42 @@ impl EntitiesCommand {
     }
 
     async fn measure(
+        &self,
+        client: &EntityClient,
+        children: &mut Children,
+        names: &[&str],
+        figures: &mut Figures,
+    ) -> Result<(), Failure> {
+        let (node, count, runs) = (&client.node, self.entities, Runs::within(self.seconds, self.runs));
+        let clients =
+            |default: &'static [u32]| if self.clients.is_empty() { default } else { &self.clients[..] };
+        match self.measure {
+            Measurement::Messages => self.measure_messages(client, children, names, figures).await,
+            Measurement::Workflows => {
+                measure_rates(node, &self.steps, clients(&WORKFLOW_CLIENTS), runs, figures).await
+            }
+            Measurement::Sleeping => measure_sleep(node, count, children, figures).await,
+            Measurement::Results => measure_results(node, count, children, figures).await,
+            Measurement::Keys => {
+                // The message persists no event, and its key is as long as a UUID.
+                let ask = async |number: u32| {
+                    let entity = &client.references[number as usize % client.references.len()];
+                    entity.invoke(Touch { payload: Bytes::new() }).idempotent(&format!("{number:036}")).await
+                };
+                measure_memory("idempotency_key", count, ask, children, figures).await
+            }
+            Measurement::Projection => {
+                let load = ProjectionLoad::of(node, names).await?;
+                let highest = load.measure_highest_rate(clients(&PROJECTION_CLIENTS), runs, figures).await?;
+                for &percent in &self.load {
+                    load.measure_lag(highest, percent, runs, figures).await?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    async fn measure_messages(
         &self,
         client: &EntityClient,
         children: &Children,
@@ -174,33 +240,6 @@ impl EntitiesCommand {
         let bytes = (resident()? - before) / client.references.len() as f64;
         figures.add(Figure::of("entity_memory_with_events", "bytes", vec![bytes]))
     }
-
-    async fn measure_workflows(
-        &self,
-        client: &EntityClient,
-        children: &mut Children,
-        figures: &mut Figures,
-    ) -> Result<(), Failure> {
-        let (node, runs) = (&client.node, Runs::within(self.seconds, self.runs));
-        measure_sleep(node, self.entities, || resident_bytes(children), figures).await?;
-        for clients in CLIENTS {
-            let events =
-                client.asks(clients, runs, |reference| reference.ask(Raise).deadline(TIMEOUT)).await?;
-            add_asks(&format!("entity_event_{clients}"), &events, figures)?;
-        }
-        measure_rates(node, runs, figures).await?;
-        note("killing a host");
-        children.kill(0);
-        measure_failover(node, self.entities, figures).await?;
-        node.shutdown(GRACE).await;
-        Ok(())
-    }
-}
-
-/// The memory of all hosts.
-fn resident_bytes(children: &Children) -> Result<f64, Failure> {
-    let usage = |host| Usage::of(&children.pid(host).to_string()).map(|usage| usage.resident_bytes);
-    (0..usize::from(HOSTS)).map(usage).sum()
 }
 
 impl EntityClient {

@@ -9,6 +9,7 @@ use synod::prelude::*;
 use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
 use synod::services::members::Cluster;
 
+use crate::bench::entities::projection::LagRecorder;
 use crate::bench::entities::workflows::Errand;
 use crate::bench::messaging::messages::SinkActor;
 use crate::ends::{Ends, Input};
@@ -28,6 +29,9 @@ pub(crate) struct EntityHostCommand {
     /// The nodes that found the cluster.
     #[arg(long, value_delimiter = ',')]
     hosts: Vec<String>,
+    /// Also host a kind with a feed, and its projection.
+    #[arg(long)]
+    projection: bool,
 }
 
 /// Changes nothing.
@@ -107,7 +111,11 @@ impl EntityHostCommand {
                 Cluster::join(&node).await.map_err(Failure::of)?;
             }
             let kinds = Kinds::default().with::<Tally, TallyApi>(TALLY).entity::<Errand>();
+            let kinds = if self.projection { LagRecorder::add_kind(kinds) } else { kinds };
             node.host_entities(&self.hosts, kinds, EntityOptions::default()).await.map_err(Failure::of)?;
+            if self.projection {
+                LagRecorder::start_on(&node).await?;
+            }
             ends.next().await;
             node.shutdown(GRACE).await;
             Ok(())

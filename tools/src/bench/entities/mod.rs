@@ -3,4 +3,6 @@
 pub(crate) mod command;
 pub(crate) mod failover;
 pub(crate) mod host;
+pub(crate) mod memory;
+pub(crate) mod projection;
 pub(crate) mod workflows;

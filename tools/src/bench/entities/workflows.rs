@@ -1,27 +1,28 @@
-//! `synod bench entities --workflows`: workflows of a few steps, and many that sleep while a host is killed.
+//! Workflows of `synod bench entities`: those of a few steps, many that have ended, and many that sleep while a host is killed.
 
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use futures_util::{StreamExt, TryStreamExt, stream};
 use synod::prelude::*;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::bench::closed_loop;
+use crate::bench::entities::memory::measure_memory;
 use crate::bench::figure::{Figure, Figures};
 use crate::bench::messaging::remote::add_asks;
 use crate::bench::runs::Runs;
 use crate::failure::Failure;
 use crate::output::note;
+use crate::processes::Children;
 
-const STEPS: [u32; 3] = [1, 3, 9];
-pub(crate) const CLIENTS: [usize; 2] = [1, 256];
+/// The numbers of clients, unless others are named.
+pub(crate) const WORKFLOW_CLIENTS: [u32; 2] = [1, 256];
+/// Kept results belong to so many entities, whose own memory then hardly counts.
+const OWNERS: u32 = 2_000;
 /// How many sleeping workflows get their signal after the kill. They are spread over all shards.
 const SIGNALLED: u32 = 2_000;
-/// Long enough for each function to be dropped, and for records to go to the disk.
-const CALM: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Default, Serialize, Deserialize)]
@@ -45,9 +46,17 @@ impl Errand {
 }
 
 /// Each client starts a workflow, waits for its result, and starts the next.
-pub(crate) async fn measure_rates(node: &Node, runs: Runs, figures: &mut Figures) -> Result<(), Failure> {
+pub(crate) async fn measure_rates(
+    node: &Node,
+    steps: &[u32],
+    clients: &[u32],
+    runs: Runs,
+    figures: &mut Figures,
+) -> Result<(), Failure> {
     let (errands, count) = (node.entities_of::<Errand>().map_err(Failure::of)?, Rc::new(Cell::new(0_u64)));
-    for (steps, clients) in STEPS.into_iter().flat_map(|steps| CLIENTS.map(|clients| (steps, clients))) {
+    for (steps, clients) in
+        steps.iter().flat_map(|&steps| clients.iter().map(move |&it| (steps, it as usize)))
+    {
         let (errands, count, mut results) = (errands.clone(), count.clone(), Vec::new());
         let next = move || errands.get(count.replace(count.get() + 1).to_string()).call(steps).run("calls");
         closed_loop::asks(clients, runs.before, next.clone()).await.map_err(Failure::of)?;
@@ -59,30 +68,37 @@ pub(crate) async fn measure_rates(node: &Node, runs: Runs, figures: &mut Figures
     Ok(())
 }
 
-/// Starts workflows that wait for a signal. `resident` gives the memory of all hosts.
+/// Runs workflows without steps to their end. Each has an id as long as a UUID, and an empty result.
+pub(crate) async fn measure_results(
+    node: &Node,
+    count: u32,
+    children: &Children,
+    figures: &mut Figures,
+) -> Result<(), Failure> {
+    let errands = node.entities_of::<Errand>().map_err(Failure::of)?;
+    let run = async |number: u32| {
+        errands.get((number % OWNERS).to_string()).call(0).run(&format!("{number:036}")).await
+    };
+    measure_memory("kept_result", count, run, children, figures).await
+}
+
+/// Starts workflows that wait for a signal, each at an entity of its own. Then it kills a host.
 pub(crate) async fn measure_sleep(
     node: &Node,
     count: u32,
-    resident: impl Fn() -> Result<f64, Failure>,
+    children: &mut Children,
     figures: &mut Figures,
 ) -> Result<(), Failure> {
-    note("starting workflows that sleep");
-    let (errands, before, began) =
-        (node.entities_of::<Errand>().map_err(Failure::of)?, resident()?, Instant::now());
-    let starts = stream::iter(0..count).map(|number| errands.get(number.to_string()).wait().start("waits"));
-    starts.buffer_unordered(1_024).map_ok(drop).try_collect::<()>().await.map_err(Failure::of)?;
-    let rate = f64::from(count) / began.elapsed().as_secs_f64();
-    figures.add(Figure::of("workflows_started", "workflows/s", vec![rate]))?;
-    sleep(CALM).await;
-    figures.add(Figure::of(
-        "sleeping_workflow_memory",
-        "bytes",
-        vec![(resident()? - before) / f64::from(count)],
-    ))
+    let errands = node.entities_of::<Errand>().map_err(Failure::of)?;
+    let start = async |number: u32| errands.get(number.to_string()).wait().start("waits").await;
+    measure_memory("sleeping_workflow", count, start, children, figures).await?;
+    note("killing a host");
+    children.kill(0);
+    measure_failover(node, count, figures).await
 }
 
 /// Signals some of `count` sleeping workflows right after a host was killed, and waits until they have ended.
-pub(crate) async fn measure_failover(node: &Node, count: u32, figures: &mut Figures) -> Result<(), Failure> {
+async fn measure_failover(node: &Node, count: u32, figures: &mut Figures) -> Result<(), Failure> {
     let (errands, began) = (node.entities_of::<Errand>().map_err(Failure::of)?, Instant::now());
     let wake = async |number: u32| {
         let workflow = errands.get(number.to_string()).workflow::<ErrandWait>("waits");
