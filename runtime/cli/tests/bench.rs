@@ -86,8 +86,8 @@ fn durable_writes_and_the_death_of_a_leader() {
 
 #[test]
 fn events_arrive_in_a_projection() {
-    let figures =
-        bench(&["entities", "--measure", "projection", "--clients", "8", "--seconds", "0.5", "--runs", "1"]);
+    let arguments = "entities --measure projection --shards 6 --clients 8 --seconds 0.5 --runs 1";
+    let figures = bench(&arguments.split(' ').collect::<Vec<_>>());
     for name in ["projected_event_8", "projection_at_50_rate", "projection_at_50_lag_p99"] {
         assert!(figures.contains_key(name), "{name} is missing: {figures:?}");
     }

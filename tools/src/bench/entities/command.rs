@@ -11,13 +11,12 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use synod::actor::{Ask, RemoteMessage};
 use synod::node::{NodeBuilder, NodeConfig};
 use synod::prelude::*;
-use synod::services::entities::EntityOptions;
 use synod::services::members::Cluster;
 use tokio::time::{Instant, sleep};
 
 use crate::bench::closed_loop;
 use crate::bench::entities::failover::FailoverLoad;
-use crate::bench::entities::host::{Fill, Raise, TALLY, TallyApi, Touch};
+use crate::bench::entities::host::{Fill, Raise, TALLY, TallyApi, Touch, options_with};
 use crate::bench::entities::memory::{HOSTS, measure_memory, resident_bytes};
 use crate::bench::entities::projection::{PROJECTION_CLIENTS, ProjectionLoad};
 use crate::bench::entities::workflows::{WORKFLOW_CLIENTS, measure_rates, measure_results, measure_sleep};
@@ -55,6 +54,9 @@ pub(crate) struct EntitiesCommand {
     /// Number of entities, sleeping workflows, results or keys.
     #[arg(long, visible_alias = "count", value_name = "N", default_value_t = 1_000_000, value_parser = clap::value_parser!(u32).range(1..))]
     entities: u32,
+    /// Number of shards.
+    #[arg(long, value_name = "N", default_value_t = 256, value_parser = clap::value_parser!(u32).range(4..=512))]
+    shards: u32,
     /// Numbers of steps, for `workflows`.
     #[arg(long, value_name = "N,...", value_delimiter = ',', default_value = "1,3,9", value_parser = clap::value_parser!(u32).range(..=10_000))]
     steps: Vec<u32>,
@@ -124,7 +126,7 @@ impl EntitiesCommand {
         let command = |place: &Place| {
             let mut command = Command::new(&binary);
             command.args(["bench", "entity-host", "--hosts", &names.join(","), "--config"]);
-            command.arg(place.config());
+            command.arg(place.config()).args(["--shards", &self.shards.to_string()]);
             command.args((self.measure == Measurement::Projection).then_some("--projection"));
             command
         };
@@ -135,8 +137,7 @@ impl EntitiesCommand {
             let node =
                 NodeBuilder::from_config(&config).map_err(Failure::of)?.start().await.map_err(Failure::of)?;
             Cluster::join(&node).await.map_err(Failure::of)?;
-            let options = EntityOptions::default();
-            node.reach_entities(&names, &options).map_err(Failure::of)?;
+            node.reach_entities(&names, &options_with(self.shards)).map_err(Failure::of)?;
             note("waiting for the nodes that host entities");
             let entities = if self.measure == Measurement::Messages { self.entities } else { FEW_ENTITIES };
             let client = EntityClient::of(node, entities)?;

@@ -29,6 +29,9 @@ pub(crate) struct EntityHostCommand {
     /// The nodes that found the cluster.
     #[arg(long, value_delimiter = ',')]
     hosts: Vec<String>,
+    /// Number of shards.
+    #[arg(long)]
+    shards: u32,
     /// Also host a kind with a feed, and its projection.
     #[arg(long)]
     projection: bool,
@@ -92,6 +95,13 @@ impl Receive<Fill> for Tally {
     }
 }
 
+/// The default options with this number of shards.
+pub(crate) fn options_with(shards: u32) -> EntityOptions {
+    let mut options = EntityOptions::default();
+    options.shards = shards;
+    options
+}
+
 impl EntityHostCommand {
     /// Hosts entities until standard input ends.
     ///
@@ -112,7 +122,7 @@ impl EntityHostCommand {
             }
             let kinds = Kinds::default().with::<Tally, TallyApi>(TALLY).entity::<Errand>();
             let kinds = if self.projection { LagRecorder::add_kind(kinds) } else { kinds };
-            node.host_entities(&self.hosts, kinds, EntityOptions::default()).await.map_err(Failure::of)?;
+            node.host_entities(&self.hosts, kinds, options_with(self.shards)).await.map_err(Failure::of)?;
             if self.projection {
                 LagRecorder::start_on(&node).await?;
             }
