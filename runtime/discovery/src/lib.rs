@@ -1,4 +1,5 @@
 //! Services find, balance and protect each other: the registry, calls by name, and the configuration centre.
 
+pub mod calls;
 pub mod config;
 pub mod registry;

@@ -1,0 +1,148 @@
+//! [`Policy`], the settings of all calls to one callee, and [`CallOptions`], those of a single call.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use synod::address::stable_hash;
+use synod::protocols::balance::{BalancerConfig, Strategy};
+use synod::protocols::resilience::{BreakerConfig, RetryBudgetConfig};
+use synod::retry::Backoff;
+
+/// A longer time counts as this one, so that adding it to an instant cannot overflow.
+const LONGEST: Duration = Duration::from_secs(24 * 60 * 60);
+
+/// How calls to one callee are limited, repeated and balanced. Every value is valid.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[must_use]
+pub struct Policy {
+    pub(super) deadline: Duration,
+    pub(super) attempt_timeout: Option<Duration>,
+    pub(super) attempts: u32,
+    pub(super) backoff: Backoff,
+    pub(super) budget: RetryBudgetConfig,
+    pub(super) breaker: BreakerConfig,
+    pub(super) max_concurrent: u32,
+    /// Calls, period and burst.
+    pub(super) rate_limit: Option<(u32, Duration, u32)>,
+    pub(super) balancer: BalancerConfig,
+    pub(super) tags: BTreeSet<String>,
+    pub(super) keep_last_list: Duration,
+}
+
+/// What differs from one call to the next.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[must_use]
+pub struct CallOptions {
+    pub(super) is_repeatable: bool,
+    pub(super) hash_key: Option<u64>,
+    pub(super) deadline: Option<Duration>,
+}
+
+impl Default for Policy {
+    fn default() -> Self {
+        Self {
+            deadline: Duration::from_secs(5),
+            attempt_timeout: None,
+            attempts: 3,
+            backoff: Backoff::between(Duration::from_millis(10), Duration::from_secs(1)).jitter(50),
+            budget: RetryBudgetConfig::default(),
+            breaker: BreakerConfig::default(),
+            max_concurrent: 1_024,
+            rate_limit: None,
+            // It balances calls without a key by peak EWMA.
+            balancer: BalancerConfig::new(Strategy::ConsistentHash),
+            tags: BTreeSet::new(),
+            keep_last_list: Duration::from_secs(30),
+        }
+    }
+}
+
+impl Policy {
+    /// The time for a call with all its attempts. Default 5 s, maximum one day.
+    pub fn deadline(self, deadline: Duration) -> Self {
+        Self { deadline: deadline.min(LONGEST), ..self }
+    }
+
+    /// The time for one attempt. By default a repeatable call has half of the deadline, and any other all of it.
+    pub fn attempt_timeout(self, timeout: Duration) -> Self {
+        Self { attempt_timeout: Some(timeout.min(LONGEST)), ..self }
+    }
+
+    /// Maximum number of attempts of a call. Default 3. With 1 or 0 nothing is repeated.
+    pub fn attempts(self, attempts: u32) -> Self {
+        Self { attempts, ..self }
+    }
+
+    /// The pauses between attempts. By default they double from 10 ms to 1 s, and up to half of each is random.
+    pub fn backoff(self, backoff: Backoff) -> Self {
+        let (first, most) = (backoff.first.min(LONGEST), backoff.most.min(LONGEST));
+        Self { backoff: Backoff { first, most, ..backoff }, ..self }
+    }
+
+    /// The limit on the retries of all calls together. Default 20 % of the calls, plus 10 a second.
+    pub fn retry_budget(self, budget: RetryBudgetConfig) -> Self {
+        Self { budget, ..self }
+    }
+
+    /// The circuit breaker, which counts each call once, by its last attempt. A trial may take until the deadline.
+    pub fn breaker(self, breaker: BreakerConfig) -> Self {
+        Self { breaker, ..self }
+    }
+
+    /// The circuit breaker never opens.
+    pub fn without_breaker(mut self) -> Self {
+        let breaker = &mut self.breaker;
+        (breaker.failure_percent, breaker.consecutive_failures, breaker.slow_call) = (u32::MAX, 0, None);
+        self
+    }
+
+    /// The bulkhead: maximum number of calls in progress. A further one fails at once. Default 1,024.
+    pub fn max_concurrent(self, max_concurrent: u32) -> Self {
+        Self { max_concurrent, ..self }
+    }
+
+    /// Allows this node `calls` attempts in each `period`, and `burst` at once. Both count as at least 1. Default: no limit.
+    pub fn rate_limit(self, calls: u32, period: Duration, burst: u32) -> Self {
+        Self { rate_limit: Some((calls, period, burst)), ..self }
+    }
+
+    /// How instances are chosen and ejected. The default is the consistent hash for calls with a key, and peak EWMA for others.
+    pub fn balancer(self, balancer: BalancerConfig) -> Self {
+        Self { balancer, ..self }
+    }
+
+    /// Calls only instances with this tag, and with all tags given before.
+    pub fn tag(mut self, tag: impl Into<String>) -> Self {
+        self.tags.insert(tag.into());
+        self
+    }
+
+    /// When all instances fail their checks, calls go on for this long to those that the client saw healthy. Default 30 s.
+    ///
+    /// That never includes an instance that was deregistered, is in maintenance, or whose node is gone.
+    pub fn keep_last_list(self, time: Duration) -> Self {
+        Self { keep_last_list: time, ..self }
+    }
+}
+
+impl CallOptions {
+    /// A call that is repeated only if it was not executed.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// The call may take effect twice without harm, so it is also repeated after an unknown outcome.
+    pub const fn repeatable(self) -> Self {
+        Self { is_repeatable: true, ..self }
+    }
+
+    /// Calls with one key go to one instance, unless it fails or is overloaded. Only the consistent hash uses the key.
+    pub fn key(self, key: impl AsRef<[u8]>) -> Self {
+        Self { hash_key: Some(stable_hash(key.as_ref())), ..self }
+    }
+
+    /// Shortens the policy's deadline, for example to the time that your own caller has left.
+    pub const fn deadline(self, deadline: Duration) -> Self {
+        Self { deadline: Some(deadline), ..self }
+    }
+}
