@@ -1,4 +1,4 @@
-//! Heap allocations on the leader's path, counted by an allocator of this test's own: a cost that no machine changes.
+//! Heap allocations on the leader's path and in a balanced call, counted by an allocator of this test's own: a cost that no machine changes.
 //!
 //! Three machines are pumped on one thread, and only what happens inside the leader is counted. Payloads are made before.
 
@@ -7,7 +7,9 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
+use synod_protocols::balance::{Backend, Balancer, BalancerConfig, PickOutcome, Strategy};
 use synod_protocols::raft::{Command, Config, Message, Raft, Reply, Role};
+use synod_protocols::resilience::{Breaker, BreakerConfig, CallResult, RetryBudget, RetryBudgetConfig};
 use synod_protocols::{
     Effect, Input, LogWork, NodeId, Outbox, Protocol, Recovered, SessionId, Timestamp, Token,
 };
@@ -122,13 +124,53 @@ impl Group {
     }
 }
 
+/// One test, because the allocator also counts other threads.
+#[test]
+fn hot_paths_keep_to_their_allocations() {
+    the_leader_allocates_for_each_write_and_not_for_each_entry();
+    a_balanced_call_allocates_nothing();
+}
+
 /// For one entry at a time: the batch that log, disk, peers and application share. For many at once it is shared by all of them. What is left
 /// over is the growth of queues, which doubles and so becomes rarer.
-#[test]
 fn the_leader_allocates_for_each_write_and_not_for_each_entry() {
     for (count, most) in [(1, 1.1), (64, 0.03), (1_024, 0.005)] {
         let per_entry = Group::elected().per_entry(count);
         println!("{count} at once: {per_entry:.4} allocations an entry");
         assert!(per_entry <= most, "{count} at once: {per_entry} allocations an entry, at most {most}");
+    }
+}
+
+/// From the first call, and through ejections, trials, returns and an open breaker.
+fn a_balanced_call_allocates_nothing() {
+    use Strategy::{ConsistentHash, LeastConnections, PeakEwma, RoundRobin, WeightedRoundRobin};
+    for strategy in [PeakEwma, RoundRobin, WeightedRoundRobin, LeastConnections, ConsistentHash] {
+        let mut balancer = Balancer::new(BalancerConfig::new(strategy), 1);
+        balancer.set_backends(NOW, (0..200).map(|key| Backend::new(key, 1 + key as u32 % 3, key < 150)));
+        let mut breaker = Breaker::new(BreakerConfig::default());
+        let mut budget = RetryBudget::new(RetryBudgetConfig::default());
+        let (mut most_ejected, mut refused) = (0, 0);
+        let region = Region::new(ALLOCATOR);
+        for call in 0..30_000 {
+            let now = Timestamp(NOW.0 + call * 1_000_000);
+            let pick = balancer.choose(now, Some(call), None).unwrap();
+            let (outcome, result) = if call < 3_000 {
+                budget.try_withdraw(now);
+                (PickOutcome::Failure, CallResult::Failure)
+            } else {
+                budget.deposit(now);
+                (PickOutcome::Success, CallResult::Success)
+            };
+            balancer.report(now, pick, outcome);
+            match breaker.acquire(now) {
+                Ok(permit) => breaker.report(now, permit, result),
+                Err(_) => refused += 1,
+            }
+            most_ejected = most_ejected.max(balancer.ejected());
+        }
+        let change = region.change();
+        assert_eq!((change.allocations, change.reallocations), (0, 0), "{strategy:?}");
+        assert_eq!((most_ejected, balancer.ejected()), (100, 0), "{strategy:?}");
+        assert!(refused > 0);
     }
 }
