@@ -42,3 +42,20 @@ fn partitions_end_as_published_and_too_few_votes_miss_the_tolerance() {
     assert_eq!(output.status.code(), Some(1), "chance alone is larger than a point");
     assert!(String::from_utf8_lossy(&output.stderr).contains("outside of the tolerance"));
 }
+
+#[test]
+fn balancers_succeed_as_published_and_only_limited_retries_let_a_server_recover() {
+    let directory = tempfile::tempdir().unwrap();
+    let files = ["balance.svg", "storm.svg"].map(|name| directory.path().join(name).display().to_string());
+    let output = lab(&["balance", "--trials", "1", "--json", "--svg", &files[0], "--storm-svg", &files[1]]);
+    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    let json: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let success = |line: usize| json["lines"][line]["success_percent"].as_f64().unwrap();
+    assert!(success(0) < success(1) && success(1) < success(2) && success(2) > 99.85, "{json}");
+    let recovery = |line: usize| json["retry_storm"][line]["recovery_seconds"].as_u64();
+    assert!(recovery(0).is_none() && recovery(2).unwrap() < recovery(1).unwrap(), "{json}");
+    for (file, lines) in files.iter().zip([3, 6]) {
+        assert_eq!(std::fs::read_to_string(file).unwrap().matches("<polyline").count(), lines);
+    }
+    assert_eq!(lab(&["balance", "--trials", "1", "--json"]).stdout, output.stdout);
+}

@@ -4,11 +4,11 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
-use super::{detector, election, partition, paxos, split_vote};
+use super::{balance, detector, election, partition, paxos, split_vote};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 
-/// Repeats published experiments on elections and failure detection.
+/// Repeats published experiments on elections, failure detection and load balancing.
 ///
 /// The experiments run in virtual time. The output compares each result with the published one.
 ///
@@ -61,6 +61,17 @@ enum Experiment {
         #[command(flatten)]
         common: LabOptions,
     },
+    /// Compares balancers while one backend is slow (Linkerd, 2016), and retries with and without limits.
+    Balance {
+        /// Number of runs of each balancer.
+        #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=10_000))]
+        trials: u64,
+        /// Draw the retry storm in this SVG file.
+        #[arg(long, value_name = "FILE")]
+        storm_svg: Option<PathBuf>,
+        #[command(flatten)]
+        common: LabOptions,
+    },
 }
 
 #[derive(Args, Debug)]
@@ -85,10 +96,13 @@ impl LabCommand {
             Experiment::Partition { trials, common } => (partition::run(trials, common.seed), common),
             Experiment::Paxos { trials, common } => (paxos::run(trials, common.seed), common),
             Experiment::Detector { trials, common } => (detector::run(trials, common.seed), common),
+            Experiment::Balance { trials, storm_svg, common } => {
+                let (finding, storm) = balance::run(trials, common.seed);
+                save(storm_svg, &storm)?;
+                (finding, common)
+            }
         };
-        if let Some(file) = &common.svg {
-            std::fs::write(file, &finding.svg).map_err(|error| Failure::at(file, "write it", error))?;
-        }
+        save(common.svg, &finding.svg)?;
         match form {
             Form::People => print(&finding.text)?,
             Form::Programs => print_json(&finding.json)?,
@@ -98,4 +112,10 @@ impl LabCommand {
         }
         Err(Failure::new(format!("outside of the tolerance: {}", finding.misses.join("; "))))
     }
+}
+
+/// Writes a drawing, if a file was given for it.
+fn save(file: Option<PathBuf>, svg: &str) -> Result<(), Failure> {
+    let Some(file) = file else { return Ok(()) };
+    std::fs::write(&file, svg).map_err(|error| Failure::at(&file, "write it", error))
 }

@@ -1,5 +1,6 @@
-//! `synod lab`: published experiments on elections and failure detection, repeated with this very machine, beside the published numbers.
+//! `synod lab`: published experiments on elections, failure detection and load balancing, repeated with synod's own code.
 
+mod balance;
 mod chart;
 mod command;
 mod detector;
@@ -7,6 +8,7 @@ mod election;
 mod finding;
 mod partition;
 mod paxos;
+mod retry_storm;
 mod split_vote;
 mod trials;
 
