@@ -155,7 +155,7 @@ fn a_balanced_call_allocates_nothing() {
             let now = Timestamp(NOW.0 + call * 1_000_000);
             let pick = balancer.choose(now, Some(call), None).unwrap();
             let (outcome, result) = if call < 3_000 {
-                budget.try_withdraw(now);
+                let _is_allowed = budget.try_withdraw(now);
                 (PickOutcome::Failure, CallResult::Failure)
             } else {
                 budget.deposit(now);
