@@ -33,6 +33,7 @@ use crate::startup::{Program, Step};
 #[must_use = "call run"]
 pub struct App {
     pub(crate) name: &'static str,
+    pub(crate) version: Option<&'static str>,
     pub(crate) program: Program,
     settings: Reader,
     /// In the order of the calls, each with the name of its section.
@@ -50,9 +51,12 @@ const TWO_SERVERS: &str =
 
 impl App {
     /// A program that adds nothing to a node yet. `name` appears in messages, and names the cluster during development.
+    ///
+    /// A node that serves `listen.app` registers that port under `name` in the registry of services.
     pub fn new(name: &'static str) -> Self {
         Self {
             name,
+            version: None,
             program: Program::default(),
             settings: settings::read_none,
             features: Vec::new(),
@@ -61,6 +65,12 @@ impl App {
             configure: Box::new(|builder| builder),
             mistake: None,
         }
+    }
+
+    /// Sets the program's version, such as `env!("CARGO_PKG_VERSION")`. The registry shows it in the metadata of each instance.
+    pub fn version(mut self, version: &'static str) -> Self {
+        self.version = Some(version);
+        self
     }
 
     /// Hosts the entities of a type whose `impl` block has the attribute `#[entity]`.

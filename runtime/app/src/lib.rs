@@ -15,6 +15,7 @@ mod pool;
 pub mod prelude;
 #[doc(hidden)]
 pub mod process;
+mod self_registration;
 mod server;
 mod settings;
 #[cfg(feature = "sim")]

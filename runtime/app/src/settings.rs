@@ -44,6 +44,31 @@ impl Source<'_> {
             Self::Text(text) => NodeConfig::parse_section(section, text, "the settings", &[]),
         }
     }
+
+    /// Whether a built-in section is in use. Earlier releases left variables such as `SYNOD_BACKUP_DIR` to scripts, so variables
+    /// alone count only if one of them sets one of `keys`.
+    pub(crate) fn has_section(self, section: &str, keys: &[&str]) -> Result<bool, ConfigError> {
+        let all: toml::Table = self.read(section)?;
+        match self {
+            Self::File(path, overrides)
+                if !all.is_empty() && !keys.iter().any(|it| all.contains_key(*it)) =>
+            {
+                let text = std::fs::read_to_string(path)
+                    .map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
+                Ok(!NodeConfig::parse_section::<toml::Table>(section, &text, "", overrides)?.is_empty())
+            }
+            _ => Ok(!all.is_empty()),
+        }
+    }
+
+    /// The error for a key with an impossible value. It names the file, variable or option that set the key.
+    pub(crate) fn refusal(self, key: &str, reason: &str) -> ConfigError {
+        match self {
+            Self::File(path, overrides) => NodeConfig::refusal(path, overrides, key, reason),
+            #[cfg(feature = "sim")]
+            Self::Text(_) => NodeConfig::refusal(Path::new("the settings"), &[], key, reason),
+        }
+    }
 }
 
 /// The [`Reader`] of settings of type `T`.

@@ -23,7 +23,6 @@ use crate::settings::Settings;
 const CHECKOUT_TIMEOUT: Duration = Duration::from_secs(20);
 const BATCH_CONCURRENCY: usize = 2000;
 const BATCH_CALL_TIMEOUT: Duration = Duration::from_secs(60);
-
 type Reply = HttpResult<Json<serde_json::Value>>;
 
 fn main() -> std::process::ExitCode {
@@ -32,6 +31,7 @@ fn main() -> std::process::ExitCode {
 
 fn app() -> App {
     App::new("shop")
+        .version(env!("CARGO_PKG_VERSION"))
         .settings::<Settings>()
         .entity::<Stock>()
         .entity::<User>()

@@ -12,7 +12,7 @@ use crate::startup::Step;
 
 /// The step that starts the schedule. `None` without the section, and on a simulated node, which writes no files.
 pub(crate) fn prepare(source: Source<'_>) -> Result<Option<Step>, ConfigError> {
-    if !is_wanted(source)? {
+    if !source.has_section(SECTION, &["directory"])? {
         return Ok(None);
     }
     let mut settings: ScheduleSettings = source.read(SECTION)?;
@@ -26,18 +26,5 @@ pub(crate) fn prepare(source: Source<'_>) -> Result<Option<Step>, ConfigError> {
         }
         #[cfg(feature = "sim")]
         Source::Text(_) => Ok(None),
-    }
-}
-
-/// Earlier releases left variables such as `SYNOD_BACKUP_DIR` to scripts. So variables alone count only if one names the directory.
-fn is_wanted(source: Source<'_>) -> Result<bool, ConfigError> {
-    let all: toml::Table = source.read(SECTION)?;
-    match source {
-        Source::File(path, overrides) if !all.is_empty() && !all.contains_key("directory") => {
-            let text = std::fs::read_to_string(path)
-                .map_err(|source| ConfigError::Read { path: path.to_owned(), source })?;
-            Ok(!NodeConfig::parse_section::<toml::Table>(SECTION, &text, "", overrides)?.is_empty())
-        }
-        _ => Ok(!all.is_empty()),
     }
 }

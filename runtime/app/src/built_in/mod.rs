@@ -2,6 +2,7 @@
 
 mod built_in_feature;
 mod config;
+mod registry;
 mod table;
 
 pub(crate) use built_in_feature::BuiltInFeature;

@@ -1,7 +1,7 @@
 //! The table of built-in features.
 
 use super::built_in_feature::BuiltInFeature;
-use super::config;
+use super::{config, registry};
 
 /// In the order of their starts. The registry is the first, because others use it.
-pub(crate) const BUILT_IN: &[BuiltInFeature] = &[config::FEATURE];
+pub(crate) const BUILT_IN: &[BuiltInFeature] = &[registry::FEATURE, config::FEATURE];

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use crate::cli::failure::Failure;
 use crate::process::file_limit;
 use crate::process::options::NodeFile;
+use crate::self_registration::{ProgramName, SelfRegistration};
 use crate::server::{Server, Serving};
 use crate::settings::Settings;
 use crate::startup::Services;
@@ -36,6 +37,9 @@ pub(crate) struct Listeners {
     gateway: Option<Gateway>,
     redis: Option<RedisListener>,
     program: Option<Serving>,
+    /// Under which the program's port is registered.
+    name: ProgramName,
+    registration: Option<SelfRegistration>,
 }
 
 /// The key of `[listen]` that `NodeConfig` skips.
@@ -49,6 +53,7 @@ impl Listeners {
     pub(crate) fn prepare(
         file: &NodeFile,
         config: &NodeConfig,
+        name: ProgramName,
         server: Option<Server>,
         routes: Vec<Route>,
     ) -> Result<Self, Failure> {
@@ -79,6 +84,7 @@ impl Listeners {
             connections_max,
             redis_connections_max,
             redis_options,
+            name,
             ..Self::default()
         })
     }
@@ -92,7 +98,10 @@ impl Listeners {
         settings: Arc<dyn Settings>,
     ) -> Result<(), Failure> {
         if let Some((server, listener)) = self.bound.take() {
+            let address =
+                listener.local_addr().map_err(|error| Failure::new(format!("listen.app: {error}")))?;
             self.program = Some(server.start(listener, node, settings, self.connections_max)?);
+            self.registration = SelfRegistration::start(node, self.name, address);
         }
         if let Some(redis) = &config.redis {
             let redis = &limit_redis(redis, self.redis_connections_max);
@@ -124,8 +133,11 @@ impl Listeners {
         }
     }
 
-    /// Accepts no more connections, and lets open requests finish.
+    /// Leaves the registry. Then accepts no more connections, and lets open requests finish.
     pub(crate) async fn stop(self) {
+        if let Some(registration) = self.registration {
+            registration.leave().await;
+        }
         if let Some(program) = self.program {
             program.stop().await;
         }

@@ -15,6 +15,7 @@ use crate::cli::signals::ReloadSignals;
 use crate::process::listeners::Listeners;
 use crate::process::logging::{self, Log};
 use crate::process::options::{NodeFile, NodeOptions};
+use crate::self_registration::ProgramName;
 use crate::settings::{Settings, Source};
 use crate::startup::{Program, Services, entry};
 
@@ -46,8 +47,8 @@ fn run_logged(mut app: App, path: PathBuf, options: NodeOptions, log: &Log) -> R
     let (input, file) = (options.input(), NodeFile { path, set: options.set });
     let config = file.config(&app.sections())?;
     let settings = app.read_settings(Source::File(&file.path, &file.set)).map_err(Failure::of)?;
-    let routes = app.operator_routes();
-    let mut listeners = Listeners::prepare(&file, &config, app.server, routes)?;
+    let (name, routes) = (ProgramName { name: app.name, version: app.version }, app.operator_routes());
+    let mut listeners = Listeners::prepare(&file, &config, name, app.server, routes)?;
     // Relative to the file, it may be another one than expected.
     let directory = absolute(&config.directory).unwrap_or_else(|_| config.directory.clone());
     tracing::info!(node = %config.node, cluster = config.cluster, directory = %directory.display(), "starting");

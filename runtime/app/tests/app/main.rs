@@ -2,5 +2,6 @@
 
 mod greeter;
 mod process;
+mod registration;
 #[cfg(feature = "sim")]
 mod simulated;

@@ -65,10 +65,11 @@ async fn discount(node: Data<Node>, mut prices: LiveConfig<Prices>) -> HttpResul
 fn program() {
     let Ok(line) = std::env::var("APP_ARGUMENTS") else { return };
     let Arguments { program, config, options } = Arguments::parse_from(line.split('\n'));
-    let app = App::new("greeter").settings::<Settings>();
+    let app = App::new("greeter").version("1.2.3").settings::<Settings>();
     let app = match program.as_str() {
-        "routes" => app.get("/greet", greet),
         "config" => app.config::<Prices>("prices").post("/discount", discount),
+        "routes" => app.get("/greet", greet).post("/echo", async |body: String| body),
+        "no service name" => App::new("My Greeter").settings::<Settings>().get("/greet", greet),
         "feature" => app.feature::<Greeter>(),
         "backup" => app.feature::<OwnBackup>(),
         "own" => app.serve(async |node, listener| {
@@ -82,14 +83,16 @@ fn program() {
     assert!(run_node(app, config, options).is_ok());
 }
 
-struct Process {
+pub(crate) struct Process {
     child: Child,
     log: BufReader<ChildStderr>,
+    /// The part of the log that was read.
+    logged: String,
     _root: TempDir,
 }
 
 impl Process {
-    fn start(program: &str, section: &str, options: &[&str]) -> Self {
+    pub(crate) fn start(program: &str, section: &str, options: &[&str]) -> Self {
         let (root, any) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], 0)));
         let mut places = Place::all(root.path(), &[any], &choose_quic(1).unwrap());
         places[0].app = Some(any);
@@ -106,14 +109,25 @@ impl Process {
             .stderr(Stdio::piped())
             .spawn()
             .unwrap();
-        Self { log: BufReader::new(child.stderr.take().unwrap()), child, _root: root }
+        Self { log: BufReader::new(child.stderr.take().unwrap()), logged: String::new(), child, _root: root }
     }
 
     /// What follows `text` in the next line of the log that contains it.
-    fn logged_after(&mut self, text: &str) -> String {
-        let mut lines = self.log.by_ref().lines().map(Result::unwrap);
+    pub(crate) fn logged_after(&mut self, text: &str) -> String {
+        let mut lines = self.log.by_ref().lines().map(Result::unwrap).inspect(|line| self.logged += line);
         let found = lines.find_map(|line| Some(line.split_once(text)?.1.to_owned()));
-        found.unwrap_or_else(|| panic!("the log ended without {text:?}"))
+        found.unwrap_or_else(|| panic!("the log ended without {text:?}: {}", self.logged))
+    }
+
+    /// Waits for the end of the log.
+    pub(crate) fn whole_log(&mut self) -> String {
+        self.log.read_to_string(&mut self.logged).unwrap();
+        self.logged.clone()
+    }
+
+    /// Begins its shutdown.
+    pub(crate) fn stop(&mut self) {
+        drop(self.child.stdin.take());
     }
 
     fn exchange(&mut self, request: &str) -> String {
@@ -130,7 +144,7 @@ impl Process {
     }
 
     /// Closes its standard input, and waits for its end.
-    fn succeeds(mut self) -> bool {
+    pub(crate) fn succeeds(mut self) -> bool {
         self.child.wait().unwrap().success()
     }
 }

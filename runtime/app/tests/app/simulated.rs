@@ -9,6 +9,7 @@ use synod::services::kv::{Call, Consistency, Put};
 use synod::services::members::MemberState;
 use synod::services::singletons::Schedule;
 use synod::sim::SimCluster;
+use synod_app::discovery::registry::Registry;
 use synod_app::prelude::*;
 
 use crate::greeter::Greeter;
@@ -84,6 +85,7 @@ fn app(hooks: Arc<AtomicU64>) -> App {
         .cache("pages", CacheOptions::default())
         .on_start(async move |node| {
             node.lookup::<EchoApi>("local").await?;
+            Registry::of(&node).ok_or("the registry starts first")?;
             assert_eq!(node.service::<Greeter>().ok_or("features start first")?.word, "hi");
             hooks.fetch_add(
                 synod_app::settings::<Settings>(&node).ok_or("no settings")?.step,

@@ -197,6 +197,14 @@ fn the_routes_answer_as_documented() {
         assert!(status == 200 && body.to_string().contains("node-3"), "{route}: {body}");
         assert_eq!(shop.request("app", 0, route).0, 404, "the operator's routes have their own port");
     }
+    let instances = site::until("the three nodes have registered themselves", || {
+        let (_, list) = shop.request("http", 0, "GET /services/shop?available=true");
+        list["instances"].as_array().filter(|instances| instances.len() == 3).cloned()
+    });
+    for (instance, node) in instances.iter().zip(&shop.nodes) {
+        assert_eq!(node["app"], format!("127.0.0.1:{}", instance["port"]));
+        assert_eq!(instance["metadata"]["version"], env!("CARGO_PKG_VERSION"));
+    }
 }
 
 #[test]
