@@ -21,6 +21,7 @@ use crate::output::Form;
 use crate::recovery::RecoverCommand;
 use crate::register::RegisterCommand;
 use crate::restore::RestoreCommand;
+use crate::service::ServiceCommand;
 use crate::shards::ShardsCommand;
 use crate::snapshot::SnapshotCommand;
 use crate::status::StatusCommand;
@@ -55,6 +56,7 @@ enum Command {
     Shards(ShardsCommand),
     Entities(EntitiesCommand),
     Workflows(WorkflowsCommand),
+    Service(ServiceCommand),
     Status(StatusCommand),
     Kv(KvCommand),
     Register(RegisterCommand),
@@ -114,6 +116,7 @@ impl Cli {
             Command::Shards(shards) => shards.run(form),
             Command::Entities(entities) => entities.run(form),
             Command::Workflows(workflows) => workflows.run(form),
+            Command::Service(service) => service.run(form),
             Command::Status(status) => status.run(form),
             Command::Kv(kv) => kv.run(form),
             Command::Register(register) => register.run(form),

@@ -17,6 +17,7 @@ mod nodes;
 mod pools;
 mod recovery;
 mod register;
+mod service;
 mod shards;
 mod snapshot;
 mod status;

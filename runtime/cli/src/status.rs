@@ -171,7 +171,25 @@ fn text(answers: &[Answered]) -> String {
             format!("{}s", status.uptime_ms / 1000),
         ]);
     }
-    table.render() + &silences + &troubles(answers)
+    table.render() + &registry_line(answers).unwrap_or_default() + &silences + &troubles(answers)
+}
+
+/// The size of the registry at the most current node that has read it.
+fn registry_line(answers: &[Answered]) -> Option<String> {
+    let reports = answers.iter().flat_map(|answer| &answer.status);
+    let registries = reports.filter_map(|it| Some((it.status.applied_index, it.services.get("registry")?)));
+    let (_, registry) = registries.filter(|(_, it)| it["synced"] == true).max_by_key(|(index, _)| *index)?;
+    let count = |name: &str| registry[name].as_u64().unwrap_or_default();
+    let [passing, warning, critical] = ["passing", "warning", "critical"].map(count);
+    let counted = |count: u64, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+    Some(match count("services") {
+        0 => "registry: no services\n".to_owned(),
+        services => format!(
+            "registry: {}, {} ({passing} passing, {warning} warning, {critical} critical)\n",
+            counted(services, "service"),
+            counted(passing.saturating_add(warning).saturating_add(critical), "instance"),
+        ),
+    })
 }
 
 /// What operators have to see to, a line each.

@@ -6,6 +6,7 @@ mod identity;
 mod outsider;
 mod recovery;
 mod schedule;
+mod services;
 mod workflows;
 
 use std::fs::{self, File};

@@ -41,6 +41,17 @@ impl Path {
         Self { text: format!("/config/{}", utf8_percent_encode(name, QUERY)), queried: false }
     }
 
+    /// The path of a service of the registry.
+    pub fn of_service(service: &str) -> Self {
+        Self { text: format!("/services/{}", segments(service).replace('/', "%2F")), queried: false }
+    }
+
+    /// The path of an instance of a service.
+    pub fn of_instance(service: &str, id: &str) -> Self {
+        let (service, id) = (Self::of_service(service).text, segments(id).replace('/', "%2F"));
+        Self { text: format!("{service}/{id}"), queried: false }
+    }
+
     /// The path of a lease.
     pub fn of_lease(lease: u64) -> Self {
         Self { text: format!("/leases/{lease}"), queried: false }
