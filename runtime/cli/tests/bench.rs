@@ -16,7 +16,8 @@ fn bench(arguments: &[&str]) -> BTreeMap<String, f64> {
         let number = |name: &str| figure[name].as_f64().unwrap_or_else(|| panic!("{name}: {line}"));
         let (min, median, max) = (number("min"), number("median"), number("max"));
         // The few actors of a test may take memory that others gave back.
-        let is_something = 0.0 < min || figure["unit"] == "bytes";
+        // An idle node may use less processor time than the kernel counts.
+        let is_something = 0.0 < min || figure["unit"] == "bytes" || figure["unit"] == "ms/s";
         assert!(is_something && min <= median && median <= max, "{line}");
         assert!(figure["unit"].as_str().is_some_and(|unit| !unit.is_empty()), "{line}");
         (figure["name"].as_str().unwrap().to_owned(), median)
@@ -90,5 +91,19 @@ fn events_arrive_in_a_projection() {
     let figures = bench(&arguments.split(' ').collect::<Vec<_>>());
     for name in ["projected_event_8", "projection_at_50_rate", "projection_at_50_lag_p99"] {
         assert!(figures.contains_key(name), "{name} is missing: {figures:?}");
+    }
+}
+
+#[test]
+fn changes_and_idle_cost_of_the_registry() {
+    let figures =
+        bench(&["registry", "--instances", "40", "--seconds", "0.4", "--interval", "0.2", "--changes", "3"]);
+    for group in ["registry_40", "registry_40_heartbeats"] {
+        for name in ["processor", "memory", "change_voter", "change_no_vote"] {
+            assert!(
+                figures.contains_key(&format!("{group}_{name}")),
+                "{group}_{name} is missing: {figures:?}"
+            );
+        }
     }
 }

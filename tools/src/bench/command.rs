@@ -8,6 +8,7 @@ use crate::bench::groups::command::GroupsCommand;
 use crate::bench::kv::command::KvBenchCommand;
 use crate::bench::messaging::command::MessagingCommand;
 use crate::bench::messaging::echo::EchoCommand;
+use crate::bench::registry::command::RegistryCommand;
 use crate::bench::storage::command::StorageCommand;
 use crate::failure::Failure;
 use crate::output::Form;
@@ -28,6 +29,7 @@ enum Benchmark {
     Storage(StorageCommand),
     Groups(GroupsCommand),
     Entities(EntitiesCommand),
+    Registry(RegistryCommand),
     #[command(hide = true)]
     Echo(EchoCommand),
     #[command(hide = true)]
@@ -50,6 +52,7 @@ impl BenchCommand {
             Some(Benchmark::Storage(storage)) => storage.run(form),
             Some(Benchmark::Groups(groups)) => groups.run(form),
             Some(Benchmark::Entities(entities)) => entities.run(form),
+            Some(Benchmark::Registry(registry)) => registry.run(form),
             Some(Benchmark::Echo(echo)) => echo.run(),
             Some(Benchmark::EntityHost(host)) => host.run(),
         }

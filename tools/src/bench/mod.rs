@@ -8,6 +8,7 @@ mod groups;
 mod kv;
 mod latency;
 mod messaging;
+mod registry;
 mod runs;
 mod storage;
 mod usage;

@@ -48,10 +48,17 @@ impl HttpClient {
     /// # Errors
     /// As [`HttpClient::get`]; whether the key was written is not known then.
     pub(crate) async fn put(&mut self, key: &str, value: &[u8]) -> io::Result<HttpResponse> {
-        let length = value.len();
-        let head =
-            format!("PUT /kv/{key} HTTP/1.1\r\nhost: {}\r\ncontent-length: {length}\r\n\r\n", self.address);
-        self.exchange(&[head.as_bytes(), value].concat()).await
+        self.send("PUT", &format!("/kv/{key}"), value).await
+    }
+
+    /// Sends any request.
+    ///
+    /// # Errors
+    /// As [`HttpClient::put`].
+    pub(crate) async fn send(&mut self, method: &str, path: &str, body: &[u8]) -> io::Result<HttpResponse> {
+        let (host, length) = (self.address, body.len());
+        let head = format!("{method} {path} HTTP/1.1\r\nhost: {host}\r\ncontent-length: {length}\r\n\r\n");
+        self.exchange(&[head.as_bytes(), body].concat()).await
     }
 
     async fn exchange(&mut self, request: &[u8]) -> io::Result<HttpResponse> {
