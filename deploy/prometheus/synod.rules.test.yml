@@ -190,3 +190,26 @@ tests:
             exp_annotations:
               summary: "a:8080 has written no complete backup for two intervals"
               action: "synod status names the cause of a failure. If there is none, backups lack a member or a part, or take longer than backup.interval_ms."
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="synod", instance="a"}', values: "1x20" }
+      - { series: 'up{job="synod", instance="b"}', values: "1 0x19" }
+      # Its instances fail, and are removed a minute later. The node b ends before it sees that.
+      - { series: 'synod_registry_instances{job="synod", instance="a", service="dead", health="passing"}', values: "2 0 stale" }
+      - { series: 'synod_registry_instances{job="synod", instance="a", service="dead", health="critical"}', values: "0 2 stale" }
+      - { series: 'synod_registry_instances{job="synod", instance="b", service="dead", health="passing"}', values: "2 stale" }
+      # It is unhealthy only in the last values of b.
+      - { series: 'synod_registry_instances{job="synod", instance="a", service="slow", health="passing"}', values: "0x20" }
+      - { series: 'synod_registry_instances{job="synod", instance="a", service="slow", health="warning"}', values: "1x20" }
+      - { series: 'synod_registry_instances{job="synod", instance="b", service="slow", health="passing"}', values: "0 stale" }
+      - { series: 'synod_registry_instances{job="synod", instance="a", service="retired", health="passing"}', values: "1 stale" }
+    alert_rule_test:
+      - { eval_time: 2m, alertname: SynodServiceUnavailable, exp_alerts: [] }
+      - eval_time: 5m
+        alertname: SynodServiceUnavailable
+        exp_alerts:
+          - exp_labels: { severity: critical, job: synod, service: dead }
+            exp_annotations:
+              summary: "The service dead has no healthy instance"
+              action: "synod service show dead says why each instance is critical."
+      - { eval_time: 15m, alertname: SynodServiceUnavailable, exp_alerts: [] }

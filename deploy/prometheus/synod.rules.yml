@@ -141,6 +141,19 @@ groups:
           summary: "{{ $value }} workflows in pool {{ $labels.pool }} are paused"
           action: "synod workflows list --state paused says why. Remove the cause, then resume them."
 
+      # The registry removes dead instances, and a service's series end with its last one. So the last value counts for ten minutes.
+      - alert: SynodServiceUnavailable
+        expr: >-
+          min by (job, service) (
+            sum without (health) (last_over_time(synod_registry_instances{health!="critical", service!=""}[10m]))
+            and on (job, instance) up == 1
+          ) == 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The service {{ $labels.service }} has no healthy instance"
+          action: "synod service show {{ $labels.service }} says why each instance is critical."
+
       - alert: SynodDiskAlmostFull
         expr: synod_disk_free_bytes / synod_disk_size_bytes < 0.1
         for: 5m

@@ -369,9 +369,9 @@ async fn what_the_alerts_and_the_dashboard_read_is_served() {
     for file in ["prometheus/synod.rules.yml", "grafana/synod.json"] {
         let read = std::fs::read_to_string(format!("{deploy}/{file}")).unwrap();
         let (read, served) = (metrics_in(&read), metrics_in(&text));
-        // The schedule of backups belongs to `App`, whose tests compare its metrics with these files.
-        let missing: Vec<_> =
-            read.difference(&served).filter(|it| !it.starts_with("synod_backup_")).collect();
+        // The schedule of backups and the registry belong to `App`, whose tests look for their metrics.
+        let is_of_app = |name: &str| name.starts_with("synod_backup_") || name.starts_with("synod_registry_");
+        let missing: Vec<_> = read.difference(&served).filter(|it| !is_of_app(it)).collect();
         assert!(read.len() > 5 && missing.is_empty(), "{file}: {missing:?}");
     }
     served.stop().await;
