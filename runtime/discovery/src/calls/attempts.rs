@@ -58,18 +58,19 @@ impl Callee {
     ) -> Result<(T, CallSlot), FailedCall<E>> {
         let Protection { callee, policy, .. } = &*self.protection;
         let (slot, admission, pauses) = self.protection.admit().map_err(|refusal| self.explained(refusal))?;
-        let until = Instant::now() + options.deadline.map_or(policy.deadline, |it| it.min(policy.deadline));
-        let (retry, usual_time) = match Retry::new(until, pauses) {
-            retry if options.is_repeatable && policy.attempts > 1 => {
-                (retry.repeatable(), policy.deadline / 2)
-            }
-            retry => (retry, policy.deadline),
+        let deadline = options.deadline.map_or(policy.deadline, |it| it.min(policy.deadline));
+        let until = Instant::now() + deadline;
+        let (retry, shares) = match Retry::new(until, pauses) {
+            retry if options.is_repeatable && policy.attempts > 1 => (retry.repeatable(), 2),
+            retry => (retry, 1),
         };
-        let usual_time = policy.attempt_timeout.unwrap_or(usual_time).min(policy.deadline);
+        let attempt_time =
+            |deadline: Duration| policy.attempt_timeout.unwrap_or(deadline / shares).min(deadline);
+        let (time, usual_time) = (attempt_time(deadline), attempt_time(policy.deadline));
         let last = Mutex::new(LastFailure::none());
         let resolver = CallResolver { callee: self, hash_key: options.hash_key, attempts: 0, avoid: None };
         let attempts = retry.run(resolver, |(chosen, now): (Option<Chosen<'_>>, Instant)| {
-            let until = until.min(now + usual_time);
+            let until = until.min(now + time);
             let choice = chosen.as_ref().map(|chosen| (chosen.callable.clone(), chosen.pick));
             let is_fair = until - now >= usual_time / FAIR_TIME_DIVISOR;
             let timeout_counts_as = if is_fair { PickOutcome::Failure } else { PickOutcome::Cancelled };
@@ -132,9 +133,10 @@ async fn observe<T, E>(
     last: &Mutex<LastFailure<E>>,
 ) -> Result<T, FailureKind> {
     let result = attempt.await;
-    let outcome = match result.as_ref().map_err(|failure| failure.kind.cause) {
-        Ok(_) | Err(CallCause::Answer) => PickOutcome::Success,
-        Err(CallCause::Timeout) => timeout_counts_as,
+    let outcome = match result.as_ref().map_err(|failure| failure.kind) {
+        Ok(_) | Err(FailureKind { cause: CallCause::Answer, .. }) => PickOutcome::Success,
+        Err(FailureKind { cause: CallCause::Timeout, .. }) => timeout_counts_as,
+        Err(kind) if kind.is_callers_fault => PickOutcome::Cancelled,
         Err(_) => PickOutcome::Failure,
     };
     let is_out = chosen.as_mut().is_some_and(|chosen| chosen.report(outcome));
@@ -179,6 +181,8 @@ impl<'a> Resolver<FailureKind> for CallResolver<'a> {
             return Err(FailureKind::refused(CallCause::Timeout));
         }
         self.attempts += 1;
+        // Only the last instance is avoided, so further attempts with the key would alternate between two.
+        self.hash_key = self.hash_key.filter(|_| self.attempts < 2);
         self.avoid = chosen.as_ref().map(|chosen| chosen.pick.key);
         Ok((chosen, now))
     }

@@ -85,6 +85,8 @@ pub(super) struct FailureKind {
     pub(super) cause: CallCause,
     pub(super) outcome: Outcome,
     is_passing: bool,
+    /// It shows nothing about the callee.
+    pub(super) is_callers_fault: bool,
 }
 
 impl<E> Failure<E> {
@@ -110,20 +112,25 @@ impl<E> Failure<E> {
     }
 
     const fn of(error: Option<E>, cause: CallCause, outcome: Outcome) -> Self {
-        Self { error, kind: FailureKind { cause, outcome, is_passing: !matches!(cause, CallCause::Answer) } }
+        let is_passing = !matches!(cause, CallCause::Answer);
+        Self { error, kind: FailureKind { cause, outcome, is_passing, is_callers_fault: false } }
     }
 }
 
 impl Failure<AskError> {
-    /// A panic counts against the actor, but is not repeated: the message would make the next one panic too.
     pub(super) fn of_ask(error: AskError) -> Self {
-        let is_passing = error.is_passing();
-        let cause = match error.cause {
-            Cause::Timeout => CallCause::Timeout,
-            cause if is_passing || cause == Cause::Panicked => CallCause::Failed,
-            _ => CallCause::Answer,
+        let cause = if error.cause == Cause::Timeout { CallCause::Timeout } else { CallCause::Failed };
+        let is_passing = match error.cause {
+            // During an upgrade, an actor of another version may accept the message.
+            Cause::Unsupported | Cause::Decode | Cause::Denied => error.outcome == Outcome::NotExecuted,
+            // Not after a panic: the message would make the next actor panic too.
+            _ => error.is_passing(),
         };
-        Self { error: Some(error), kind: FailureKind { cause, outcome: error.outcome, is_passing } }
+        let is_callers_fault = matches!(error.cause, Cause::Encode | Cause::TooLarge | Cause::Unbound);
+        Self {
+            error: Some(error),
+            kind: FailureKind { cause, outcome: error.outcome, is_passing, is_callers_fault },
+        }
     }
 }
 
@@ -136,7 +143,7 @@ impl<E> From<E> for Failure<E> {
 impl FailureKind {
     /// No attempt was made, and the call ends.
     pub(super) const fn refused(cause: CallCause) -> Self {
-        Self { cause, outcome: Outcome::NotExecuted, is_passing: false }
+        Self { cause, outcome: Outcome::NotExecuted, is_passing: false, is_callers_fault: false }
     }
 }
 

@@ -65,8 +65,8 @@ struct State {
     balancer: Balancer,
     /// In the order of the balancer's list.
     entries: Vec<PoolEntry>,
-    /// The keys of the registered instances that were available at some time.
-    seen_healthy: BTreeSet<u64>,
+    /// The registered instances that were available at some time, by [`place_of`].
+    seen_healthy: BTreeSet<(u64, u64, u16)>,
     /// Set while no instance is available: until when those that were still get calls.
     last_resort_until: Option<Timestamp>,
     /// The error while `entries` is empty.
@@ -182,14 +182,14 @@ impl InstancePool {
     }
 
     fn rebuild(&self, state: &mut State, now: Timestamp) {
-        let (mut kept, mut entries) = (Vec::new(), Vec::new());
+        let (mut replaced, mut entries) = (BTreeSet::new(), Vec::new());
         let prefers_zone = self.prefers_zone(state);
         for (key, instance) in self.select(state, now) {
             let is_local = prefers_zone && instance.zone == state.zone;
             let backend = Backend::new(key, instance.weight, is_local);
             let old = state.balancer.position_of(key).map(|position| &state.entries[position]);
-            let old = old.filter(|old| !is_replaced(&old.callable.instance, &instance));
-            kept.extend(old.map(|_| backend));
+            replaced.extend(old.filter(|old| is_replaced(&old.callable.instance, &instance)).map(|_| key));
+            let old = old.filter(|_| !replaced.contains(&key));
             let callable = match old {
                 Some(old) if Arc::ptr_eq(&old.callable.instance, &instance) => old.callable.clone(),
                 _ => Arc::new(Callable { instance, actor: OnceLock::new() }),
@@ -198,10 +198,13 @@ impl InstancePool {
                 old.map_or((None, None), |it| (it.last_reason, it.last_ejection));
             entries.push(PoolEntry { backend, callable, last_reason, last_ejection });
         }
-        // A new process under an old id does not inherit the ejection of the old one.
-        let known = entries.iter().filter(|entry| state.balancer.position_of(entry.backend.key).is_some());
-        if known.count() > kept.len() {
-            state.balancer.set_backends(now, kept);
+        if !replaced.is_empty() {
+            // A new process under an old id must not inherit an ejection, so the balancer first sees another key in its place.
+            // A shorter list would end the ejections of others.
+            let renamed = |Backend { key, weight, is_local_zone, .. }| {
+                Backend::new(if replaced.contains(&key) { !key } else { key }, weight, is_local_zone)
+            };
+            state.balancer.set_backends(now, entries.iter().map(|entry| renamed(entry.backend)));
         }
         state.balancer.set_backends(now, entries.iter().map(|entry| entry.backend));
         state.entries = entries;
@@ -221,8 +224,8 @@ impl InstancePool {
         } else {
             CallCause::AllUnhealthy
         };
-        selected.retain(|(key, instance)| instance.is_available() || state.seen_healthy.contains(key));
-        state.seen_healthy = selected.iter().map(|(key, _)| *key).collect();
+        selected.retain(|(_, it)| it.is_available() || state.seen_healthy.contains(&place_of(it)));
+        state.seen_healthy = selected.iter().map(|(_, instance)| place_of(instance)).collect();
 
         if selected.iter().any(|(_, instance)| instance.is_available()) {
             if state.last_resort_until.take().is_some() {
@@ -309,6 +312,11 @@ impl Drop for Chosen<'_> {
 
 fn key_of(instance: &RegisteredInstance) -> u64 {
     stable_hash(instance.id.as_bytes())
+}
+
+/// Id, address and port.
+fn place_of(instance: &RegisteredInstance) -> (u64, u64, u16) {
+    (key_of(instance), stable_hash(instance.address.as_bytes()), instance.port)
 }
 
 /// Whether the id stands for another process now. An actor's row is written again when it is registered again.

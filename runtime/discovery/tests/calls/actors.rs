@@ -136,3 +136,47 @@ fn a_message_that_makes_an_actor_panic_goes_to_no_other() {
         assert_eq!(error.unwrap_err().cause, CallCause::NoMatch);
     });
 }
+
+/// An earlier version of the clerk's interface, without `Book`.
+mod earlier {
+    use synod::prelude::*;
+
+    #[derive(Wire, Serialize, Deserialize)]
+    #[wire(id = "calls.Wave")]
+    pub(super) struct Wave;
+
+    impl Message for Wave {
+        type Result = ();
+    }
+
+    interface!(pub(super) Waving = "calls.booking" { Wave });
+
+    #[derive(Default, Remote)]
+    #[remote(Waving)]
+    pub(super) struct Clerk;
+
+    impl Actor for Clerk {
+        type Context = Context<Self>;
+    }
+
+    impl Handler<Wave> for Clerk {
+        type Result = ();
+
+        fn handle(&mut self, _: Wave, _: &mut Context<Self>) {}
+    }
+}
+
+#[test]
+fn an_actor_of_a_version_without_the_message_is_passed_over_and_ejected() {
+    run(1, &VOTERS, start, async |cluster| {
+        let [caller, old, new] = [cluster.node("a").await, cluster.node("b").await, cluster.node("c").await];
+        old.spawn("clerk", earlier::Clerk::default).await.unwrap();
+        old.join_group("clerks", &old.lookup::<earlier::Waving>("clerk").await.unwrap()).await.unwrap();
+        add_clerk(&new, "new", Ledger::default()).await.unwrap();
+        sleep(seconds(1)).await;
+        let policy = Policy::default().balancer(BalancerConfig::new(Strategy::RoundRobin));
+        let clerks = ActorClient::<Booking>::new(&caller, "clerks", policy).unwrap();
+        assert_eq!(traffic(&clerks, 1..31).await, vec![Some("c".to_owned()); 30]);
+        assert!(clerks.explain().to_string().contains("ejected"), "{}", clerks.explain());
+    });
+}

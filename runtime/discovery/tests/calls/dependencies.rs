@@ -95,7 +95,7 @@ fn attempts_share_the_deadline() {
     let cases: [(_, _, &[u64]); 6] = [
         (policy.clone(), CallOptions::new(), &[5_000]),
         (policy.clone(), twice, &[2_500, 2_500]),
-        (policy.clone(), twice.deadline(seconds(3)), &[2_500, 500]),
+        (policy.clone(), twice.deadline(seconds(3)), &[1_500, 1_500]),
         (policy.clone(), twice.deadline(Duration::ZERO), &[]),
         (policy.clone().attempts(1), twice.deadline(Duration::MAX), &[5_000]),
         (policy.deadline(Duration::MAX).attempt_timeout(ms(100)), twice, &[100, 100, 100]),

@@ -108,6 +108,8 @@ fn when_all_checks_fail_calls_go_on_for_a_while_to_instances_that_were_healthy()
             standings,
             [Standing::LastResort, Standing::LastResort, Standing::Maintenance, Standing::Unhealthy]
         );
+        register(&registry, [checked("b", Health::Critical).at("new.test", 80)]).await;
+        assert_eq!(answering(&stock, "").await, "a");
         while stock.explain().breaker == BreakerState::Closed {
             assert_eq!(
                 call(&stock, CallOptions::new(), "ab").await.unwrap_err().cause,
@@ -136,6 +138,11 @@ fn a_key_stays_with_its_instance_and_a_retry_goes_to_another() {
             let owner = call(&one, options, "").await.unwrap();
             assert_eq!(call(&other, options, "").await.unwrap(), owner);
             assert_ne!(call(&other, options, &owner).await.unwrap(), owner);
+            // Clients with different policies share nothing.
+            for (limit, well) in (1_000 + 3 * key..).zip(["a", "b", "c"]) {
+                let fresh = client(&node, Policy::default().max_concurrent(limit));
+                assert_eq!(call(&fresh, options, &"abc".replace(well, "")).await.unwrap(), well);
+            }
             owners.insert(owner);
         }
         assert_eq!(owners.len(), 3);
@@ -163,6 +170,8 @@ fn a_client_explains_an_ejection_which_a_new_address_ends() {
             (Some(1), &1.into())
         );
 
+        register(&registry, [stock("b").at("b.test", 81)]).await;
+        assert_eq!((answering(&client, "").await.as_str(), ejected()), ("b", Some(1)));
         register(&registry, [stock("a").at("::1", 81)]).await;
         assert_eq!((answering(&client, "").await.as_str(), ejected()), ("ab", Some(0)));
         registry.deregister("b").await.unwrap();
