@@ -45,6 +45,10 @@ impl Grace {
         self.is_cut_off = true;
     }
 
+    pub(super) const fn is_cut_off(&self) -> bool {
+        self.is_cut_off
+    }
+
     /// The monitor has reached a majority. Returns whether that ends a break.
     pub(super) const fn reached(&mut self, now: Instant) -> bool {
         let was_cut_off = self.is_cut_off;

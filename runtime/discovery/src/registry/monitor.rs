@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::future::pending;
 use std::mem::take;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -60,6 +61,7 @@ pub(super) async fn run(local: Arc<LocalRegistry>) {
     let monitor =
         Monitor { local, grace, runs: Semaphore::new(RUNS_MAX), writes: Semaphore::new(WRITES_MAX) };
     let (mut instances, mut tick) = (FuturesUnordered::new(), Instant::now());
+    let mut reconnect = pin!(monitor.reconnect());
     changes.mark_changed();
     loop {
         tokio::select! {
@@ -75,6 +77,7 @@ pub(super) async fn run(local: Arc<LocalRegistry>) {
                 instances.extend(monitor.assign().into_iter().map(|tracker| monitor.track(tracker)));
             }
             _ = instances.next(), if !instances.is_empty() => {}
+            () = &mut reconnect, if !instances.is_empty() => unreachable!("it never ends"),
         }
     }
 }
@@ -239,6 +242,22 @@ impl Monitor {
             self.grace.lock().cut_off();
             sleep(PAUSE).await;
         }
+        self.reached();
+    }
+
+    /// Ends a break once a majority answers, also if no write waits for that any more. Otherwise the next expiry would end it, and be late.
+    async fn reconnect(&self) {
+        loop {
+            sleep(TICK).await;
+            let is_cut_off = self.grace.lock().is_cut_off();
+            if is_cut_off && matches!(timeout(READ_TIMEOUT, self.local.cluster.read_view()).await, Ok(Ok(_)))
+            {
+                self.reached();
+            }
+        }
+    }
+
+    fn reached(&self) {
         if self.grace.lock().reached(Instant::now()) {
             self.count_grace("this node did not reach a majority");
         }

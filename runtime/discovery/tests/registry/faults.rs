@@ -13,7 +13,13 @@ use crate::world::{NODES, VOTERS, peer, seconds, until};
 fn a_change_of_leader_or_monitor_expires_nobody() {
     run(1, &NODES, async |world| {
         let e = world.node("e").await;
-        let ids = e.fleet(15, seconds(6)).await;
+        let mut ids = Vec::new();
+        for name in NODES {
+            ids.extend(e.ids_at(name, 1).await);
+        }
+        for id in &ids {
+            e.registry.register(with_ttl(id, seconds(6))).await.unwrap();
+        }
         let (fewest, beats) = (e.fewest_available(), e.beat(&ids));
         for fault in 0..4 {
             let name = if fault == 3 { "d" } else { leader(&world).await };
@@ -23,7 +29,7 @@ fn a_change_of_leader_or_monitor_expires_nobody() {
                 1 => world.pause(name),
                 _ => world.partition(&[name]),
             }
-            world.sleep(seconds(25)).await;
+            world.sleep(seconds(15)).await;
             assert!(ids.iter().all(|id| e.registry.monitor_of(id).unwrap() != name));
             match fault {
                 0 | 3 => world.restart(name),
@@ -32,7 +38,7 @@ fn a_change_of_leader_or_monitor_expires_nobody() {
             }
             settle(&world, &NODES).await;
             world.sleep(seconds(8)).await;
-            assert_eq!(fewest.get(), 15, "fault {fault}");
+            assert_eq!(fewest.get(), 5, "fault {fault}");
         }
         beats.abort();
         until("the new monitors work", seconds(7), async || e.available("web") == 0).await;
@@ -104,15 +110,19 @@ fn a_node_that_lost_its_disk_gets_all_instances_and_monitors_again() {
     run(5, &NODES, async |world| {
         let e = world.node("e").await;
         let ids = e.fleet(15, seconds(6)).await;
-        let (fewest, _beats) = (e.fewest_available(), e.beat(&ids));
+        let (fewest, beats) = (e.fewest_available(), e.beat(&ids));
         world.lose_disk("b");
-        world.sleep(seconds(15)).await;
+        world.sleep(seconds(8)).await;
         world.restart("b");
         settle(&world, &NODES).await;
-        world.sleep(seconds(10)).await;
+        // Its own replica stays empty until an operator replaces it, so it has to learn changes from the others.
+        world.kill("d");
+        settle(&world, &["a", "b", "c", "e"]).await;
         let b = world.node("b").await;
         assert_eq!((fewest.get(), b.available("web")), (15, 15));
         assert!(b.status().await["monitored"].as_u64() > Some(0));
+        beats.abort();
+        until("they expire", seconds(8), async || b.available("web") == 0).await;
     });
 }
 

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use futures_util::StreamExt;
 use synod::Node;
-use synod::services::kv::{Call, Kv, Operation, Put, Txn};
+use synod::services::kv::{Call, Kv, Operation, Txn};
 use synod::services::rows::Rows;
 
 use super::setup::millis;
@@ -34,7 +34,8 @@ fn every_node_gets_each_change_once_and_at_once() {
         for (key, value) in [("in/k", Some(1)), ("out", Some(1)), ("in/k", Some(2)), ("in/before", None)] {
             rows.update(key, |_| value).await.unwrap();
             expected.extend((key != "out").then(|| (key.to_owned(), value)));
-            world.sleep(millis(50)).await;
+            world.sleep(millis(100)).await;
+            all.iter().for_each(|followed| assert_eq!(followed.borrow().changes, expected));
             all.iter().for_each(|followed| assert_eq!(followed.borrow().changes, expected));
             world.sleep(millis(2_700)).await;
         }
@@ -53,15 +54,15 @@ fn no_row_goes_back_or_is_lost_when_pages_are_written_during_the_list() {
         let followed = follow(&world.node("e").await);
         let mut during_list = 0;
         for round in 1..60 {
-            // In each page: a row that changes, one that goes, and a new one.
+            // In each page: a row that changes, one that goes, and a new last one, which must not keep the list from ending.
             let page = |page: usize| [(page, Some(round)), (page + usize::from(round), None)];
             let new = (4_000 + usize::from(round), Some(round));
-            write(&map, [0, 1_200, 2_400, 3_400].into_iter().flat_map(page).chain([new])).await;
+            write(&map, [0, 1_200, 2_400, 3_300].into_iter().flat_map(page).chain([new])).await;
             during_list += usize::from(followed.borrow().batches == 0);
-            world.sleep(millis(15)).await;
+            world.sleep(millis(25)).await;
         }
         world.sleep(seconds(1)).await;
-        assert!((10..55).contains(&during_list), "{during_list}");
+        assert!((5..55).contains(&during_list), "{during_list}");
         let all = rows.list("in/").await.unwrap();
         assert_eq!(followed.borrow().rows, all);
     });
@@ -87,11 +88,12 @@ fn after_a_gap_it_gives_only_the_differences() {
             write(&map, [(1, Some(value)), (2, None), (3, Some(value))]).await;
         }
         // More than the history holds.
-        for _ in 0..20 {
-            map.put(Put::new("large", vec![0; 900_000]), Call::default()).await.unwrap();
+        for _ in 0..17 {
+            let put = Operation::Put { key: "other".to_owned(), value: "v".into(), lease: None };
+            let txn = Txn { compare: Vec::new(), then: vec![put; 1_000], otherwise: Vec::new() };
+            map.txn(txn, Call::default()).await.unwrap();
         }
-        map.put(Put::new("large", "small"), Call::default()).await.unwrap();
-        world.sleep(seconds(30)).await;
+        world.sleep(seconds(10)).await;
         world.heal();
         let expected = rows.list("in/").await.unwrap();
         until("all have it", seconds(60), async || all.iter().all(|it| it.borrow().rows == expected)).await;

@@ -19,8 +19,7 @@ fn the_instance_of_a_dead_member_is_critical_soon_and_its_rows_go() {
             (Health::Passing, Some("d"), "zone-d")
         );
         world.kill("d");
-        let took = a.becomes("w", Some(Health::Critical), seconds(10)).await;
-        println!("critical after {took:?}");
+        a.becomes("w", Some(Health::Critical), seconds(7)).await;
         assert!(a.registry.instance("w").unwrap().is_member_gone);
         a.node.cluster().unwrap().remove("d").await.unwrap();
         assert!(a.becomes("w", None, seconds(61)).await > seconds(55));

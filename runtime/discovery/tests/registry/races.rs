@@ -22,7 +22,7 @@ fn a_decision_applies_only_to_the_registration_that_was_checked() {
         let race = async |(step, id): (u64, &String)| {
             let doomed = Check::ttl(seconds(1)).deregister_after(seconds(2));
             a.registry.register(Instance::new("web", id).check(doomed)).await.unwrap();
-            world.sleep(millis(2_000 + 40 * step)).await;
+            world.sleep(millis(2_000 + 70 * step)).await;
             let was_there = a.health(id).is_some();
             a.registry.register(with_ttl(id, seconds(60))).await.unwrap();
             was_there
@@ -49,5 +49,27 @@ fn a_heartbeat_counts_also_while_the_expiry_is_being_written() {
         assert!(before.contains(&Some(Health::Passing)) && before.contains(&Some(Health::Critical)));
         world.sleep(seconds(2)).await;
         assert_eq!(a.available("web"), ids.len());
+    });
+}
+
+#[test]
+fn a_monitor_that_was_replaced_and_does_not_know_it_writes_nothing() {
+    run(3, &NODES, async |world| {
+        let a = world.node("a").await;
+        let ids = a.ids_at("e", 12).await;
+        // By the times of `e`, they expire one after the other from the end of the partition.
+        for (step, id) in (0..).zip(&ids) {
+            a.registry.register(with_ttl(id, millis(12_000 + 250 * step))).await.unwrap();
+        }
+        let fewest = a.fewest_available();
+        world.sleep(millis(100)).await;
+        world.partition(&["e"]);
+        world.sleep(seconds(8)).await;
+        assert_ne!(a.registry.monitor_of(&ids[0]).unwrap(), "e");
+        a.beat(&ids);
+        world.sleep(millis(3_500)).await;
+        world.heal();
+        world.sleep(seconds(8)).await;
+        assert_eq!(fewest.get(), ids.len());
     });
 }
