@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use synod::Node;
 use synod::services::ServiceError;
-use synod::services::rows::RowsError;
 use tokio::time::timeout;
 
 use crate::registry::check::Health;
@@ -98,18 +97,7 @@ impl Registry {
     /// [`RegistryError`]. Repeating the call is safe.
     pub async fn deregister(&self, id: &str) -> Result<bool, RegistryError> {
         validation::registered_id(id)?;
-        let was_there = match self.local.delete_if(id, |row| self.may_change(&row.instance.service)).await {
-            Err(RegistryError::Rows(RowsError::Decode { key, .. })) if self.only.is_none() => {
-                self.local.delete_unreadable(&key).await?;
-                true
-            }
-            deleted => deleted?,
-        };
-        let mut owned = self.local.owned.lock();
-        if owned.get(id).is_some_and(|instance| self.may_change(&instance.service)) {
-            owned.remove(id);
-        }
-        Ok(was_there)
+        registration::deregister(&self.local, id, self.only.as_deref()).await
     }
 
     /// Reports the health of a check with a time to live, and starts that time again. `output` is cut to 512 bytes.

@@ -41,7 +41,7 @@ pub struct RegisteredInstance {
 pub struct InstanceList {
     /// The service's name.
     pub service: String,
-    /// At least 1. On one node it grows with each change. It is about the log index of that change, so those of two nodes are close.
+    /// At least 1. On one node it grows with each change. It is about the log index of that change, or of the node's start if that is later.
     pub index: u64,
     /// In the order of their ids. An instance that did not change is the same `Arc` in the next list.
     pub instances: Vec<Arc<RegisteredInstance>>,

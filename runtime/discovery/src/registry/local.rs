@@ -6,15 +6,16 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use futures_util::stream::{select_all, unfold};
+use futures_util::stream::{once, select_all, unfold};
 use parking_lot::Mutex;
 use synod::Node;
 use synod::actor::ActorSystem;
 use synod::services::ServiceError;
+use synod::services::kv::Consistency;
 use synod::services::members::Cluster;
 use synod::services::rows::{Rows, RowsError};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::registry::error::RegistryError;
 use crate::registry::instance::Instance;
@@ -25,6 +26,8 @@ use crate::registry::tracker::Tracker;
 
 /// How long a change waits for the first lists, and afterwards for the mirror to show it.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause after a read that failed.
+const PAUSE: Duration = Duration::from_millis(250);
 
 pub(super) struct LocalRegistry {
     pub(super) system: ActorSystem,
@@ -75,6 +78,7 @@ impl LocalRegistry {
         let [names, groups] = self.cluster.follow_names();
         let mut inputs = select_all([
             views.boxed(),
+            once(self.floor()).map(MirrorInput::Floor).boxed(),
             self.rows.follow("").map(MirrorInput::Rows).boxed(),
             names.map(|changes| MirrorInput::Names(0, changes)).boxed(),
             groups.map(|changes| MirrorInput::Names(1, changes)).boxed(),
@@ -82,6 +86,18 @@ impl LocalRegistry {
         while let Some(input) = inputs.next().await {
             self.mirror.lock().apply(input);
             self.changes.send_replace(());
+        }
+    }
+
+    /// The index of the first map after the first lists.
+    async fn floor(&self) -> u64 {
+        self.until(|mirror| mirror.has_first_lists().then_some(())).await;
+        loop {
+            // Any key gives the index.
+            match self.cluster.map().get(ROWS, Consistency::Linearizable).await {
+                Ok(read) => return read.index.0,
+                Err(_) => sleep(PAUSE).await,
+            }
         }
     }
 

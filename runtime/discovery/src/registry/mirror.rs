@@ -33,6 +33,8 @@ pub(super) enum MirrorInput {
     /// The changes of names (0) or groups (1).
     Names(usize, Vec<NameChange>),
     View(Arc<View>),
+    /// A log index that was read after the first lists.
+    Floor(u64),
 }
 
 /// The instances whose monitor has to look at them again.
@@ -49,6 +51,7 @@ pub(super) struct Mirror {
     pub(super) view: Arc<View>,
     /// Which streams have given their first list.
     listed: [bool; STREAMS],
+    is_synced: bool,
     instances: BTreeMap<String, Arc<RegisteredInstance>>,
     /// The ids of checks and of their instances. Concurrent registrations may share a check's id, and then the first instance has it.
     checks: BTreeSet<(String, String)>,
@@ -88,6 +91,7 @@ impl Mirror {
             metrics,
             view: Arc::default(),
             listed: [false; STREAMS],
+            is_synced: false,
             instances: BTreeMap::new(),
             checks: BTreeSet::new(),
             services: BTreeMap::new(),
@@ -105,7 +109,11 @@ impl Mirror {
         }
     }
 
-    pub(super) fn is_synced(&self) -> bool {
+    pub(super) const fn is_synced(&self) -> bool {
+        self.is_synced
+    }
+
+    pub(super) fn has_first_lists(&self) -> bool {
         self.listed == [true; STREAMS] && !self.view.members.is_empty()
     }
 
@@ -193,6 +201,7 @@ impl Mirror {
                 self.listed[1 + stream] = true;
             }
             MirrorInput::View(view) => self.apply_view(view),
+            MirrorInput::Floor(index) => self.apply_floor(index),
         }
         self.publish();
     }
@@ -249,6 +258,21 @@ impl Mirror {
             self.insert(Arc::unwrap_or_clone(instance), self.view.number);
         }
         self.select_monitors();
+    }
+
+    /// The first lists do not show deletions. Without a floor, a shorter list could have the index that a client holds from before.
+    fn apply_floor(&mut self, floor: u64) {
+        (self.is_synced, self.empty_index) = (true, self.empty_index.max(floor));
+        for service in self.services.values_mut().filter(|service| service.index < floor) {
+            (service.index, service.list) = (floor, None);
+        }
+        for (name, followed) in take(&mut self.followers) {
+            if followed.borrow().index < floor {
+                followed.send_replace(self.list(&name));
+            }
+            self.followers.insert(name, followed);
+        }
+        self.catalog.send_modify(|index| *index = floor.max(*index + 1));
     }
 
     fn select_monitors(&mut self) {

@@ -51,7 +51,6 @@ struct Monitor {
 /// The end of something that was begun for an instance.
 enum MonitorEvent {
     Ran(usize, Health, String),
-    Wrote,
     ActorEnded,
 }
 
@@ -107,7 +106,7 @@ impl Monitor {
                 if tracker.instance.health != instance.health {
                     tracing::info!(instance = ?id, health = %instance.health, "the health of an instance changed");
                 }
-                if tracker.instance.registration == instance.registration {
+                if tracker.fits(instance) {
                     tracker.observe(now, instance.clone());
                     known.send_modify(|_| {});
                     continue;
@@ -128,7 +127,7 @@ impl Monitor {
     async fn track(&self, mut changes: watch::Receiver<SharedTracker>) {
         let shared = changes.borrow().clone();
         let mut pending: FuturesUnordered<BoxFuture<'_, MonitorEvent>> = FuturesUnordered::new();
-        let (instance, mut has_write) = (shared.lock().instance.clone(), false);
+        let (instance, mut write) = (shared.lock().instance.clone(), FuturesUnordered::new());
         if instance.actor.is_some() {
             pending.push(self.actor_end(instance).boxed());
         }
@@ -139,26 +138,35 @@ impl Monitor {
                 while let Some(position) = tracker.take_run(now) {
                     pending.push(self.run_check(tracker.instance.clone(), position).boxed());
                 }
-                if !has_write && tracker.decide(now).is_some() {
-                    has_write = true;
-                    pending.push(self.write(shared.clone()).boxed());
+                if write.is_empty() && tracker.decide(now).is_some() {
+                    write.push(self.write(shared.clone()));
                 }
-                tracker.next_decision().filter(|_| !has_write).into_iter().chain(tracker.next_run()).min()
+                tracker
+                    .next_decision()
+                    .filter(|_| write.is_empty())
+                    .into_iter()
+                    .chain(tracker.next_run())
+                    .min()
             };
             tokio::select! {
                 biased;
                 changed = changes.changed() => if changed.is_err() {
-                    return;
+                    break;
                 },
+                Some(()) = write.next() => shared.lock().is_writing = false,
                 Some(event) = pending.next() => match event {
                     MonitorEvent::Ran(position, health, output) => {
                         shared.lock().report(Instant::now(), position, health, output);
                     }
-                    MonitorEvent::Wrote => (has_write, shared.lock().is_writing) = (false, false),
                     MonitorEvent::ActorEnded => shared.lock().has_actor_ended = true,
                 },
                 () = sleep_until(wake.unwrap_or_else(Instant::now)), if wake.is_some() => {}
             }
+        }
+        drop(pending);
+        // Its own deletion ends a registration before that write has returned.
+        if shared.lock().is_writing {
+            write.next().await;
         }
     }
 
@@ -198,7 +206,7 @@ impl Monitor {
     }
 
     /// Writes what the tracker decides once a majority has confirmed this monitor. A row that has changed meanwhile stays as it is.
-    async fn write(&self, shared: SharedTracker) -> MonitorEvent {
+    async fn write(&self, shared: SharedTracker) {
         let _permit = self.writes.acquire().await;
         let instance = shared.lock().instance.clone();
         self.confirm(&instance).await;
@@ -206,26 +214,31 @@ impl Monitor {
         let (instance, decision) = {
             let mut tracker = shared.lock();
             tracker.forgive(since);
-            let Some(decision) = tracker.decide(now) else { return MonitorEvent::Wrote };
+            let Some(decision) = tracker.decide(now) else { return };
             tracker.is_writing = true;
             (tracker.instance.clone(), decision)
         };
+        let mut applies = false;
         let written = self.local.update(&instance.id, |row, index| {
+            applies = false;
             if now.elapsed() > READ_TIMEOUT {
                 self.grace.lock().cut_off();
                 return Ok(row);
             }
-            match row {
-                Some(row) if index == instance.index => Ok(self.carry_out(row, &decision)),
-                changed => Ok(changed),
-            }
+            applies = index == instance.index;
+            Ok(if applies { row.and_then(|row| carry_out(row, &decision)) } else { row })
         });
-        if let Err(error) = written.await {
-            tracing::debug!(instance = ?instance.id, %error, "cannot write the health of an instance");
-            self.grace.lock().cut_off();
-            sleep(PAUSE).await;
+        match (written.await, &decision) {
+            (Ok(()), HealthDecision::Deregister { reason }) if applies => {
+                self.note_removal(&instance, reason)
+            }
+            (Ok(()), HealthDecision::Deregister { .. } | HealthDecision::Update { .. }) => {}
+            (Err(error), _) => {
+                tracing::debug!(instance = ?instance.id, %error, "cannot write the health of an instance");
+                self.grace.lock().cut_off();
+                sleep(PAUSE).await;
+            }
         }
-        MonitorEvent::Wrote
     }
 
     /// Completes when a linearizable read shows the members by which this node is the instance's monitor.
@@ -263,19 +276,21 @@ impl Monitor {
         }
     }
 
-    fn carry_out(&self, row: InstanceRow, decision: &HealthDecision) -> Option<InstanceRow> {
-        match decision {
-            HealthDecision::Update { states, is_flapping } => {
-                Some(InstanceRow { states: states.clone(), is_flapping: *is_flapping, ..row })
-            }
-            HealthDecision::Deregister { reason } => {
-                tracing::info!(instance = ?row.instance.id, reason, "deregisters an instance");
-                self.local.metrics.removals.inc();
-                if row.process == Some(MemberProcess::of(&self.local.system)) {
-                    self.local.owned.lock().remove(&row.instance.id);
-                }
-                None
-            }
+    fn note_removal(&self, instance: &RegisteredInstance, reason: &str) {
+        tracing::info!(instance = ?instance.id, reason, "deregistered an instance");
+        self.local.metrics.removals.inc();
+        let is_own = instance.process == Some(MemberProcess::of(&self.local.system));
+        if is_own && self.local.mirror.lock().instance(&instance.id).is_none() {
+            self.local.owned.lock().remove(&instance.id);
         }
+    }
+}
+
+fn carry_out(row: InstanceRow, decision: &HealthDecision) -> Option<InstanceRow> {
+    match decision {
+        HealthDecision::Update { states, is_flapping } => {
+            Some(InstanceRow { states: states.clone(), is_flapping: *is_flapping, ..row })
+        }
+        HealthDecision::Deregister { .. } => None,
     }
 }

@@ -1,6 +1,7 @@
 //! Writes registrations, and remembers those that are bound to this process.
 
 use synod::error::Outcome;
+use synod::services::rows::RowsError;
 
 use crate::registry::error::RegistryError;
 use crate::registry::instance::{Instance, MemberProcess};
@@ -11,23 +12,47 @@ use crate::registry::validation::INSTANCES_MAX;
 
 /// Registers a valid instance.
 pub(super) async fn register(local: &LocalRegistry, instance: &Instance) -> Result<(), RegistryError> {
+    let bound = instance.binding.is_some().then_some(instance);
+    // Before the write, because the caller may drop the future.
+    let before = set_owned(local, &instance.id, bound.cloned());
+    let mut is_first = true;
     loop {
         let process = MemberProcess::of(&local.system);
         let written =
             local.update(&instance.id, |row, _| replace(local, row, instance, &process).map(Some)).await;
-        if written.as_ref().is_err_and(|error| error.outcome() == Outcome::NotExecuted) {
+        if is_first && has_no_effect(&written) {
+            set_owned(local, &instance.id, before);
             return written;
         }
-        if instance.binding.is_none() {
-            local.owned.lock().remove(&instance.id);
+        // The process may have joined again meanwhile, and `renew` may have missed this instance.
+        set_owned(local, &instance.id, bound.cloned());
+        if bound.is_none() || written.is_err() || process.incarnation == local.system.incarnation() {
             return written;
         }
-        local.owned.lock().insert(instance.id.clone(), instance.clone());
-        // The process may have joined again meanwhile, and `renew` has not seen this instance.
-        if process.incarnation == local.system.incarnation() {
-            return written;
-        }
+        is_first = false;
     }
+}
+
+/// Deletes an instance, if it is of the service `only`. Without that, it also deletes an unreadable row.
+pub(super) async fn deregister(
+    local: &LocalRegistry,
+    id: &str,
+    only: Option<&str>,
+) -> Result<bool, RegistryError> {
+    let is_meant = |instance: &Instance| only.is_none_or(|only| only == instance.service);
+    // Before the write, so that `renew` does not bring it back.
+    let is_owned = local.owned.lock().get(id).is_some_and(is_meant);
+    let before = is_owned.then(|| set_owned(local, id, None)).flatten();
+    let deleted = match local.delete_if(id, |row| is_meant(&row.instance)).await {
+        Err(RegistryError::Rows(RowsError::Decode { key, .. })) if only.is_none() => {
+            local.delete_unreadable(&key).await.map(|()| true).map_err(Into::into)
+        }
+        deleted => deleted,
+    };
+    if before.is_some() && has_no_effect(&deleted) {
+        set_owned(local, id, before);
+    }
+    deleted
 }
 
 /// Binds this process's instances to its present incarnation. It gives up those whose ids were registered elsewhere meanwhile.
@@ -53,6 +78,19 @@ pub(super) async fn renew(local: &LocalRegistry, process: &MemberProcess) -> Res
         }
     }
     Ok(())
+}
+
+/// Returns the earlier entry.
+fn set_owned(local: &LocalRegistry, id: &str, instance: Option<Instance>) -> Option<Instance> {
+    let mut owned = local.owned.lock();
+    match instance {
+        Some(instance) => owned.insert(id.to_owned(), instance),
+        None => owned.remove(id),
+    }
+}
+
+fn has_no_effect<T>(result: &Result<T, RegistryError>) -> bool {
+    result.as_ref().is_err_and(|error| error.outcome() == Outcome::NotExecuted)
 }
 
 fn replace(

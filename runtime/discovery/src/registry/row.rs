@@ -24,7 +24,7 @@ pub(super) enum RegistryRow {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct InstanceRow {
     pub(super) instance: Instance,
-    /// Changes with each registration that is written. The monitor then begins again.
+    /// Changes with each registration that is written. The monitor then starts its times again.
     pub(super) registration: u64,
     pub(super) states: Vec<CheckState>,
     pub(super) maintenance: Option<String>,

@@ -16,6 +16,8 @@ use crate::registry::list::RegisteredInstance;
 const MEMBER_GONE_MAX: Duration = Duration::from_secs(60);
 /// Minimum time between two writes that change only the output of a check.
 const OUTPUT_INTERVAL: Duration = Duration::from_secs(300);
+/// Minimum and maximum time after a break until a run that failed is repeated.
+const REPEAT: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 
 /// What to do with the row.
 #[derive(Debug)]
@@ -42,6 +44,8 @@ struct CheckTracker {
     last_heartbeat: Instant,
     /// `None` for a time to live, and while a run is under way.
     next_run: Option<Instant>,
+    /// The health of the last heartbeat or run. The row may not show it yet.
+    reported: Option<Health>,
     /// Runs in a row that contradict whether the row says critical.
     streak: u32,
     /// A result that has to be written.
@@ -66,6 +70,7 @@ impl Tracker {
             next_run: check
                 .is_active()
                 .then(|| now + rng.duration(Duration::ZERO, check.interval.min(spread))),
+            reported: None,
             streak: 0,
             result: None,
             critical_since: now,
@@ -87,9 +92,18 @@ impl Tracker {
         tracker
     }
 
-    /// Takes a later state of the same registration.
+    /// Whether it can go on with a later state of the instance. An instance that registers again and again must not starve its checks.
+    pub(super) fn fits(&self, later: &RegisteredInstance) -> bool {
+        let known = &self.instance;
+        (&known.checks, &known.process, &known.actor) == (&later.checks, &later.process, &later.actor)
+    }
+
+    /// Takes a later state that [`fits`](Self::fits).
     pub(super) fn observe(&mut self, now: Instant, instance: Arc<RegisteredInstance>) {
         for ((check, old), new) in self.checks.iter_mut().zip(&self.instance.states).zip(&instance.states) {
+            if instance.registration != self.instance.registration {
+                (check.last_heartbeat, check.critical_since) = (now, now);
+            }
             if new.heartbeats != old.heartbeats {
                 check.last_heartbeat = now;
             }
@@ -111,11 +125,16 @@ impl Tracker {
         self.instance = instance;
     }
 
-    /// Forgets what was seen before the end of the monitor's last break.
+    /// Forgets the failures from before the end of the monitor's last break, and repeats those runs soon.
     pub(super) fn forgive(&mut self, since: Instant) {
-        if since > self.since {
-            self.since = since;
-            self.checks.iter_mut().for_each(|check| (check.streak, check.result) = (0, None));
+        if since <= self.since {
+            return;
+        }
+        self.since = since;
+        for check in self.checks.iter_mut().filter(|check| check.reported == Some(Health::Critical)) {
+            (check.reported, check.streak, check.result) = (None, 0, None);
+            let soon = since + self.rng.duration(REPEAT.0, REPEAT.1);
+            check.next_run = check.next_run.map(|due| due.min(soon));
         }
     }
 
@@ -129,7 +148,9 @@ impl Tracker {
         if health != Health::Critical {
             check.critical_since = now;
         }
-        !self.is_writing && !check.is_news(now, state, health, output)
+        // The sender writes a change itself, so the row may be ahead of this mirror.
+        let is_repeated = check.reported.replace(health).is_none_or(|last| last == health);
+        is_repeated && !self.is_writing && !check.is_news(now, state, health, output)
     }
 
     /// The position of an active check that is due. It is not due again before its result.
@@ -142,6 +163,7 @@ impl Tracker {
         let (definition, state) = (&self.instance.checks[position], &self.instance.states[position]);
         let (check, interval) = (&mut self.checks[position], definition.interval);
         check.next_run = Some(now + self.rng.duration(interval * 9 / 10, interval * 11 / 10));
+        check.reported = Some(health);
         let (has_failed, is_critical) = (health == Health::Critical, state.health == Health::Critical);
         let threshold = if has_failed { definition.failures } else { definition.successes };
         check.streak = if has_failed == is_critical { 0 } else { check.streak.saturating_add(1) };
@@ -198,8 +220,9 @@ impl Tracker {
     /// When and why the instance is deregistered, unless it recovers.
     fn removal(&self) -> Option<(Instant, &'static str)> {
         let critical = self.each_check().filter_map(|(definition, state, check)| {
-            // A check that is recovering keeps the instance until its threshold decides.
-            let is_dead = state.health == Health::Critical && check.streak == 0;
+            // An active check has to fail on this monitor, and not only wait for its run.
+            let has_failed = !definition.is_active() || check.reported == Some(Health::Critical);
+            let is_dead = state.health == Health::Critical && has_failed;
             let due =
                 check.critical_since.max(self.since) + definition.deregister_after.filter(|_| is_dead)?;
             Some((due, "a check was critical for too long"))

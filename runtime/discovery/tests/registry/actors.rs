@@ -148,3 +148,34 @@ fn a_node_runs_128_checks_at_once() {
         until("all pass", seconds(9), async || a.available("web") == 200).await;
     });
 }
+
+#[test]
+fn an_instance_that_registers_again_and_again_still_reaches_its_threshold() {
+    run(6, &["a"], async |world| {
+        let a = world.node("a").await;
+        Scripted::default().spawn(&a.node, "target").await;
+        let instance = Instance::new("web", "w").check(Check::actor("target", seconds(10)).thresholds(3, 2));
+        for _ in 0..6 {
+            a.registry.register(instance.clone()).await.unwrap();
+            world.sleep(seconds(5)).await;
+        }
+        assert_eq!(a.health("w"), Some(Passing));
+    });
+}
+
+#[test]
+fn a_run_that_failed_during_a_stall_is_repeated_and_removes_nothing() {
+    run(7, &["a"], async |world| {
+        let (a, actor) = (world.node("a").await, Scripted::default());
+        actor.0.lock().delay = seconds(60);
+        actor.spawn(&a.node, "target").await;
+        let check = Check::actor("target", seconds(600)).timeout(millis(500)).deregister_after(seconds(1));
+        a.registry.register(Instance::new("web", "w").check(check)).await.unwrap();
+        until("the first run", seconds(1), async || actor.0.lock().asked == 1).await;
+        world.pause("a");
+        actor.0.lock().delay = seconds(0);
+        world.sleep(seconds(5)).await;
+        world.resume("a");
+        a.becomes("w", Some(Passing), seconds(11)).await;
+    });
+}

@@ -65,6 +65,25 @@ fn the_index_of_a_service_grows_when_its_last_instance_leaves() {
 }
 
 #[test]
+fn a_restart_gives_no_old_index_to_a_shorter_list() {
+    run(8, &["a"], async |world| {
+        let registry = world.node("a").await.registry;
+        for (service, id) in [("web", "goes"), ("web", "stays"), ("mail", "only")] {
+            registry.register(Instance::new(service, id)).await.unwrap();
+        }
+        let held = ["web", "mail"].map(|service| (service, registry.instances(service).index));
+        for id in ["goes", "only"] {
+            registry.deregister(id).await.unwrap();
+        }
+        world.restart("a");
+        let registry = world.node("a").await.registry;
+        let _follower = registry.follow("mail");
+        registry.synced().await;
+        assert!(held.iter().all(|(service, index)| registry.instances(service).index > *index));
+    });
+}
+
+#[test]
 fn ids_are_not_taken_from_another_service() {
     run(3, &["a"], async |world| {
         let registry = world.node("a").await.registry;

@@ -43,6 +43,18 @@ fn every_node_gets_each_change_once_and_at_once() {
 }
 
 #[test]
+fn a_node_without_data_lists_again_if_no_voter_answers_polls() {
+    run(4, async |world, rows, _| {
+        let followed = follow(&world.node("e").await);
+        for value in [Some(1), Some(2), None] {
+            rows.update("in/k", |_| value).await.unwrap();
+            until("it arrives", seconds(6), async || followed.borrow().rows.get("in/k") == value.as_ref())
+                .await;
+        }
+    });
+}
+
+#[test]
 fn no_row_goes_back_or_is_lost_when_pages_are_written_during_the_list() {
     run(2, async |world, rows, map| {
         for from in (0..3_500).step_by(500) {
@@ -51,6 +63,10 @@ fn no_row_goes_back_or_is_lost_when_pages_are_written_during_the_list() {
         VOTERS
             .into_iter()
             .for_each(|voter| world.simulation().distance(&peer("e"), &peer(voter), millis(40)));
+        // Voters answer polls once they follow any rows.
+        for voter in VOTERS {
+            world.node(voter).await.rows::<u8>("test").unwrap().follow("none/").next().await;
+        }
         let followed = follow(&world.node("e").await);
         let mut during_list = 0;
         for round in 1..60 {

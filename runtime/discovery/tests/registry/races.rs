@@ -40,7 +40,7 @@ fn a_heartbeat_counts_also_while_the_expiry_is_being_written() {
         let (a, e, ids) = distant_monitor(&world).await;
         let races = join_all((0..).zip(&ids).map(async |(step, id): (u64, &String)| {
             a.registry.register(with_ttl(id, seconds(5))).await.unwrap();
-            world.sleep(millis(5_000 + 40 * step)).await;
+            world.sleep(millis(5_000 + 70 * step)).await;
             let before = a.health(id);
             e.registry.heartbeat(id, Health::Passing, "").await.unwrap();
             before

@@ -78,6 +78,7 @@ async fn beat(world: World, ids: Vec<String>) {
         let first = world.any_node().await;
         let mut second = world.any_node().await;
         while second.node.name() == first.node.name() {
+            world.sleep(millis(1)).await;
             second = world.any_node().await;
         }
         for (host, ids) in [(first, ids.clone()), (second, ids.clone())] {
