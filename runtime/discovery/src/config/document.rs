@@ -96,9 +96,29 @@ impl Document {
                 "the document is empty: write {} for one without keys".into(),
             ));
         }
-        match self.format {
+        let mut checked = match self.format {
             DocumentFormat::Json => self.parse::<UniqueKeys>().map(drop),
             DocumentFormat::Toml => self.parse::<toml::Table>().map(drop),
+        };
+        if let Err(DocumentError::Parse { line, reason }) = &mut checked {
+            reason.extend(self.hint(*line).map(|hint| format!(" ({hint})")));
+        }
+        checked
+    }
+
+    /// A usual cause of a syntax error on this line that the parser's message does not name.
+    fn hint(&self, line: usize) -> Option<&'static str> {
+        let text = self.text.lines().nth(line - 1)?;
+        // Without the strings, which may hold anything.
+        let bare: String = text.split('"').step_by(2).collect();
+        let has = |marks: &[&str]| marks.iter().any(|mark| bare.contains(mark));
+        match self.format {
+            _ if has(&["```"]) => Some("remove the fence of Markdown"),
+            _ if has(&["\u{a0}"]) => Some("the line has a no-break space"),
+            _ if has(&["“", "”"]) => Some("the line has curly quotes"),
+            DocumentFormat::Json if has(&["//", "/*", "#"]) => Some("JSON has no comments, but TOML has"),
+            DocumentFormat::Json if has(&["NaN", "Infinity"]) => Some("JSON has no NaN and no Infinity"),
+            DocumentFormat::Json | DocumentFormat::Toml => None,
         }
     }
 

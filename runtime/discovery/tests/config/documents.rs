@@ -33,6 +33,14 @@ fn a_mistake_is_refused_with_its_line_and_cause() {
     for (format, bytes, message) in [
         (None, &b"{\n\"a\": 1,\n}"[..], "line 3: trailing comma at column 1"),
         (None, b"{\"a\": {\"b\": 1,\n\"b\": 2}}", "line 2: duplicate key \"b\""),
+        (None, b"{\n  // sale\n}", "line 2: key must be a string at column 3 (JSON has no comments"),
+        (None, b"{\"a\": NaN}", "line 1: expected value at column 7 (JSON has no NaN"),
+        (None, b"```toml\na = 1\n```", "line 1: key with no value, expected `=` (remove the fence"),
+        (
+            None,
+            "a =\u{a0}1".as_bytes(),
+            "line 1: string values must be quoted, expected literal string (the line has a no-break",
+        ),
         (None, b"{} {}", "line 1: trailing characters"),
         (None, b"a = 1\r\nb = two\r\n", "line 2: "),
         (None, b"a = 1\n\na = 2", "line 3: duplicate key"),

@@ -1,6 +1,7 @@
 //! Tests of the configuration centre.
 
 mod documents;
+mod failing_disk;
 mod program;
 mod readers;
 mod releases;

@@ -4,16 +4,20 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::rc::Rc;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use serde::Deserialize;
 use synod::Node;
 use synod::node::{Founders, Profile};
-use synod::services::members::{Cluster, Entry, MemberState};
+use synod::services::members::{Cluster, Entry, MemberState, View};
 use synod::sim::{Boot, SimCluster};
 use synod::transport::PeerName;
 use synod_discovery::config::{ConfigCentre, Document, DocumentFormat, LiveConfig, WriteOptions};
 use tokio::time::sleep;
+
+use super::failing_disk::FailingDisk;
 
 pub(super) const NAME: &str = "prices";
 pub(super) const VOTERS: [&str; 3] = ["a", "b", "c"];
@@ -31,6 +35,7 @@ pub(super) struct Shop {
     pub(super) node: Node,
     pub(super) centre: ConfigCentre,
     pub(super) prices: LiveConfig<Prices>,
+    pub(super) is_disk_full: Arc<AtomicBool>,
 }
 
 pub(super) type Shops = SimCluster<Shop>;
@@ -52,14 +57,15 @@ pub(super) fn run(seed: u64, names: &[&str], test: impl AsyncFnOnce(Shops, Seen)
     SimCluster::run(seed, names, move |boot| start(boot, shared.clone()), test);
 }
 
-fn up_members(view: &std::sync::Arc<synod::services::members::View>) -> usize {
+fn up_members(view: &Arc<View>) -> usize {
     view.members.values().filter(|member| member.state == MemberState::Up).count()
 }
 
 /// A node called `idle…` reads another document.
 async fn start(boot: Boot, seen: Seen) -> Result<Shop, Box<dyn Error>> {
     let (name, mut env) = (boot.name().to_owned(), boot.env().clone());
-    env.disk = env.disk.filter(|_| name != "diskless");
+    let (disk, is_disk_full) = (env.disk.filter(|_| name != "diskless"), Arc::<AtomicBool>::default());
+    env.disk = disk.map(|disk| Arc::new(FailingDisk { disk, is_full: is_disk_full.clone() }) as _);
     let node = boot.builder().env(env).start().await?;
     let is_voter = VOTERS.contains(&name.as_str());
     let voters = boot.names().iter().filter(|it| is_voter && VOTERS.contains(&it.as_str()));
@@ -74,17 +80,14 @@ async fn start(boot: Boot, seen: Seen) -> Result<Shop, Box<dyn Error>> {
     actix_rt::spawn(async move {
         loop {
             let version = changes.version().unwrap_or(0);
-            let mut all = seen.take();
-            let own = all.entry(name.clone()).or_default();
-            own.push(version);
-            own.dedup();
-            seen.replace(all);
+            seen.borrow_mut().entry(name.clone()).or_default().push(version);
+            seen.borrow_mut().values_mut().for_each(Vec::dedup);
             if changes.changed().await.is_none() {
                 return;
             }
         }
     });
-    Ok(Shop { node, centre, prices })
+    Ok(Shop { node, centre, prices, is_disk_full })
 }
 
 fn validate(prices: &Prices) -> Result<(), String> {

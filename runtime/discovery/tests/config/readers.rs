@@ -93,6 +93,28 @@ fn a_node_that_was_cut_off_during_an_update_gets_it_later() {
     });
 }
 
+/// The history is the only thing that a node fetches after a notification.
+#[test]
+fn a_node_that_cannot_read_the_history_tries_again() {
+    run(5, &VOTERS, async |shops, _| {
+        let centre = shops.node("c").await.centre;
+        for text in ["discount = 1", "discount = 'all'"] {
+            let writer = centre.clone();
+            let put = async move { writer.put("late", toml(text), WriteOptions::new()).await };
+            tokio::spawn(put).await.unwrap().unwrap();
+        }
+        shops.partition(&["c"]);
+        let late = centre.subscribe::<Prices>("late").await.unwrap();
+        sleep(3 * SECOND).await;
+        assert!(
+            late.version().is_none() && shops.node("c").await.problems().await.contains("late is not loaded")
+        );
+        shops.heal();
+        sleep(10 * SECOND).await;
+        assert_eq!(late.get().discount, 1);
+    });
+}
+
 #[test]
 fn a_node_that_was_away_takes_the_newest_good_release() {
     run(4, &ALL, async |shops, _| {

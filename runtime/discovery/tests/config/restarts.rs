@@ -1,6 +1,7 @@
 //! The file on each node's disk: restarts without a majority, and lost or damaged files.
 
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use synod::storage::{read_page, write_page};
@@ -58,6 +59,23 @@ fn a_version_is_on_the_disk_before_the_program_sees_it_and_is_reported_after_tha
         };
         let put = writer.centre.put(NAME, discount(4), WriteOptions::new());
         let _may_be_unknown = futures_util::future::join(put, kill).await;
+        shops.partition(&["c"]);
+        shops.restart("c");
+        assert_eq!(discounts(&shops, &["c"]).await, [4]);
+    });
+}
+
+#[test]
+fn a_version_that_cannot_be_saved_is_applied_and_saved_later() {
+    run(6, &VOTERS, async |shops, _| {
+        let shop = shops.node("c").await;
+        shop.is_disk_full.store(true, Ordering::Relaxed);
+        shop.put(4).await;
+        assert_eq!(discounts(&shops, &["c"]).await, [4]);
+        assert!(shop.problems().await.starts_with("cannot save the document prices"));
+        shop.is_disk_full.store(false, Ordering::Relaxed);
+        sleep(3 * SECOND).await;
+        assert_eq!(shop.problems().await, "");
         shops.partition(&["c"]);
         shops.restart("c");
         assert_eq!(discounts(&shops, &["c"]).await, [4]);

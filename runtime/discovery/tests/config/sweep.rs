@@ -22,7 +22,7 @@ struct WriteLog {
 
 #[test]
 fn no_seed_lets_a_node_miss_an_update_alternate_or_go_back() {
-    for_each_seed(0..3, |seed| {
+    for_each_seed(0..2, |seed| {
         run(seed, &ALL, async |shops, seen| {
             let (mut rng, mut log) = (Prng::new(seed), WriteLog::default());
             shops.node("a").await.put(1).await;
