@@ -42,9 +42,9 @@ pub(super) type Shops = SimCluster<Shop>;
 /// The versions that each node's program has seen, over all its starts. 0 is the default.
 pub(super) type Seen = Rc<RefCell<BTreeMap<String, Vec<u64>>>>;
 
-/// Runs `test` once all nodes are members.
+/// Runs `test` once all nodes are members, except `newcomer`, which starts after half a minute.
 pub(super) fn run(seed: u64, names: &[&str], test: impl AsyncFnOnce(Shops, Seen)) {
-    let (seen, all) = (Seen::default(), names.to_vec());
+    let (seen, all) = (Seen::default(), names.iter().filter(|it| **it != "newcomer").collect::<Vec<_>>());
     let shared = seen.clone();
     let test = async move |shops: Shops| {
         for name in &all {
@@ -64,6 +64,9 @@ fn up_members(view: &Arc<View>) -> usize {
 /// A node called `idle…` reads another document.
 async fn start(boot: Boot, seen: Seen) -> Result<Shop, Box<dyn Error>> {
     let (name, mut env) = (boot.name().to_owned(), boot.env().clone());
+    if name == "newcomer" {
+        sleep(30 * SECOND).await;
+    }
     let (disk, is_disk_full) = (env.disk.filter(|_| name != "diskless"), Arc::<AtomicBool>::default());
     env.disk = disk.map(|disk| Arc::new(FailingDisk { disk, is_full: is_disk_full.clone() }) as _);
     let node = boot.builder().env(env).start().await?;

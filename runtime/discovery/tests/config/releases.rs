@@ -84,6 +84,18 @@ fn widening_takes_no_node_out_although_the_members_have_changed() {
 }
 
 #[test]
+fn a_node_that_joins_a_zone_begins_with_the_version_of_that_zone() {
+    run(6, &["a", "b", "c", "joiner", "newcomer"], async |shops, seen| {
+        let shop = shops.node("a").await;
+        shop.put(1).await;
+        put_to(&shop, 2, ReleaseRule::new().zone("west")).await.unwrap();
+        assert_eq!(discounts(&shops, &["newcomer"]).await, [2]);
+        sleep(SECOND).await;
+        assert_eq!(seen.borrow()["newcomer"], [2]);
+    });
+}
+
+#[test]
 fn a_rule_that_reaches_no_node_is_refused() {
     run(4, &["a"], async |shops, _| {
         let shop = shops.node("a").await;
