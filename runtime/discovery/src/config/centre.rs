@@ -11,12 +11,11 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use synod::Node;
 use synod::actor::ActorSystem;
-use synod::error::Outcome;
 use synod::node::Problem;
 use synod::services::members::Cluster;
 use synod::services::{Service, ServiceError};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::config::document::{Document, check_name};
 use crate::config::error::DocumentError;
@@ -29,14 +28,14 @@ use crate::config::state::{DocumentState, DocumentVersion};
 use crate::config::status::DocumentStatus;
 use crate::config::store::DocumentStore;
 
-/// How long subscriptions wait for their first value.
+/// How long a call waits until this node has read the documents.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) type WriteCheck = Arc<dyn Fn(&Document) -> Result<(), String> + Send + Sync>;
 
 /// The configuration centre as one node sees it. Clones are the same.
 ///
-/// It works on every member, also without a vote or a directory. Reads are linearizable, and need a majority as writes do.
+/// It works on every member, also without a vote or a directory. Reads of one document are linearizable, and need a majority as writes do.
 /// A [`LiveConfig`] needs none.
 #[derive(Clone)]
 pub struct ConfigCentre {
@@ -126,12 +125,13 @@ impl ConfigCentre {
         self.checks.lock().insert(name.to_owned(), Arc::new(check));
     }
 
-    /// All documents, by name.
+    /// All documents by name, from this node's memory. It needs no majority, and may lack the latest writes through other nodes.
     ///
     /// # Errors
-    /// [`DocumentError::Unavailable`].
-    pub async fn list(&self) -> Result<BTreeMap<String, DocumentState>, DocumentError> {
-        self.store.list().await
+    /// [`DocumentError::Unavailable`] if the node has not reached a majority since its start.
+    pub async fn list(&self) -> Result<BTreeMap<String, Arc<DocumentState>>, DocumentError> {
+        self.synced().await?;
+        Ok(self.mirror.borrow().documents().map(|(name, state)| (name.clone(), state.clone())).collect())
     }
 
     /// The present versions of a document and its history. It has no versions if there is no such document.
@@ -170,6 +170,16 @@ impl ConfigCentre {
         Ok(DocumentStatus::new(name, &state, &view, answers))
     }
 
+    pub(super) async fn synced(&self) -> Result<(), DocumentError> {
+        let mut mirror = self.mirror.clone();
+        match timeout(LOAD_TIMEOUT, mirror.wait_for(|mirror| mirror.is_synced)).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(_)) | Err(_) => {
+                Err(DocumentError::not_executed("this node has not read the documents yet"))
+            }
+        }
+    }
+
     /// Completes when this node has a later revision of the document, or has ended.
     pub(super) async fn passed(&self, name: &str, revision: u64) {
         let _ended = self.mirror.clone().wait_for(|mirror| mirror.revision(name) > revision).await.is_err();
@@ -186,11 +196,7 @@ impl ConfigCentre {
         let file =
             DocumentFile { env: self.system.env().clone(), node: own.to_string(), name: name.to_owned() };
         let saved = file.load(self.cluster.identity()).await;
-        let ended = || DocumentError::Unavailable {
-            reason: "the node has ended".into(),
-            outcome: Outcome::NotExecuted,
-        };
-        let node = self.cluster.node().ok_or_else(ended)?;
+        let node = self.cluster.node().ok_or_else(|| DocumentError::not_executed("the node has ended"))?;
         if !self.reports.add(name) {
             return Err(DocumentError::Invalid(format!(
                 "this node follows {name} already: clone that handle"
@@ -228,7 +234,7 @@ impl Service for ConfigCentre {
     }
 
     fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
-        let documents = self.mirror.borrow().documents();
+        let documents = self.mirror.borrow().documents().count();
         let reports = self.reports.all.borrow();
         let versions: BTreeMap<_, _> = reports.iter().map(|(name, report)| (name, report.version)).collect();
         let is_used = documents > 0 || !versions.is_empty();

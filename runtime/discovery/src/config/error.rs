@@ -65,6 +65,10 @@ impl DocumentError {
         Self::NotFound(format!("there is no document {name}"))
     }
 
+    pub(super) fn not_executed(reason: impl Into<String>) -> Self {
+        Self::Unavailable { reason: reason.into(), outcome: Outcome::NotExecuted }
+    }
+
     /// A failure of a step that does not change the document itself.
     pub(super) fn before_write(error: RowsError) -> Self {
         Self::of_rows(error, Outcome::NotExecuted)

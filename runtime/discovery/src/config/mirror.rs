@@ -27,8 +27,10 @@ impl DocumentMirror {
         self.states.get(name).and_then(Option::as_ref).map_or(0, |state| state.revision)
     }
 
-    pub(super) fn documents(&self) -> usize {
-        self.states.values().flatten().filter(|state| state.newest().is_some()).count()
+    /// Without deleted documents.
+    pub(super) fn documents(&self) -> impl Iterator<Item = (&String, &Arc<DocumentState>)> {
+        let known = self.states.iter().filter_map(|(name, state)| Some((name, state.as_ref()?)));
+        known.filter(|(_, state)| state.newest().is_some())
     }
 
     /// Counts deleted documents too.

@@ -14,7 +14,7 @@ use crate::config::error::{DocumentError, one_line};
 use crate::config::live::ValueInForce;
 use crate::config::mirror::DocumentMirror;
 use crate::config::reports::{ReaderReport, ReaderReports, RefusedVersion};
-use crate::config::saved::{AppliedDocument, DocumentFile};
+use crate::config::saved::{AppliedDocument, DocumentFile, FileContent};
 use crate::config::state::{DocumentState, DocumentVersion};
 use crate::config::store::DocumentStore;
 
@@ -35,7 +35,7 @@ pub(super) struct DocumentReader<T> {
     pub(super) value: watch::Sender<ValueInForce<T>>,
     pub(super) applied: AppliedDocument,
     /// What the file holds.
-    pub(super) saved: Option<AppliedDocument>,
+    pub(super) saved: Option<FileContent>,
     pub(super) is_loaded: bool,
 }
 
@@ -48,7 +48,7 @@ struct ReadableVersion<T> {
 impl<T: Send + Sync + 'static> DocumentReader<T> {
     /// Applies the saved file. Another build of the program may have written it.
     pub(super) fn restore(&mut self) {
-        if let Some(AppliedDocument { version, refused }) = self.saved.clone() {
+        if let Some((_, AppliedDocument { version, refused })) = self.saved.clone() {
             match version
                 .map_or_else(|| Ok(self.default_value()), |(number, text)| self.try_read(number, &text))
             {
@@ -73,7 +73,9 @@ impl<T: Send + Sync + 'static> DocumentReader<T> {
             if let Some(state) = state
                 && let Some(target) = state.version_for(&self.file.name, self.node.as_str(), zone.as_deref())
             {
-                let step = Some((state.revision, target.map(|version| version.info.number)));
+                // Not the revision alone: a recovery may use one again, and gives the file a new identity.
+                let number = target.map(|version| version.info.number);
+                let step = Some((state.clone(), number, self.cluster.identity()));
                 if done != step {
                     has_failed = !self.apply(&state, target).await;
                     done = step.filter(|_| !has_failed);
@@ -132,8 +134,9 @@ impl<T: Send + Sync + 'static> DocumentReader<T> {
         target: &DocumentVersion,
     ) -> Result<Option<ReadableVersion<T>>, DocumentError> {
         let in_force = self.applied.version.as_ref().map_or(0, |(number, _)| *number);
-        let is_aborted = target.info.was_released
-            && state.history.iter().any(|it| it.number == in_force && !it.was_released);
+        let was_partial = in_force > target.info.number
+            || state.history.iter().any(|it| it.number == in_force && !it.was_released);
+        let is_aborted = target.info.was_released && was_partial;
         let newer_than = if is_aborted { 0 } else { in_force };
         for info in state.versions() {
             if info.was_released
@@ -167,14 +170,12 @@ impl<T: Send + Sync + 'static> DocumentReader<T> {
     }
 
     async fn save(&mut self) -> Result<(), String> {
-        if self.saved.as_ref() != Some(&self.applied) {
+        let content = (self.cluster.identity(), self.applied.clone());
+        if self.saved.as_ref() != Some(&content) {
             // A write that fails may have replaced the file.
             self.saved = None;
-            self.file
-                .save(self.cluster.identity(), self.applied.clone())
-                .await
-                .map_err(|it| it.to_string())?;
-            self.saved = Some(self.applied.clone());
+            self.file.save(content.clone()).await.map_err(|error| error.to_string())?;
+            self.saved = Some(content);
         }
         Ok(())
     }

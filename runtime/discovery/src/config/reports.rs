@@ -1,4 +1,4 @@
-//! What each node reports of the documents that its program reads, and the actor that gives the reports to other nodes.
+//! Reports on the documents that a node's program reads, and the actor that gives them to other nodes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -48,8 +48,8 @@ async fn list(request: RouteRequest) -> HttpResult<Json<Value>> {
     let mut documents = Vec::new();
     for (name, state) in request.service::<ConfigCentre>()?.list().await? {
         if request.may_read(&format!("config/{name}")) {
-            let released = state.released.map(|version| version.info);
-            let (partial, rule) = state.partial.map(|it| (it.version.info, it.rule)).unzip();
+            let released = state.released.as_ref().map(|version| &version.info);
+            let (partial, rule) = state.partial.as_ref().map(|it| (&it.version.info, &it.rule)).unzip();
             documents.push(json!({ "name": name, "released": released, "partial": partial, "rule": rule }));
         }
     }

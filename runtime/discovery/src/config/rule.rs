@@ -61,6 +61,11 @@ impl ReleaseRule {
         if self.zones.is_empty() { Some(false) } else { zone.map(|zone| self.zones.contains(zone)) }
     }
 
+    /// What the writer asked for. The ranks of a share also depend on which nodes answered.
+    pub(super) const fn terms(&self) -> (Option<u8>, &BTreeSet<String>, &BTreeSet<String>) {
+        (self.share, &self.zones, &self.nodes)
+    }
+
     pub(super) const fn has_share(&self) -> bool {
         self.share.is_some()
     }

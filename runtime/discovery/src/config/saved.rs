@@ -24,6 +24,9 @@ pub(super) struct AppliedDocument {
     pub(super) refused: Option<RefusedVersion>,
 }
 
+/// The cluster's identity, if the node knew it, and what the node applied.
+pub(super) type FileContent = (Option<String>, AppliedDocument);
+
 /// The file of one document on one node.
 pub(super) struct DocumentFile {
     pub(super) env: Env,
@@ -35,14 +38,13 @@ pub(super) struct DocumentFile {
 struct SavedDocument {
     node: String,
     name: String,
-    /// The cluster's identity, if the node knew it.
     cluster: Option<String>,
     applied: AppliedDocument,
 }
 
 impl DocumentFile {
     /// `None` without a file. A damaged or foreign one is ignored with a warning.
-    pub(super) async fn load(&self, cluster: Option<String>) -> Option<AppliedDocument> {
+    pub(super) async fn load(&self, cluster: Option<String>) -> Option<FileContent> {
         let path = self.path();
         let reason = match self.env.on_disk("config", move |disk| read(disk, path)).await {
             Ok(None) => return None,
@@ -54,14 +56,14 @@ impl DocumentFile {
             Ok(Some(saved)) if saved.cluster.is_some() && saved.cluster != cluster => {
                 "it belongs to another cluster".to_owned()
             }
-            Ok(Some(saved)) => return Some(saved.applied),
+            Ok(Some(saved)) => return Some((saved.cluster, saved.applied)),
         };
         tracing::warn!(node = self.node, file = %self.path().display(), reason, "ignoring a saved document");
         None
     }
 
     /// Replaces the file atomically and durably. Does nothing on a node without a directory.
-    pub(super) async fn save(&self, cluster: Option<String>, applied: AppliedDocument) -> io::Result<()> {
+    pub(super) async fn save(&self, (cluster, applied): FileContent) -> io::Result<()> {
         let saved = SavedDocument { node: self.node.clone(), name: self.name.clone(), cluster, applied };
         let (path, mut page) = (self.path(), BytesMut::new());
         encode(&saved, Form::Named, &mut page).map_err(io::Error::other)?;

@@ -127,7 +127,8 @@ impl DocumentState {
         rule: Option<ReleaseRule>,
     ) -> Result<(), DocumentError> {
         self.check_release(rule.as_ref())?;
-        let has_same_nodes = self.partial.as_ref().map(|partial| &partial.rule) == rule.as_ref();
+        let has_same_nodes = self.partial.as_ref().map(|partial| partial.rule.terms())
+            == rule.as_ref().map(ReleaseRule::terms);
         if has_same_nodes && self.newest().is_some_and(|newest| newest.document == version.document) {
             return Ok(());
         }

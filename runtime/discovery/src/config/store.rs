@@ -3,11 +3,9 @@
 //! A writer copies a text into the history before the state lets go of it, and deletes texts only after the state has dropped them.
 //! So a writer may die between any two steps. The next one deletes what it left.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod::Node;
-use synod::error::Outcome;
 use synod::services::ServiceError;
 use synod::services::rows::{Rows, RowsError};
 use tokio::time::Instant;
@@ -36,13 +34,6 @@ impl DocumentStore {
         check_name(name)?;
         let state = self.states.get(&format!("{DOCUMENTS}{name}")).await;
         Ok(state.map_err(DocumentError::before_write)?.unwrap_or_default())
-    }
-
-    /// Without deleted documents.
-    pub(super) async fn list(&self) -> Result<BTreeMap<String, DocumentState>, DocumentError> {
-        let rows = self.states.list(DOCUMENTS).await.map_err(DocumentError::before_write)?;
-        let present = rows.into_iter().filter(|(_, state)| state.newest().is_some());
-        Ok(present.map(|(mut key, state)| (key.split_off(DOCUMENTS.len()), state)).collect())
     }
 
     /// A version of `state`. `None` if it is not kept, or no longer.
@@ -85,12 +76,12 @@ impl DocumentStore {
                 return Ok((before, after));
             }
         }
-        let reason = format!("other writers kept changing {name}");
-        Err(DocumentError::Unavailable { reason, outcome: Outcome::NotExecuted })
+        Err(DocumentError::not_executed(format!("other writers kept changing {name}")))
     }
 
-    /// Deletes the texts that `state` has dropped.
-    pub(super) async fn collect_garbage(&self, name: &str, state: &DocumentState) -> Result<(), RowsError> {
+    /// Deletes the texts that the document's state has dropped.
+    pub(super) async fn collect_garbage(&self, name: &str) -> Result<(), RowsError> {
+        let state = self.states.get(&format!("{DOCUMENTS}{name}")).await?.unwrap_or_default();
         let prefix = format!("history/{name}/");
         for key in self.texts.list(&prefix).await?.into_keys() {
             if key[prefix.len()..].parse().is_ok_and(|number| state.has_dropped(number)) {

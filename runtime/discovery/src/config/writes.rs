@@ -21,7 +21,7 @@ const DOCUMENTS_MAX: usize = 200;
 const NAMES_MAX: usize = 10_000;
 /// Maximum size of a comment, in bytes.
 const COMMENT_BYTES_MAX: usize = 256;
-/// How long a write waits for this node's mirror, before and after it.
+/// How long a write waits for this node's mirror to show it.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Author, comment, condition and rule of a new version.
@@ -93,13 +93,13 @@ impl ConfigCentre {
             None => None,
         };
         // The limits are counted in the mirror.
-        let _late = timeout(MIRROR_TIMEOUT, self.mirror.clone().wait_for(|it| it.is_synced)).await.is_err();
+        self.synced().await?;
         let time_ms = u64::try_from(self.system.env().clock.wall().as_millis()).unwrap_or(u64::MAX);
         let bytes = document.text().len();
         let info = VersionInfo { number: 0, author, time_ms, comment, bytes, was_released: false };
         let version = DocumentVersion { info, document };
         self.write(name, if_version, |state| {
-            self.check_room(state)?;
+            self.check_room(name, state)?;
             state.put(version.clone(), rule.clone())
         })
         .await
@@ -183,15 +183,12 @@ impl ConfigCentre {
             }
             _ => change(state),
         };
-        let (before, after) = self.store.update(name, conditional).await?;
+        check_name(name)?;
+        let updated = self.store.update(name, conditional).await;
+        self.clean_up(name, updated.as_ref().ok().map(|(_, after)| after)).await?;
+        let (before, after) = updated?;
         let (is_changed, version) = (after.revision != before.revision, newest(&after));
-        let rule = after.partial.as_ref().map(|partial| partial.rule.clone());
-        let (store, own_name) = (self.store.clone(), name.to_owned());
-        self.cluster.spawn_task(async move {
-            if let Err(error) = store.collect_garbage(&own_name, &after).await {
-                tracing::debug!(document = own_name, %error, "leaving old texts to the next write");
-            }
-        });
+        let rule = after.partial.map(|partial| partial.rule);
         if is_changed {
             tracing::info!(node = %self.system.name(), document = name, version, "changed a document");
             let _late = timeout(MIRROR_TIMEOUT, self.passed(name, before.revision)).await;
@@ -203,6 +200,23 @@ impl ConfigCentre {
             reached.extend((is_included == Some(true)).then(|| node.to_string()));
         }
         Ok(WriteReceipt { is_changed, version, rule, reached })
+    }
+
+    /// Deletes dropped texts, also after a failed write. It waits only after a deletion, which no further write may follow.
+    async fn clean_up(&self, name: &str, after: Option<&DocumentState>) -> Result<(), DocumentError> {
+        if after.is_some_and(|state| state.newest().is_none()) {
+            return self.store.collect_garbage(name).await.map_err(|error| DocumentError::Unavailable {
+                reason: format!("{name} is deleted, but old texts may remain, so delete it again: {error}"),
+                outcome: Outcome::Unknown,
+            });
+        }
+        let (store, name) = (self.store.clone(), name.to_owned());
+        self.cluster.spawn_task(async move {
+            if let Err(error) = store.collect_garbage(&name).await {
+                tracing::debug!(document = name, %error, "leaving old texts to the next write");
+            }
+        });
+        Ok(())
     }
 
     fn check(&self, name: &str, document: &Document, comment: &str) -> Result<(), DocumentError> {
@@ -224,14 +238,12 @@ impl ConfigCentre {
         }
     }
 
-    /// Writers that create documents at the same moment may each take the last place.
-    fn check_room(&self, state: &DocumentState) -> Result<(), DocumentError> {
+    /// Writers that create documents at the same moment may each take the last place. Features always have room.
+    fn check_room(&self, name: &str, state: &DocumentState) -> Result<(), DocumentError> {
         let mirror = self.mirror.borrow();
-        if state.newest().is_some() {
+        if state.newest().is_some() || name.starts_with(RESERVED_PREFIX) {
             Ok(())
-        } else if !mirror.is_synced {
-            Err(not_yet("this node has not read the list of documents yet"))
-        } else if mirror.documents() >= DOCUMENTS_MAX {
+        } else if mirror.documents().count() >= DOCUMENTS_MAX {
             Err(DocumentError::Limit(format!("the cluster has {DOCUMENTS_MAX} documents: delete one first")))
         } else if state.revision == 0 && mirror.names() >= NAMES_MAX {
             Err(DocumentError::Limit(format!("{NAMES_MAX} names of documents were used: take a deleted one")))
@@ -246,7 +258,7 @@ impl ConfigCentre {
         let view = self.cluster.view();
         let mut candidates: Vec<String> = view.present().map(|(node, _)| node.to_string()).collect();
         if candidates.is_empty() {
-            return Err(not_yet("this node has not read the list of members yet"));
+            return Err(DocumentError::not_executed("this node has not read the list of members yet"));
         }
         rule.check(&view)?;
         if rule.has_share() {
@@ -261,8 +273,4 @@ impl ConfigCentre {
 
 fn existing<'a>(name: &str, state: &'a mut DocumentState) -> Result<&'a mut DocumentState, DocumentError> {
     if state.newest().is_some() { Ok(state) } else { Err(DocumentError::absent(name)) }
-}
-
-fn not_yet(reason: &str) -> DocumentError {
-    DocumentError::Unavailable { reason: reason.to_owned(), outcome: Outcome::NotExecuted }
 }

@@ -93,6 +93,20 @@ fn a_node_that_was_cut_off_during_an_update_gets_it_later() {
     });
 }
 
+/// A recovered cluster continues from the state of its survivor, which may be older than that of a reader.
+#[test]
+fn a_node_applies_another_text_under_the_same_revision() {
+    run(6, &["a"], async |shops, _| {
+        let shop = shops.node("a").await;
+        shop.put(1).await;
+        let mut state = shop.centre.state(NAME).await.unwrap();
+        state.released.as_mut().unwrap().document = discount(2);
+        let rows = shop.node.rows("synod-config").unwrap();
+        rows.update("documents/prices", |_| Some(state.clone())).await.unwrap();
+        assert_eq!(discounts(&shops, &["a"]).await, [2]);
+    });
+}
+
 /// The history is the only thing that a node fetches after a notification.
 #[test]
 fn a_node_that_cannot_read_the_history_tries_again() {
@@ -135,6 +149,19 @@ fn a_node_that_was_away_takes_the_newest_good_release() {
         shop.centre.put(NAME, discount(3), to_joiner()).await.unwrap();
         assert_eq!(discounts(&shops, &["a", "joiner"]).await, [2, 3]);
         shops.kill("joiner");
+        shop.centre.abort(NAME, None).await.unwrap();
+        comes_back_with(2).await;
+
+        // The same after the withdrawn version has left the history.
+        shop.put(104).await;
+        shop.put(2).await;
+        shop.put(105).await;
+        shop.centre.put(NAME, discount(4), to_joiner()).await.unwrap();
+        assert_eq!(discounts(&shops, &["a", "joiner"]).await, [2, 4]);
+        shops.kill("joiner");
+        for trial in 200..240 {
+            shop.centre.put(NAME, discount(trial), to_joiner()).await.unwrap();
+        }
         shop.centre.abort(NAME, None).await.unwrap();
         comes_back_with(2).await;
 

@@ -74,12 +74,16 @@ fn widening_takes_no_node_out_although_the_members_have_changed() {
             shops.pause(name);
         }
         let writer = shops.node(voter).await;
-        let widen = writer.centre.widen(NAME, ReleaseRule::new().share(30), None);
+        let widen = async {
+            let rule = || ReleaseRule::new().share(30);
+            join(writer.centre.widen(NAME, rule(), None), put_to(&writer, 1, rule())).await
+        };
         let resume = async {
             sleep(SECOND).await;
             outside.iter().for_each(|name| shops.resume(name));
         };
-        assert_eq!(join(widen, resume).await.0.unwrap().reached, first);
+        let ((widened, repeated), ()) = join(widen, resume).await;
+        assert_eq!((widened.unwrap().reached, repeated.unwrap().is_changed), (first, false));
     });
 }
 

@@ -21,7 +21,6 @@ async fn history(shop: &Shop) -> Vec<u64> {
 }
 
 async fn stored_texts(shop: &Shop) -> usize {
-    sleep(SECOND).await;
     shop.node.rows::<Document>("synod-config").unwrap().list("history/").await.unwrap().len()
 }
 
@@ -56,9 +55,9 @@ fn a_number_is_not_used_again_after_a_deletion() {
         assert_eq!([shop.put(1).await, shop.put(2).await], [1, 2]);
         assert!(matches!(shop.centre.delete(NAME, Some(1)).await, Err(DocumentError::Conflict { .. })));
         assert!(shop.centre.delete(NAME, Some(2)).await.unwrap().is_changed);
+        assert_eq!((stored_texts(&shop).await, shop.centre.list().await.unwrap().len()), (0, 0));
         assert!(!shop.centre.delete(NAME, None).await.unwrap().is_changed);
         assert_eq!(discounts(&shops, &VOTERS).await, [0; 3]);
-        assert_eq!((stored_texts(&shop).await, shop.centre.list().await.unwrap().len()), (0, 0));
         let created = shop.centre.put(NAME, discount(1), WriteOptions::new().if_version(0)).await;
         assert_eq!((created.unwrap().version, history(&shop).await), (3, vec![3]));
     });
@@ -114,6 +113,7 @@ fn the_history_is_bounded_and_keeps_the_target_of_a_rollback() {
             shop.put(percent).await;
         }
         assert_eq!(history(&shop).await, (8..=40).rev().collect::<Vec<_>>());
+        sleep(SECOND).await;
         assert_eq!(stored_texts(&shop).await, 32);
         for trial in 0..6 {
             let large = toml(&format!("discount = {trial}\n#{}", "x".repeat(DOCUMENT_BYTES_MAX - 20)));
@@ -124,6 +124,7 @@ fn the_history_is_bounded_and_keeps_the_target_of_a_rollback() {
         }
         shop.centre.abort(NAME, None).await.unwrap();
         assert_eq!(history(&shop).await, [46, 45, 44, 43, 40, 39]);
+        sleep(SECOND).await;
         assert_eq!(stored_texts(&shop).await, 5);
         shop.centre.rollback(NAME, None, WriteOptions::new()).await.unwrap();
         assert_eq!(discounts(&shops, &["a"]).await, [39]);
@@ -151,6 +152,8 @@ fn names_comments_and_the_number_of_documents_have_limits() {
         centre.put("shop.0", discount(2), WriteOptions::new()).await.unwrap();
         centre.delete("shop.1", None).await.unwrap();
         put("more", "").await.unwrap();
+        centre.check_writes("synod-proxy", |_| Ok(()));
+        put("synod-proxy", "").await.unwrap();
     });
 }
 
