@@ -218,14 +218,15 @@ const NO_CLIENTS: &str =
 fn find(clients: &Clients, request: &ServiceRequest) -> Result<Arc<Client>, Fault> {
     let unless_empty = |reason| if clients.clients.is_empty() { NO_CLIENTS } else { reason };
     let no_token = || Fault::Unauthenticated(unless_empty(NO_TOKEN));
-    let consul_token = request.headers().get(CONSUL_TOKEN).filter(|value| !value.is_empty());
-    let sent = consul_token.map(|value| value.to_str().ok());
-    let found = match sent.or_else(|| request.headers().get(AUTHORIZATION).map(bearer_token)) {
+    let authorization = request.headers().get(AUTHORIZATION);
+    let consul_token = request.headers().get(CONSUL_TOKEN).and_then(|value| value.to_str().ok());
+    let token = authorization.and_then(bearer_token).or(consul_token.filter(|token| !token.is_empty()));
+    let found = match token {
         Some(token) => {
-            let token = token.ok_or_else(no_token)?;
             let unknown = Fault::InvalidToken(unless_empty("the token is not known here"));
             clients.find(Proof::Token(token.trim())).ok_or(unknown)?
         }
+        None if authorization.is_some() => return Err(no_token()),
         None => match request.conn_data::<CertificateNames>() {
             Some(CertificateNames(names)) => {
                 let unknown = Fault::Unauthenticated(unless_empty(
