@@ -367,6 +367,21 @@ fn a_node_does_not_begin_without_the_file_that_says_who_may_do_what() {
 }
 
 #[test]
+fn a_node_serves_dns_only_if_told_and_does_not_begin_with_bad_settings_for_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Alone::surrounded(directory.path(), "", "", &[(b"SYNOD_DNS_NAME", b"of a script")]);
+    assert!(!node.began.contains("DNS"), "{}", node.began);
+    let taken = format!("dns.listen={}", node.http);
+    for (set, words) in [("dns.domain=a..b", "dns.domain: "), ("dns.domain=a", "dns.listen: cannot listen")] {
+        let mut other = Command::new(BINARY);
+        let other = other.args(["node", "--config", "node.toml", "--set", &taken, "--set", set]);
+        let ended = other.current_dir(directory.path()).output().unwrap();
+        let said = String::from_utf8_lossy(&ended.stderr);
+        assert!(ended.status.code() == Some(1) && said.contains(words), "{said}");
+    }
+}
+
+#[test]
 fn a_node_that_cannot_start_ends_although_nobody_reads_why() {
     let directory = tempfile::tempdir().unwrap();
     drop(Alone::start(directory.path()));

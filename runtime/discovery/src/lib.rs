@@ -2,5 +2,8 @@
 
 pub mod calls;
 pub mod config;
+pub mod consul;
+#[cfg(feature = "dns")]
+pub mod dns;
 pub mod registry;
 pub mod routes;

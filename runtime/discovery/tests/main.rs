@@ -2,5 +2,8 @@
 
 mod calls;
 mod config;
+mod consul;
+#[cfg(feature = "dns")]
+mod dns;
 mod registry;
 mod world;

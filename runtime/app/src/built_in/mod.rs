@@ -2,6 +2,8 @@
 
 mod built_in_feature;
 mod config;
+mod consul;
+mod dns;
 mod registry;
 mod table;
 

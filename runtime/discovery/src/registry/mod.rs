@@ -20,6 +20,7 @@ mod presence;
 mod probes;
 mod registration;
 mod row;
+mod service_of;
 mod status;
 mod tracker;
 mod validation;

@@ -1,0 +1,79 @@
+//! Turns the body of `PUT /v1/agent/service/register` into an instance. The registry checks names and limits.
+
+use serde_json::Value;
+use synod_gateway::HttpResult;
+
+use crate::consul::fields::Fields;
+use crate::registry::{Check, Instance};
+
+/// The fields that select a kind of check which the registry does not run.
+const OTHER_CHECKS: [&str; 9] = [
+    "Args",
+    "Script",
+    "ScriptArgs",
+    "DockerContainerID",
+    "GRPC",
+    "H2PING",
+    "UDP",
+    "OSService",
+    "AliasService",
+];
+
+/// The instance that `body` describes.
+pub(super) fn instance(body: &[u8], default_address: Option<String>) -> HttpResult<Instance> {
+    let mut fields = Fields::of_body(body)?;
+    let service: String = fields.take("Name")?.ok_or_else(|| fields.refusal("Name", "it is missing"))?;
+    let id = fields.take("ID")?.unwrap_or_else(|| service.clone());
+    let address = fields.take("Address")?.or(default_address);
+    let port = fields.take("Port")?.unwrap_or(0);
+    let mut instance = Instance::new(service, id).at(address.unwrap_or_default(), port);
+    instance.tags = fields.take("Tags")?.unwrap_or_default();
+    instance.metadata = fields.take("Meta")?.unwrap_or_default();
+
+    let mut weights = fields.take_object("Weights")?;
+    instance.weight = weights.take("Passing")?.unwrap_or(1);
+    weights.finish(&["Warning"])?;
+    let mut locality = fields.take_object("Locality")?;
+    instance.zone = locality.take("Zone")?.unwrap_or_default();
+    locality.finish(&["Region"])?;
+
+    let checks = [fields.take_object("Check")?].into_iter().chain(fields.take_objects("Checks")?);
+    instance.checks = checks.filter(|it| !it.is_empty()).map(check).collect::<HttpResult<_>>()?;
+    fields.expect("Namespace", "default")?;
+    fields.expect("Partition", "default")?;
+    // Only `catalog/register` could override tags.
+    fields.finish(&["EnableTagOverride"])?;
+    Ok(instance)
+}
+
+fn check(mut fields: Fields) -> HttpResult<Check> {
+    let mut check = kind(&mut fields)?;
+    check.id = fields.take("CheckID")?.unwrap_or_default();
+    check.name = fields.take("Name")?.unwrap_or_default();
+    check.timeout = fields.take_duration("Timeout")?.unwrap_or(check.timeout);
+    check.deregister_after = fields.take_duration("DeregisterCriticalServiceAfter")?;
+    check.initial = fields.take("Status")?.unwrap_or(check.initial);
+    if check.is_active() {
+        check.successes = fields.take("SuccessBeforePassing")?.unwrap_or(1);
+        check.failures = fields.take("FailuresBeforeCritical")?.unwrap_or(1);
+    }
+    fields.expect("Method", "GET")?;
+    // The registry follows no redirect and refuses `https`, so two of these change nothing.
+    fields.finish(&["Notes", "FailuresBeforeWarning", "DisableRedirects", "TLSSkipVerify"])?;
+    Ok(check)
+}
+
+fn kind(fields: &mut Fields) -> HttpResult<Check> {
+    for name in OTHER_CHECKS {
+        if fields.take::<Value>(name)?.is_some_and(|value| value != Value::Array(Vec::new())) {
+            return Err(fields.refusal(name, "such checks are not supported, so use TTL, HTTP or TCP"));
+        }
+    }
+    let (ttl, interval) = (fields.take_duration("TTL")?, fields.take_duration("Interval")?);
+    match (ttl, fields.take::<String>("HTTP")?, fields.take::<String>("TCP")?, interval) {
+        (Some(ttl), None, None, None) => Ok(Check::ttl(ttl)),
+        (None, Some(url), None, Some(interval)) => Ok(Check::http(url, interval)),
+        (None, None, Some(address), Some(interval)) => Ok(Check::tcp(address, interval)),
+        _ => Err(fields.refusal("TTL", "a check has either a TTL, or an Interval and one of HTTP and TCP")),
+    }
+}

@@ -1,0 +1,8 @@
+//! Consul's routes and `/http_sd` at a real node. `.ci/consul` runs real clients.
+
+mod bad_input;
+mod blocking;
+mod health;
+mod registration;
+mod rights;
+pub(crate) mod served;
