@@ -1,4 +1,4 @@
-//! What callers read: instances with their health, the list of a service, and handles that follow changes.
+//! Instances with their health, the list of a service, and handles that follow changes.
 
 use std::fmt;
 use std::future::pending;
