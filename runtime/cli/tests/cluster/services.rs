@@ -2,11 +2,14 @@
 
 use std::fs;
 use std::net::TcpListener;
+use std::pin::Pin;
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 
 use clap::Parser;
 use rustix::process::Signal;
 use serde_json::{Value, json};
+use synod::node::{Drain, Service};
 use synod_app::App;
 use synod_app::process::{NodeOptions, run_node};
 
@@ -216,6 +219,15 @@ fn rights(cluster: &Cluster) {
     }
 }
 
+/// Keeps its node in the state `leaving`.
+struct NeverDrained;
+
+impl Service for NeverDrained {
+    fn drain<'a>(&'a self, _: &'a Drain) -> Pin<Box<dyn Future<Output = bool> + Send + 'a>> {
+        Box::pin(async { false })
+    }
+}
+
 #[derive(Parser)]
 struct Arguments {
     #[command(flatten)]
@@ -228,7 +240,11 @@ fn program() {
     let Ok(config) = std::env::var("TEST_NODE_FILE") else { return };
     let port = format!("listen.app=127.0.0.1:{}", std::env::var("TEST_APP_PORT").unwrap());
     let Arguments { options } = Arguments::parse_from(["node", "--exit-with-stdin", "--set", &port]);
-    assert!(run_node(App::new("web").get("/", async || "hello"), config.into(), options).is_ok());
+    let app = App::new("web").get("/", async || "hello").on_start(async |node| {
+        node.add_service(Arc::new(NeverDrained));
+        Ok(())
+    });
+    assert!(run_node(app, config.into(), options).is_ok());
 }
 
 /// Runs the program as `node-3`, and waits until it answers on its own port.
@@ -267,8 +283,14 @@ fn a_program_follows_its_membership_and_starts_without_a_majority() {
     cluster.signal(2, Signal::CONT);
     cluster.shows(0, "show web", &passing);
 
-    let (done, said) = cluster.run(&format!("nodes drain node-3 --addr 127.0.0.1:{}", cluster.http(0)));
-    assert!(done, "{said}");
-    // Its process still runs for a moment, and would be listed as critical.
-    assert!(cluster.service(0, "show web").1.contains("has no instance"));
+    let drain = |method| {
+        until("the change is taken", || {
+            cluster.request(0, method, "/nodes/node-3/drain", "").filter(|it| it.0 < 300)
+        })
+    };
+    drain("PUT");
+    cluster.shows(0, "show web", "has no instance");
+    assert_eq!(cluster.request(3, "GET", "/", ""), Some((200, "hello".to_owned())));
+    drain("DELETE");
+    cluster.shows(0, "show web", &passing);
 }
