@@ -38,6 +38,9 @@ impl RegistrySettings {
         }
         let settings: Self = source.read(SECTION)?;
         let (plain, address) = (|| Instance::new("service", "id"), settings.address.as_deref());
+        if address == Some("") {
+            return Err(source.refusal("registry.address", "is empty"));
+        }
         for (key, instance) in [
             ("registry.address", plain().at(address.unwrap_or_default(), 1)),
             ("registry.tags", settings.tags.iter().fold(plain(), Instance::tag)),

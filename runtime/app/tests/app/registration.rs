@@ -107,6 +107,7 @@ fn a_wrong_key_of_the_section_is_refused_before_the_start() {
         ("adress = 'a'", &[][..], "node.toml: registry.adress: unknown field"),
         ("address = 'http://a:80'", &[], "node.toml: registry.address: write a host name"),
         ("tags = [\"a\\nb\"]", &[], "node.toml: registry.tags: a tag contains a control character"),
+        ("address = ''", &[], "node.toml: registry.address: is empty"),
         ("port = 0", &[], "node.toml: registry.port: invalid value"),
         ("", &["--set", "registry.weight=0"], "--set registry.weight: registry.weight: weight is 0"),
     ] {

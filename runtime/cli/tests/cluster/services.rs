@@ -140,6 +140,8 @@ fn waiting(cluster: &Cluster) {
     let waits = get(&format!("{after}&wait_ms=60000"));
     assert_eq!(parsed(answer(get(&format!("{after}&wait_ms=300")))), before);
     assert_eq!(parsed(answer(get(&format!("{after}&timeout_ms=1000")))), before);
+    // The wait is longer than `answer` reads.
+    assert_eq!(parsed(answer(get(&format!("?after={}&wait_ms=60000", u64::MAX)))), before);
     assert!(cluster.service(0, "maintenance stock stock-1 --end").0);
     let changed = parsed(answer(waits));
     assert!(changed["index"].as_u64() > before["index"].as_u64(), "{changed}");

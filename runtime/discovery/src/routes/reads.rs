@@ -14,6 +14,8 @@ use crate::routes::reports::{InstanceReport, ServiceCatalog, ServiceReport, Serv
 /// Maximum time for which a request waits for a change.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(60);
 const WAIT_DEFAULT: Duration = Duration::from_secs(30);
+/// Maximum wait at a node whose index is below the client's. The node may lag, or its index has fallen with a restart.
+const WAIT_BEHIND: Duration = Duration::from_secs(1);
 /// How long a request waits at a node that has not read the registry yet.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(1);
 /// A wait ends this long before the request's deadline, so that the client gets the list and no error.
@@ -39,8 +41,9 @@ pub(super) async fn show(request: RouteRequest) -> HttpResult<Json<ServiceReport
     let (service, selection) = (request.parameter("service")?, Selection::of(&request)?);
     let mut follower = synced(&request).await?.follow(&service);
     if let Some(after) = selection.after {
-        let wait =
-            selection.wait.unwrap_or(WAIT_DEFAULT).min(request.time_left().saturating_sub(ANSWER_TIME));
+        let most = if follower.present().index < after { WAIT_BEHIND } else { WAIT_MAX };
+        let left = request.time_left().saturating_sub(ANSWER_TIME);
+        let wait = selection.wait.unwrap_or(WAIT_DEFAULT).min(most).min(left);
         let changed = async {
             while follower.present().index <= after {
                 follower.changed().await;
@@ -70,7 +73,7 @@ impl Selection {
             let number = || value.parse::<u64>().map_err(|_| bad("it is no whole number"));
             let is_repeated = match name.as_str() {
                 "after" => selection.after.replace(number()?).is_some(),
-                "wait_ms" => selection.wait.replace(Duration::from_millis(number()?).min(WAIT_MAX)).is_some(),
+                "wait_ms" => selection.wait.replace(Duration::from_millis(number()?)).is_some(),
                 "available" => {
                     let is_available = value.parse().map_err(|_| bad("use true or false"))?;
                     selection.is_available.replace(is_available).is_some()
