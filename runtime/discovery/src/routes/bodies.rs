@@ -1,4 +1,4 @@
-//! What clients send: queries and JSON bodies. An unknown parameter or field is refused by its name.
+//! The queries and JSON bodies of requests. An unknown parameter or field is refused by its name.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What the routes answer. The command `synod service` reads the same types.
+//! The answers of the routes. The command `synod service` reads the same types.
 
 use std::collections::BTreeMap;
 
