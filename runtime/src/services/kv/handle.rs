@@ -38,6 +38,11 @@ pub(crate) fn receives_changes(status: &Status) -> bool {
     status.leader.is_some() && member.is_some_and(|member| member.duty.holds_data())
 }
 
+/// Like [`receives_changes`], but not for an empty replica. A voter that lost its disk knows the leader, and gets no entries until it is replaced.
+pub(crate) fn receives_entries(status: &Status) -> bool {
+    receives_changes(status) && status.last_index > LogIndex::ZERO
+}
+
 /// Where the map is.
 #[derive(Clone, Debug)]
 enum MapLocation {

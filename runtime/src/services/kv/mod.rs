@@ -27,7 +27,7 @@ mod watch;
 pub use command::{Answer, Command, Query, Reply};
 pub use error::{BadKey, KvCause, KvError};
 pub use handle::Kv;
-pub(crate) use handle::receives_changes;
+pub(crate) use handle::{receives_changes, receives_entries};
 pub use limits::KvLimits;
 pub use map::{Map, RANGE_BYTES, TXN_READ_BYTES};
 #[doc(hidden)]

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::address::stable_hash;
 use crate::retry::Backoff;
-use crate::services::kv::{Consistency, KvError, Range};
+use crate::services::kv::{Consistency, KvError, RANGE_BYTES, Range};
 use crate::services::members::Cluster;
 use crate::services::rows::error::RowsError;
 use crate::services::rows::long_poll::{self, EncodedRow, PollReply, PollRows};
@@ -103,7 +103,13 @@ impl RowFollower {
             let page = self.cluster.map().range(range, Consistency::Linearizable).await?;
             let Some(last) = page.value.last() else { break page.index.0 };
             pages.push((last.key.clone(), page.index.0));
+            // A page that no limit cut is the last. An empty one may never come while keys are added at the end.
+            let bytes: usize = page.value.iter().map(|row| row.key.len() + row.value.len()).sum();
+            let is_last = page.value.len() < PAGE && bytes < RANGE_BYTES / 2;
             present.extend(page.value.into_iter().map(|row| (row.key, (row.value, row.index.0))));
+            if is_last {
+                break page.index.0;
+            }
         };
         let deleted = self.given.keys().filter(|key| !present.contains_key(*key));
         let mut rows: Vec<EncodedRow> =

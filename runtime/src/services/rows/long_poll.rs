@@ -11,7 +11,7 @@ use synod_protocols::LogIndex;
 use synod_protocols::prng::Prng;
 use tokio::time::timeout;
 
-use crate::services::kv::{Consistency, Kv, KvCause, KvError, Range, receives_changes};
+use crate::services::kv::{Consistency, Kv, KvCause, KvError, Range, receives_entries};
 use crate::services::members::Cluster;
 
 /// How long a poll waits for a change. A replica that is cut off meanwhile is noticed after it.
@@ -97,7 +97,7 @@ fn name_on(node: &str) -> String {
 }
 
 async fn poll_here(map: &Kv, poll: &PollRows) -> PollReply {
-    if !map.status().await.is_ok_and(|status| receives_changes(&status)) {
+    if !map.status().await.is_ok_and(|status| receives_entries(&status)) {
         return PollReply::Unavailable;
     }
     match changes(map, poll).await {

@@ -9,7 +9,7 @@ use synod_transport::PeerName;
 use tokio::time::{sleep, timeout};
 
 use crate::address::node_id;
-use crate::services::kv::{Consistency, MEMBER_KEYS};
+use crate::services::kv::{Consistency, MEMBER_KEYS, receives_entries};
 use crate::services::members::local_view::LocalView;
 use crate::services::members::rows;
 use crate::services::members::server::ask;
@@ -29,7 +29,7 @@ pub(crate) async fn follow(local: Arc<LocalView>) {
         // Before the look, so that no change falls between the two.
         let changes = local.map.watch(MEMBER_KEYS, None).ok();
         let told = match changes {
-            Some(_) => local.receives_changes().await,
+            Some(_) => is_told(&local).await,
             None => false,
         };
         let view = if told {
@@ -56,11 +56,15 @@ pub(crate) async fn follow(local: Arc<LocalView>) {
     }
 }
 
+async fn is_told(local: &LocalView) -> bool {
+    local.receives_changes().await && local.map.status().await.is_ok_and(|status| receives_entries(&status))
+}
+
 /// Completes when this node's replica is told the changes.
 async fn until_told(local: &LocalView) {
     loop {
         sleep(RECHECK_INTERVAL).await;
-        if local.receives_changes().await {
+        if is_told(local).await {
             return;
         }
     }
