@@ -9,7 +9,7 @@ use super::candidates::CandidateList;
 use super::config::BalancerConfig;
 use super::ejection::{Baseline, EjectionCause, EjectionEvent, ejection_time, max_ejected};
 use super::pick::{Pick, PickOutcome, Reason};
-use super::strategies::Selection;
+use super::strategies::ChoiceContext;
 use crate::prng::Prng;
 use crate::types::Timestamp;
 
@@ -215,7 +215,7 @@ impl Balancer {
         if count == 1 {
             return (self.candidates.positions[0], Reason::OnlyChoice);
         }
-        let selection = Selection {
+        let context = ChoiceContext {
             now,
             config: &self.config,
             backends: &mut self.backends,
@@ -228,7 +228,7 @@ impl Balancer {
             cursor: &mut self.cursor,
             rng: &mut self.rng,
         };
-        selection.choose(hash_key)
+        context.choose(hash_key)
     }
 
     fn eject_if_stalled(&mut self, now: Timestamp, position: usize, slow_call: Duration) -> bool {

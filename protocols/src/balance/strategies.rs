@@ -24,7 +24,7 @@ const RECHECK_ROUNDS: u64 = 10;
 const REDRAWS: usize = 8;
 
 /// What one choice reads and changes.
-pub(super) struct Selection<'a> {
+pub(super) struct ChoiceContext<'a> {
     pub(super) now: Timestamp,
     pub(super) config: &'a BalancerConfig,
     pub(super) backends: &'a mut [TrackedBackend],
@@ -40,7 +40,7 @@ pub(super) struct Selection<'a> {
     pub(super) rng: &'a mut Prng,
 }
 
-impl Selection<'_> {
+impl ChoiceContext<'_> {
     /// The position of the chosen backend.
     pub(super) fn choose(mut self, hash_key: Option<u64>) -> (usize, Reason) {
         let (index, reason) = match (self.config.strategy, hash_key) {
