@@ -149,6 +149,7 @@ pub trait StateMachine: Sized + Send + 'static {
     /// The log time at which [`StateMachine::expire`] has something to do next. The leader sees to it that log time gets there.
     ///
     /// Until then it appends empty entries, so that a restart loses little of the time. `expire` runs for those too.
+    /// A time that the log has reached already gets no entry of its own, and waits for the next one.
     fn wake(&self) -> Option<LogTime> {
         None
     }

@@ -58,7 +58,7 @@ pub(crate) async fn change(request: HttpRequest, state: Data<GatewayState>) -> R
     Ok(HttpResponse::Ok().json(json!({
         "was": before.as_ref().map(|report| report.summary.state),
         "finished": steps(StepReport::is_finished),
-        "unfinished": steps(|step| !step.is_finished()),
+        "unfinished": steps(|step| !step.is_finished() && step.state != "signalled"),
     })))
 }
 

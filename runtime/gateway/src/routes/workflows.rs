@@ -99,7 +99,7 @@ impl From<WorkflowError> for HttpError {
             WorkflowError::Name => StatusCode::BAD_REQUEST,
             WorkflowError::NotFound => StatusCode::NOT_FOUND,
             WorkflowError::TooLate => StatusCode::CONFLICT,
-            WorkflowError::Conflict => StatusCode::UNPROCESSABLE_ENTITY,
+            WorkflowError::Conflict | WorkflowError::SignalPending => StatusCode::UNPROCESSABLE_ENTITY,
             WorkflowError::TooManySignals => StatusCode::TOO_MANY_REQUESTS,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };

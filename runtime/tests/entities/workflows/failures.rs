@@ -149,3 +149,58 @@ fn no_more_calls_run_at_once_than_the_kind_allows() {
         },
     );
 }
+
+#[test]
+fn a_program_that_skips_a_failed_or_cancelled_step_pauses_until_it_is_resumed() {
+    with_jobs(async |site| {
+        let (charge, nap, wait) =
+            (step("charge", Call), step("nap", Sleep(60_000)), step("wait", Signal(60_000)));
+        site.set("charge", Some(Mishap::Refuses));
+        let failed = site.start("failed", &[charge.clone(), wait.clone()]).await;
+        let cancelled = site.start("cancelled", &[nap, wait.clone()]).await;
+        seconds(1).await;
+        cancelled.raw().cancel().await.unwrap();
+        seconds(1).await;
+        site.outside.lock().program = Some(vec![step("renamed", Call), wait.clone()]);
+        site.restart().await;
+        for workflow in [&failed, &cancelled] {
+            workflow.signal("wait", "go").await.unwrap();
+            assert_pauses(workflow).await;
+        }
+        assert_eq!(site.attempts("renamed"), 0);
+
+        cancelled.raw().resume().await.unwrap();
+        assert_eq!(results(&cancelled).await, ["renamed=1", "wait=go"]);
+        site.outside.lock().program = Some(vec![charge, wait]);
+        failed.raw().resume().await.unwrap();
+        assert_eq!(results(&failed).await, ["charge=failed:Unknown", "wait=go"]);
+    });
+}
+
+#[test]
+fn a_program_that_ends_without_a_failed_step_pauses() {
+    with_jobs(async |site| {
+        site.set("charge", Some(Mishap::Refuses));
+        let workflow = site.start("w", &[step("charge", Call), step("wait", Signal(60_000))]).await;
+        seconds(1).await;
+        site.outside.lock().program = Some(Vec::new());
+        site.restart().await;
+        workflow.signal("wait", "go").await.unwrap();
+        assert_pauses(&workflow).await;
+    });
+}
+
+#[test]
+fn an_operator_sees_the_first_attempt_of_a_call() {
+    with_jobs(async |site| {
+        site.set("charge", Some(Mishap::Stalls));
+        let workflow = site.start("w", &[step("charge", Call)]).await;
+        workflow.signal("early", "go").await.unwrap();
+        seconds(1).await;
+        let pool = site.world.node("writer").entities().unwrap();
+        let report = pool.inspect_workflow("job", "one", "w", Duration::from_secs(5)).await.unwrap().unwrap();
+        let steps: Vec<_> =
+            report.steps.iter().map(|step| (step.name.as_str(), step.state.as_str())).collect();
+        assert_eq!(steps, [("charge", "open"), ("early", "signalled")]);
+    });
+}

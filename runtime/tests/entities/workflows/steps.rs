@@ -139,9 +139,10 @@ fn a_signal_counts_once_in_time_and_with_its_type() {
             step("early", Signal(1)),
         ];
         let workflow = site.start("w", &steps).await;
-        for (name, value) in [("early", "first"), ("early", "second"), ("call", "forged")] {
+        for (name, value) in [("early", "first"), ("early", "first"), ("call", "forged")] {
             workflow.signal(name, value).await.unwrap();
         }
+        assert_eq!(workflow.signal("early", "second").await, Err(WorkflowError::SignalPending));
         seconds(2).await;
         assert_eq!(workflow.signal("late", "now").await, Err(WorkflowError::TooLate));
         workflow.signal("typed", 7).await.unwrap();

@@ -1,4 +1,4 @@
-//! A host's answers to an operator who inspects workflows. They read the journal, and never touch a function that runs.
+//! A host's answers to an operator who inspects workflows. They read the journal, and never poll a function that runs.
 //!
 //! The search is bounded, because it holds the journal's lock. Histories are read and decoded on another thread.
 
@@ -18,6 +18,7 @@ use crate::services::entities::routing::workflow_messages::{
 };
 use crate::services::entities::workflows::history::{StepRecord, StepState, WorkflowEnd, WorkflowHistory};
 use crate::services::entities::workflows::name::WorkflowName;
+use crate::services::entities::workflows::task::WorkflowTask;
 
 /// Maximum number of workflows that one answer looks at, and that it lists.
 const SEARCHED_MAX: usize = 2_000;
@@ -58,10 +59,13 @@ impl Handler<AskWorkflow> for Region {
     fn handle(&mut self, AskWorkflow { entity, id }: AskWorkflow, _: &mut Context<Self>) -> Self::Result {
         let (is_current, pages, journal) = (self.is_current(), self.host.pages.clone(), self.journal.clone());
         let (shard, host) = (self.shard, self.host.system.name().to_string());
+        let name = WorkflowName::new(&entity, &id);
+        let task = self.workflows.by_name.get(&name).and_then(|execution| execution.task.as_ref());
+        let calls = task.map(WorkflowTask::running_calls).unwrap_or_default();
         Box::pin(async move {
             is_current.await.then_some(())?;
-            let found = journal.inspect(|journal| find(journal.table(), WorkflowName::new(&entity, &id)));
-            let report = move || serde_json::to_string(&found.map(|it| it.report(shard, host)));
+            let found = journal.inspect(|journal| find(journal.table(), name));
+            let report = move || serde_json::to_string(&found.map(|it| it.report(shard, host, calls)));
             Some(StoredWorkflow { json: pages.on_reader(report).await?.unwrap_or_default() })
         })
     }
@@ -134,9 +138,12 @@ impl FoundWorkflow {
         (summary, history.unwrap_or_default())
     }
 
-    /// Blocks.
-    fn report(&self, shard: u32, host: String) -> WorkflowReport {
-        let (summary, history) = self.read();
+    /// `calls` are under way. The first attempt of one is not stored. Blocks.
+    fn report(&self, shard: u32, host: String, calls: Vec<String>) -> WorkflowReport {
+        let (summary, mut history) = self.read();
+        for call in calls.into_iter().filter(|_| summary.end.is_none()) {
+            history.steps.entry(call).or_default();
+        }
         let mut records: Vec<_> = history.steps.iter().collect();
         records.sort_by_key(|(_, step)| if let StepState::Done(at, _) = step.state { at } else { u64::MAX });
         let (last_first, mut room) = (records.into_iter().rev().take(STEPS_MAX), SHOWN_BYTES_MAX);
@@ -165,7 +172,7 @@ fn step_report(name: &str, step: &StepRecord, room: &mut usize) -> StepReport {
     let (state, value, failure) = match &step.state {
         StepState::Done(_, Ok(value)) => ("done", Some(value), None),
         StepState::Done(_, Err(error)) => ("failed", None, Some(error.reason())),
-        _ if signal.is_some() => ("signalled", signal, None),
+        StepState::Open if signal.is_some() && step.failures == 0 => ("signalled", signal, None),
         StepState::Open => ("open", None, None),
         StepState::Refused(reason) => ("open", None, Some(reason.as_str())),
         StepState::Waiting(_) => ("waiting", None, None),

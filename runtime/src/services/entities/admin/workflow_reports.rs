@@ -45,7 +45,7 @@ pub struct WorkflowReport {
 pub struct StepReport {
     /// Its name.
     pub name: String,
-    /// `done` or `failed` if it is finished. Otherwise `open`, `waiting`, `due`, `asked`, or `signalled` if it has not taken its signal.
+    /// `done` or `failed` if it is finished. Otherwise `open`, `waiting`, `due`, `asked`, or `signalled` if its signal came early.
     pub state: String,
     /// Its result, or that signal. Null if it is larger than 4 KiB, or later steps show 256 KiB.
     pub result: Value,

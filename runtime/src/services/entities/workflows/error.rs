@@ -119,6 +119,11 @@ pub enum WorkflowError {
     /// The id belongs to another workflow, or to one with other arguments. Nothing was started.
     #[error("the id belongs to another workflow, or to one with other arguments: choose a new id")]
     Conflict,
+    /// A signal of this name with another value waits for its step. Nothing changed.
+    #[error(
+        "a signal of this name with another value waits for its step: send this one again if the step drops that one"
+    )]
+    SignalPending,
     /// The workflow has ended, or no longer waits for the signal. Nothing changed.
     #[error("too late: the workflow has ended, or no longer waits for this signal")]
     TooLate,

@@ -192,7 +192,8 @@ impl Execution {
         match (&self.task, &entry) {
             (Some(task), HistoryEntry::Step(step, _)) => task.reconsider(step.clone()),
             (Some(task), HistoryEntry::Cancelled) => task.reconsider_all(),
-            (Some(_), HistoryEntry::Paused(_) | HistoryEntry::Resumed) | (None, _) => {}
+            (Some(_), HistoryEntry::Paused(_) | HistoryEntry::Resumed | HistoryEntry::ErrorSkipped)
+            | (None, _) => {}
         }
         self.history.apply(entry);
         (self.unsaved, self.is_idle) = (self.unsaved + 1, false);

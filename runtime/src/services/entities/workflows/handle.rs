@@ -94,7 +94,7 @@ impl RawWorkflow {
     /// Stores a signal. Only the first one of a name counts.
     ///
     /// # Errors
-    /// [`WorkflowError::TooLate`] after the step's deadline or the workflow's end.
+    /// [`WorkflowError::TooLate`] after the step's deadline or the workflow's end, and [`WorkflowError::SignalPending`].
     pub async fn signal(&self, name: &str, value: Bytes) -> Result<(), WorkflowError> {
         if !is_label(name) {
             return Err(WorkflowError::Name);

@@ -48,6 +48,9 @@ pub(crate) struct WorkflowHistory {
     pub(crate) dropped_bytes: usize,
     /// How it ended, and when.
     pub(crate) ended: Option<(WorkflowEnd, u64)>,
+    /// A replay may skip the errors up to this position, because the workflow has paused for them.
+    #[serde(default)]
+    pub(crate) skippable: u64,
 }
 
 /// What is stored of one step.
@@ -94,6 +97,8 @@ pub(crate) enum HistoryEntry {
     Cancelled,
     Paused(String),
     Resumed,
+    /// A replay did not reach a step that has an error. A pause follows.
+    ErrorSkipped,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,6 +140,7 @@ impl WorkflowHistory {
             HistoryEntry::Step(name, change) => self.change(name, change),
             HistoryEntry::Cancelled => self.cancelled = Some(self.length),
             HistoryEntry::Paused(reason) => self.paused = Some(reason),
+            HistoryEntry::ErrorSkipped => self.skippable = self.length,
             HistoryEntry::Resumed => {
                 self.paused = None;
                 self.steps.values_mut().for_each(|step| step.failures = 0);

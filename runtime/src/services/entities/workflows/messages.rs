@@ -46,6 +46,7 @@ pub(crate) enum WorkflowReply {
     Conflict,
     TooLate,
     TooManySignals,
+    SignalPending,
 }
 
 impl WorkflowReply {
@@ -54,6 +55,7 @@ impl WorkflowReply {
             Self::Accepted => Ok(()),
             Self::NotFound => Err(WorkflowError::NotFound),
             Self::Conflict => Err(WorkflowError::Conflict),
+            Self::SignalPending => Err(WorkflowError::SignalPending),
             Self::TooLate => Err(WorkflowError::TooLate),
             Self::TooManySignals => Err(WorkflowError::TooManySignals),
         }

@@ -50,8 +50,9 @@ impl Execution {
     /// The first signal of a name counts. It is no result until a step that waits for a signal takes it.
     fn signal(&mut self, step: String, value: Bytes, env: &ExecutionEnv<'_>) -> WorkflowReply {
         let (history, options) = (&self.history, &env.workflows.options);
-        if history.steps.get(&step).is_some_and(|record| record.signal.is_some()) {
-            return WorkflowReply::Accepted;
+        // The step may still drop the first one for its type, so the sender of another value has to know.
+        if let Some((_, first)) = history.steps.get(&step).and_then(|record| record.signal.as_ref()) {
+            return if *first == value { WorkflowReply::Accepted } else { WorkflowReply::SignalPending };
         }
         // Signals alone must not take the workflow to a limit.
         let is_full = match history.state_of(&step) {

@@ -43,7 +43,9 @@ impl Execution {
                 TaskPoll::Quiet => task.next_step(&self.history, self.committed),
                 TaskPoll::Busy => None,
                 TaskPoll::Ended(result) => {
-                    self.finish(result, env);
+                    if !self.pauses_for_skipped_error() {
+                        self.finish(result, env);
+                    }
                     continue;
                 }
                 TaskPoll::Fault(reason) => {
@@ -111,6 +113,11 @@ impl Execution {
             let step = steps.by_name.get(&name)?;
             (decide((&name, step), &self.history, steps.doubtful_before), step.policy.takes_cancel)
         };
+        if !matches!(decision, StepDecision::Nothing | StepDecision::Release(..))
+            && self.pauses_for_skipped_error()
+        {
+            return None;
+        }
         match decision {
             StepDecision::Nothing => {}
             StepDecision::Release(position, result) => {
@@ -138,6 +145,19 @@ impl Execution {
             },
         }
         None
+    }
+
+    /// A program that no longer reaches a failed or cancelled step would go on as if nothing had failed, although it may have compensated.
+    fn pauses_for_skipped_error(&mut self) -> bool {
+        let Some(step) = self.task.as_mut().and_then(|task| task.end_replay(&self.history)) else {
+            return false;
+        };
+        self.record(HistoryEntry::ErrorSkipped);
+        self.pause(format!(
+            "step {step:?} failed or was cancelled, and this program would go on without its error: \
+             deploy one that reaches the step first, or resume to go on anyway"
+        ));
+        true
     }
 
     fn broken_limit(&self, step: &str, start: &StepStart, env: &ExecutionEnv<'_>) -> Option<String> {

@@ -38,6 +38,8 @@ pub(crate) struct WorkflowTask {
     agenda: BTreeSet<(StepUrgency, u64, String)>,
     /// Calls that wait for a commit.
     pub(crate) uncommitted: BTreeSet<(u64, String)>,
+    /// Whether the function has only been given stored results so far.
+    is_replaying: bool,
 }
 
 pub(crate) enum TaskPoll {
@@ -88,7 +90,14 @@ impl WorkflowTask {
     pub(crate) fn new(scope: SharedScope, future: WorkflowFuture, ready: Arc<ReadyWorkflows>) -> Self {
         let (name, is_woken, is_queued) = (scope.name.clone(), true.into(), true.into());
         let wake_flag = Arc::new(WakeFlag { name, is_woken, is_queued, ready });
-        Self { scope, future, wake_flag, agenda: BTreeSet::new(), uncommitted: BTreeSet::new() }
+        Self {
+            scope,
+            future,
+            wake_flag,
+            agenda: BTreeSet::new(),
+            uncommitted: BTreeSet::new(),
+            is_replaying: true,
+        }
     }
 
     /// Runs the function until it waits.
@@ -162,6 +171,29 @@ impl WorkflowTask {
             self.agenda.insert((urgency, order, name));
         }
         self.agenda.pop_first().map(|(.., name)| name)
+    }
+
+    /// The function does something new. The first time, this gives a step with a stored error that the replay has not reached.
+    pub(crate) fn end_replay(&mut self, history: &WorkflowHistory) -> Option<String> {
+        std::mem::take(&mut self.is_replaying).then_some(())?;
+        let released = &self.scope.steps.borrow().released;
+        let skipped = history.steps.iter().find(|(name, step)| {
+            matches!(step.state, StepState::Done(position, Err(_)) if position > history.skippable)
+                && !released.contains(*name)
+        });
+        skipped.map(|(name, _)| name.clone())
+    }
+
+    /// The calls that have an attempt under way.
+    pub(crate) fn running_calls(&self) -> Vec<String> {
+        let steps = self.scope.steps.borrow();
+        let is_running = |phase: &StepPhase| matches!(phase, StepPhase::Running | StepPhase::Attempted(_));
+        steps
+            .by_name
+            .iter()
+            .filter(|(_, step)| is_running(&step.phase))
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 
     /// Whether the function waits for entries of the history and for no call, so that it can be dropped.
