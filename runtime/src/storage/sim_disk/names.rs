@@ -23,7 +23,7 @@ enum NameTarget {
 type DirectoryEntry = (u64, PathBuf);
 
 #[derive(Clone, Debug)]
-enum NameChange {
+enum DirectoryChange {
     Put(DirectoryEntry, NameTarget),
     Rename(DirectoryEntry, DirectoryEntry),
     Remove(DirectoryEntry),
@@ -40,7 +40,7 @@ pub(super) struct DirectoryTree {
     visible: Tree,
     last_directory: u64,
     /// The changes of a directory in order: a journal keeps a prefix of them.
-    unsynced: BTreeMap<u64, Vec<NameChange>>,
+    unsynced: BTreeMap<u64, Vec<DirectoryChange>>,
 }
 
 impl DirectoryTree {
@@ -73,7 +73,10 @@ impl DirectoryTree {
                 Some(NameTarget::Directory(id)) => *id,
                 Some(NameTarget::File(_)) | None => {
                     self.last_directory += 1;
-                    self.change(parent, NameChange::Put(place, NameTarget::Directory(self.last_directory)));
+                    self.change(
+                        parent,
+                        DirectoryChange::Put(place, NameTarget::Directory(self.last_directory)),
+                    );
                     self.last_directory
                 }
             };
@@ -82,7 +85,7 @@ impl DirectoryTree {
 
     pub(super) fn create(&mut self, path: &Path, id: u64) {
         if let Some(place) = self.visible.place(path) {
-            self.change(place.0, NameChange::Put(place, NameTarget::File(id)));
+            self.change(place.0, DirectoryChange::Put(place, NameTarget::File(id)));
         }
     }
 
@@ -92,14 +95,14 @@ impl DirectoryTree {
         let (Some(from), Some(to)) = (self.visible.place(from), self.visible.place(to)) else { return false };
         let possible = self.visible.0.contains_key(&from) && !occupied;
         if possible {
-            self.change(to.0, NameChange::Rename(from, to));
+            self.change(to.0, DirectoryChange::Rename(from, to));
         }
         possible
     }
 
     pub(super) fn remove(&mut self, path: &Path) {
         if let Some(place) = self.visible.place(path) {
-            self.change(place.0, NameChange::Remove(place));
+            self.change(place.0, DirectoryChange::Remove(place));
         }
     }
 
@@ -126,7 +129,7 @@ impl DirectoryTree {
         self.visible.0.values().chain(self.durable.0.values()).any(|&used| used == NameTarget::File(id))
     }
 
-    fn change(&mut self, directory: u64, change: NameChange) {
+    fn change(&mut self, directory: u64, change: DirectoryChange) {
         self.visible.apply(&change);
         self.unsynced.entry(directory).or_default().push(change);
     }
@@ -148,17 +151,17 @@ impl Tree {
         self.0.get(&self.place(path)?).copied()
     }
 
-    fn apply(&mut self, change: &NameChange) {
+    fn apply(&mut self, change: &DirectoryChange) {
         match change {
-            NameChange::Put(place, target) => {
+            DirectoryChange::Put(place, target) => {
                 self.0.insert(place.clone(), *target);
             }
-            NameChange::Rename(from, to) => {
+            DirectoryChange::Rename(from, to) => {
                 if let Some(target) = self.0.remove(from) {
                     self.0.insert(to.clone(), target);
                 }
             }
-            NameChange::Remove(place) => {
+            DirectoryChange::Remove(place) => {
                 self.0.remove(place);
             }
         }
