@@ -99,6 +99,11 @@ fn replace(
     instance: &Instance,
     process: &MemberProcess,
 ) -> Result<InstanceRow, RegistryError> {
+    // Only members bind instances. A client of another service must not keep a program out by taking its id first.
+    let is_displaced = |before: &InstanceRow| {
+        instance.binding.is_some() && before.process.is_none() && before.instance.service != instance.service
+    };
+    let before = before.filter(|before| !is_displaced(before));
     let mirror = local.mirror.lock();
     match &before {
         // The other service is not named, because the client may have no right to read it.

@@ -247,3 +247,21 @@ fn it_holds_20_000_instances_of_2_000_services_and_refuses_more() {
         host.registry.register(Instance::new("web", "w")).await.unwrap();
     });
 }
+
+#[test]
+fn a_process_gets_its_id_from_an_unbound_instance_of_another_service() {
+    run(3, &["a"], async |world| {
+        let registry = world.node("a").await.registry;
+        registry.register(Instance::new("mail", "shop@a")).await.unwrap();
+        registry.set_maintenance("shop@a", Some("taken")).await.unwrap();
+        registry.register(Instance::new("shop", "shop@a").bound_to_process()).await.unwrap();
+        let available = |service| registry.instances(service).available().count();
+        assert_eq!(
+            (available("shop"), registry.services().iter().any(|it| it.service == "mail")),
+            (1, false)
+        );
+        for other in [Instance::new("mail", "shop@a"), Instance::new("mail", "shop@a").bound_to_process()] {
+            assert!(matches!(registry.register(other).await, Err(RegistryError::Conflict(_))));
+        }
+    });
+}
