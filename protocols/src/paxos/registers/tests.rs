@@ -120,7 +120,7 @@ fn resumed_in(epoch: impl FnOnce(Members) -> Members) -> Vec<Effect<Registers>> 
     for node in [2, 3] {
         it.tell(node, Message::Refused { key: KEY, ballot, promised: Ballot { round: 7, ..ballot } });
     }
-    let disks = || [1, 2, 3].map(|node| (NodeId(node), StoreId(node.into()))).into();
+    let disks = || [1, 2, 3].map(|node| (NodeId(node), StoreId(node))).into();
     let second = Members::default().next(disks(), disks()).next(disks(), disks());
     let ballot = prepared(&it.tell(2, Message::Members(epoch(second)))).unwrap_or_else(|| it.prepare_again());
     it.tell(2, promised(ballot));

@@ -61,7 +61,7 @@ impl Served {
         let credential = authority.issue(&name, Role::Member, Validity::days(1)).unwrap();
         let mut builder = Node::builder("test", "only").tls(Identity::from_credential(&credential).unwrap());
         if let Some(other) = voters.get(1) {
-            builder = builder.peer(other, &absent.local_addr().unwrap().to_string()).unwrap();
+            builder = builder.peer(other, absent.local_addr().unwrap().to_string()).unwrap();
         }
         let node = builder.directory(directory.path().join("data")).start().await.unwrap();
         let kv = node.kv("kv", voters).await.unwrap();

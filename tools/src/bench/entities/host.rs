@@ -97,9 +97,7 @@ impl Receive<Fill> for Tally {
 
 /// The default options with this number of shards.
 pub(crate) fn options_with(shards: u32) -> EntityOptions {
-    let mut options = EntityOptions::default();
-    options.shards = shards;
-    options
+    EntityOptions { shards, ..EntityOptions::default() }
 }
 
 impl EntityHostCommand {
