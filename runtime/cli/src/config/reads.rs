@@ -15,10 +15,12 @@ use super::document_client::{DocumentClient, read_document};
 use crate::client::Path;
 use crate::failure::Failure;
 use crate::nodes::read;
-use crate::output::{Form, print, print_json};
+use crate::output::{Form, print, print_json, warn};
 use crate::table::{Align, Table, printable};
 use crate::text;
 
+/// The pause of a watch after no node has answered.
+const WATCH_PAUSE: Duration = Duration::from_secs(1);
 /// How long one request of a watch waits. It has to end before the client gives the attempt up.
 const WATCH_WAIT: Duration = Duration::from_secs(2);
 /// After this time a difference is no longer the shortest one.
@@ -117,10 +119,21 @@ pub(super) fn status(client: &DocumentClient, name: &str) -> Result<(), Failure>
 
 pub(super) fn watch(client: &DocumentClient, name: &str) -> Result<(), Failure> {
     let wait_ms = WATCH_WAIT.min(client.time_limit.0 / 2).as_millis();
-    let mut after: Option<u64> = None;
+    let (mut after, mut has_warned) = (None::<u64>, false);
     loop {
         let path = Path::of_document(name).below("watch").with("wait_ms", wait_ms);
-        let answer = client.get(after.iter().fold(path, |path, after| path.with("after", after)))?;
+        let answer = match client.get(after.iter().fold(path, |path, after| path.with("after", after))) {
+            Ok(answer) => answer,
+            Err(failure) if after.is_none() => return Err(failure),
+            Err(failure) => {
+                if !std::mem::replace(&mut has_warned, true) {
+                    warn(&format!("{failure}; the watch goes on when a node answers"));
+                }
+                std::thread::sleep(WATCH_PAUSE);
+                continue;
+            }
+        };
+        has_warned = false;
         if answer.status == 204 {
             continue;
         }

@@ -114,7 +114,12 @@ fn fields(instance: &Instance) -> Result<(), String> {
     }
     identifier("id", &instance.id, ID_BYTES)?;
     let address = &instance.address;
-    if address.parse::<IpAddr>().is_err() && !(address.len() <= HOST_BYTES && is_plain(address)) {
+    let ip = address.parse::<IpAddr>().ok();
+    if ip.is_some_and(|ip| ip.is_unspecified()) {
+        return Err(format!("address: callers cannot reach {address}, so write the address of its host"));
+    }
+    let is_numeric = address.contains('.') && address.bytes().all(|it| it == b'.' || it.is_ascii_digit());
+    if ip.is_none() && (is_numeric || address.len() > HOST_BYTES || !is_plain(address)) {
         return Err(
             "address: write a host name or an IP address, without a scheme, brackets or a port".into()
         );

@@ -141,6 +141,8 @@ fn bad_instances_are_refused_with_the_field_and_the_cause() {
         (Instance::new("web", "a/b"), "contains `/`"),
         (Instance::new("web", &long), "id has 1000 bytes, and the maximum is 256"),
         (web().at("http://host", 80), "address: write a host name"),
+        (web().at("127.0.0.1.5", 80), "address: write a host name"),
+        (web().at("0.0.0.0", 80), "address: callers cannot reach 0.0.0.0"),
         (web().weight(0), "weight is 0, and must be from 1 to 65535"),
         (web().tag("a\r\nb"), "a tag contains a control character"),
         ((0..65).fold(web(), |it, _| it.tag("t")), "the number of tags is 65"),
