@@ -2,7 +2,7 @@
 
 use std::error::Error;
 
-use synod::node::{Founders, Node};
+use synod::node::{Founders, Node, NodeBuilder};
 use synod::services::members::Entry;
 use synod::sim::Boot;
 use synod::transport::PeerName;
@@ -19,7 +19,21 @@ impl App {
     ///
     /// # Errors
     /// The sentence with which a real process would end.
-    pub async fn start_simulated(mut self, boot: Boot, settings: &str) -> Result<Node, Box<dyn Error>> {
+    pub async fn start_simulated(self, boot: Boot, settings: &str) -> Result<Node, Box<dyn Error>> {
+        let voters: Vec<PeerName> = boot.names().iter().filter_map(|name| PeerName::new(name)).collect();
+        let others = voters.iter().filter(|name| name.as_str() != boot.name()).cloned().collect();
+        let founders = Founders { voters, witnesses: Vec::new() };
+        self.start_built(boot.builder(), Entry { founders, others, ..Entry::default() }, settings).await
+    }
+
+    /// The same for a simulated node that enters its cluster as `entry` says.
+    #[doc(hidden)]
+    pub async fn start_built(
+        mut self,
+        builder: NodeBuilder,
+        entry: Entry,
+        settings: &str,
+    ) -> Result<Node, Box<dyn Error>> {
         if let Some(mistake) = self.mistake {
             return Err(mistake.into());
         }
@@ -29,11 +43,8 @@ impl App {
         if let Some(name) = text.parse::<toml::Table>()?.keys().find(is_unknown) {
             return Err(format!("the settings: no feature has the section [{name}]").into());
         }
-        let node = (self.configure)(boot.builder()).start().await?;
-        let voters: Vec<PeerName> = boot.names().iter().filter_map(|name| PeerName::new(name)).collect();
-        let others = voters.iter().filter(|name| *name != node.name()).cloned().collect();
-        let founders = Founders { voters, witnesses: Vec::new() };
-        let services = Services::enter(&node, Entry { founders, others, ..Entry::default() }).await?;
+        let node = (self.configure)(builder).start().await?;
+        let services = Services::enter(&node, entry).await?;
         self.program.start(&node, &services.cluster, &*settings).await?;
         // In a real process, the listeners hold them.
         actix_rt::spawn(async move {

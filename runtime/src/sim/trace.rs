@@ -1,12 +1,14 @@
 //! The rolling hashes of everything that happened in a simulation of nodes, one of its events and one of what its network carried:
 //! same seed, same hashes, in any process.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use synod_transport::PeerName;
 use tokio::time::Instant;
 
-use crate::address::stable_hash;
+use crate::address::{node_id, stable_hash};
 
 /// Two shared, growing hashes; clones add to the same ones.
 #[derive(Clone)]
@@ -19,6 +21,8 @@ pub struct Trace {
 struct State {
     events: Roll,
     packets: Roll,
+    /// The packets and bytes of each sender.
+    sent: BTreeMap<u64, (u64, u64)>,
     /// The last events in words, when words are asked for.
     words: Option<Vec<String>>,
 }
@@ -58,11 +62,20 @@ impl Trace {
         }
     }
 
-    /// Takes in what the network carries: the virtual time, and what tells this from all else that it carries.
+    /// Takes in a packet and the virtual time. The words begin with sender, receiver and size.
     pub(crate) fn packet(&self, words: [u64; 5]) {
         let at = self.now();
-        let packets = &mut self.state.lock().packets;
-        packets.take(&[at, words[0], words[1], words[2], words[3], words[4]]);
+        let mut state = self.state.lock();
+        state.packets.take(&[at, words[0], words[1], words[2], words[3], words[4]]);
+        let (packets, bytes) = state.sent.entry(words[0]).or_default();
+        (*packets, *bytes) = (*packets + 1, *bytes + words[2]);
+    }
+
+    /// How many packets and bytes a node has given to the network, keep-alives included.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sent_by(&self, name: &PeerName) -> (u64, u64) {
+        self.state.lock().sent.get(&node_id(name).0).copied().unwrap_or_default()
     }
 
     /// All events up to this one.

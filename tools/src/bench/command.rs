@@ -10,6 +10,7 @@ use crate::bench::groups::command::GroupsCommand;
 use crate::bench::kv::command::KvBenchCommand;
 use crate::bench::messaging::command::MessagingCommand;
 use crate::bench::messaging::echo::EchoCommand;
+use crate::bench::nodes::command::NodesCommand;
 use crate::bench::registry::command::RegistryCommand;
 use crate::bench::storage::command::StorageCommand;
 use crate::bench::store::command::StoreBenchCommand;
@@ -35,6 +36,7 @@ enum Benchmark {
     Entities(EntitiesCommand),
     Store(StoreBenchCommand),
     Registry(RegistryCommand),
+    Nodes(NodesCommand),
     #[command(hide = true)]
     Echo(EchoCommand),
     #[command(hide = true)]
@@ -62,6 +64,7 @@ impl BenchCommand {
             Some(Benchmark::Groups(groups)) => groups.run(form),
             Some(Benchmark::Entities(entities)) => entities.run(form),
             Some(Benchmark::Registry(registry)) => registry.run(form),
+            Some(Benchmark::Nodes(nodes)) => nodes.run(form),
             Some(Benchmark::Store(store)) => store.run(form),
             Some(Benchmark::Echo(echo)) => echo.run(),
             Some(Benchmark::EntityHost(host)) => host.run(),

@@ -9,6 +9,7 @@ mod groups;
 mod kv;
 mod latency;
 mod messaging;
+mod nodes;
 mod registry;
 mod runs;
 mod storage;

@@ -3,9 +3,9 @@
 //! A new workload is a file or folder here with a function `workload`, and one line in `table.rs`.
 
 mod byzantine;
-mod entities;
+pub(crate) mod entities;
 pub(crate) mod map;
-mod nodes;
+pub(crate) mod nodes;
 mod raft;
 pub(crate) mod registers;
 mod store;

@@ -33,20 +33,26 @@ struct NodeSimulation {
     seconds: u64,
 }
 
+/// The value of `--network`.
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum NetworkName {
+pub(crate) enum NetworkName {
     Memory,
     Quic,
+}
+
+impl NetworkName {
+    pub(crate) const fn medium(self) -> Medium {
+        match self {
+            Self::Memory => Medium::Memory,
+            Self::Quic => Medium::Quic,
+        }
+    }
 }
 
 impl SimWorkload for NodeSimulation {
     fn run(&self, seed: u64) -> SeedOutcome {
         let nodes = usize::try_from(self.nodes).expect("at most nine");
-        let medium = match self.network {
-            NetworkName::Memory => Medium::Memory,
-            NetworkName::Quic => Medium::Quic,
-        };
-        let duration = Duration::from_secs(self.seconds);
+        let (medium, duration) = (self.network.medium(), Duration::from_secs(self.seconds));
         let run = study(seed, &Options { nodes, duration, medium, ..Options::default() });
         SeedOutcome {
             hashes: vec![run.events.hash, run.packets.hash],

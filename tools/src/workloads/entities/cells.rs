@@ -18,7 +18,10 @@ pub(crate) enum CellAccess {
     CompareAndSet { expected: Option<u64>, new: u64 },
 }
 
-interface!(CellApi = "chaos.cell" { CellAccess });
+interface!(pub(crate) CellApi = "chaos.cell" { CellAccess });
+
+/// The name of the kind.
+pub(crate) const CELL: &str = "cell";
 
 #[derive(Default, Serialize, Deserialize)]
 struct ValueCell(Option<u64>);
@@ -43,13 +46,18 @@ impl Receive<CellAccess> for ValueCell {
     }
 }
 
+/// Adds the kind of cells.
+pub(crate) fn cell_kinds(kinds: Kinds) -> Kinds {
+    kinds.with::<ValueCell, CellApi>(CELL).open_to_clients(CELL)
+}
+
 /// Hosts cells that fall asleep and go to the disk as often as they can.
 pub(super) fn host_cells(app: App) -> App {
     app.on_start(async |node| Ok(host(&node, &node.cluster()?).await?))
 }
 
 async fn host(node: &Node, cluster: &Cluster) -> Result<(), ServiceError> {
-    let kinds = Kinds::default().with::<ValueCell, CellApi>("cell").open_to_clients("cell");
+    let kinds = cell_kinds(Kinds::default());
     let options =
         EntityOptions { shards: 8, idle: Duration::ZERO, memory_bytes: 0, ..EntityOptions::default() };
     node.host_entities(cluster.founders().voters.iter().map(PeerName::as_str), kinds, options).await

@@ -4,5 +4,5 @@ mod cells;
 mod chaos;
 mod drain;
 
-pub(super) use cells::CellAccess;
+pub(crate) use cells::{CELL, CellAccess, CellApi, cell_kinds};
 pub(super) use chaos::{access_of, found, workload};
