@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use synod_transport::PeerName;
 use tokio::time::{Instant, timeout_at};
 
 use super::discovery::lookup::LookupError;
@@ -27,6 +28,8 @@ const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::f
 pub struct NamedRef<I> {
     system: ActorSystem,
     name: Arc<str>,
+    /// The only node that can have the name, if there is one.
+    home: Option<PeerName>,
     found: Arc<Mutex<Option<ActorRef<I>>>>,
 }
 
@@ -43,15 +46,21 @@ impl ActorSystem {
     /// The actors with this name: each request goes to one that can be reached.
     #[must_use]
     pub fn named<I: Interface>(&self, name: &str) -> NamedRef<I> {
-        NamedRef { system: self.clone(), name: name.into(), found: Arc::default() }
+        NamedRef { system: self.clone(), name: name.into(), home: None, found: Arc::default() }
+    }
+
+    /// The same for a name that only `node` can have. Finding it takes one request, and not one for each member.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn named_on<I: Interface>(&self, node: &str, name: &str) -> NamedRef<I> {
+        NamedRef { home: PeerName::new(node), ..self.named(name) }
     }
 
     /// Whether the actor is on this node, or its node is linked and connected.
     pub(crate) fn is_in_reach<I: Interface>(&self, reference: &ActorRef<I>) -> bool {
-        let process = (reference.node(), reference.incarnation());
-        let linked = || self.core.links.members();
-        process == (self.name(), self.incarnation())
-            || linked().iter().any(|session| process == (&session.peer().name, session.peer().incarnation))
+        let (node, incarnation) = (reference.node(), reference.incarnation());
+        (node, incarnation) == (self.name(), self.incarnation())
+            || self.core.links.member(node.as_str()).is_some_and(|it| it.peer().incarnation == incarnation)
     }
 
     /// Completes when it is not.
@@ -89,7 +98,7 @@ impl<I: Interface> NamedRef<I> {
         if let Some(found) = found {
             return Ok(found);
         }
-        let found = self.system.lookup::<I>(&self.name).await?;
+        let found = self.system.lookup_at::<I>(self.home.as_ref(), &self.name).await?;
         *self.found.lock() = Some(found.clone());
         Ok(found)
     }
@@ -180,7 +189,8 @@ where
 
 impl<I> Clone for NamedRef<I> {
     fn clone(&self) -> Self {
-        Self { system: self.system.clone(), name: self.name.clone(), found: self.found.clone() }
+        let Self { system, name, home, found } = self;
+        Self { system: system.clone(), name: name.clone(), home: home.clone(), found: found.clone() }
     }
 }
 

@@ -122,8 +122,7 @@ impl ActorSystem {
 
     /// Whether a member is linked whose version cannot read options that hold nothing.
     pub(crate) fn refuses_hollow(&self, member: &PeerName) -> bool {
-        let linked = self.core.links.members();
-        linked.iter().any(|session| session.peer().name == *member && session.manifests.refuses_hollow())
+        self.core.links.member(member.as_str()).is_some_and(|session| session.manifests.refuses_hollow())
     }
 
     /// The peers of which a watcher here was told that they are down and that have not started again, by name and incarnation. Actors of

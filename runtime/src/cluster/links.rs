@@ -254,7 +254,13 @@ impl Links {
         state.sessions.values().filter(up).cloned().collect()
     }
 
-    /// The processes at the other ends of those links.
+    /// The link to one member, if a connection is up.
+    pub(crate) fn member(&self, name: &str) -> Option<Arc<Session>> {
+        let session = self.state.read().sessions.get(&PeerName::new(name)?)?.clone();
+        (session.peer().role == Role::Member && session.carrier().is_some()).then_some(session)
+    }
+
+    /// The processes at the other ends of the links to members.
     pub(crate) fn member_peers(&self) -> Vec<Peer> {
         self.members().iter().map(|session| session.peer().clone()).collect()
     }

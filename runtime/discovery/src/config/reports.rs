@@ -102,7 +102,7 @@ pub(super) async fn survey(
 ) -> BTreeMap<String, Option<ReaderReport>> {
     let ask = |node: String| async move {
         let question = AskReport { name: name.to_owned() };
-        let asked = system.named::<ReportApi>(&name_on(&node)).ask(question);
+        let asked = system.named_on::<ReportApi>(&node, &name_on(&node)).ask(question);
         Some((node, asked.deadline(TIMEOUT).repeatable().await.ok()?))
     };
     let answers: Vec<_> = view.present().map(|(node, _)| ask(node.to_string())).collect();

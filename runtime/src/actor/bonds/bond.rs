@@ -148,7 +148,7 @@ impl ActorSystem {
     }
 
     async fn binder(&self, node: &PeerName) -> Result<ActorRef<Binding>, LookupError> {
-        self.lookup(&name_on(node)).await
+        self.lookup_at(Some(node), &name_on(node)).await
     }
 }
 

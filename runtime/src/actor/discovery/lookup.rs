@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use synod_transport::{Peer, Refusal};
+use synod_transport::{Peer, PeerName, Refusal};
 use tokio::time::sleep;
 
 use super::messages::{LookupReply, LookupRequest, NODE};
@@ -64,6 +64,15 @@ impl ActorSystem {
     /// # Errors
     /// [`LookupError`]; it waits at most the connect timeout for peers to which there is no link.
     pub async fn lookup<I: Interface>(&self, name: &str) -> Result<ActorRef<I>, LookupError> {
+        self.lookup_at(None, name).await
+    }
+
+    /// The same for a name that only the node `home` can have. The other nodes are not asked, unless this one has no address of it.
+    pub(crate) async fn lookup_at<I: Interface>(
+        &self,
+        home: Option<&PeerName>,
+        name: &str,
+    ) -> Result<ActorRef<I>, LookupError> {
         let core = &self.core;
         let question = LookupRequest { name: name.to_owned(), interface: I::NAME.to_owned() };
         if let Some(mailbox) = core.registry.named(name) {
@@ -73,7 +82,7 @@ impl ActorSystem {
             let serves = mailbox.offer.interfaces.iter().map(|offered| offered.name.to_owned()).collect();
             return Err(LookupError::WrongInterface { name: question.name, wanted: I::NAME, serves });
         }
-        let target = ask_peers(core, question, I::NAME).await?;
+        let target = ask_peers(core, home, question, I::NAME).await?;
         Ok(ActorRef::new(target, Some(core.clone())))
     }
 
@@ -87,7 +96,8 @@ impl ActorSystem {
             return Ok(self.untyped(self.name().clone(), self.incarnation(), mailbox.actor, interface));
         }
         let question = LookupRequest { name: name.to_owned(), interface: interface.to_owned() };
-        let Target { node, incarnation, actor } = ask_peers(&self.core, question, "the interface").await?;
+        let Target { node, incarnation, actor } =
+            ask_peers(&self.core, None, question, "the interface").await?;
         Ok(self.untyped(node, incarnation, actor, interface))
     }
 
@@ -103,8 +113,7 @@ impl ActorSystem {
             let mailbox = core.registry.named(name).ok_or(Cause::NoSuchActor)?;
             return ActorRef::born(core, &mailbox).ok_or(Cause::Unsupported);
         }
-        let session = core.links.members().into_iter().find(|session| session.peer().name.as_str() == node);
-        let session = session.ok_or(Cause::Unreachable)?;
+        let session = core.links.member(node).ok_or(Cause::Unreachable)?;
         let question = LookupRequest { name: name.to_owned(), interface: I::NAME.to_owned() };
         let (reply, session) = ask_peer(core, session, encode_body(&question)).await;
         let actor = match reply.ok_or(Cause::Unreachable)? {
@@ -121,10 +130,12 @@ impl ActorSystem {
 
 async fn ask_peers(
     core: &Arc<Core>,
+    home: Option<&PeerName>,
     question: LookupRequest,
     wanted: &'static str,
 ) -> Result<Target, LookupError> {
     let body = encode_body(&question);
+    let home = home.filter(|home| core.links.is_dialled(home) || core.links.member(home.as_str()).is_some());
     let mut asked = BTreeSet::new();
     let mut answers = FuturesUnordered::new();
     let (mut answered, mut denied, mut is_waiting) = (0, false, true);
@@ -134,12 +145,15 @@ async fn ask_peers(
         tokio::pin!(changed);
         // Registered before the look, so that a link that comes up in between is not missed.
         changed.as_mut().enable();
-        for session in core.links.members() {
+        let (sessions, expected) = match home {
+            Some(home) => (core.links.member(home.as_str()).into_iter().collect(), 1),
+            None => (core.links.members(), core.links.dialled()),
+        };
+        for session in sessions {
             if asked.insert(session.link().session()) {
                 answers.push(ask_peer(core, session, body.clone()));
             }
         }
-        let expected = core.links.dialled();
         if answers.is_empty() && (!is_waiting || answered >= expected) {
             let silent = expected.max(asked.len()).saturating_sub(answered);
             return Err(match (denied, silent) {

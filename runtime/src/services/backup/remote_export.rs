@@ -83,5 +83,5 @@ impl RemoteExports {
 }
 
 pub(super) fn server(system: &ActorSystem, node: &str) -> NamedRef<ExportApi> {
-    system.named(&server_on(node))
+    system.named_on(node, &server_on(node))
 }

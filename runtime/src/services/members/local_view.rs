@@ -137,6 +137,12 @@ impl LocalView {
         self.state.lock().core.clone()
     }
 
+    /// The other voters of the first map to which a link is up.
+    pub(crate) fn linked_voters(&self) -> Vec<PeerName> {
+        let linked = self.core().voters.into_iter().filter_map(|voter| self.system.core.links.member(&voter));
+        linked.map(|session| session.peer().name.clone()).collect()
+    }
+
     /// Another node told who holds the first map.
     pub(crate) fn set_core(&self, core: MapMembers, leader: Option<String>) {
         let is_only_voter = core.is_only(self.system.name());

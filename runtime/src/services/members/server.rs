@@ -8,7 +8,7 @@ use synod_macros::Remote;
 use synod_transport::PeerName;
 use tokio::time::timeout;
 
-use crate::actor::ActorSystem;
+use crate::actor::{ActorSystem, NamedRef};
 use crate::services::members::local_view::LocalView;
 use crate::services::members::messages::{AskMembers, Members, MembersReply, ReportUnreachable};
 
@@ -28,11 +28,15 @@ pub(crate) fn name_on(node: &PeerName) -> String {
     format!("synod/members/{node}")
 }
 
+/// The actor of a node.
+pub(crate) fn server_on(system: &ActorSystem, node: &PeerName) -> NamedRef<Members> {
+    system.named_on(node.as_str(), &name_on(node))
+}
+
 /// What another node knows, once that is later than the view `after`, or after some seconds. `None` if it does not answer.
 pub(crate) async fn ask(system: &ActorSystem, node: &PeerName, after: u64) -> Option<MembersReply> {
     let question = AskMembers { after, name: system.name().to_string() };
-    let asked = system.named::<Members>(&name_on(node)).ask(question);
-    let answer = asked.deadline(TIMEOUT).repeatable().await;
+    let answer = server_on(system, node).ask(question).deadline(TIMEOUT).repeatable().await;
     answer.inspect_err(|error| tracing::debug!(%node, %error, "does not tell the members")).ok()
 }
 

@@ -84,12 +84,10 @@ pub(super) async fn poll(cluster: &Cluster, poll: PollRows, rng: &mut Prng) -> P
     if !matches!(reply, PollReply::Unavailable) {
         return reply;
     }
-    let (system, mut voters) = (cluster.system(), cluster.local.core().voters);
-    let linked = system.members();
-    voters.retain(|voter| voter != system.name().as_str() && linked.iter().any(|it| it.as_str() == voter));
+    let (system, voters) = (cluster.system(), cluster.local.linked_voters());
     let Some(last) = voters.len().checked_sub(1) else { return reply };
-    let voter = &voters[usize::try_from(rng.between(0, last as u64)).unwrap_or_default()];
-    system.named::<RowsApi>(&name_on(voter)).ask(poll).deadline(TIMEOUT).await.unwrap_or(reply)
+    let voter = voters[usize::try_from(rng.between(0, last as u64)).unwrap_or_default()].as_str();
+    system.named_on::<RowsApi>(voter, &name_on(voter)).ask(poll).deadline(TIMEOUT).await.unwrap_or(reply)
 }
 
 fn name_on(node: &str) -> String {

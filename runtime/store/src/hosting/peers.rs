@@ -140,8 +140,9 @@ impl StoresServer {
 
 /// `None` without a link, so that a node that is down costs no time.
 fn server_on(local: &LocalStores, node: NodeId) -> Option<NamedRef<StoresApi>> {
-    let is_linked = node == local.id() || local.system.members().iter().any(|name| node_id(name) == node);
-    is_linked.then(|| local.system.named(&name_on(node)))
+    let mut linked = local.system.members().into_iter().chain([local.system.name().clone()]);
+    let name = linked.find(|name| node_id(name) == node)?;
+    Some(local.system.named_on(name.as_str(), &name_on(node)))
 }
 
 fn name_on(NodeId(node): NodeId) -> String {

@@ -153,8 +153,7 @@ impl PoolSender {
     }
 
     fn link_to(&self, host: &str) -> Weak<Session> {
-        let links = self.system.core.links.members();
-        links.iter().find(|link| link.peer().name.as_str() == host).map(Arc::downgrade).unwrap_or_default()
+        self.system.core.links.member(host).as_ref().map(Arc::downgrade).unwrap_or_default()
     }
 
     /// The thread that `region` has just named. Its requests go to that region from now on, because an earlier one may have ended.

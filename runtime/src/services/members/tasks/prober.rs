@@ -15,8 +15,8 @@ use crate::driver::PlainHost;
 use crate::node::{Machine, Node};
 use crate::services::error::ServiceError;
 use crate::services::members::local_view::LocalView;
-use crate::services::members::messages::{Members, ReportUnreachable};
-use crate::services::members::server::name_on;
+use crate::services::members::messages::ReportUnreachable;
+use crate::services::members::server::server_on;
 use crate::services::members::tasks::coordinator::probed;
 
 /// How often a report is repeated.
@@ -104,7 +104,7 @@ async fn report(local: &LocalView, unreachable: &BTreeSet<PeerName>) {
         let unreachable = unreachable.iter().map(ToString::to_string).collect();
         let report = ReportUnreachable { name: own.to_string(), unreachable };
         // It is repeated.
-        let _ = local.system.named::<Members>(&name_on(&name)).ask(report).deadline(REPORT_TIMEOUT).await;
+        let _ = server_on(&local.system, &name).ask(report).deadline(REPORT_TIMEOUT).await;
     }))
     .await;
 }

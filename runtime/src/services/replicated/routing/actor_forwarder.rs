@@ -132,9 +132,9 @@ impl Forward for ActorForwarder {
     fn ask(&self, to: NodeId, request: LeaderRequest, time_limit: Duration) -> LeaderAnswer {
         let (system, refs, service) = (self.system.clone(), self.refs.clone(), self.service.clone());
         let clients = system.role() == Role::Client;
-        let named = self.name_of(to).map(|member| server_name(&service, &member, clients));
+        let named = self.name_of(to).map(|member| (server_name(&service, &member, clients), member));
         Box::pin(async move {
-            let Some(name) = named else {
+            let Some((name, member)) = named else {
                 seek(&system.core, to);
                 let unknown = format!("this node does not know {to} yet, and asks the other members for it");
                 return Err(ReplicaError::not_executed(ReplicaCause::Link(unknown)));
@@ -151,7 +151,8 @@ impl Forward for ActorForwarder {
                     }
                 }
             }
-            let search = tokio::time::timeout(time_limit, system.lookup::<ReplicaApi>(&name));
+            let search =
+                tokio::time::timeout(time_limit, system.lookup_at::<ReplicaApi>(Some(&member), &name));
             let server = search.await.map_err(|_| ReplicaError::not_executed(ReplicaCause::Timeout))?;
             let server = server?;
             refs.0.lock().insert(name.clone(), server.clone());
