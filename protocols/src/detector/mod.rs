@@ -22,6 +22,6 @@ mod tests;
 
 pub use config::{Config, ConfigError};
 pub use message::{Command, Event, Message, Reply};
-pub use rings::subjects;
+pub use rings::{all_subjects, subjects};
 pub use round_trips::phi;
 pub use state::Detector;

@@ -3,7 +3,7 @@
 //! Each ring is a pseudo-random order of all nodes, the same on every node (Rapid §4.1). So each node is probed by a fixed number of
 //! others, and the traffic of a node does not grow with the cluster.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::prng::Prng;
 use crate::types::NodeId;
@@ -21,18 +21,37 @@ pub fn subjects(id: NodeId, members: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     (0..RINGS as u64).filter_map(|ring| successor(ring, id, others.clone())).collect()
 }
 
+/// The [`subjects`] of every member. It sorts each ring once, instead of searching it for each member.
+#[doc(hidden)]
+#[must_use]
+pub fn all_subjects(members: &BTreeSet<NodeId>) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
+    if members.len() <= RINGS {
+        return members.iter().map(|&id| (id, subjects(id, members))).collect();
+    }
+    let mut all = BTreeMap::<NodeId, BTreeSet<NodeId>>::new();
+    for ring in 0..RINGS as u64 {
+        let mut order: Vec<(u64, NodeId)> = members.iter().map(|&id| (place(ring, id), id)).collect();
+        order.sort_unstable();
+        for ((_, id), (_, next)) in order.iter().zip(order.iter().cycle().skip(1)) {
+            all.entry(*id).or_default().insert(*next);
+        }
+    }
+    all
+}
+
+fn place(ring: u64, node: NodeId) -> u64 {
+    Prng::fork(ring, node.0).next_u64()
+}
+
 /// The node after `id` on a ring.
 fn successor(ring: u64, id: NodeId, others: impl Iterator<Item = NodeId>) -> Option<NodeId> {
-    let place = |node: NodeId| Prng::fork(ring, node.0).next_u64();
-    let own = place(id);
+    let own = place(ring, id);
     // How far it is, once around the ring.
-    others.min_by_key(|&other| (place(other).wrapping_sub(own), other))
+    others.min_by_key(|&other| (place(ring, other).wrapping_sub(own), other))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
 
     fn cluster(size: u64) -> BTreeSet<NodeId> {
@@ -57,6 +76,14 @@ mod tests {
         }
         assert_eq!(observers.len(), 300);
         assert!(observers.values().all(|count| (7..=10).contains(count)), "{observers:?}");
+    }
+
+    #[test]
+    fn the_subjects_of_all_are_those_that_each_computes() {
+        for members in [0, 1, 2, 10, 11, 12, 300].map(cluster) {
+            let each: BTreeMap<_, _> = members.iter().map(|&id| (id, subjects(id, &members))).collect();
+            assert_eq!(all_subjects(&members), each);
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
+use synod_protocols::LogIndex;
 use tokio::sync::watch;
 
 use crate::actor::ActorSystem;
@@ -18,7 +19,7 @@ use crate::services::members::local_view::LocalView;
 use crate::services::members::problems::{foreign_members, readiness, remind};
 use crate::services::members::rows;
 use crate::services::members::saved_members::remember;
-use crate::services::members::server::{MembersServer, name_on};
+use crate::services::members::server::{MembersServer, is_latest, name_on};
 use crate::services::members::tasks::announcer::announce;
 use crate::services::members::tasks::coordinator::coordinate;
 use crate::services::members::tasks::decommission::replace_leavers;
@@ -142,6 +143,11 @@ impl Cluster {
     #[doc(hidden)]
     pub async fn read_view(&self) -> Result<View, KvError> {
         rows::read(self.map(), Consistency::Linearizable).await
+    }
+
+    /// Whether `key` of the first map was last written at `index`, as of this call. It may give false although that is so.
+    pub(crate) async fn is_latest(&self, key: &str, index: LogIndex) -> bool {
+        is_latest(&self.local, key, index).await
     }
 
     /// The members from now on: every node sees the same views in the same order, and may miss some between two.

@@ -15,18 +15,19 @@ use crate::actor::ActorSystem;
 use crate::address::node_id;
 use crate::node::Founders;
 use crate::services::kv::{Kv, receives_changes};
-use crate::services::members::messages::{MapMembers, MembersReply};
+use crate::services::members::messages::{MapMembers, MembersReply, ViewChanges};
 use crate::services::members::view::{MemberState, View};
+use crate::services::members::view_history::ViewHistory;
 
 /// After this time without a report from a node, its last one no longer counts.
-const REPORT_LIFETIME: Duration = Duration::from_secs(15);
+pub(crate) const REPORT_LIFETIME: Duration = Duration::from_secs(15);
 
 /// The knowledge of one node, shared by its tasks.
 pub(crate) struct LocalView {
     pub(crate) system: ActorSystem,
     pub(crate) map: Kv,
     founders: Founders,
-    view: Mutex<Arc<View>>,
+    view: Mutex<ViewHistory>,
     /// One channel for each subscriber. A shared one wakes its receivers in random order, and a simulation would not repeat.
     subscribers: Mutex<Vec<watch::Sender<Arc<View>>>>,
     ended: watch::Sender<bool>,
@@ -67,7 +68,7 @@ impl LocalView {
     }
 
     pub(crate) fn view(&self) -> Arc<View> {
-        self.view.lock().clone()
+        self.view.lock().latest().clone()
     }
 
     pub(crate) fn views(&self) -> watch::Receiver<Arc<View>> {
@@ -83,7 +84,7 @@ impl LocalView {
         let subscribers = self.subscribers.lock();
         let view = {
             let mut present = self.view.lock();
-            if view.number <= present.number {
+            if view.number <= present.latest().number {
                 return false;
             }
             // First, so that who acts on the view finds those ended who are no members any more.
@@ -92,8 +93,8 @@ impl LocalView {
             let members = view.members.iter().filter(|(_, member)| member.state != MemberState::Removed);
             let members = members.map(|(name, _)| name.clone()).collect();
             self.system.core.greetings.with(|admission| admission.members = members);
-            *present = Arc::new(view);
-            present.clone()
+            present.push(view);
+            present.latest().clone()
         };
         for subscriber in subscribers.iter() {
             subscriber.send_replace(view.clone());
@@ -228,7 +229,14 @@ impl LocalView {
         standing
     }
 
-    /// What this node tells one that asks.
+    /// What this node tells one that has the view `after`.
+    pub(crate) fn changes(&self, after: u64) -> ViewChanges {
+        let changes = self.view.lock().changes(after);
+        let state = self.state.lock();
+        ViewChanges { core: state.core.clone(), leader: state.leader.clone(), ..changes }
+    }
+
+    /// What this node tells one that asks for all members.
     pub(crate) fn reply(&self, asker: &str) -> MembersReply {
         let view = self.view();
         let (core, leader) = {

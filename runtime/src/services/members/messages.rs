@@ -20,6 +20,23 @@ pub(crate) struct AskMembers {
     pub(crate) name: String,
 }
 
+/// Like [`AskMembers`], but the answer has only the members that changed after the view `after`. Release dea9174 lacks it.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "ViewChanges")]
+#[wire(id = "synod.members.AskChanges")]
+pub(crate) struct AskViewChanges {
+    pub(crate) after: u64,
+}
+
+/// Asks a voter whether a key of the first map was last written at `index`. Release dea9174 lacks it.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "bool")]
+#[wire(id = "synod.members.ConfirmRow")]
+pub(crate) struct ConfirmRow {
+    pub(crate) key: String,
+    pub(crate) index: u64,
+}
+
 /// Tells which members a node cannot reach: all of them, each time.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "()")]
@@ -33,7 +50,7 @@ pub(crate) struct ReportUnreachable {
 interface!(
     // A node that the others took for dead has to learn that, and to come back.
     #[in_quarantine]
-    pub(crate) Members = "synod.members" { AskMembers, ReportUnreachable }
+    pub(crate) Members = "synod.members" { AskMembers, ReportUnreachable, AskViewChanges, ConfirmRow }
 );
 
 /// What a node knows of the members.
@@ -54,6 +71,20 @@ pub(crate) struct MembersReply {
     pub(crate) unreachable: BTreeMap<String, Vec<String>>,
 }
 
+/// How a view differs from an earlier one.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, Wire)]
+pub(crate) struct ViewChanges {
+    /// The number of the view.
+    pub(crate) number: u64,
+    /// How many members it has. It shows that rows were deleted.
+    pub(crate) count: u64,
+    pub(crate) changed: BTreeMap<String, ClusterMember>,
+    /// Who holds the first map now.
+    pub(crate) core: MapMembers,
+    /// Who leads it.
+    pub(crate) leader: Option<String>,
+}
+
 /// The members of the first map, by duty.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Wire)]
 pub(crate) struct MapMembers {
@@ -66,6 +97,20 @@ impl MembersReply {
     pub(crate) fn view(&self) -> View {
         let member = |(name, member): (&String, &ClusterMember)| Some((PeerName::new(name)?, member.clone()));
         View { number: self.number, members: self.members.iter().filter_map(member).collect() }
+    }
+}
+
+impl ViewChanges {
+    /// The later one of `before` and the view that this tells of. `None` if `before` has members that are forgotten by now.
+    pub(crate) fn applied_to(self, before: &View) -> Option<View> {
+        let mut view = before.clone();
+        if self.number <= before.number {
+            return Some(view);
+        }
+        let changed = self.changed.into_iter();
+        view.number = self.number;
+        view.members.extend(changed.filter_map(|(name, member)| Some((PeerName::new(&name)?, member))));
+        (view.members.len() as u64 == self.count).then_some(view)
     }
 }
 

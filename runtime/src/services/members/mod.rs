@@ -21,6 +21,7 @@ mod server;
 mod status;
 mod tasks;
 mod view;
+mod view_history;
 
 pub use departure::DepartureError;
 pub(crate) use founded_services::{FOUNDER_KEYS, holders_of_services};

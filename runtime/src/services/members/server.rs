@@ -1,22 +1,32 @@
-//! The actor of each node that serves the list of members and receives reports of unreachable ones.
+//! The actor of each node that serves nodes without the first map's data, and receives reports of unreachable members.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, ResponseFuture};
 use synod_macros::Remote;
+use synod_protocols::LogIndex;
 use synod_transport::PeerName;
 use tokio::time::timeout;
 
 use crate::actor::{ActorSystem, NamedRef};
+use crate::address::node_id;
+use crate::error::Cause;
+use crate::services::kv::Consistency;
 use crate::services::members::local_view::LocalView;
-use crate::services::members::messages::{AskMembers, Members, MembersReply, ReportUnreachable};
+use crate::services::members::messages::{
+    AskMembers, AskViewChanges, ConfirmRow, MapMembers, Members, MembersReply, ReportUnreachable, ViewChanges,
+};
+use crate::services::members::view::View;
 
 /// How long a question waits for a later view. Shorter than an ask.
 const LONG_POLL: Duration = Duration::from_secs(3);
 
 /// How long another node may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a voter may take to confirm a row. The caller reads the row afterwards.
+const CONFIRM_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The actor.
 #[derive(Remote)]
@@ -40,6 +50,55 @@ pub(crate) async fn ask(system: &ActorSystem, node: &PeerName, after: u64) -> Op
     answer.inspect_err(|error| tracing::debug!(%node, %error, "does not tell the members")).ok()
 }
 
+/// Like [`ask`], and learns who holds the first map. Only the members that differ from this node's view travel, if `node` supports that.
+pub(crate) async fn next_view(local: &LocalView, node: &PeerName) -> Option<View> {
+    let (system, before) = (&local.system, local.view());
+    let set_core = |core: &MapMembers, leader: &Option<String>| {
+        if !core.voters.is_empty() {
+            local.set_core(core.clone(), leader.clone());
+        }
+    };
+    let asked = server_on(system, node).ask(AskViewChanges { after: before.number });
+    match asked.deadline(TIMEOUT).repeatable().await {
+        Ok(changes) => {
+            set_core(&changes.core, &changes.leader);
+            if let Some(view) = changes.applied_to(&before) {
+                return Some(view);
+            }
+        }
+        Err(error) if error.cause == Cause::Unsupported => {}
+        Err(error) => {
+            tracing::debug!(%node, %error, "does not tell the members");
+            return None;
+        }
+    }
+    let reply = ask(system, node, before.number).await?;
+    set_core(&reply.core, &reply.leader);
+    Some(reply.view())
+}
+
+/// Whether a linearizable read of `key` would give the value written at `index`. False if that is not known soon.
+///
+/// It spares nodes without a vote the value of a large row. Voters are few, and always get false.
+pub(crate) async fn is_latest(local: &LocalView, key: &str, index: LogIndex) -> bool {
+    let (system, voters) = (&local.system, local.linked_voters());
+    if voters.is_empty() || local.core().voters.iter().any(|voter| voter == system.name().as_str()) {
+        return false;
+    }
+    let voter = &voters[(node_id(system.name()).0 % voters.len() as u64) as usize];
+    let asked = server_on(system, voter).ask(ConfirmRow { key: key.to_owned(), index: index.0 });
+    asked.deadline(CONFIRM_TIMEOUT).await.unwrap_or(false)
+}
+
+/// Waits for a later view than `after`, at most for [`LONG_POLL`].
+async fn await_view(local: &LocalView, after: u64) {
+    // A leader that this node only remembers may be gone.
+    local.receives_changes().await;
+    let mut views = local.views();
+    // An answer without news shows that this node is there.
+    let _ = timeout(LONG_POLL, views.wait_for(|view| view.number > after)).await;
+}
+
 impl Actor for MembersServer {
     type Context = Context<Self>;
 }
@@ -50,12 +109,32 @@ impl Handler<AskMembers> for MembersServer {
     fn handle(&mut self, question: AskMembers, _: &mut Context<Self>) -> Self::Result {
         let local = self.0.clone();
         Box::pin(async move {
-            // A leader that this node only remembers may be gone.
-            local.receives_changes().await;
-            let mut views = local.views();
-            // An answer without news shows that this node is there.
-            let _ = timeout(LONG_POLL, views.wait_for(|view| view.number > question.after)).await;
+            await_view(&local, question.after).await;
             local.reply(&question.name)
+        })
+    }
+}
+
+impl Handler<AskViewChanges> for MembersServer {
+    type Result = ResponseFuture<ViewChanges>;
+
+    fn handle(&mut self, AskViewChanges { after }: AskViewChanges, _: &mut Context<Self>) -> Self::Result {
+        let local = self.0.clone();
+        Box::pin(async move {
+            await_view(&local, after).await;
+            local.changes(after)
+        })
+    }
+}
+
+impl Handler<ConfirmRow> for MembersServer {
+    type Result = ResponseFuture<bool>;
+
+    fn handle(&mut self, ConfirmRow { key, index }: ConfirmRow, _: &mut Context<Self>) -> Self::Result {
+        let map = self.0.map.clone();
+        Box::pin(async move {
+            let read = map.get_within(CONFIRM_TIMEOUT, &key, Consistency::Follower).await;
+            read.is_ok_and(|read| read.value.is_some_and(|row| row.index.0 == index))
         })
     }
 }

@@ -2,11 +2,11 @@
 //!
 //! Every node runs it, and only the leader's acts. Each step is one write that fails if the rows have changed, so two leaders do no harm.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use synod_protocols::detector::subjects;
+use synod_protocols::detector::all_subjects;
 use synod_protocols::membership::{Cut, CutDetector};
 use synod_protocols::raft::Role;
 use synod_protocols::{NodeId, Timestamp};
@@ -29,6 +29,8 @@ const GRACE: Duration = Duration::from_secs(3);
 const REMOVED_RETENTION: Duration = Duration::from_secs(24 * 3600);
 /// How long nodes that only some others reach delay the removal of those that nobody reaches.
 const DISPUTE_DELAY: Duration = Duration::from_secs(3);
+/// Maximum number of members that change in one view. Each takes two of a transaction's 1,024 steps.
+const CHANGES_MAX: usize = 500;
 
 /// The processes that wait to be let in, and since when this node knows them.
 type JoiningSince = BTreeMap<(PeerName, u64), Timestamp>;
@@ -73,40 +75,44 @@ async fn forget(local: &LocalView, view: &View) -> Result<(), KvError> {
 
 /// The nodes that are let in: linked with this one, and reached by all others for a while if they were taken for dead before.
 fn arrived(local: &LocalView, view: &View, arrivals: &mut JoiningSince) -> Vec<PeerName> {
-    let (now, linked, reports) = (local.system.core.now(), local.system.members(), local.unreachable());
+    let (now, reports) = (local.system.core.now(), local.unreachable());
     let joining = view.members.iter().filter(|(_, member)| member.state == MemberState::Joining);
     let joining: BTreeMap<_, _> =
         joining.map(|(name, member)| ((name.clone(), member.incarnation), member)).collect();
     arrivals.retain(|process, _| joining.contains_key(process));
     let is_let_in = |(process, member): (&(PeerName, u64), &&ClusterMember)| {
         let (name, since) = (&process.0, *arrivals.entry(process.clone()).or_insert(now));
-        let is_linked = name == local.system.name() || linked.contains(name);
         let is_reached = reports.values().all(|unreachable| !unreachable.contains(name));
         let probation = if member.falls == 0 { Duration::ZERO } else { PROBATION };
-        (is_linked && is_reached && now.since(since) >= probation).then(|| name.clone())
+        (is_linked(local, name) && is_reached && now.since(since) >= probation).then(|| name.clone())
     };
     joining.iter().filter_map(is_let_in).collect()
 }
 
 /// The members that leave in the next view because the others do not reach them.
 fn unreachable(local: &LocalView, view: &View) -> Vec<PeerName> {
+    let accusations = local.accusations(GRACE);
+    if accusations.iter().next().is_none() {
+        return Vec::new();
+    }
     let probed: BTreeMap<NodeId, &PeerName> = probed(view).map(|name| (node_id(name), name)).collect();
-    let all: BTreeSet<NodeId> = probed.keys().copied().collect();
-    let by_observer = all.iter().map(|&observer| (observer, subjects(observer, &all))).collect();
+    let by_observer = all_subjects(&probed.keys().copied().collect());
     let core = local.core();
     let holders = core.voters.iter().chain(&core.witnesses).filter_map(|name| PeerName::new(name));
     let cutter = CutDetector::new(&by_observer, holders.map(|name| node_id(&name)).collect(), DISPUTE_DELAY);
-    let Cut::Leave(leaving) = cutter.decide(local.system.core.now(), &local.accusations(GRACE)) else {
+    let Cut::Leave(leaving) = cutter.decide(local.system.core.now(), &accusations) else {
         return Vec::new();
     };
     let leaving = leaving.iter().filter_map(|node| probed.get(node));
     // One that was not let in yet waits, as long as it runs.
-    let linked = local.system.members();
-    let runs = |name: &PeerName| name == local.system.name() || linked.contains(name);
     leaving
-        .filter(|name| view.members[**name].state != MemberState::Joining || !runs(name))
+        .filter(|name| view.members[**name].state != MemberState::Joining || !is_linked(local, name))
         .map(|name| (*name).clone())
         .collect()
+}
+
+fn is_linked(local: &LocalView, name: &PeerName) -> bool {
+    name == local.system.name() || local.system.core.links.member(name.as_str()).is_some()
 }
 
 /// The members that probe each other.
@@ -117,7 +123,7 @@ pub(crate) fn probed(view: &View) -> impl Iterator<Item = &PeerName> {
 /// Gives members another state in one view, if they are still as in `view`.
 async fn set(local: &LocalView, view: &View, names: &[&PeerName], state: MemberState) -> Result<(), KvError> {
     let mut changes = Vec::with_capacity(names.len());
-    for &name in names {
+    for &name in names.iter().take(CHANGES_MAX) {
         let Some((present, index)) = rows::find(&local.map, name).await? else { continue };
         if Some(&present) == view.members.get(name) {
             let since_ms = local.wall_ms();

@@ -5,14 +5,13 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use synod_protocols::prng::Prng;
-use synod_transport::PeerName;
 use tokio::time::{sleep, timeout};
 
 use crate::address::node_id;
 use crate::services::kv::{Consistency, MEMBER_KEYS, receives_entries};
 use crate::services::members::local_view::LocalView;
 use crate::services::members::rows;
-use crate::services::members::server::ask;
+use crate::services::members::server::next_view;
 use crate::services::members::view::{MemberState, View};
 
 /// How long to wait for a change before looking whether this node still receives changes.
@@ -72,27 +71,20 @@ async fn until_told(local: &LocalView) {
 
 /// Asks a node that holds the first map, or any other one while none of those is known or linked.
 async fn ask_around(local: &LocalView, rng: &mut Prng) -> Option<View> {
-    let (linked, core) = (local.system.members(), local.core());
-    let holds = |name: &&PeerName| core.voters.iter().any(|voter| *voter == name.as_str());
-    let holders: Vec<&PeerName> = linked.iter().filter(holds).collect();
-    let candidates = if holders.is_empty() { linked.iter().collect() } else { holders };
+    let voters = local.linked_voters();
+    let candidates = if voters.is_empty() { local.system.members() } else { voters };
     let last = candidates.len().checked_sub(1)?;
-    let chosen = candidates[usize::try_from(rng.between(0, last as u64)).unwrap_or_default()];
-    let reply = ask(&local.system, chosen, local.view().number).await?;
-    if !reply.core.voters.is_empty() {
-        local.set_core(reply.core.clone(), reply.leader.clone());
-    }
-    Some(reply.view())
+    next_view(local, &candidates[usize::try_from(rng.between(0, last as u64)).unwrap_or_default()]).await
 }
 
 /// Keeps links to all members, and to none that was removed and has gone. An address that was configured stays.
 fn connect(local: &LocalView) {
     let (view, system) = (local.view(), &local.system);
-    let (links, linked) = (&system.core.links, system.members());
+    let links = &system.core.links;
     for (name, member) in view.members.iter().filter(|(name, _)| *name != system.name()) {
         if member.state != MemberState::Removed {
             links.learn(name, &member.endpoint);
-        } else if !linked.contains(name) {
+        } else if links.member(name.as_str()).is_none() {
             links.forget(name);
         }
     }

@@ -8,13 +8,13 @@ use futures_util::future::join_all;
 use synod_protocols::detector::{Command, Config, Detector, Event};
 use synod_transport::PeerName;
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
 use crate::driver::PlainHost;
 use crate::node::{Machine, Node};
 use crate::services::error::ServiceError;
-use crate::services::members::local_view::LocalView;
+use crate::services::members::local_view::{LocalView, REPORT_LIFETIME};
 use crate::services::members::messages::ReportUnreachable;
 use crate::services::members::server::server_on;
 use crate::services::members::tasks::coordinator::probed;
@@ -38,6 +38,8 @@ pub(crate) async fn host(node: &Node) -> Result<Machine<Detector>, ServiceError>
 pub(crate) async fn watch_over(local: Arc<LocalView>, detector: Machine<Detector>) {
     let Ok(mut events) = detector.events().await else { return };
     let (mut views, mut unreachable, mut before) = (local.views(), BTreeSet::new(), BTreeSet::new());
+    // An earlier process of this node may have reported members.
+    let mut last_accusation = Instant::now();
     loop {
         let mut members: BTreeSet<PeerName> = probed(&views.borrow_and_update()).cloned().collect();
         if !members.contains(local.system.name()) {
@@ -60,7 +62,13 @@ pub(crate) async fn watch_over(local: Arc<LocalView>, detector: Machine<Detector
         unreachable.retain(|name| before.contains(name) && members.contains(name));
         before.clone_from(&members);
         loop {
-            report(&local, &unreachable).await;
+            // An empty report only withdraws earlier ones, and those expire.
+            if !unreachable.is_empty() || last_accusation.elapsed() <= REPORT_LIFETIME + REPORT_INTERVAL {
+                report(&local, &unreachable).await;
+            }
+            if !unreachable.is_empty() {
+                last_accusation = Instant::now();
+            }
             tokio::select! {
                 biased;
                 changed = views.changed() => match changed {
