@@ -5,6 +5,7 @@
 //! version and on every machine.
 
 use std::collections::BTreeSet;
+use std::fmt::Write;
 
 use xxhash_rust::xxh32::xxh32;
 
@@ -88,8 +89,13 @@ impl Ring {
             return Err(RingError::TooLarge { points: all });
         }
         let mut points = Vec::with_capacity(all as usize);
+        let mut label = String::new();
         for (place, node) in (0..).zip(&nodes) {
-            let at = |number: u32| (xxh32(format!("{}#{number}", node.name).as_bytes(), 0), place);
+            let at = |number: u32| {
+                label.clear();
+                write!(label, "{}#{number}", node.name).expect("a string takes any text");
+                (xxh32(label.as_bytes(), 0), place)
+            };
             points.extend((0..count(node) as u32).map(at));
         }
         points.sort_unstable();

@@ -21,6 +21,8 @@ use crate::services::members::{Cluster, MemberState, View};
 
 /// How often the placement is read while shards move, and otherwise.
 const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
+/// The time between two reads for each host, at a host that no move concerns. So all of them together read about 200 times a second.
+const POLL_INTERVAL_PER_HOST: Duration = Duration::from_millis(5);
 /// How long the same hosts have to be reachable before shards move. Nodes that start together get their shards in one go.
 const STABLE_PERIOD: Duration = Duration::from_secs(2);
 
@@ -29,6 +31,8 @@ struct Controller<'a> {
     cluster: &'a Cluster,
     /// The hosts that can be reached, and since when.
     up: (BTreeSet<NodeId>, Instant),
+    /// A placement in which no move could begin with these hosts. Finding that out takes the whole ring.
+    settled: Option<Placement>,
 }
 
 /// Runs until it is dropped.
@@ -45,7 +49,7 @@ pub(crate) async fn control(replicas: &LocalReplicas, cluster: &Cluster) {
         }
         replicas.pending.get_or_init(|| pending);
     }
-    let mut controller = Controller { replicas, cluster, up: (BTreeSet::new(), busy) };
+    let mut controller = Controller { replicas, cluster, up: (BTreeSet::new(), busy), settled: None };
     loop {
         match controller.look().await {
             Ok(true) => busy = Instant::now(),
@@ -53,7 +57,8 @@ pub(crate) async fn control(replicas: &LocalReplicas, cluster: &Cluster) {
             Err(PlacementError::Map(error)) => tracing::debug!(%node, %error, "the placement was not read"),
             Err(error) => return tracing::error!(%node, %error, "this node takes no shards"),
         }
-        sleep(if busy.elapsed() < POLL_INTERVALS.1 { POLL_INTERVALS.0 } else { POLL_INTERVALS.1 }).await;
+        sleep(if busy.elapsed() < POLL_INTERVALS.1 { controller.busy_interval() } else { POLL_INTERVALS.1 })
+            .await;
     }
 }
 
@@ -87,6 +92,20 @@ impl Controller<'_> {
         Ok(placement.is_moving())
     }
 
+    /// How often to read the placement while shards move.
+    fn busy_interval(&self) -> Duration {
+        let (own, placement) = (self.replicas.node.id(), self.replicas.host.placements.known().1);
+        let takes_part = self.first_host(&placement) == Some(own)
+            || placement.shards.iter().any(|place| place.moving.is_some() && place.on(own).is_some());
+        let hosts = if takes_part { 0 } else { placement.hosts.len() as u32 };
+        (POLL_INTERVAL_PER_HOST * hosts).clamp(POLL_INTERVALS.0, POLL_INTERVALS.1)
+    }
+
+    /// The host that begins moves.
+    fn first_host(&self, placement: &Placement) -> Option<NodeId> {
+        self.up.0.iter().find(|node| placement.hosts.get(node).is_some_and(ShardHost::is_wanted)).copied()
+    }
+
     fn decide(&mut self, placement: &mut Placement, view: &View) -> Result<(), PlacementError> {
         let LocalReplicas { node, host, .. } = self.replicas;
         for (name, member) in &view.members {
@@ -105,11 +124,15 @@ impl Controller<'_> {
         }
         let mut up = host.placements.reachable()?;
         up.retain(|node| placement.hosts.contains_key(node));
-        let first = up.iter().find(|node| placement.hosts[node].is_wanted()).copied();
         if up != self.up.0 {
-            self.up = (up, Instant::now());
-        } else if first == Some(node.id()) && self.up.1.elapsed() >= STABLE_PERIOD {
+            (self.up, self.settled) = ((up, Instant::now()), None);
+        } else if self.first_host(placement) == Some(node.id())
+            && self.up.1.elapsed() >= STABLE_PERIOD
+            && self.settled.as_ref() != Some(placement)
+        {
+            let before = placement.clone();
             placement.advance(&up, host.options.moves_max);
+            self.settled = (*placement == before).then_some(before);
         }
         Ok(())
     }

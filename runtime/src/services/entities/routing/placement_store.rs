@@ -2,13 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use synod_protocols::raft::Restoration;
 use synod_protocols::shard::{Placement, ShardPlace};
 use synod_protocols::{LogIndex, NodeId};
+use tokio::time::sleep;
 
 use crate::address::node_id;
+use crate::retry::Backoff;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::pool::PoolName;
 use crate::services::kv::{Consistency, Read};
@@ -16,6 +19,10 @@ use crate::services::members::{Cluster, MemberState};
 use crate::services::replicated::DEADLINE;
 use crate::services::rows::compare_and_set;
 use crate::wire::{decode, encode_body};
+
+/// The pauses from the second conflict on. Hosts that start together all write the row, and each conflict costs a log entry of its size.
+const CONFLICT_BACKOFF: Backoff =
+    Backoff::between(Duration::from_millis(20), Duration::from_secs(4)).jitter(100);
 
 /// The placement as this node has last seen it.
 pub(crate) struct PlacementStore {
@@ -77,6 +84,7 @@ impl PlacementStore {
         &self,
         mut change: impl FnMut(&mut Placement) -> Result<(), PlacementError>,
     ) -> Result<Arc<Placement>, PlacementError> {
+        let mut pauses = None;
         loop {
             let found = self.fetch().await?;
             let (index, before) = self.known();
@@ -90,6 +98,10 @@ impl PlacementStore {
                 .await?
             {
                 return self.read().await;
+            }
+            match &mut pauses {
+                None => pauses = Some(self.cluster()?.system().pauses(CONFLICT_BACKOFF)),
+                Some(pauses) => sleep(pauses.take()).await,
             }
         }
     }
@@ -106,8 +118,11 @@ impl PlacementStore {
 
     /// Reads the row; gives its index.
     async fn fetch(&self) -> Result<Option<LogIndex>, PlacementError> {
-        let Read { value, index } =
-            self.cluster()?.map().get(&self.pool.placement_key(), Consistency::Linearizable).await?;
+        let (cluster, key, known) = (self.cluster()?, self.pool.placement_key(), self.known().0);
+        if known != LogIndex::ZERO && cluster.is_latest(&key, known).await {
+            return Ok(Some(known));
+        }
+        let Read { value, index } = cluster.map().get(&key, Consistency::Linearizable).await?;
         let Some(row) = value else { return Ok(None) };
         // A row from before a restore is about the disks of another cluster.
         if !Restoration::parts(row.index, index) {
