@@ -15,6 +15,7 @@ mod recoverability;
 mod register_backups;
 mod registers;
 mod rows;
+mod scale;
 mod service;
 mod tell_delivery;
 mod topics;
