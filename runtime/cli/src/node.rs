@@ -56,6 +56,7 @@ impl NodeCommand {
 pub(crate) fn sections() -> Vec<&'static str> {
     let mut sections = synod_app::process::sections();
     sections.push(Proxy::NAME);
+    sections.push(synod_store::Stores::NAME);
     sections.push(synod_bft::BftFeature::NAME);
     sections
 }
