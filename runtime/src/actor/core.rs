@@ -26,7 +26,9 @@ use super::mailbox::window_accounts::WindowUpdate;
 use super::registry::{ActorWatcher, Registry};
 use super::sending::entity_router::EntityRouterSlot;
 use super::settings::Settings;
-use crate::cluster::{Admission, Greetings, LinkSendError, Links, Origin, Session, Unsent, put};
+use crate::cluster::{
+    Admission, Greetings, LinkDeadlines, LinkSendError, Links, Origin, Session, Unsent, put,
+};
 use crate::env::spawn_boxed;
 use crate::error::{AskError, Cause};
 use crate::telemetry::{Counter, CounterFamily, Gauge, TraceSampler};
@@ -46,6 +48,8 @@ pub(crate) struct Core {
     pub(crate) greetings: Arc<Greetings>,
     /// When the deadlines of asks to actors of this node pass.
     pub(crate) ask_deadlines: AskDeadlines,
+    /// When those of requests over links pass.
+    pub(crate) link_deadlines: LinkDeadlines,
     /// Told when a request with an earlier deadline than all others was entered, and at shutdown.
     pub(crate) sooner: Arc<Notify>,
     pub(crate) counters: ActorCounters,
@@ -149,6 +153,7 @@ impl Core {
             bonds: Bonds::default(),
             links: Arc::default(),
             ask_deadlines: AskDeadlines::default(),
+            link_deadlines: LinkDeadlines::default(),
             sooner: Arc::default(),
             counters,
             turn: AtomicUsize::new(0),
@@ -379,6 +384,13 @@ impl Core {
         if let Some(due) = entered.due
             && self.ask_deadlines.enter(due, mailbox)
         {
+            self.sooner.notify_one();
+        }
+    }
+
+    /// Has the sweeper visit a link at `due` or earlier.
+    pub(crate) fn sweep_at(&self, due: Timestamp, session: &Session) {
+        if self.link_deadlines.enter(due, &session.peer().name) {
             self.sooner.notify_one();
         }
     }

@@ -254,9 +254,14 @@ impl Links {
         state.sessions.values().filter(up).cloned().collect()
     }
 
+    /// The link to a peer. Its connection may be away.
+    pub(crate) fn of(&self, name: &PeerName) -> Option<Arc<Session>> {
+        self.state.read().sessions.get(name).cloned()
+    }
+
     /// The link to one member, if a connection is up.
     pub(crate) fn member(&self, name: &str) -> Option<Arc<Session>> {
-        let session = self.state.read().sessions.get(&PeerName::new(name)?)?.clone();
+        let session = self.of(&PeerName::new(name)?)?;
         (session.peer().role == Role::Member && session.carrier().is_some()).then_some(session)
     }
 

@@ -33,6 +33,7 @@ pub(crate) use links::Links;
 pub(crate) use manifests::Agreement;
 pub(crate) use quarantine::Quarantine;
 pub(crate) use reachability::Reachability;
+pub(crate) use requests::link_deadlines::LinkDeadlines;
 pub(crate) use requests::reply::{ReplyBody, ReplyResult};
 pub(crate) use requests::reply_future::ReplyFuture;
 pub(crate) use send_error::{LinkSendError, Unsent};

@@ -56,8 +56,8 @@ pub(super) fn place(
             deliver(core, session, ready, &open);
             settle(core, session, number, Ok(()));
         }
-        // Whoever watches over the places looks when this one is due.
-        None => core.sooner.notify_one(),
+        // The sweeper finds out when this one is due.
+        None => core.sweep_at(core.now(), session),
     }
     true
 }

@@ -17,21 +17,22 @@ pub(crate) async fn sweep(core: Weak<Core>) {
     while let Some(strong) = core.upgrade() {
         let sooner = strong.sooner.clone();
         let now = strong.now();
-        let links = strong.links.all();
-        for session in &links {
+        let silence = strong.settings.limits.bulk_patience;
+        for session in strong.link_deadlines.take_due(now).iter().filter_map(|peer| strong.links.of(peer)) {
             if session.pending.due().is_some_and(|due| due <= now) {
                 session.pending.expire(now);
             }
-            give_up(&strong, session, now);
+            give_up(&strong, &session, now);
+            if let Some(due) = session.pending.due().into_iter().chain(session.arrivals.due(silence)).min() {
+                strong.link_deadlines.enter(due, &session.peer().name);
+            }
         }
         strong.ask_deadlines.expire(now);
-        let silence = strong.settings.limits.bulk_patience;
-        let due = links.iter().flat_map(|session| [session.pending.due(), session.arrivals.due(silence)]);
-        let due = due.flatten().chain(strong.ask_deadlines.due()).min();
-        drop((links, strong));
+        let due = strong.link_deadlines.due().into_iter().chain(strong.ask_deadlines.due()).min();
+        drop(strong);
         match due {
             None => sooner.notified().await,
-            // Whether the time has come or an earlier deadline, the next round looks at all of them.
+            // Whether the time has come or an earlier deadline, the next round looks again.
             Some(due) => drop(timeout(due.since(now) + RESOLUTION, sooner.notified()).await),
         }
     }

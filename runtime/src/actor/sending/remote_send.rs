@@ -149,7 +149,7 @@ impl<M: RemoteMessage> RemoteSend<'_, M> {
     fn enter(&self, deadline: Timestamp, left: Duration) -> Result<(RemoteRequest, Head, usize), AskError> {
         let (waiting, entered) = ReplyFuture::enter(self.session, deadline).ok_or(LOST)?;
         if entered.sooner {
-            self.core.sooner.notify_one();
+            self.core.sweep_at(deadline, self.session);
         }
         let deadline_ms = Some(millis(left));
         let head = Head::Ask(waiting.correlation(), Call { deadline_ms, ..self.call() });

@@ -281,7 +281,7 @@ pub(crate) async fn request(
     let lost = AskError::not_executed(Cause::LinkLost);
     let (waiting, entered) = ReplyFuture::enter(session, deadline).ok_or(lost)?;
     if entered.sooner {
-        core.sooner.notify_one();
+        core.sweep_at(deadline, session);
     }
     let sent = session.send_or_wait(Lane::Control, &head(waiting.correlation()), body).await;
     sent.map_err(|_| lost)?;

@@ -50,7 +50,7 @@ pub(crate) struct NodesCommand {
 }
 
 /// One run.
-struct Measurement<'a> {
+struct NodesRun<'a> {
     cluster: LargeCluster,
     figures: &'a mut Figures,
 }
@@ -67,8 +67,7 @@ impl NodesCommand {
         let (mut figures, before) = (Figures::new(form), Usage::now()?);
         let measure = async |simulation: Simulation| {
             let all = simulation.names().to_vec();
-            let mut run =
-                Measurement { cluster: LargeCluster::new(simulation, options), figures: &mut figures };
+            let mut run = NodesRun { cluster: LargeCluster::new(simulation, options), figures: &mut figures };
             let first = &all[..all.len() - 1];
             run.join("all", first, first).await?;
             run.join("one", &all[first.len()..], &all).await?;
@@ -80,7 +79,7 @@ impl NodesCommand {
     }
 }
 
-impl Measurement<'_> {
+impl NodesRun<'_> {
     /// Starts `newcomers` at once. Times count from their start.
     async fn join(&mut self, label: &str, newcomers: &[PeerName], all: &[PeerName]) -> Result<(), Failure> {
         note(format_args!("starting {} of {} nodes", newcomers.len(), all.len()));
