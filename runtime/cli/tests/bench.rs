@@ -94,6 +94,25 @@ fn durable_writes_and_the_death_of_a_leader() {
 }
 
 #[test]
+fn one_measurement_of_the_map_runs_alone() {
+    let figures = bench(&["kv", "--measure=native", "--value-bytes=4096", "--clients=8", "--seconds=0.25"]);
+    assert!(
+        figures.keys().eq(["kv_put_native_8", "kv_put_native_8_p50", "kv_put_native_8_p99"]),
+        "{figures:?}"
+    );
+    let figures = bench(&["kv", "--measure=memory", "--keys=300"]);
+    assert!(figures.keys().eq(["kv_node_memory"]), "{figures:?}");
+}
+
+#[test]
+fn events_of_entities_and_their_memory_are_measured_alone() {
+    let figures = bench(&["entities", "--measure=events", "--shards=6", "--clients=8", "--seconds=0.25"]);
+    assert!(figures.contains_key("entity_event_8") && !figures.contains_key("entity_tell"), "{figures:?}");
+    let figures = bench(&["entities", "--measure=stored", "--shards=6", "--count=300"]);
+    assert!(figures.contains_key("entity_host_memory"), "{figures:?}");
+}
+
+#[test]
 fn events_arrive_in_a_projection() {
     let arguments = "entities --measure projection --shards 6 --clients 8 --seconds 0.5 --runs 1";
     let figures = bench(&arguments.split(' ').collect::<Vec<_>>());

@@ -15,6 +15,7 @@ use synod::services::members::Cluster;
 use tokio::time::{Instant, sleep};
 
 use crate::bench::closed_loop;
+use crate::bench::entities::events::{EVENT_CLIENTS, measure_events, measure_stored};
 use crate::bench::entities::failover::FailoverLoad;
 use crate::bench::entities::host::{Fill, Raise, TALLY, TallyApi, Touch, options_with};
 use crate::bench::entities::memory::{HOSTS, measure_memory, resident_bytes};
@@ -61,13 +62,13 @@ pub(crate) struct EntitiesCommand {
     /// Numbers of steps, for `workflows`.
     #[arg(long, value_name = "N,...", value_delimiter = ',', default_value = "1,3,9", value_parser = clap::value_parser!(u32).range(..=10_000))]
     steps: Vec<u32>,
-    /// Numbers of clients. Default: 1,256 for `workflows`, and 256,1024,4096 for `projection`.
+    /// Numbers of clients. Default: 1,64,1024 for `events`, 1,256 for `workflows`, and 256,1024,4096 for `projection`.
     #[arg(long, value_name = "N,...", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..=16_384))]
     clients: Vec<u32>,
     /// Percentages of the highest rate at which `projection` measures the lag.
     #[arg(long, value_name = "PERCENT,...", value_delimiter = ',', default_value = "50", value_parser = clap::value_parser!(u32).range(1..=100))]
     load: Vec<u32>,
-    /// Bytes that each entity persists before a host is killed and another one added.
+    /// Bytes that each entity persists before a host is killed and another one added. Also the size of an event for `events` and `stored`.
     #[arg(long, value_name = "BYTES", default_value_t = 256)]
     stored: u16,
     /// Duration of each measurement, in seconds.
@@ -98,6 +99,10 @@ enum Measurement {
     Keys,
     /// The highest rate of events through a feed, and the lag of a projection below it.
     Projection,
+    /// Only events a second.
+    Events,
+    /// The memory of entities with one event each.
+    Stored,
 }
 
 /// The entities as the benchmark reaches them.
@@ -204,6 +209,10 @@ impl EntitiesCommand {
                 }
                 Ok(())
             }
+            Measurement::Events => {
+                measure_events(&client.references, self.stored, clients(&EVENT_CLIENTS), runs, figures).await
+            }
+            Measurement::Stored => measure_stored(node, count, self.stored, children, figures).await,
         }
     }
 

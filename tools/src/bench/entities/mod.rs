@@ -1,6 +1,7 @@
 //! `synod bench entities`: messages and events of a million entities.
 
 pub(crate) mod command;
+pub(crate) mod events;
 pub(crate) mod failover;
 pub(crate) mod host;
 pub(crate) mod memory;

@@ -39,24 +39,40 @@ pub(crate) struct LoadResult {
 ///
 /// # Errors
 /// The first failure of any.
-pub(crate) async fn load<W: Writer>(mut writers: Vec<W>, runs: Runs) -> Result<Vec<LoadResult>, Failure> {
-    (writers, _) = write_for(writers, runs.before).await?;
+pub(crate) async fn load<W: Writer>(writers: Vec<W>, runs: Runs) -> Result<Vec<LoadResult>, Failure> {
+    load_with(writers, value(), runs).await
+}
+
+/// The same as [`load`], with another value.
+///
+/// # Errors
+/// As [`load`].
+pub(crate) async fn load_with<W: Writer>(
+    mut writers: Vec<W>,
+    value: &'static [u8],
+    runs: Runs,
+) -> Result<Vec<LoadResult>, Failure> {
+    (writers, _) = write_for(writers, value, runs.before).await?;
     let mut loads = Vec::new();
     for _ in 0..runs.times {
         let load;
-        (writers, load) = write_for(writers, runs.each).await?;
+        (writers, load) = write_for(writers, value, runs.each).await?;
         loads.push(load);
     }
     Ok(loads)
 }
 
-async fn write_for<W: Writer>(writers: Vec<W>, duration: Duration) -> Result<(Vec<W>, LoadResult), Failure> {
+async fn write_for<W: Writer>(
+    writers: Vec<W>,
+    value: &'static [u8],
+    duration: Duration,
+) -> Result<(Vec<W>, LoadResult), Failure> {
     let began = Instant::now();
     let until = began + duration;
     let writing: Vec<_> = writers
         .into_iter()
         .enumerate()
-        .map(|(client, writer)| actix_rt::spawn(write_until(writer, client, until)))
+        .map(|(client, writer)| actix_rt::spawn(write_until(writer, client, value, until)))
         .collect();
     let (mut writers, mut lists) = (Vec::new(), Vec::new());
     for written in writing {
@@ -75,13 +91,14 @@ async fn write_for<W: Writer>(writers: Vec<W>, duration: Duration) -> Result<(Ve
 async fn write_until<W: Writer>(
     mut writer: W,
     client: usize,
+    value: &'static [u8],
     until: Instant,
 ) -> Result<(W, Vec<Duration>), Failure> {
     let mut latencies = Vec::new();
     let mut asked = Instant::now();
     while asked < until {
         let key = format!("bench.{client}.{}", latencies.len() as u64 % KEYS);
-        writer.put(&key, value()).await?;
+        writer.put(&key, value).await?;
         let answered = Instant::now();
         latencies.push(answered - asked);
         asked = answered;

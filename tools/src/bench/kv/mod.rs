@@ -5,5 +5,6 @@ pub(crate) mod cold_start;
 pub(crate) mod command;
 pub(crate) mod http;
 pub(crate) mod load;
+pub(crate) mod memory;
 pub(crate) mod recovery;
 pub(crate) mod writers;
