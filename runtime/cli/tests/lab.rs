@@ -82,3 +82,38 @@ fn balancers_succeed_as_published_and_only_limited_retries_let_a_server_recover(
     }
     assert_eq!(lab(&["balance", "--trials", "1", "--json"]).stdout, output.stdout);
 }
+
+fn capacity(line: &str) -> Output {
+    lab(&["capacity"].into_iter().chain(line.split(' ')).collect::<Vec<_>>())
+}
+
+#[test]
+fn an_estimate_of_capacity_names_its_limit_and_each_unchecked_input() {
+    let output = capacity("--one-machine --rtt-ms 500 --clients 10 --writes 5 --json");
+    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    let json: Value = serde_json::from_slice(&output.stdout).unwrap();
+    assert_eq!(json["writes_per_second"]["value"].as_f64().unwrap().round(), 10.0);
+    assert_eq!(json["limited_by"]["value"], "round trips");
+    assert_eq!(json["nodes_needed"]["value"], 3);
+    assert!(json["latency_ms"]["extrapolated"][0].as_str().unwrap().starts_with("--rtt-ms 500"), "{json}");
+    assert!(json["memory_mib"]["extrapolated"].as_array().unwrap().is_empty(), "{json}");
+
+    let text = String::from_utf8(capacity("--cores 64 --writes 900000000").stdout).unwrap();
+    for part in ["extrapolated [1] [2]", "[2] --cores 64", "out of reach", "The map is one group"] {
+        assert!(text.contains(part), "{text}");
+    }
+}
+
+#[test]
+fn an_estimate_of_capacity_rejects_numbers_that_no_cluster_has() {
+    let options = "cores sync-ms rtt-ms nodes clients value-bytes writes count stored-bytes state-bytes";
+    let numbers = ["0", "-1", "NaN", "inf", "1e30", "many"];
+    let bad = options.split(' ').flat_map(|option| numbers.map(|number| format!("--{option} {number}")));
+    for line in bad.chain(["--cores 1.5".to_owned()]) {
+        let output = capacity(&line);
+        let complaint = String::from_utf8_lossy(&output.stderr);
+        assert_eq!((output.status.code(), output.stdout.len()), (Some(64), 0), "{line}");
+        assert!(complaint.lines().next().unwrap().contains(": expected a "), "{line}: {complaint}");
+    }
+    assert_eq!(capacity("--state-bytes 8").status.code(), Some(64), "the map has no states");
+}

@@ -4,11 +4,12 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+use super::capacity::CapacityCommand;
 use super::{balance, cap, detector, election, partition, paxos, quorum, split_vote};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 
-/// Repeats published experiments on elections, failure detection and load balancing.
+/// Repeats published experiments on elections, failure detection and load balancing, and estimates capacity.
 ///
 /// The experiments run in virtual time. The output compares each result with the published one.
 ///
@@ -104,6 +105,7 @@ enum Experiment {
         #[command(flatten)]
         common: LabOptions,
     },
+    Capacity(CapacityCommand),
 }
 
 #[derive(Args, Debug)]
@@ -137,6 +139,7 @@ impl LabCommand {
                 save(storm_svg, &storm)?;
                 (finding, common)
             }
+            Experiment::Capacity(capacity) => return capacity.run(form),
         };
         save(common.svg, &finding.svg)?;
         match form {

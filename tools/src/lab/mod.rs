@@ -3,6 +3,7 @@
 mod balance;
 mod byzantine;
 mod cap;
+mod capacity;
 mod chart;
 mod command;
 mod detector;

@@ -1,0 +1,9 @@
+//! `synod lab capacity`: estimates the writes a second, latency, memory and size of a cluster from a model.
+
+mod command;
+mod constants;
+mod extrapolation;
+mod inputs;
+mod model;
+
+pub(super) use command::CapacityCommand;
