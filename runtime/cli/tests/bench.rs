@@ -122,6 +122,15 @@ fn events_arrive_in_a_projection() {
 }
 
 #[test]
+fn a_simulated_cluster_grows_idles_and_loses_nodes() {
+    let figures = bench(&["nodes", "--nodes", "12", "--shards", "8", "--seconds", "30"]);
+    for name in ["join_all_spread", "join_one_up", "idle_node_sent", "idle_voter_packets", "death_of_leader"]
+    {
+        assert!(figures.contains_key(name), "{name} is missing: {figures:?}");
+    }
+}
+
+#[test]
 fn changes_and_idle_cost_of_the_registry() {
     let figures =
         bench(&["registry", "--instances", "40", "--seconds", "0.4", "--interval", "0.2", "--changes", "3"]);
