@@ -2,12 +2,12 @@
 //! and Manes, *TinyLFU: a highly efficient cache admission policy*, ACM ToS 2017, §3).
 
 /// The highest count.
-const COUNT_MAX: u64 = 15;
+const COUNT_MAX: u8 = 15;
 /// Counters are halved after so many counts for each entry of the cache.
 const SAMPLE_FACTOR: u64 = 12;
-/// What stays of the counters of a word when they are halved.
-const HALVES: u64 = 0x7777_7777_7777_7777;
-/// Words in a block: a cache line, so that a key costs one access to memory.
+/// What stays of the counters of a byte when they are halved.
+const HALVES: u8 = 0x77;
+/// Entries of the cache for each block. A block is a cache line, so that a key costs one access to memory.
 const BLOCK: usize = 8;
 
 /// Estimates frequencies of up to 15. Takes 8 to 16 bytes for each entry of the cache.
@@ -18,14 +18,14 @@ pub(super) struct Sketch {
     counted: u64,
 }
 
-/// Sixteen counters in each word; two words for each of the four rows.
-#[derive(Clone, Copy, Debug, Default)]
+/// Two counters in each byte, and a quarter of the bytes for each of the four rows.
+#[derive(Clone, Copy, Debug)]
 #[repr(align(64))]
-struct CounterBlock([u64; BLOCK]);
+struct CounterBlock([u8; 64]);
 
 impl Sketch {
     pub(super) fn new() -> Self {
-        Self { blocks: vec![CounterBlock::default()], counted: 0 }
+        Self { blocks: vec![CounterBlock([0; 64])], counted: 0 }
     }
 
     /// Makes room for a cache of so many entries. Both halves of a table that grows start with the counts of the whole.
@@ -40,15 +40,19 @@ impl Sketch {
     #[inline]
     pub(super) fn count(&mut self, hash: u64, times: u8) {
         let (block, places) = self.places(hash);
-        let words = &mut self.blocks[block].0;
-        let count = |row: usize| words[places[row].0] >> places[row].1 & COUNT_MAX;
+        let bytes = &mut self.blocks[block].0;
+        let count = |row: usize| bytes[places[row].0] >> places[row].1 & COUNT_MAX;
         let counts = [count(0), count(1), count(2), count(3)];
         let old = counts[0].min(counts[1]).min(counts[2]).min(counts[3]);
-        let new = (old + u64::from(times)).min(COUNT_MAX);
-        for row in 0..places.len() {
-            words[places[row].0] += new.saturating_sub(counts[row]) << places[row].1;
+        let new = old.saturating_add(times).min(COUNT_MAX);
+        // A write would take the cache line from other cores.
+        if new == old {
+            return;
         }
-        self.counted += new - old;
+        for row in 0..places.len() {
+            bytes[places[row].0] += new.saturating_sub(counts[row]) << places[row].1;
+        }
+        self.counted += u64::from(new - old);
         if self.counted >= SAMPLE_FACTOR * (self.blocks.len() * BLOCK) as u64 {
             self.halve();
         }
@@ -58,19 +62,20 @@ impl Sketch {
     #[inline]
     pub(super) fn frequency(&self, hash: u64) -> u8 {
         let (block, places) = self.places(hash);
-        let words = &self.blocks[block].0;
-        let count = |row: usize| (words[places[row].0] >> places[row].1 & COUNT_MAX) as u8;
+        let bytes = &self.blocks[block].0;
+        let count = |row: usize| bytes[places[row].0] >> places[row].1 & COUNT_MAX;
         count(0).min(count(1)).min(count(2)).min(count(3))
     }
 
+    #[cold]
     fn halve(&mut self) {
-        for word in self.blocks.iter_mut().flat_map(|block| &mut block.0) {
-            *word = *word >> 1 & HALVES;
+        for byte in self.blocks.iter_mut().flat_map(|block| &mut block.0) {
+            *byte = *byte >> 1 & HALVES;
         }
         self.counted /= 2;
     }
 
-    /// The block of a key, and the word and the shift of its counter in each row.
+    /// The block of a key, and the byte and the shift of its counter in each row.
     #[inline]
     fn places(&self, hash: u64) -> (usize, [(usize, u32); 4]) {
         // Multiplications and shifts spread the hash, whose bits may already have chosen the part of a cache that this is for.
@@ -78,7 +83,7 @@ impl Sketch {
         let bits = (bits ^ bits >> 32).wrapping_mul(0xD6E8_FEB8_6659_FD93);
         let place = |row: usize| {
             let own = bits >> (32 + 5 * row);
-            (row * 2 + (own & 1) as usize, (own >> 1 & 15) as u32 * 4)
+            (row * 16 + (own & 15) as usize, (own >> 2 & 4) as u32)
         };
         (bits as u32 as usize & (self.blocks.len() - 1), [place(0), place(1), place(2), place(3)])
     }
