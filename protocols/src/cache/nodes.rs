@@ -13,11 +13,11 @@ pub struct Evicted {
     pub hash: u64,
 }
 
-/// The end of a queue.
+/// No entry.
 const NONE: u32 = u32::MAX;
 
 /// What a policy keeps of an entry: 24 bytes.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct ListNode {
     pub(super) hash: u64,
     pub(super) weight: u32,
@@ -37,9 +37,10 @@ pub(super) struct Nodes {
     free: u32,
 }
 
-/// A queue of entries, oldest first. Its links stand in [`Nodes`].
+/// A queue of entries, oldest first. Its links stand in [`Nodes`] and form a ring, so renewing the oldest entry changes no link.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Chain {
+    /// Both ends are meaningless while the queue is empty.
     oldest: u32,
     newest: u32,
     /// The sum of the weights.
@@ -102,29 +103,27 @@ impl Nodes {
     /// Appends an entry that is in no queue, as the newest.
     #[inline]
     pub(super) fn append(&mut self, chain: &mut Chain, id: EntryId) {
-        let newest = chain.newest;
+        let (older, newer) = if chain.len == 0 { (id.0, id.0) } else { (chain.newest, chain.oldest) };
         let node = self.get_mut(id);
-        (node.older, node.newer) = (newest, NONE);
+        (node.older, node.newer) = (older, newer);
         chain.weight += u64::from(node.weight);
         chain.len += 1;
-        chain.newest = id.0;
-        match newest {
-            NONE => chain.oldest = id.0,
-            newest => self.get_mut(EntryId(newest)).newer = id.0,
-        }
+        (chain.oldest, chain.newest) = (newer, id.0);
+        self.get_mut(EntryId(older)).newer = id.0;
+        self.get_mut(EntryId(newer)).older = id.0;
     }
 
     /// Takes an entry out of its queue.
     #[inline]
     pub(super) fn unlink(&mut self, chain: &mut Chain, id: EntryId) {
         let ListNode { older, newer, weight, .. } = *self.get(id);
-        match older {
-            NONE => chain.oldest = newer,
-            older => self.get_mut(EntryId(older)).newer = newer,
+        self.get_mut(EntryId(older)).newer = newer;
+        self.get_mut(EntryId(newer)).older = older;
+        if chain.oldest == id.0 {
+            chain.oldest = newer;
         }
-        match newer {
-            NONE => chain.newest = older,
-            newer => self.get_mut(EntryId(newer)).older = older,
+        if chain.newest == id.0 {
+            chain.newest = older;
         }
         chain.weight -= u64::from(weight);
         chain.len -= 1;
@@ -133,7 +132,9 @@ impl Nodes {
     /// Makes an entry the newest of its queue.
     #[inline]
     pub(super) fn renew(&mut self, chain: &mut Chain, id: EntryId) {
-        if chain.newest != id.0 {
+        if chain.oldest == id.0 {
+            (chain.oldest, chain.newest) = (self.get(id).newer, id.0);
+        } else if chain.newest != id.0 {
             self.unlink(chain, id);
             self.append(chain, id);
         }
@@ -141,19 +142,14 @@ impl Nodes {
 
     /// The entry that follows in its queue, towards the newest.
     #[inline]
-    pub(super) fn newer(&self, id: EntryId) -> Option<EntryId> {
-        some(self.get(id).newer)
+    pub(super) fn newer(&self, chain: &Chain, id: EntryId) -> Option<EntryId> {
+        (chain.newest != id.0).then(|| EntryId(self.get(id).newer))
     }
 }
 
 impl Chain {
     #[inline]
     pub(super) fn oldest(&self) -> Option<EntryId> {
-        some(self.oldest)
+        (self.len > 0).then_some(EntryId(self.oldest))
     }
-}
-
-#[inline]
-fn some(id: u32) -> Option<EntryId> {
-    (id != NONE).then_some(EntryId(id))
 }

@@ -22,7 +22,7 @@ impl Sieve {
     fn evict_down_to(&mut self, weight: u64, evicted: &mut Vec<Evicted>) {
         while self.queue.weight > weight {
             let Some(victim) = self.victim() else { return };
-            self.hand = self.nodes.newer(victim);
+            self.hand = self.nodes.newer(&self.queue, victim);
             evicted.push(self.nodes.drop_from(&mut self.queue, victim));
         }
     }
@@ -32,7 +32,7 @@ impl Sieve {
         let mut hand = self.hand.or_else(|| self.queue.oldest())?;
         while self.nodes.get(hand).uses > 0 {
             self.nodes.get_mut(hand).uses = 0;
-            hand = self.nodes.newer(hand).or_else(|| self.queue.oldest())?;
+            hand = self.nodes.newer(&self.queue, hand).or_else(|| self.queue.oldest())?;
         }
         Some(hand)
     }
@@ -51,7 +51,7 @@ impl Policy for Sieve {
 
     fn remove(&mut self, id: EntryId) {
         if self.hand == Some(id) {
-            self.hand = self.nodes.newer(id);
+            self.hand = self.nodes.newer(&self.queue, id);
         }
         self.nodes.drop_from(&mut self.queue, id);
     }

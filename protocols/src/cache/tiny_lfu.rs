@@ -32,15 +32,17 @@ pub(super) enum InsertCause {
 }
 
 /// A window, and a main region whose entries are protected after a read.
+// In this order, the fields that every insert writes share a cache line: the sketch's count and the window.
 #[derive(Clone, Debug)]
+#[repr(C, align(64))]
 pub(super) struct TinyLfu {
+    sketch: Sketch,
+    chains: [Chain; 3],
+    nodes: Nodes,
     capacity: u64,
     window_max: u64,
     protected_max: u64,
     renews: bool,
-    nodes: Nodes,
-    chains: [Chain; 3],
-    sketch: Sketch,
 }
 
 impl TinyLfu {
@@ -92,15 +94,34 @@ impl TinyLfu {
         self.sketch.grow(self.len() + 1);
         let is_new = arrival == InsertCause::Written && self.sketch.frequency(hash) < COUNT_OF_RETURNING;
         self.sketch.count(hash, 1);
-        let id = self.nodes.add(&mut self.chains[usize::from(WINDOW)], hash, weight, WINDOW);
-        if is_new {
-            self.nodes.get_mut(id).uses = ADMITTED;
+        let uses = if is_new { ADMITTED } else { 0 };
+        if let Some(id) = self.reject_candidate(weight) {
+            let node = self.nodes.get_mut(id);
+            evicted.push(Evicted { id, hash: node.hash });
+            (node.hash, node.uses) = (hash, uses);
+            self.nodes.renew(&mut self.chains[usize::from(WINDOW)], id);
+            return Some(id);
         }
+        let id = self.nodes.add(&mut self.chains[usize::from(WINDOW)], hash, weight, WINDOW);
+        self.nodes.get_mut(id).uses = uses;
         let known = evicted.len();
         self.make_room(evicted);
         // Nothing was inserted meanwhile, so the number can only be that of the new entry.
         let own = evicted[known..].iter().position(|victim| victim.id == id);
         own.map(|own| evicted.remove(known + own)).is_none().then_some(id)
+    }
+
+    /// Returns the oldest entry of the window if it loses against the victim and frees exactly the room for a new entry.
+    /// This is the usual case of [`make_room`](Self::make_room). The new entry then takes over that node, which changes no link.
+    #[inline]
+    fn reject_candidate(&mut self, weight: u32) -> Option<EntryId> {
+        let window_room = self.window_max.checked_sub(self.chains[usize::from(WINDOW)].weight)?;
+        if window_room.max(self.capacity - self.weight()) >= u64::from(weight) {
+            return None;
+        }
+        let candidate = self.oldest(WINDOW).filter(|id| self.weight_of(*id) == weight)?;
+        let victim = self.victim()?;
+        (!self.evicts(self.frequency_of(candidate), victim)).then_some(candidate)
     }
 
     fn oldest(&self, place: u8) -> Option<EntryId> {
@@ -152,7 +173,7 @@ impl TinyLfu {
             }
         }
         while self.weight() > self.capacity {
-            let victim = self.oldest(PROBATION).or(self.oldest(PROTECTED)).or(self.oldest(WINDOW));
+            let victim = self.victim().or(self.oldest(WINDOW));
             evicted.push(self.drop_entry(victim.expect("a weight above zero belongs to an entry")));
         }
     }
@@ -160,23 +181,39 @@ impl TinyLfu {
     /// Evicts victims of the main region that were read less often than the candidate, or else the candidate, if room is needed.
     /// A candidate that stays moves from the window to probation.
     fn compete(&mut self, candidate: EntryId, evicted: &mut Vec<Evicted>) {
-        let node = self.nodes.get(candidate);
-        let frequency = if node.uses == ADMITTED { u8::MAX } else { self.sketch.frequency(node.hash) };
+        let frequency = self.frequency_of(candidate);
         while self.weight() > self.capacity {
-            let Some(victim) = self.oldest(PROBATION).or(self.oldest(PROTECTED)) else { break };
-            let other = self.sketch.frequency(self.hash(victim));
-            if frequency > other {
+            let Some(victim) = self.victim() else { break };
+            if self.evicts(frequency, victim) {
                 evicted.push(self.drop_entry(victim));
                 continue;
-            }
-            if self.renews && other > frequency {
-                let place = usize::from(self.nodes.get(victim).place);
-                self.nodes.renew(&mut self.chains[place], victim);
             }
             evicted.push(self.drop_entry(candidate));
             return;
         }
         self.move_to(candidate, PROBATION);
+    }
+
+    #[inline]
+    fn victim(&self) -> Option<EntryId> {
+        self.oldest(PROBATION).or(self.oldest(PROTECTED))
+    }
+
+    #[inline]
+    fn frequency_of(&self, candidate: EntryId) -> u8 {
+        let node = self.nodes.get(candidate);
+        if node.uses == ADMITTED { u8::MAX } else { self.sketch.frequency(node.hash) }
+    }
+
+    /// Whether a candidate with this frequency wins against a victim. A victim that stays may be [renewed](Setting::renews).
+    #[inline]
+    fn evicts(&mut self, frequency: u8, victim: EntryId) -> bool {
+        let other = self.sketch.frequency(self.hash(victim));
+        if self.renews && other > frequency {
+            let place = usize::from(self.nodes.get(victim).place);
+            self.nodes.renew(&mut self.chains[place], victim);
+        }
+        frequency > other
     }
 }
 
@@ -220,5 +257,29 @@ impl Policy for TinyLfu {
 
     fn weight(&self) -> u64 {
         self.chains.iter().map(|chain| chain.weight).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::prng::Prng;
+
+    /// Each node that an insert writes is a cache line that it takes from the other cores.
+    #[test]
+    fn an_insert_whose_candidate_loses_writes_one_node() {
+        let (mut policy, mut evicted) = (TinyLfu::new(1000, Setting::FIRST), Vec::new());
+        let mut rng = Prng::new(1);
+        let ids: Vec<_> = (0..1000).filter_map(|_| policy.insert(rng.next_u64(), 1, &mut evicted)).collect();
+        for _ in 0..5 {
+            ids[..990].iter().for_each(|id| policy.hit(*id));
+        }
+        for _ in 0..100 {
+            let before = policy.nodes.clone();
+            let id = policy.insert(rng.next_u64(), 1, &mut evicted);
+            let written = ids.iter().copied().filter(|id| before.get(*id) != policy.nodes.get(*id));
+            assert_eq!(written.collect::<Vec<_>>(), [id.unwrap()]);
+        }
+        assert_eq!((evicted.len(), policy.len()), (100, 1000));
     }
 }
