@@ -1,8 +1,6 @@
 //! Tries settings of W-TinyLFU on a sample of the keys, in caches as much smaller as the sample (Waldspurger et al., *Cache modeling and
 //! optimization using miniature simulations*, USENIX ATC 2017, §3). Only proposes; the cache itself does not take part.
 
-use std::collections::BTreeMap;
-
 use super::tiny_lfu::{InsertCause, TinyLfu};
 use super::{EntryId, Evicted, Policy, Setting};
 
@@ -18,6 +16,8 @@ const SETTINGS: [Setting; 5] = [
 const RECENCY: usize = SETTINGS.len() - 1;
 /// About so many entries are in each small cache.
 const ENTRIES: u64 = 128;
+/// Buckets in the table of a small cache.
+const BUCKETS: usize = 2 * ENTRIES as usize;
 /// Settings are compared after so many sampled accesses.
 const ROUND: u64 = ENTRIES / 2;
 /// The sampled accesses until the small caches have settled. In the first passes of a loop, chance decides which small window leads.
@@ -41,7 +41,10 @@ pub(super) struct MiniSimulations {
 #[derive(Clone, Debug)]
 struct MiniCache {
     policy: TinyLfu,
-    entries: BTreeMap<u64, EntryId>,
+    /// The first entry of each bucket of a chained hash table.
+    buckets: Vec<Option<EntryId>>,
+    /// The next entry in the same bucket, by the number of an entry.
+    next: Vec<Option<EntryId>>,
     /// Hits of all rounds, the later ones worth more.
     hits: f64,
 }
@@ -52,7 +55,8 @@ impl MiniSimulations {
         let rate = (entries / ENTRIES).max(1);
         let trial = |setting| MiniCache {
             policy: TinyLfu::new((capacity / rate).max(1), setting),
-            entries: BTreeMap::new(),
+            buckets: vec![None; BUCKETS],
+            next: Vec::new(),
             hits: 0.0,
         };
         Self {
@@ -108,14 +112,59 @@ impl MiniSimulations {
 
 impl MiniCache {
     fn access(&mut self, hash: u64, weight: u32, arrival: InsertCause, evicted: &mut Vec<Evicted>) {
-        if let Some(&id) = self.entries.get(&hash) {
+        let found = self.bucket(hash).find(|id| self.policy.hash(*id) == hash);
+        if let Some(id) = found {
             self.hits += 1.0;
             return self.policy.hit(id);
         }
         let id = self.policy.add(hash, weight, arrival, evicted);
         for victim in evicted.drain(..) {
-            self.entries.remove(&victim.hash);
+            self.unlink(victim);
         }
-        self.entries.extend(id.map(|id| (hash, id)));
+        if let Some(id) = id {
+            let place = id.0 as usize;
+            self.next.resize(self.next.len().max(place + 1), None);
+            self.next[place] = self.buckets[bucket_of(hash)].replace(id);
+        }
+    }
+
+    /// The entries that may have this hash.
+    fn bucket(&self, hash: u64) -> impl Iterator<Item = EntryId> {
+        std::iter::successors(self.buckets[bucket_of(hash)], |id| self.next[id.0 as usize])
+    }
+
+    fn unlink(&mut self, Evicted { id, hash }: Evicted) {
+        let after = self.next[id.0 as usize];
+        let mut link = &mut self.buckets[bucket_of(hash)];
+        while let Some(other) = link.filter(|other| *other != id) {
+            link = &mut self.next[other.0 as usize];
+        }
+        *link = after;
+    }
+}
+
+/// Mixes with another factor than the sample does, whose keys have similar products.
+fn bucket_of(hash: u64) -> usize {
+    (hash.wrapping_mul(0xD6E8_FEB8_6659_FD93) >> 48) as usize % BUCKETS
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::prng::Prng;
+
+    #[test]
+    fn a_lookup_compares_less_than_one_hash_on_average() {
+        let (mut simulations, mut rng) = (MiniSimulations::new(1280, 1280), Prng::new(1));
+        let (mut lookups, mut compared) = (0, 0);
+        for _ in 0..50_000 {
+            let hash = rng.next_u64();
+            if simulations.samples(hash) {
+                lookups += SETTINGS.len();
+                compared += simulations.trials.iter().flat_map(|trial| trial.bucket(hash)).count();
+            }
+            simulations.access(hash, 1, InsertCause::Loaded);
+        }
+        assert!(compared < lookups, "{compared} in {lookups} lookups");
     }
 }
