@@ -11,6 +11,7 @@ use super::LoadError;
 use super::loading::LoadLock;
 use super::statistics::count;
 use super::table::lifespan::Freshness;
+use super::table::spinning;
 use super::table::store::{CacheStore, KeyPosition};
 
 /// What a caller finds that asks for a key.
@@ -45,7 +46,7 @@ impl<K: Hash + Eq + Clone, V: Clone> CacheStore<K, V> {
         Q: Hash + Eq + ToOwned<Owned = K> + ?Sized,
     {
         let (position, now) = (self.position(key), self.options.time.now());
-        let rows = self.rows.shards()[position.part].read();
+        let rows = spinning::read(&self.rows.shards()[position.part]);
         let held = rows.get(position.hash, |(other, _)| other.borrow() == key).map(|(_, held)| held.get());
         let mut segment = self.parts[position.part].segment.lock();
         if let Some(held) = held.filter(|held| !segment.expiry.is_expired(held.id, now)) {
@@ -62,7 +63,7 @@ impl<K: Hash + Eq + Clone, V: Clone> CacheStore<K, V> {
         K: Borrow<Q>,
     {
         let (position, now) = (self.position(key), self.now());
-        let rows = self.rows.shards()[position.part].read();
+        let rows = spinning::read(&self.rows.shards()[position.part]);
         let (key, held) = rows.get(position.hash, |(other, _)| other.borrow() == key)?;
         let mut segment = self.parts[position.part].segment.lock();
         let freshness = segment.expiry.lifespan(held.get().id).freshness(now, self.options.grace())?;

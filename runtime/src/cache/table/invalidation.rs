@@ -4,6 +4,7 @@ use std::borrow::Borrow;
 use std::hash::Hash;
 
 use super::segment::Segment;
+use super::spinning;
 use super::store::{CacheStore, KeyPosition};
 use crate::cache::RemovalCause;
 
@@ -18,7 +19,7 @@ impl<K: Hash + Eq + Clone, V: Clone> CacheStore<K, V> {
     {
         let KeyPosition { hash, part } = self.position(key);
         let row = {
-            let mut rows = self.rows.shards()[part].write();
+            let mut rows = spinning::write(&self.rows.shards()[part]);
             let mut segment = self.parts[part].segment.lock();
             segment.loads.cancel(key);
             let row = rows.remove_entry(hash, |(other, _)| other.borrow() == key);
@@ -89,7 +90,7 @@ impl<K: Hash + Eq + Clone, V: Clone> CacheStore<K, V> {
         let mut removed = Vec::new();
         let mut is_done = false;
         {
-            let mut rows = self.rows.shards()[part].write();
+            let mut rows = spinning::write(&self.rows.shards()[part]);
             let mut segment = self.parts[part].segment.lock();
             for _ in 0..EXPIRED_MAX {
                 let Some((id, hash, lifespan)) = segment.expiry.pop(now) else {

@@ -8,5 +8,6 @@ pub(crate) mod removal;
 pub(crate) mod row;
 pub(crate) mod segment;
 pub(crate) mod shadow;
+pub(crate) mod spinning;
 pub(crate) mod store;
 pub(crate) mod tags;

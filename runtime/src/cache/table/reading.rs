@@ -9,6 +9,7 @@ use synod_protocols::cache::{EntryId, Reporting};
 
 use super::lifespan::Freshness;
 use super::row::RowFinder;
+use super::spinning;
 use super::store::{CacheStore, KeyPosition};
 use crate::cache::statistics::count;
 
@@ -57,7 +58,7 @@ impl<K: Hash + Eq + Clone, V: Clone> CacheStore<K, V> {
         K: Borrow<Q>,
     {
         let now = self.now();
-        let rows = self.rows.shards()[part].read();
+        let rows = spinning::read(&self.rows.shards()[part]);
         let held = rows.get(hash, |(other, _)| other.borrow() == key)?.1.get();
         let freshness =
             if now < held.checked_from { Freshness::Fresh } else { self.check(part, held.id, now, grace)? };

@@ -17,6 +17,7 @@ use super::lifespan::Lifespan;
 use super::removal::{Removals, RemovedEntry};
 use super::row::{RowFinder, StoredValue};
 use super::segment::Segment;
+use super::spinning;
 use crate::cache::RemovalCause;
 use crate::cache::loading::LoadLock;
 use crate::cache::options::LocalCacheOptions;
@@ -119,7 +120,7 @@ impl<K: Hash + Eq + Clone, V: Clone> CacheStore<K, V> {
         removed: &mut Removals<K, V>,
     ) -> Option<usize> {
         let now = self.now();
-        let mut rows = self.rows.shards()[part].write();
+        let mut rows = spinning::write(&self.rows.shards()[part]);
         let segment = &mut *self.parts[part].segment.lock();
         match load {
             None => segment.loads.cancel(&key),
