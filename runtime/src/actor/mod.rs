@@ -8,6 +8,7 @@
 mod bonds;
 mod catalogue;
 mod core;
+mod counters;
 mod dead_letter;
 pub(crate) mod discovery;
 mod greeting;

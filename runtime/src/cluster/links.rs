@@ -1,4 +1,4 @@
-//! All links of a node by peer, and who hears the frames of which protocol.
+//! All links of a node by peer.
 //!
 //! A table, told by the demultiplexer what comes and goes; it reads no frames.
 
@@ -11,21 +11,20 @@ use synod_protocols::{NodeId, SessionId};
 use synod_transport::{Address, CloseReason, Peer, PeerName, Refusal, Role, Transport, TransportError};
 use tokio::sync::Notify;
 
-use super::courier::{Inbox, Spoken};
 use super::dead_incarnations::DeadIncarnations;
 use super::dial_targets::DialTargets;
 use super::member_incarnations::MemberIncarnations;
 use super::node_searches::NodeSearches;
+use super::protocol_receivers::ProtocolReceiver;
 use super::quarantine::Quarantine;
 use super::reachability::Reachability;
 use super::session::Session;
 use crate::address::{ProtocolId, node_id};
-use crate::wire::Shape;
 
 /// The table.
 #[derive(Default)]
 pub(crate) struct Links {
-    state: RwLock<State>,
+    pub(super) state: RwLock<State>,
     transport: OnceLock<Arc<dyn Transport>>,
     /// Told when a link or a connection of it comes or goes.
     pub(crate) changed: Notify,
@@ -38,10 +37,10 @@ pub(crate) struct Links {
 }
 
 #[derive(Default)]
-struct State {
-    sessions: BTreeMap<PeerName, Arc<Session>>,
-    nodes: BTreeMap<NodeId, PeerName>,
-    heard: BTreeMap<ProtocolId, ProtocolReceiver>,
+pub(super) struct State {
+    pub(super) sessions: BTreeMap<PeerName, Arc<Session>>,
+    pub(super) nodes: BTreeMap<NodeId, PeerName>,
+    pub(super) heard: BTreeMap<ProtocolId, ProtocolReceiver>,
     /// The latest incarnation of each peer that was ever linked, but for clients that left long ago.
     incarnations: BTreeMap<PeerName, u64>,
     /// Those that said goodbye, by their incarnation.
@@ -73,12 +72,6 @@ impl State {
             }
         }
     }
-}
-
-/// How a protocol is spoken here, and who hears its frames.
-struct ProtocolReceiver {
-    protocol: Spoken,
-    inbox: Arc<dyn Inbox>,
 }
 
 impl Links {
@@ -366,40 +359,6 @@ impl Links {
             }
         }
         self.carried(gone);
-    }
-
-    /// Who hears the frames of a protocol.
-    pub(crate) fn inbox(&self, protocol: ProtocolId) -> Option<Arc<dyn Inbox>> {
-        self.state.read().heard.get(&protocol).map(|heard| heard.inbox.clone())
-    }
-
-    /// Lets somebody hear the frames of a protocol, beginning with the connections that are up. Gives the links to members, which have
-    /// not heard how it is spoken here.
-    pub(crate) fn hear(&self, protocol: Spoken, inbox: Arc<dyn Inbox>) -> Vec<Arc<Session>> {
-        // Under the lock, so that no connection comes or goes between the list and the subscription.
-        let mut state = self.state.write();
-        let members = state.sessions.values().filter(|session| session.peer().role == Role::Member);
-        let members: Vec<Arc<Session>> = members.cloned().collect();
-        for session in &members {
-            if let Some(carrier) = session.carrier() {
-                inbox.reachable(session.node(), carrier);
-            }
-        }
-        state.heard.insert(ProtocolId::of(protocol.name), ProtocolReceiver { protocol, inbox });
-        members
-    }
-
-    /// How the protocols are spoken here.
-    pub(crate) fn spoken(&self) -> Vec<Spoken> {
-        self.state.read().heard.values().map(|heard| heard.protocol).collect()
-    }
-
-    /// The link to a member, and how this node speaks the protocol, if it does.
-    pub(crate) fn to(&self, node: NodeId, protocol: ProtocolId) -> Option<(Arc<Session>, Option<Shape>)> {
-        let state = self.state.read();
-        let session = state.sessions.get(state.nodes.get(&node)?)?;
-        let ours = state.heard.get(&protocol).map(|heard| heard.protocol.shape);
-        (session.peer().role == Role::Member).then(|| (session.clone(), ours))
     }
 }
 

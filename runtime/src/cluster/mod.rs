@@ -13,6 +13,7 @@ mod links;
 mod manifests;
 mod member_incarnations;
 mod node_searches;
+mod protocol_receivers;
 mod quarantine;
 mod reachability;
 mod requests;

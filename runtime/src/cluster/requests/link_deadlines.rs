@@ -1,4 +1,4 @@
-//! When each link has a request or a large message that may be late. So the sweeper visits those links, and not all.
+//! The time at which each link has a request or a large message that may be late. So the sweeper visits those links, and not all.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,0 +1,78 @@
+//! The metrics of an actor system.
+
+use super::lifecycle::terminated::Reason;
+use crate::error::Cause;
+use crate::telemetry::{Counter, CounterFamily, Gauge, Metrics};
+
+/// What an actor system counts.
+pub(crate) struct ActorCounters {
+    pub(crate) dead_letters: CounterFamily,
+    pub(crate) refused: CounterFamily,
+    pub(crate) hostile: CounterFamily,
+    pub(crate) limits: CounterFamily,
+    /// Requests that were not begun because their callers had given up.
+    pub(crate) cancelled: Counter,
+    pub(crate) restarts: CounterFamily,
+    pub(crate) escalations: Counter,
+    pub(crate) actors: Gauge,
+    /// Peers that were taken for dead and have not started again.
+    pub(crate) quarantined: Gauge,
+    /// Messages of peers that wait before actors.
+    pub(crate) waiting: Gauge,
+    /// Pairs of an actor and a link of which the actor's mailbox keeps account.
+    pub(crate) accounts: Gauge,
+}
+
+/// Why a frame cannot be read, in the words of its metric, which is there before the first one.
+const FAULTS: [&str; 8] = ["truncated", "kind", "flags", "number", "datagram", "protocol", "bulk", "body"];
+
+/// What a peer may take no more than its share of, in the words of their metric.
+const LIMITS: [&str; 5] = ["asks", "watches", "answers", "interfaces", "bulk"];
+
+/// After what actors are started again.
+const RESTARTED: [Reason; 3] = [Reason::Panicked, Reason::Stopped, Reason::Escalated];
+
+impl ActorCounters {
+    pub(crate) fn new(metrics: &Metrics) -> Self {
+        let counters = Self {
+            dead_letters: metrics
+                .counters("synod_dead_letters", "Messages that came back to this node, by cause"),
+            refused: metrics
+                .counters("synod_messages_refused", "Messages of peers that were not delivered, by cause"),
+            hostile: metrics
+                .counters("synod_frames_malformed", "Frames of peers that could not be read, by fault"),
+            limits: metrics
+                .counters("synod_peer_limits_reached", "Refusals to peers that had their share, by limit"),
+            cancelled: metrics
+                .counter("synod_asks_cancelled", "Requests not begun because their callers had given up"),
+            restarts: metrics.counters("synod_actor_restarts", "Restarts of actors, by what ended them"),
+            escalations: metrics.counter("synod_actor_escalations", "Children that took their parent along"),
+            actors: metrics.gauge("synod_actors", "Living actors"),
+            quarantined: metrics.gauge(
+                "synod_peers_quarantined",
+                "Peers that were taken for dead and have not started again",
+            ),
+            waiting: metrics.gauge("synod_feed_messages", "Messages of peers that wait before actors"),
+            accounts: metrics.gauge("synod_feed_accounts", "Links of which feeds of actors keep account"),
+        };
+        for fault in FAULTS {
+            counters.hostile.get_or_create(&vec![("fault", fault.to_owned())]).inc_by(0);
+        }
+        for limit in LIMITS {
+            counters.limits.get_or_create(&vec![("limit", limit.to_owned())]).inc_by(0);
+        }
+        for reason in RESTARTED {
+            counters.restarts.get_or_create(&vec![("reason", reason.as_str().to_owned())]).inc_by(0);
+        }
+        for cause in Cause::ALL.map(|(_, _, cause)| cause.to_owned()) {
+            counters.refused.get_or_create(&vec![("cause", cause.clone())]).inc_by(0);
+            counters.dead_letters.get_or_create(&vec![("cause", cause)]).inc_by(0);
+        }
+        counters
+    }
+
+    /// Counts an actor that was started again after it had fallen.
+    pub(crate) fn restarted(&self, fallen: Reason) {
+        self.restarts.get_or_create(&vec![("reason", fallen.as_str().to_owned())]).inc();
+    }
+}

@@ -1,0 +1,54 @@
+//! The receivers of each protocol's frames, and the links over which a protocol is spoken.
+
+use std::sync::Arc;
+
+use synod_protocols::NodeId;
+use synod_transport::Role;
+
+use super::courier::{Inbox, Spoken};
+use super::links::Links;
+use super::session::Session;
+use crate::address::ProtocolId;
+use crate::wire::Shape;
+
+/// How a protocol is spoken here, and who hears its frames.
+pub(super) struct ProtocolReceiver {
+    protocol: Spoken,
+    pub(super) inbox: Arc<dyn Inbox>,
+}
+
+impl Links {
+    /// Who hears the frames of a protocol.
+    pub(crate) fn inbox(&self, protocol: ProtocolId) -> Option<Arc<dyn Inbox>> {
+        self.state.read().heard.get(&protocol).map(|heard| heard.inbox.clone())
+    }
+
+    /// Lets somebody hear the frames of a protocol, beginning with the connections that are up. Gives the links to members, which have
+    /// not heard how it is spoken here.
+    pub(crate) fn hear(&self, protocol: Spoken, inbox: Arc<dyn Inbox>) -> Vec<Arc<Session>> {
+        // Under the lock, so that no connection comes or goes between the list and the subscription.
+        let mut state = self.state.write();
+        let members = state.sessions.values().filter(|session| session.peer().role == Role::Member);
+        let members: Vec<Arc<Session>> = members.cloned().collect();
+        for session in &members {
+            if let Some(carrier) = session.carrier() {
+                inbox.reachable(session.node(), carrier);
+            }
+        }
+        state.heard.insert(ProtocolId::of(protocol.name), ProtocolReceiver { protocol, inbox });
+        members
+    }
+
+    /// How the protocols are spoken here.
+    pub(crate) fn spoken(&self) -> Vec<Spoken> {
+        self.state.read().heard.values().map(|heard| heard.protocol).collect()
+    }
+
+    /// The link to a member, and how this node speaks the protocol, if it does.
+    pub(crate) fn to(&self, node: NodeId, protocol: ProtocolId) -> Option<(Arc<Session>, Option<Shape>)> {
+        let state = self.state.read();
+        let session = state.sessions.get(state.nodes.get(&node)?)?;
+        let ours = state.heard.get(&protocol).map(|heard| heard.protocol.shape);
+        (session.peer().role == Role::Member).then(|| (session.clone(), ours))
+    }
+}
