@@ -191,19 +191,10 @@ impl LocalView {
     }
 
     /// A node tells which members it cannot reach.
-    pub(crate) fn report(&self, observer: &PeerName, unreachable: BTreeSet<PeerName>) {
+    pub(crate) fn report(&self, observer: &PeerName, unreachable: &BTreeSet<PeerName>) {
         let now = self.system.core.now();
-        let mut state = self.state.lock();
-        let before = state.reports.insert(observer.clone(), (now, unreachable.clone()));
-        let before = before.map(|(_, before)| before).unwrap_or_default();
-        for subject in before.difference(&unreachable) {
-            state.accusations.acquit(node_id(observer), node_id(subject));
-        }
-        for subject in &unreachable {
-            state.accusations.accuse(now, node_id(observer), node_id(subject));
-        }
-        drop(state);
-        if before != unreachable {
+        let is_news = self.state.lock().report(now, observer, unreachable);
+        if is_news {
             self.reported.notify_one();
         }
     }
@@ -260,6 +251,23 @@ impl LocalView {
 }
 
 impl State {
+    /// Gives whether the report differs from the observer's last one.
+    fn report(&mut self, now: Timestamp, observer: &PeerName, unreachable: &BTreeSet<PeerName>) -> bool {
+        if !unreachable.is_empty() {
+            // Otherwise an accusation would keep the age of an expired one.
+            self.forget_old_reports(now);
+        }
+        let before = self.reports.insert(observer.clone(), (now, unreachable.clone()));
+        let before = before.map(|(_, before)| before).unwrap_or_default();
+        for subject in before.difference(unreachable) {
+            self.accusations.acquit(node_id(observer), node_id(subject));
+        }
+        for subject in unreachable {
+            self.accusations.accuse(now, node_id(observer), node_id(subject));
+        }
+        before != *unreachable
+    }
+
     fn forget_old_reports(&mut self, now: Timestamp) {
         let old = self.reports.extract_if(.., |_, (heard, _)| now.since(*heard) > REPORT_LIFETIME);
         for (observer, (_, unreachable)) in old {
@@ -267,5 +275,22 @@ impl State {
                 self.accusations.acquit(node_id(&observer), node_id(&subject));
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_accusation_begins_anew_after_its_report_has_expired() {
+        let [observer, subject] = ["a", "b"].map(|name| PeerName::new(name).unwrap());
+        let (mut state, unreachable) = (State::default(), BTreeSet::from([subject]));
+        let mut accused_since = |now| {
+            state.report(now, &observer, &unreachable);
+            state.accusations.iter().next().unwrap().1[&node_id(&observer)]
+        };
+        let (first, late) = (Timestamp::ZERO, Timestamp::ZERO.after(3 * REPORT_LIFETIME));
+        assert_eq!([first, first.after(REPORT_LIFETIME), late].map(&mut accused_since), [first, first, late]);
     }
 }

@@ -145,6 +145,6 @@ impl Handler<ReportUnreachable> for MembersServer {
     fn handle(&mut self, report: ReportUnreachable, _: &mut Context<Self>) {
         let Some(observer) = PeerName::new(&report.name) else { return };
         let unreachable = report.unreachable.iter().filter_map(|name| PeerName::new(name)).collect();
-        self.0.report(&observer, unreachable);
+        self.0.report(&observer, &unreachable);
     }
 }

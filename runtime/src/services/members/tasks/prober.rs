@@ -105,7 +105,7 @@ fn note(unreachable: &mut BTreeSet<PeerName>, members: &BTreeSet<PeerName>, even
 /// Tells the nodes that may lead the first map.
 async fn report(local: &LocalView, unreachable: &BTreeSet<PeerName>) {
     let own = local.system.name();
-    local.report(own, unreachable.clone());
+    local.report(own, unreachable);
     let core = local.core();
     let others = core.voters.iter().filter_map(|name| PeerName::new(name));
     join_all(others.filter(|name| name != own && !unreachable.contains(name)).map(|name| async move {
