@@ -109,7 +109,7 @@ async fn mark_founded(replicas: &LocalReplicas, placement: &Placement) {
         founded.iter().for_each(|shard| placement.shards[*shard].has_moved = true);
         Ok(())
     };
-    if let Err(error) = replicas.host.placements.amend(mark).await {
+    if let Err(error) = replicas.host.placements.try_amend(mark).await {
         tracing::debug!(node = %replicas.node.name(), %error, "the shards are not marked as founded yet");
     }
 }

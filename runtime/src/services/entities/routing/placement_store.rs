@@ -86,24 +86,33 @@ impl PlacementStore {
     ) -> Result<Arc<Placement>, PlacementError> {
         let mut pauses = None;
         loop {
-            let found = self.fetch().await?;
-            let (index, before) = self.known();
-            let mut after = (*before).clone();
-            change(&mut after)?;
-            if index != LogIndex::ZERO && after == *before {
-                return Ok(before);
-            }
-            let value = Some(encode_body(&after));
-            if compare_and_set(self.cluster()?.map(), &self.pool.placement_key(), found, value, DEADLINE)
-                .await?
-            {
-                return self.read().await;
+            if let Some(placement) = self.try_amend(&mut change).await? {
+                return Ok(placement);
             }
             match &mut pauses {
                 None => pauses = Some(self.cluster()?.system().pauses(CONFLICT_BACKOFF)),
                 Some(pauses) => sleep(pauses.take()).await,
             }
         }
+    }
+
+    /// One attempt of [`Self::amend`], which gives `None` after a conflict. For loops that have other work, and come back by themselves.
+    pub(crate) async fn try_amend(
+        &self,
+        change: impl FnOnce(&mut Placement) -> Result<(), PlacementError>,
+    ) -> Result<Option<Arc<Placement>>, PlacementError> {
+        let found = self.fetch().await?;
+        let (index, before) = self.known();
+        let mut after = (*before).clone();
+        change(&mut after)?;
+        if index != LogIndex::ZERO && after == *before {
+            return Ok(Some(before));
+        }
+        let (key, value) = (self.pool.placement_key(), Some(encode_body(&after)));
+        if compare_and_set(self.cluster()?.map(), &key, found, value, DEADLINE).await? {
+            return self.read().await.map(Some);
+        }
+        Ok(None)
     }
 
     /// The members that run and have a link with this node, itself included.
