@@ -1,6 +1,7 @@
 //! The measured constants of the model, and the inputs for which it is checked.
 //!
-//! The constants are provisional: they follow `docs/reference/performance.md`, and no check covers the ranges yet.
+//! They are least-squares fits of the relative error, except the two shares, which were read from the processor times of threads.
+//! `docs/operations/sizing.md` describes the measurements.
 
 use std::ops::RangeInclusive;
 
@@ -55,21 +56,21 @@ pub(super) const fn costs_of(workload: WriteKind) -> &'static WorkloadCosts {
 }
 
 const MAP: WorkloadCosts = WorkloadCosts {
-    write_us: 40.0,
-    byte_ns: 30.0,
+    write_us: 25.1,
+    byte_ns: 20.6,
     shard_us: 0.0,
-    batch_us: 500.0,
-    batches: 4.0,
-    core_gain: 0.8,
-    node_share: 0.4,
-    thread_share: 0.8,
-    base_mib: 36.0,
-    replica_bytes: 150.0,
-    copies: 1.0,
+    batch_us: 436.0,
+    batches: 1.79,
+    core_gain: 1.0,
+    node_share: 0.37,
+    thread_share: 0.91,
+    base_mib: 54.5,
+    replica_bytes: 154.0,
+    copies: 1.33,
     checked: CheckedRanges {
         cores: 1.0..=2.0,
-        sync_ms: 0.01..=8.0,
-        rtt_ms: 0.02..=16.0,
+        sync_ms: 0.0048..=8.1,
+        rtt_ms: 0.022..=16.0,
         clients: 1.0..=1024.0,
         value_bytes: 16.0..=4096.0,
         count: 20000.0..=400000.0,
@@ -78,24 +79,26 @@ const MAP: WorkloadCosts = WorkloadCosts {
 };
 
 const ENTITIES: WorkloadCosts = WorkloadCosts {
-    write_us: 32.0,
-    byte_ns: 30.0,
-    shard_us: 170.0,
-    batch_us: 1200.0,
-    batches: 6.0,
-    core_gain: 0.8,
+    // A lower bound of the fit: the cost of an ask to an entity.
+    write_us: 20.0,
+    byte_ns: 47.0,
+    shard_us: 83.4,
+    batch_us: 960.0,
+    batches: 6.24,
+    core_gain: 0.623,
     node_share: 0.3,
-    thread_share: 0.5,
-    base_mib: 36.0,
+    thread_share: 0.24,
+    base_mib: 68.8,
+    // A lower bound of the fit: measured with a million entities.
     replica_bytes: 105.0,
-    copies: 1.0,
+    copies: 1.49,
     checked: CheckedRanges {
         cores: 1.0..=2.0,
-        sync_ms: 0.01..=8.0,
-        rtt_ms: 0.02..=16.0,
+        sync_ms: 0.0046..=8.1,
+        rtt_ms: 0.024..=16.0,
         clients: 1.0..=1024.0,
         value_bytes: 16.0..=4096.0,
-        count: 20000.0..=400000.0,
+        count: 20000.0..=300000.0,
         stored_bytes: 32.0..=2048.0,
     },
 };

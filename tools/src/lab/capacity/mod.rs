@@ -5,5 +5,7 @@ mod constants;
 mod extrapolation;
 mod inputs;
 mod model;
+#[cfg(test)]
+mod tests;
 
 pub(super) use command::CapacityCommand;
