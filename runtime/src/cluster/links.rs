@@ -11,11 +11,11 @@ use synod_protocols::{NodeId, SessionId};
 use synod_transport::{Address, CloseReason, Peer, PeerName, Refusal, Role, Transport, TransportError};
 use tokio::sync::Notify;
 
+use super::courier::{Inbox, Spoken};
 use super::dead_incarnations::DeadIncarnations;
 use super::dial_targets::DialTargets;
 use super::member_incarnations::MemberIncarnations;
 use super::node_searches::NodeSearches;
-use super::protocol_receivers::ProtocolReceiver;
 use super::quarantine::Quarantine;
 use super::reachability::Reachability;
 use super::session::Session;
@@ -72,6 +72,12 @@ impl State {
             }
         }
     }
+}
+
+/// How a protocol is spoken here, and who hears its frames.
+pub(super) struct ProtocolReceiver {
+    pub(super) protocol: Spoken,
+    pub(super) inbox: Arc<dyn Inbox>,
 }
 
 impl Links {

@@ -6,16 +6,10 @@ use synod_protocols::NodeId;
 use synod_transport::Role;
 
 use super::courier::{Inbox, Spoken};
-use super::links::Links;
+use super::links::{Links, ProtocolReceiver};
 use super::session::Session;
 use crate::address::ProtocolId;
 use crate::wire::Shape;
-
-/// How a protocol is spoken here, and who hears its frames.
-pub(super) struct ProtocolReceiver {
-    protocol: Spoken,
-    pub(super) inbox: Arc<dyn Inbox>,
-}
 
 impl Links {
     /// Who hears the frames of a protocol.
