@@ -23,13 +23,13 @@ pub(crate) struct ActorCounters {
     pub(crate) accounts: Gauge,
 }
 
-/// Why a frame cannot be read, in the words of its metric, which is there before the first one.
+/// The labels of `synod_frames_malformed`. Each is exported from the start, with zero.
 const FAULTS: [&str; 8] = ["truncated", "kind", "flags", "number", "datagram", "protocol", "bulk", "body"];
 
-/// What a peer may take no more than its share of, in the words of their metric.
+/// The labels of `synod_peer_limits_reached`.
 const LIMITS: [&str; 5] = ["asks", "watches", "answers", "interfaces", "bulk"];
 
-/// After what actors are started again.
+/// The reasons for which an actor restarts.
 const RESTARTED: [Reason; 3] = [Reason::Panicked, Reason::Stopped, Reason::Escalated];
 
 impl ActorCounters {
@@ -71,7 +71,7 @@ impl ActorCounters {
         counters
     }
 
-    /// Counts an actor that was started again after it had fallen.
+    /// Counts a restart of an actor.
     pub(crate) fn restarted(&self, fallen: Reason) {
         self.restarts.get_or_create(&vec![("reason", fallen.as_str().to_owned())]).inc();
     }

@@ -1,4 +1,4 @@
-//! The receivers of each protocol's frames, and the links over which a protocol is spoken.
+//! Registers the inbox of each protocol, and finds the inbox or the link for a frame.
 
 use std::sync::Arc;
 
@@ -12,13 +12,13 @@ use crate::address::ProtocolId;
 use crate::wire::Shape;
 
 impl Links {
-    /// Who hears the frames of a protocol.
+    /// The inbox for the frames of a protocol.
     pub(crate) fn inbox(&self, protocol: ProtocolId) -> Option<Arc<dyn Inbox>> {
         self.state.read().heard.get(&protocol).map(|heard| heard.inbox.clone())
     }
 
-    /// Lets somebody hear the frames of a protocol, beginning with the connections that are up. Gives the links to members, which have
-    /// not heard how it is spoken here.
+    /// Registers the inbox of a protocol, and tells it which connections are up.
+    /// Gives the links to members. The caller has to announce the protocol on them.
     pub(crate) fn hear(&self, protocol: Spoken, inbox: Arc<dyn Inbox>) -> Vec<Arc<Session>> {
         // Under the lock, so that no connection comes or goes between the list and the subscription.
         let mut state = self.state.write();
@@ -33,12 +33,12 @@ impl Links {
         members
     }
 
-    /// How the protocols are spoken here.
+    /// The registered protocols.
     pub(crate) fn spoken(&self) -> Vec<Spoken> {
         self.state.read().heard.values().map(|heard| heard.protocol).collect()
     }
 
-    /// The link to a member, and how this node speaks the protocol, if it does.
+    /// The link to a member, and this node's shape of the protocol if that is registered.
     pub(crate) fn to(&self, node: NodeId, protocol: ProtocolId) -> Option<(Arc<Session>, Option<Shape>)> {
         let state = self.state.read();
         let session = state.sessions.get(state.nodes.get(&node)?)?;

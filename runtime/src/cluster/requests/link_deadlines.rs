@@ -1,4 +1,4 @@
-//! The time at which each link has a request or a large message that may be late. So the sweeper visits those links, and not all.
+//! The earliest deadline of a request or a large message on each link. The sweeper visits only the links that are due.
 
 use std::collections::{BTreeMap, BTreeSet};
 

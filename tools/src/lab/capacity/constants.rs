@@ -1,6 +1,6 @@
 //! The measured constants of the model, and the inputs for which it is checked.
 //!
-//! They are least-squares fits of the relative error, except the two shares, which were read from the processor times of threads.
+//! The two shares come from the processor times of threads. The other costs are least-squares fits, unless a comment says otherwise.
 //! `docs/operations/sizing.md` describes the measurements.
 
 use std::ops::RangeInclusive;
@@ -45,7 +45,7 @@ pub(super) struct CheckedRanges {
     pub(super) stored_bytes: RangeInclusive<f64>,
 }
 
-/// Memory of an awake entity beside its state: `entity_memory` of `synod bench entities`.
+/// Memory of an awake entity beside its state: `entity_memory` of `synod bench entities`. Two runs gave 308 and 332.
 pub(super) const AWAKE_BYTES: f64 = 308.0;
 
 pub(super) const fn costs_of(workload: WriteKind) -> &'static WorkloadCosts {
@@ -79,7 +79,7 @@ const MAP: WorkloadCosts = WorkloadCosts {
 };
 
 const ENTITIES: WorkloadCosts = WorkloadCosts {
-    // A lower bound of the fit: the cost of an ask to an entity.
+    // Set by hand, to about the cost of an ask. A free fit gives nearly zero, which overestimates large loads.
     write_us: 20.0,
     byte_ns: 47.0,
     shard_us: 83.4,
@@ -89,7 +89,7 @@ const ENTITIES: WorkloadCosts = WorkloadCosts {
     node_share: 0.3,
     thread_share: 0.24,
     base_mib: 68.8,
-    // A lower bound of the fit: measured with a million entities.
+    // Set by hand, from a run with a million entities.
     replica_bytes: 105.0,
     copies: 1.49,
     checked: CheckedRanges {

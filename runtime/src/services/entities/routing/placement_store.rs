@@ -96,7 +96,7 @@ impl PlacementStore {
         }
     }
 
-    /// One attempt of [`Self::amend`], which gives `None` after a conflict. For loops that have other work, and come back by themselves.
+    /// One attempt of [`Self::amend`]. Gives `None` after a conflict, so a polling loop can retry in its next round.
     pub(crate) async fn try_amend(
         &self,
         change: impl FnOnce(&mut Placement) -> Result<(), PlacementError>,
