@@ -21,6 +21,7 @@ use crate::bench::entities::host::{Fill, Raise, TALLY, TallyApi, Touch, options_
 use crate::bench::entities::memory::{HOSTS, measure_memory, resident_bytes};
 use crate::bench::entities::projection::{PROJECTION_CLIENTS, ProjectionLoad};
 use crate::bench::entities::threads::{ThreadOptions, with_busiest_threads};
+use crate::bench::entities::touch_count::TouchCounts;
 use crate::bench::entities::workflows::{WORKFLOW_CLIENTS, measure_rates, measure_results, measure_sleep};
 use crate::bench::figure::{Figure, Figures};
 use crate::bench::latency::Latencies;
@@ -224,9 +225,10 @@ impl EntitiesCommand {
         figures: &mut Figures,
     ) -> Result<(), Failure> {
         let runs = Runs::within(self.seconds, self.runs);
+        let touches = TouchCounts::of(&client.node, names).await?;
         let resident = || resident_bytes(children);
         let (before, began) = (resident()?, Instant::now());
-        client.tell(client.references.len()).await?;
+        client.tell_all(&touches).await?;
         let rate = client.references.len() as f64 / began.elapsed().as_secs_f64();
         figures.add(Figure::of("entities_woken", "entities/s", vec![rate]))?;
         let bytes = (resident()? - before) / client.references.len() as f64;
@@ -238,7 +240,7 @@ impl EntitiesCommand {
             sinks.push(sink.map_err(Failure::of)?);
         }
         figures.add(Figure::of("actor_tell", "messages/s", tells(TellLoad::to(&sinks), runs).await?))?;
-        figures.add(Figure::of("entity_tell", "messages/s", client.tells(runs).await?))?;
+        figures.add(Figure::of("entity_tell", "messages/s", client.tells(runs, &touches).await?))?;
         for at_once in CONCURRENCY {
             add_asks(&format!("actor_ask_{at_once}"), &asks(&sinks[0], at_once, runs).await?, figures)?;
             let ask = |reference: &ActorRef<TallyApi>| {
@@ -316,34 +318,21 @@ impl EntityClient {
         Ok(added)
     }
 
-    /// How many messages entities have handled.
-    async fn handled(&self) -> Result<u64, Failure> {
-        let shards = self.node.entities().map_err(Failure::of)?.shards().await;
-        Ok(shards.iter().map(|shard| shard.handled).sum())
-    }
-
-    /// Tells so many entities something, and waits until they have handled it.
-    async fn tell(&self, count: usize) -> Result<(), Failure> {
-        let before = self.handled().await?;
-        for reference in self.references.iter().cycle().take(count) {
+    /// Tells each entity something, and waits until all have handled it.
+    async fn tell_all(&self, touches: &TouchCounts) -> Result<(), Failure> {
+        let before = touches.sum().await?;
+        for reference in &self.references {
             reference.tell(Touch { payload: Bytes::from_static(&[7; 64]) }).await.map_err(Failure::of)?;
         }
-        let deadline = Instant::now() + TIMEOUT;
-        while self.handled().await? < before + count as u64 {
-            if Instant::now() > deadline {
-                return Err(Failure::new("messages to entities are missing"));
-            }
-            sleep(Duration::from_millis(5)).await;
-        }
-        Ok(())
+        touches.reach(before + self.references.len() as u64).await
     }
 
-    async fn tells(&self, runs: Runs) -> Result<Vec<f64>, Failure> {
+    async fn tells(&self, runs: Runs, touches: &TouchCounts) -> Result<Vec<f64>, Failure> {
         let mut rates = Vec::new();
         for run in 0..=runs.times {
             let (began, mut told) = (Instant::now(), 0);
             let duration = if run == 0 { runs.before } else { runs.each };
-            let before = self.handled().await?;
+            let before = touches.sum().await?;
             let mut references = self.references.iter().cycle();
             while began.elapsed() < duration {
                 for reference in references.by_ref().take(ROUND) {
@@ -354,9 +343,7 @@ impl EntityClient {
                 }
                 told += ROUND as u64;
             }
-            while self.handled().await? < before + told {
-                sleep(Duration::from_millis(5)).await;
-            }
+            touches.reach(before + told).await?;
             if run > 0 {
                 rates.push(told as f64 / began.elapsed().as_secs_f64());
             }

@@ -11,6 +11,7 @@ use synod::services::members::Cluster;
 
 use crate::bench::entities::projection::LagRecorder;
 use crate::bench::entities::threads::ThreadOptions;
+use crate::bench::entities::touch_count::TouchCounter;
 use crate::bench::entities::workflows::Errand;
 use crate::bench::messaging::messages::SinkActor;
 use crate::ends::{Ends, Input};
@@ -82,6 +83,7 @@ impl Entity for Tally {
 impl Receive<Touch> for Tally {
     fn receive(_: &mut Live<'_, Self>, Touch { payload }: Touch) {
         std::hint::black_box(payload);
+        TouchCounter::add_one();
     }
 }
 
@@ -116,6 +118,7 @@ impl EntityHostCommand {
             let builder = NodeBuilder::from_config(&config).map_err(Failure::of)?;
             let node = self.threads.apply(builder).start().await.map_err(Failure::of)?;
             node.spawn(format!("sink/{}", node.name()), SinkActor::default).await.map_err(Failure::of)?;
+            TouchCounter::start_on(&node).await?;
             if self.hosts.iter().any(|host| host == node.name().as_str()) {
                 Cluster::found(&node, &self.hosts).await.map_err(Failure::of)?;
             } else {

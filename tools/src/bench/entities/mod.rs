@@ -7,4 +7,5 @@ pub(crate) mod host;
 pub(crate) mod memory;
 pub(crate) mod projection;
 pub(crate) mod threads;
+mod touch_count;
 mod workflows;

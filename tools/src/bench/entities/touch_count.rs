@@ -1,0 +1,73 @@
+//! Counts the tells that the entities of the benchmark have handled.
+//!
+//! Each process counts its own. A shard's status has only those of its present owner, and owners change on an overloaded machine.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use synod::prelude::*;
+use tokio::time::{Instant, sleep};
+
+use crate::failure::Failure;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+static TOUCHES: AtomicU64 = AtomicU64::new(0);
+
+/// A host's actor that answers with the count.
+#[derive(Default)]
+pub(crate) struct TouchCounter;
+
+#[actor("bench.touches")]
+impl TouchCounter {
+    pub(crate) fn count(&self) -> u64 {
+        TOUCHES.load(Ordering::Relaxed)
+    }
+}
+
+impl TouchCounter {
+    pub(crate) fn add_one() {
+        TOUCHES.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(crate) async fn start_on(node: &Node) -> Result<(), Failure> {
+        node.spawn(format!("touches/{}", node.name()), Self::default).await.map(drop).map_err(Failure::of)
+    }
+}
+
+/// The counters of all hosts.
+pub(crate) struct TouchCounts(Vec<TouchCounterRef>);
+
+impl TouchCounts {
+    pub(crate) async fn of(node: &Node, hosts: &[&str]) -> Result<Self, Failure> {
+        let mut counters = Vec::new();
+        for host in hosts {
+            let counter = node.wait_for(&format!("touches/{host}"), TIMEOUT).await;
+            counters.push(TouchCounterRef::from(counter.map_err(Failure::of)?));
+        }
+        Ok(Self(counters))
+    }
+
+    pub(crate) async fn sum(&self) -> Result<u64, Failure> {
+        let mut sum = 0;
+        for counter in &self.0 {
+            sum += counter.count().deadline(TIMEOUT).await.map_err(Failure::of)?;
+        }
+        Ok(sum)
+    }
+
+    /// Waits until the sum is at least `wanted`.
+    pub(crate) async fn reach(&self, wanted: u64) -> Result<(), Failure> {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            match wanted.saturating_sub(self.sum().await?) {
+                0 => return Ok(()),
+                missing if Instant::now() > deadline => {
+                    return Err(Failure::new(format!("{missing} messages to entities are missing")));
+                }
+                _ => sleep(POLL_INTERVAL).await,
+            }
+        }
+    }
+}
