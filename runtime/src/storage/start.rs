@@ -106,6 +106,9 @@ fn open(request: OpenStore) -> Result<(Store, OpenReport), OpenError> {
     opening.claim()?;
     refuse_half(&*disk)?;
     let mut found = survey(&*disk).map_err(open_error)?;
+    if !found.whole.is_empty() {
+        refuse_missing_log(&*disk)?;
+    }
     let (log, mut report) = match damaged {
         DamagedLog::Repair => open_or_replace(&opening, &found)?,
         DamagedLog::Refuse => {
@@ -139,6 +142,22 @@ fn refuse_half(disk: &dyn Disk) -> Result<(), OpenError> {
         return Err(failed("start beside it", Path::new(RESTORING), io::Error::other(what)));
     }
     Ok(())
+}
+
+/// Makes no first log beside snapshots: it would lack the terms of their entries. A repair makes its own kind of log.
+fn refuse_missing_log(disk: &dyn Disk) -> Result<(), OpenError> {
+    let failed = |operation, path: &str, source| OpenError::Io { operation, path: path.into(), source };
+    let list = |path: &str| disk.list(Path::new(path)).map_err(|source| failed("list", path, source));
+    let has = |path, is_wanted: fn(&str) -> bool| {
+        list(path).map(|names| names.iter().filter_map(|name| name.to_str()).any(is_wanted))
+    };
+    if has("log", |name| name.ends_with(".segment"))?
+        || has("", |name| name == "log.repair" || name.starts_with("log.damaged-"))?
+    {
+        return Ok(());
+    }
+    let what = "it is missing beside the snapshots; put it back, or empty the data directory and start the node as after a lost disk";
+    Err(failed("open the log", "log", io::Error::other(what)))
 }
 
 fn open_or_replace(opening: &LogOpener, found: &SnapshotSurvey) -> Result<(Log, OpenReport), OpenError> {

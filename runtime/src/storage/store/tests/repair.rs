@@ -360,6 +360,17 @@ fn with_snapshot(compacted: bool) -> (Files, Files, StoreId) {
     (segments(&disk), files(&disk, "snapshots"), node.store.log().store_id())
 }
 
+#[test]
+fn snapshots_without_their_log_are_refused_and_no_log_is_made() {
+    let (_, snapshots, _) = with_snapshot(false);
+    for damaged in [DamagedLog::Repair, DamagedLog::Refuse] {
+        let disk = disk_with(&Files::new(), &snapshots);
+        let error = open_with(&disk, damaged).err().expect("it is refused").to_string();
+        assert!(error.starts_with("log: cannot open the log: it is missing beside the snapshots"), "{error}");
+        assert_eq!((files(&disk, LOG), files(&disk, "snapshots")), (Files::new(), snapshots.clone()));
+    }
+}
+
 fn damage(snapshots: &mut Files, at: usize) {
     snapshots.first_entry().expect("there is one").get_mut()[at] ^= 1;
 }
