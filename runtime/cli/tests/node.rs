@@ -216,6 +216,18 @@ fn a_node_whose_log_has_failed_says_so_and_ends() {
 }
 
 #[test]
+fn the_file_of_a_node_with_stores_serves_for_a_backup_of_its_directory() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Alone::configured(directory.path(), "[stores]\n");
+    assert!(node.put().contains("201"));
+    drop(node);
+    let mut backup = Command::new(BINARY);
+    backup.args(["backup", "a.backup", "--config", "node.toml"]).current_dir(directory.path());
+    let output = backup.output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[test]
 fn a_node_has_as_many_connections_as_its_file_says() {
     let directory = tempfile::tempdir().unwrap();
     let node = Alone::configured(directory.path(), "[http]\nconnections_max = 4\n");
