@@ -7,6 +7,7 @@ mod check;
 mod command;
 mod hash;
 mod lab;
+mod negative_numbers;
 mod scenario;
 mod sim;
 mod test_keys;

@@ -109,7 +109,7 @@ fn an_estimate_of_capacity_rejects_numbers_that_no_cluster_has() {
     let options = "cores sync-ms rtt-ms nodes clients value-bytes writes count stored-bytes state-bytes";
     let numbers = ["0", "-1", "NaN", "inf", "1e30", "many"];
     let bad = options.split(' ').flat_map(|option| numbers.map(|number| format!("--{option} {number}")));
-    for line in bad.chain(["--cores 1.5".to_owned()]) {
+    for line in bad.chain(["--cores 1.5", "--writes 50.000"].map(str::to_owned)) {
         let output = capacity(&line);
         let complaint = String::from_utf8_lossy(&output.stderr);
         assert_eq!((output.status.code(), output.stdout.len()), (Some(64), 0), "{line}");

@@ -13,8 +13,8 @@ use tokio::time::sleep;
 use crate::bench::figure::{Figure, Figures};
 use crate::bench::nodes::cluster::{LargeCluster, VOTERS};
 use crate::bench::usage::Usage;
-use crate::duration::seconds;
 use crate::failure::Failure;
+use crate::negative_numbers::with_negative_numbers;
 use crate::output::{Form, note};
 use crate::workloads::entities::{CELL, CellAccess, CellApi};
 use crate::workloads::nodes::NetworkName;
@@ -30,9 +30,13 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(20);
 ///
 /// Three nodes vote, and all host shards. The output has the times to join and to notice a death, and the processor time, memory and traffic
 /// of an idle node. Times are simulated. The processor time is this process's, so it includes the simulator and no sockets.
+///
+/// All nodes but one start at once (`join_all`), and then the last one (`join_one`). The times of each end when all see the new nodes `up`,
+/// when all nodes are `ready`, and when the shards are `spread` evenly.
 #[derive(Args, Debug)]
+#[command(mut_args = with_negative_numbers)]
 pub(crate) struct NodesCommand {
-    /// Number of nodes, 5 to 2,000. Memory grows with its square.
+    /// Number of nodes, 5 to 2000. Memory grows with its square.
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u16).range(5..=2_000))]
     nodes: u16,
     /// Number of shards.
@@ -42,8 +46,8 @@ pub(crate) struct NodesCommand {
     #[arg(long, default_value = "memory")]
     network: NetworkName,
     /// Idle time to measure, in simulated seconds.
-    #[arg(long, value_name = "SECONDS", default_value = "12", value_parser = seconds)]
-    seconds: Duration,
+    #[arg(long, value_name = "SECONDS", default_value_t = 12, value_parser = clap::value_parser!(u16).range(1..=3_600))]
+    seconds: u16,
     /// The seed of the simulation.
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
@@ -71,7 +75,7 @@ impl NodesCommand {
             let first = &all[..all.len() - 1];
             run.join("all", first, first).await?;
             run.join("one", &all[first.len()..], &all).await?;
-            run.idle(&all, self.seconds, before).await?;
+            run.idle(&all, Duration::from_secs(self.seconds.into()), before).await?;
             run.death(&all, self.shards).await
         };
         simulate_on(self.network.medium(), self.seed, &names, measure).value?;
@@ -82,7 +86,7 @@ impl NodesCommand {
 impl NodesRun<'_> {
     /// Starts `newcomers` at once. Times count from their start.
     async fn join(&mut self, label: &str, newcomers: &[PeerName], all: &[PeerName]) -> Result<(), Failure> {
-        note(format_args!("starting {} of {} nodes", newcomers.len(), all.len()));
+        note(format_args!("growing from {} to {} nodes", all.len() - newcomers.len(), all.len()));
         let before = self.bytes_of_voters();
         newcomers.iter().for_each(|name| self.cluster.start(name));
         let up = self.cluster.until_seen(all, newcomers, MemberState::Up).await?;
@@ -95,6 +99,7 @@ impl NodesRun<'_> {
     }
 
     async fn idle(&mut self, all: &[PeerName], time: Duration, empty: Usage) -> Result<(), Failure> {
+        note(format_args!("idling for {} simulated seconds", (REST + time).as_secs()));
         sleep(REST).await;
         let (sent, usage) = (self.cluster.sent(all), Usage::now()?);
         sleep(time).await;

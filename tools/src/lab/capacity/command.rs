@@ -1,12 +1,14 @@
 //! The command, and its output as text and JSON.
 
-use clap::{Arg, Args};
+use clap::Args;
 use serde_json::{Value as Json, json};
 
+use super::advice::{advice, name_of, rounded};
 use super::extrapolation::{unchecked_for_memory, unchecked_for_writes};
 use super::inputs::{CapacityInputs, WriteKind};
-use super::model::{Bottleneck, estimate_writes, log_cache_mib, memory_mib, nodes_needed, useful_nodes};
+use super::model::{estimate_writes, log_cache_mib, memory_mib, nodes_needed, useful_nodes};
 use crate::failure::Failure;
+use crate::negative_numbers::with_negative_numbers;
 use crate::output::{Form, print, print_json};
 use crate::table::{Align, Table};
 
@@ -41,7 +43,7 @@ impl CapacityCommand {
         }
         let rows = rows(&self.inputs);
         match form {
-            Form::People => print(text(&rows) + &shortfall(&self.inputs).unwrap_or_default()),
+            Form::People => print(text(&rows) + &advice(&self.inputs)),
             Form::Programs => {
                 let field = |row: EstimateRow| {
                     (row.field, json!({ "value": row.value, "extrapolated": row.unchecked }))
@@ -50,12 +52,6 @@ impl CapacityCommand {
             }
         }
     }
-}
-
-/// Lets a negative number reach the option's own check. Otherwise it is reported as an unknown option.
-fn with_negative_numbers(option: Arg) -> Arg {
-    let has_value = option.get_action().takes_values();
-    option.allow_negative_numbers(has_value)
 }
 
 fn rows(inputs: &CapacityInputs) -> Vec<EstimateRow> {
@@ -99,47 +95,4 @@ fn text(rows: &[EstimateRow]) -> String {
     }
     let notes: String = (1..).zip(notes).map(|(number, note)| format!("[{number}] {note}\n")).collect();
     if notes.is_empty() { table.render() } else { format!("{}\n{notes}", table.render()) }
-}
-
-/// The reason why no cluster reaches the wanted writes, and what to change.
-fn shortfall(inputs: &CapacityInputs) -> Option<String> {
-    inputs.writes.filter(|&writes| nodes_needed(inputs, writes).is_none())?;
-    let nodes = useful_nodes(inputs);
-    let best = estimate_writes(&CapacityInputs { nodes, ..*inputs });
-    let advice = match best.bottleneck {
-        Bottleneck::Processor => "the processor",
-        Bottleneck::Disk => "the disk. More clients share each sync",
-        Bottleneck::RoundTrips => "round trips. More clients write at the same time",
-    };
-    let group = match inputs.workload {
-        WriteKind::Map => "The map is one group, so more nodes add no writes.\n",
-        WriteKind::Entities => "",
-    };
-    let rate = rounded(best.writes_per_second);
-    Some(format!("\n{nodes} nodes reach {rate} writes a second, limited by {advice}.\n{group}"))
-}
-
-const fn name_of(bottleneck: Bottleneck) -> &'static str {
-    match bottleneck {
-        Bottleneck::Processor => "processor",
-        Bottleneck::Disk => "disk",
-        Bottleneck::RoundTrips => "round trips",
-    }
-}
-
-/// Two significant digits of a positive number, because the model has no more.
-fn rounded(value: f64) -> String {
-    let exponent = value.log10().floor() as i32 - 1;
-    let step = 10_f64.powi(exponent);
-    format!("{:.*}", usize::try_from(-exponent).unwrap_or(0), (value / step).round() * step)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_figure_has_two_digits() {
-        assert_eq!([0.0456, 1.26, 8.0, 37.4, 16_949.0].map(rounded), ["0.046", "1.3", "8.0", "37", "17000"]);
-    }
 }

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use super::constants::costs_of;
-use super::inputs::{CapacityInputs, REPLICAS, WriteKind};
+use super::inputs::{CapacityInputs, REPLICAS, SHARDS, WriteKind};
 
 /// For writes a second, latency and nodes needed.
 pub(super) fn unchecked_for_writes(inputs: &CapacityInputs) -> Vec<String> {
@@ -16,6 +16,8 @@ pub(super) fn unchecked_for_writes(inputs: &CapacityInputs) -> Vec<String> {
         outside("rtt-ms", inputs.rtt_ms, &checked.rtt_ms),
         outside("clients", inputs.clients, &checked.clients),
         outside("value-bytes", inputs.value_bytes, &checked.value_bytes),
+        (inputs.workload == WriteKind::Entities && inputs.count < SHARDS)
+            .then(|| format!("--count {} (too few entities to use {SHARDS} shards)", inputs.count)),
     ];
     reasons.into_iter().flatten().collect()
 }
@@ -26,7 +28,7 @@ pub(super) fn unchecked_for_memory(inputs: &CapacityInputs) -> Vec<String> {
     let reasons = [
         unchecked_nodes(inputs),
         outside("count", inputs.count, &checked.count),
-        outside("stored-bytes", inputs.stored_bytes, &checked.stored_bytes),
+        outside("stored-bytes", inputs.stored_bytes(), &checked.stored_bytes),
         state_bytes.map(|bytes| format!("--state-bytes {bytes} (not checked)")),
     ];
     reasons.into_iter().flatten().collect()
@@ -52,8 +54,9 @@ mod tests {
             ("--sync-ms 900", 1, 0),
             ("--rtt-ms 0.001", 1, 0),
             ("--clients 900000", 1, 0),
-            ("--value-bytes 900000", 1, 0),
-            ("--count 1", 0, 1),
+            ("--value-bytes 900000", 1, 1),
+            ("--count 1", 1, 1),
+            ("--count 900000", 0, 1),
             ("--stored-bytes 900000", 0, 1),
             ("--state-bytes 64", 0, 1),
         ] {

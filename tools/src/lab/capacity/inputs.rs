@@ -39,9 +39,9 @@ pub(super) struct CapacityInputs {
     /// Number of keys or entities.
     #[arg(long, value_name = "N", default_value_t = 100_000.0, value_parser = whole(1.0, 1e12))]
     pub(super) count: f64,
-    /// Size of the value of a key, or of the encoded state and events of an entity.
-    #[arg(long, value_name = "BYTES", default_value_t = 256.0, value_parser = whole(1.0, 1e9))]
-    pub(super) stored_bytes: f64,
+    /// Size of the value of a key, or of the encoded state and events of an entity. Default: --value-bytes.
+    #[arg(long, value_name = "BYTES", value_parser = whole(1.0, 1e9))]
+    pub(super) stored_bytes: Option<f64>,
     /// Memory of the state of an awake entity. Default: too small to count.
     #[arg(long, value_name = "BYTES", value_parser = whole(1.0, 1e9))]
     pub(super) state_bytes: Option<f64>,
@@ -55,10 +55,18 @@ pub(super) enum WriteKind {
     Entities,
 }
 
+impl CapacityInputs {
+    pub(super) fn stored_bytes(&self) -> f64 {
+        self.stored_bytes.unwrap_or(self.value_bytes)
+    }
+}
+
 fn whole(min: f64, max: f64) -> impl Fn(&str) -> Result<f64, String> + Clone {
     move |text| {
         let number = text.parse().ok().filter(|it: &f64| (min..=max).contains(it) && it.fract() == 0.0);
-        number.ok_or_else(|| format!("expected a whole number from {min} to {max}"))
+        // In many countries, 50.000 is fifty thousand.
+        let number = number.filter(|_| !text.contains('.'));
+        number.ok_or_else(|| format!("expected a whole number from {min} to {max}, without separators"))
     }
 }
 

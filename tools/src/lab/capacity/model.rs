@@ -85,11 +85,11 @@ pub(super) fn nodes_needed(inputs: &CapacityInputs, writes: f64) -> Option<u32> 
 /// The memory of a node after each key or entity was written once.
 pub(super) fn memory_mib(inputs: &CapacityInputs) -> f64 {
     let (costs, replicas) = (costs_of(inputs.workload), inputs.count * replicated_share(inputs));
-    let stored_mib = replicas * inputs.stored_bytes / MIB;
+    let stored_mib = replicas * inputs.stored_bytes() / MIB;
     let (resident_mib, awake) = match inputs.workload {
         WriteKind::Map => (stored_mib, 0.0),
         WriteKind::Entities => {
-            let is_paged = inputs.stored_bytes >= PAGED_BYTES_MIN;
+            let is_paged = inputs.stored_bytes() >= PAGED_BYTES_MIN;
             let max_mib = if is_paged { RESIDENT_MIB + log_cache_mib(inputs) } else { f64::INFINITY };
             (stored_mib.min(max_mib), AWAKE_MAX.min(inputs.count / inputs.nodes))
         }
@@ -191,6 +191,12 @@ mod tests {
         let (map, rate) = (CapacityInputs::of(""), writes("").writes_per_second);
         assert_eq!([rate, rate + 1.0].map(|it| nodes_needed(&map, it)), [Some(3), None]);
         assert_eq!((writes("--nodes 9").writes_per_second, memory("--nodes 9")), (rate, memory("")));
+    }
+
+    #[test]
+    fn values_are_stored_with_the_size_of_their_writes_unless_another_is_given() {
+        assert_eq!(memory("--value-bytes 100000"), memory("--stored-bytes 100000"));
+        assert_eq!(memory("--value-bytes 100000 --stored-bytes 256"), memory(""));
     }
 
     #[test]

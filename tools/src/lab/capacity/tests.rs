@@ -70,7 +70,7 @@ fn writes_a_second_are_within_the_tolerance_except_where_the_manual_says() {
 fn memory_is_within_the_tolerance() {
     let machine = CapacityInputs::of("--one-machine");
     for &(workload, [count, stored_bytes], measured) in MEMORY {
-        let inputs = CapacityInputs { workload, count, stored_bytes, ..machine };
+        let inputs = CapacityInputs { workload, count, stored_bytes: Some(stored_bytes), ..machine };
         let error = memory_mib(&inputs) / measured - 1.0;
         assert!(error.abs() <= TOLERANCE, "{error:+.2} for {inputs:?}");
         assert!(unchecked_for_memory(&inputs).is_empty(), "{inputs:?}");
