@@ -81,9 +81,9 @@ impl Entity for Tally {
 }
 
 impl Receive<Touch> for Tally {
-    fn receive(_: &mut Live<'_, Self>, Touch { payload }: Touch) {
+    fn receive(tally: &mut Live<'_, Self>, Touch { payload }: Touch) {
         std::hint::black_box(payload);
-        TouchCounter::add_one();
+        tally.settings::<TouchCounter>().add_one();
     }
 }
 
@@ -118,13 +118,14 @@ impl EntityHostCommand {
             let builder = NodeBuilder::from_config(&config).map_err(Failure::of)?;
             let node = self.threads.apply(builder).start().await.map_err(Failure::of)?;
             node.spawn(format!("sink/{}", node.name()), SinkActor::default).await.map_err(Failure::of)?;
-            TouchCounter::start_on(&node).await?;
+            let touches = TouchCounter::start_on(&node).await?;
             if self.hosts.iter().any(|host| host == node.name().as_str()) {
                 Cluster::found(&node, &self.hosts).await.map_err(Failure::of)?;
             } else {
                 Cluster::join(&node).await.map_err(Failure::of)?;
             }
-            let kinds = Kinds::default().with::<Tally, TallyApi>(TALLY).entity::<Errand>();
+            let kinds =
+                Kinds::default().with::<Tally, TallyApi>(TALLY).entity::<Errand>().with_settings(touches);
             let kinds = if self.projection { LagRecorder::add_kind(kinds) } else { kinds };
             node.host_entities(&self.hosts, kinds, options_with(self.shards)).await.map_err(Failure::of)?;
             if self.projection {

@@ -2,6 +2,7 @@
 //!
 //! Each process counts its own. A shard's status has only those of its present owner, and owners change on an overloaded machine.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -13,26 +14,27 @@ use crate::failure::Failure;
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-static TOUCHES: AtomicU64 = AtomicU64::new(0);
-
-/// A host's actor that answers with the count.
-#[derive(Default)]
-pub(crate) struct TouchCounter;
+/// A host's count. Entities have it as a setting, and an actor answers with it.
+#[derive(Clone, Default)]
+pub(crate) struct TouchCounter(Arc<AtomicU64>);
 
 #[actor("bench.touches")]
 impl TouchCounter {
     pub(crate) fn count(&self) -> u64 {
-        TOUCHES.load(Ordering::Relaxed)
+        self.0.load(Ordering::Relaxed)
     }
 }
 
 impl TouchCounter {
-    pub(crate) fn add_one() {
-        TOUCHES.fetch_add(1, Ordering::Relaxed);
+    pub(crate) fn add_one(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(crate) async fn start_on(node: &Node) -> Result<(), Failure> {
-        node.spawn(format!("touches/{}", node.name()), Self::default).await.map(drop).map_err(Failure::of)
+    pub(crate) async fn start_on(node: &Node) -> Result<Arc<Self>, Failure> {
+        let counter = Self::default();
+        let setting = Arc::new(counter.clone());
+        node.spawn(format!("touches/{}", node.name()), move || counter.clone()).await.map_err(Failure::of)?;
+        Ok(setting)
     }
 }
 
