@@ -7,7 +7,7 @@ mod check;
 mod command;
 mod hash;
 mod lab;
-mod negative_numbers;
+mod negative_option_values;
 mod scenario;
 mod sim;
 mod test_keys;

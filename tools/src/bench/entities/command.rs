@@ -19,9 +19,9 @@ use crate::bench::entities::events::{EVENT_CLIENTS, measure_events, measure_stor
 use crate::bench::entities::failover::FailoverLoad;
 use crate::bench::entities::host::{Fill, Raise, TALLY, TallyApi, Touch, options_with};
 use crate::bench::entities::memory::{HOSTS, measure_memory, resident_bytes};
+use crate::bench::entities::message_counter::HostCounters;
 use crate::bench::entities::projection::{PROJECTION_CLIENTS, ProjectionLoad};
 use crate::bench::entities::threads::{ThreadOptions, with_busiest_threads};
-use crate::bench::entities::touch_count::TouchCounts;
 use crate::bench::entities::workflows::{WORKFLOW_CLIENTS, measure_rates, measure_results, measure_sleep};
 use crate::bench::figure::{Figure, Figures};
 use crate::bench::latency::Latencies;
@@ -225,10 +225,10 @@ impl EntitiesCommand {
         figures: &mut Figures,
     ) -> Result<(), Failure> {
         let runs = Runs::within(self.seconds, self.runs);
-        let touches = TouchCounts::of(&client.node, names).await?;
+        let counters = HostCounters::of(&client.node, names).await?;
         let resident = || resident_bytes(children);
         let (before, began) = (resident()?, Instant::now());
-        client.tell_all(&touches).await?;
+        client.tell_all(&counters).await?;
         let rate = client.references.len() as f64 / began.elapsed().as_secs_f64();
         figures.add(Figure::of("entities_woken", "entities/s", vec![rate]))?;
         let bytes = (resident()? - before) / client.references.len() as f64;
@@ -240,7 +240,7 @@ impl EntitiesCommand {
             sinks.push(sink.map_err(Failure::of)?);
         }
         figures.add(Figure::of("actor_tell", "messages/s", tells(TellLoad::to(&sinks), runs).await?))?;
-        figures.add(Figure::of("entity_tell", "messages/s", client.tells(runs, &touches).await?))?;
+        figures.add(Figure::of("entity_tell", "messages/s", client.tells(runs, &counters).await?))?;
         for at_once in CONCURRENCY {
             add_asks(&format!("actor_ask_{at_once}"), &asks(&sinks[0], at_once, runs).await?, figures)?;
             let ask = |reference: &ActorRef<TallyApi>| {
@@ -319,20 +319,20 @@ impl EntityClient {
     }
 
     /// Tells each entity something, and waits until all have handled it.
-    async fn tell_all(&self, touches: &TouchCounts) -> Result<(), Failure> {
-        let before = touches.sum().await?;
+    async fn tell_all(&self, counters: &HostCounters) -> Result<(), Failure> {
+        let before = counters.sum().await?;
         for reference in &self.references {
             reference.tell(Touch { payload: Bytes::from_static(&[7; 64]) }).await.map_err(Failure::of)?;
         }
-        touches.reach(before + self.references.len() as u64).await
+        counters.reach(before + self.references.len() as u64).await
     }
 
-    async fn tells(&self, runs: Runs, touches: &TouchCounts) -> Result<Vec<f64>, Failure> {
+    async fn tells(&self, runs: Runs, counters: &HostCounters) -> Result<Vec<f64>, Failure> {
         let mut rates = Vec::new();
         for run in 0..=runs.times {
             let (began, mut told) = (Instant::now(), 0);
             let duration = if run == 0 { runs.before } else { runs.each };
-            let before = touches.sum().await?;
+            let before = counters.sum().await?;
             let mut references = self.references.iter().cycle();
             while began.elapsed() < duration {
                 for reference in references.by_ref().take(ROUND) {
@@ -343,7 +343,7 @@ impl EntityClient {
                 }
                 told += ROUND as u64;
             }
-            touches.reach(before + told).await?;
+            counters.reach(before + told).await?;
             if run > 0 {
                 rates.push(told as f64 / began.elapsed().as_secs_f64());
             }

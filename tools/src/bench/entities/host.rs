@@ -9,9 +9,9 @@ use synod::prelude::*;
 use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
 use synod::services::members::Cluster;
 
+use crate::bench::entities::message_counter::MessageCounter;
 use crate::bench::entities::projection::LagRecorder;
 use crate::bench::entities::threads::ThreadOptions;
-use crate::bench::entities::touch_count::TouchCounter;
 use crate::bench::entities::workflows::Errand;
 use crate::bench::messaging::messages::SinkActor;
 use crate::ends::{Ends, Input};
@@ -83,7 +83,7 @@ impl Entity for Tally {
 impl Receive<Touch> for Tally {
     fn receive(tally: &mut Live<'_, Self>, Touch { payload }: Touch) {
         std::hint::black_box(payload);
-        tally.settings::<TouchCounter>().add_one();
+        tally.settings::<MessageCounter>().add_one();
     }
 }
 
@@ -118,14 +118,14 @@ impl EntityHostCommand {
             let builder = NodeBuilder::from_config(&config).map_err(Failure::of)?;
             let node = self.threads.apply(builder).start().await.map_err(Failure::of)?;
             node.spawn(format!("sink/{}", node.name()), SinkActor::default).await.map_err(Failure::of)?;
-            let touches = TouchCounter::start_on(&node).await?;
+            let counter = MessageCounter::start_on(&node).await?;
             if self.hosts.iter().any(|host| host == node.name().as_str()) {
                 Cluster::found(&node, &self.hosts).await.map_err(Failure::of)?;
             } else {
                 Cluster::join(&node).await.map_err(Failure::of)?;
             }
             let kinds =
-                Kinds::default().with::<Tally, TallyApi>(TALLY).entity::<Errand>().with_settings(touches);
+                Kinds::default().with::<Tally, TallyApi>(TALLY).entity::<Errand>().with_settings(counter);
             let kinds = if self.projection { LagRecorder::add_kind(kinds) } else { kinds };
             node.host_entities(&self.hosts, kinds, options_with(self.shards)).await.map_err(Failure::of)?;
             if self.projection {

@@ -5,7 +5,7 @@ pub(crate) mod events;
 pub(crate) mod failover;
 pub(crate) mod host;
 pub(crate) mod memory;
+mod message_counter;
 pub(crate) mod projection;
 pub(crate) mod threads;
-mod touch_count;
 mod workflows;

@@ -14,7 +14,7 @@ use crate::bench::figure::{Figure, Figures};
 use crate::bench::nodes::cluster::{LargeCluster, VOTERS};
 use crate::bench::usage::Usage;
 use crate::failure::Failure;
-use crate::negative_numbers::with_negative_numbers;
+use crate::negative_option_values::with_negative_numbers;
 use crate::output::{Form, note};
 use crate::workloads::entities::{CELL, CellAccess, CellApi};
 use crate::workloads::nodes::NetworkName;

@@ -8,7 +8,7 @@ use super::extrapolation::{unchecked_for_memory, unchecked_for_writes};
 use super::inputs::{CapacityInputs, WriteKind};
 use super::model::{estimate_writes, log_cache_mib, memory_mib, nodes_needed, useful_nodes};
 use crate::failure::Failure;
-use crate::negative_numbers::with_negative_numbers;
+use crate::negative_option_values::with_negative_numbers;
 use crate::output::{Form, print, print_json};
 use crate::table::{Align, Table};
 

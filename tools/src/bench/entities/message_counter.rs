@@ -1,4 +1,4 @@
-//! Counts the tells that the entities of the benchmark have handled.
+//! Counts the messages `Touch` that the benchmark's entities have handled, so that it knows when its tells have arrived.
 //!
 //! Each process counts its own. A shard's status has only those of its present owner, and owners change on an overloaded machine.
 
@@ -16,16 +16,16 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A host's count. Entities have it as a setting, and an actor answers with it.
 #[derive(Clone, Default)]
-pub(crate) struct TouchCounter(Arc<AtomicU64>);
+pub(crate) struct MessageCounter(Arc<AtomicU64>);
 
-#[actor("bench.touches")]
-impl TouchCounter {
+#[actor("bench.counters")]
+impl MessageCounter {
     pub(crate) fn count(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
 
-impl TouchCounter {
+impl MessageCounter {
     pub(crate) fn add_one(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
     }
@@ -33,20 +33,22 @@ impl TouchCounter {
     pub(crate) async fn start_on(node: &Node) -> Result<Arc<Self>, Failure> {
         let counter = Self::default();
         let setting = Arc::new(counter.clone());
-        node.spawn(format!("touches/{}", node.name()), move || counter.clone()).await.map_err(Failure::of)?;
+        node.spawn(format!("counters/{}", node.name()), move || counter.clone())
+            .await
+            .map_err(Failure::of)?;
         Ok(setting)
     }
 }
 
 /// The counters of all hosts.
-pub(crate) struct TouchCounts(Vec<TouchCounterRef>);
+pub(crate) struct HostCounters(Vec<MessageCounterRef>);
 
-impl TouchCounts {
+impl HostCounters {
     pub(crate) async fn of(node: &Node, hosts: &[&str]) -> Result<Self, Failure> {
         let mut counters = Vec::new();
         for host in hosts {
-            let counter = node.wait_for(&format!("touches/{host}"), TIMEOUT).await;
-            counters.push(TouchCounterRef::from(counter.map_err(Failure::of)?));
+            let counter = node.wait_for(&format!("counters/{host}"), TIMEOUT).await;
+            counters.push(MessageCounterRef::from(counter.map_err(Failure::of)?));
         }
         Ok(Self(counters))
     }

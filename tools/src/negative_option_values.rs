@@ -1,4 +1,4 @@
-//! Negative numbers on the command line.
+//! Lets options of the command line reject a negative number with their own message.
 
 use clap::Arg;
 
