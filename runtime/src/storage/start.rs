@@ -144,7 +144,7 @@ fn refuse_half(disk: &dyn Disk) -> Result<(), OpenError> {
     Ok(())
 }
 
-/// Makes no first log beside snapshots: it would lack the terms of their entries. A repair makes its own kind of log.
+/// Refuses snapshots without a log, because a new log would lack their terms. After a repair, the new log is marked as a replacement, so it is allowed.
 fn refuse_missing_log(disk: &dyn Disk) -> Result<(), OpenError> {
     let failed = |operation, path: &str, source| OpenError::Io { operation, path: path.into(), source };
     let list = |path: &str| disk.list(Path::new(path)).map_err(|source| failed("list", path, source));
@@ -156,7 +156,7 @@ fn refuse_missing_log(disk: &dyn Disk) -> Result<(), OpenError> {
     {
         return Ok(());
     }
-    let what = "it is missing beside the snapshots; put it back, or empty the data directory and start the node as after a lost disk";
+    let what = "it is missing beside the snapshots; put it back, or, only if a majority is healthy without this node, empty the data directory and re-add the node";
     Err(failed("open the log", "log", io::Error::other(what)))
 }
 
