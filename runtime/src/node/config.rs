@@ -206,7 +206,7 @@ fn millis_or_never<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Duration
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// The file could not be read.
-    #[error("cannot read {}: {source}", path.display())]
+    #[error("cannot read {}: {source}", printable(&path.to_string_lossy()))]
     Read {
         /// The file.
         path: PathBuf,
@@ -214,7 +214,7 @@ pub enum ConfigError {
         source: std::io::Error,
     },
     /// The text is not TOML, or a key is missing, unknown or of another type.
-    #[error("{origin}: {reason}")]
+    #[error("{}: {}", printable(origin), printable(reason))]
     Syntax {
         /// The file, or what stands in its place.
         origin: String,
@@ -222,7 +222,7 @@ pub enum ConfigError {
         reason: String,
     },
     /// A value is impossible.
-    #[error("{origin}: {key}: {reason}")]
+    #[error("{}: {}: {}", printable(origin), printable(key), printable(reason))]
     Value {
         /// The file, or what stands in its place.
         origin: String,
@@ -232,7 +232,7 @@ pub enum ConfigError {
         reason: String,
     },
     /// An override names a key that does not exist.
-    #[error("{origin}: there is no key {key:?}; the keys are {known}")]
+    #[error("{}: there is no key {key:?}; the keys are {known}", printable(origin))]
     UnknownKey {
         /// Where the override came from.
         origin: String,
@@ -241,6 +241,19 @@ pub enum ConfigError {
         /// The keys that exist.
         known: String,
     },
+}
+
+/// Escapes control characters, so that text from the file cannot break the line or command the terminal.
+fn printable(text: &str) -> String {
+    let mut shown = String::with_capacity(text.len());
+    for character in text.chars() {
+        if character.is_control() {
+            shown.extend(character.escape_default());
+        } else {
+            shown.push(character);
+        }
+    }
+    shown
 }
 
 /// A value that replaces one of the file.

@@ -611,6 +611,7 @@ mod tests {
                 "node-2,node-3",
                 "--set: members.voters: node-3 is neither this node nor one of",
             ),
+            ("members.voters", r#"["a\nb"]"#, r"--set: members.voters: a\nb is neither this node nor"),
             ("peers", "node-2=here", "--set: peers.node-2: \"here\" is no endpoint"),
             ("directory", "", "--set: directory: is empty"),
             ("damaged_log", "ignore", "--set: damaged_log: \"ignore\": unknown variant"),

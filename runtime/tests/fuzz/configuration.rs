@@ -40,7 +40,7 @@ fn run(input: &[u8]) -> Verdict {
             error @ (ConfigError::Syntax { .. } | ConfigError::Value { .. } | ConfigError::UnknownKey { .. }),
         ) => {
             let sentence = error.to_string();
-            assert!(!sentence.contains('\n') || file.contains('\r') || !overrides.is_empty(), "{sentence}");
+            assert!(!sentence.contains(char::is_control), "{sentence:?}");
             Verdict::Refused(sentence)
         }
         Err(error @ ConfigError::Read { .. }) => panic!("no file was read: {error}"),
@@ -87,6 +87,8 @@ fn seeds() -> Vec<(&'static str, Vec<u8>)> {
             "edges",
             with("\0raft.election_timeout_ms=18446744073709551615\0raft.heartbeat_ms=9223372036854775807"),
         ),
+        ("line-end-in-a-voter", FILE.replace(r#""node-2"]"#, r#""no\nde-2"]"#).into_bytes()),
+        ("escape-in-a-key", with(r#""\u001b[2J" = """#)),
         ("keys-within-keys", with(&format!("\0peers.{}=1", "a.".repeat(4000)))),
         ("deep-arrays", format!("a = {}", "[".repeat(8000)).into_bytes()),
         ("deep-tables", format!("a = {}", "{a=".repeat(4000)).into_bytes()),
