@@ -55,6 +55,11 @@ fn eventual_converges_in_every_seed_and_is_not_regular() {
 }
 
 #[test]
+fn the_final_sync_reaches_a_node_whose_messages_were_held_for_seconds() {
+    run_seed(1_798_481_874_211, QuorumLevel::Quorum, Profile::Swarm);
+}
+
+#[test]
 fn without_faults_every_request_succeeds_and_a_seed_repeats() {
     for level in [QuorumLevel::Quorum, QuorumLevel::Eventual] {
         let outcome = run_seed(1, level, Profile::Calm);

@@ -74,6 +74,7 @@ pub fn run(seed: u64, options: &QuorumRunOptions) -> QuorumRun {
     let nodes = options.nodes.unwrap_or(rng.between(3, 6)).max(1);
     let until = Timestamp::ZERO.after(options.duration);
     let schedule = Schedule::generate(seed, options.profile, nodes, until);
+    let longest_delay = schedule.world.network.clog_max + schedule.world.network.delay_max;
     let config = draw_config(&mut rng, nodes, options);
     let configs = (1..=nodes).map(|id| Config { id: NodeId(id), ..config.clone() }).collect();
     let mut world = World::new(seed, schedule.world, configs);
@@ -93,7 +94,7 @@ pub fn run(seed: u64, options: &QuorumRunOptions) -> QuorumRun {
     let clients = QuorumClients::new(seed, nodes, timeout);
     let mut play =
         QuorumPlay { world, clients, controller, rng, until, statuses: BTreeMap::new(), is_synced: false };
-    let violation = play.play().and_then(|()| play.judge(options)).err();
+    let violation = play.play(longest_delay).and_then(|()| play.judge(options)).err();
     let mut reached = play.world.reached().clone();
     reached.insert("store: a move ended", play.controller.moves);
     QuorumRun {
@@ -120,12 +121,12 @@ struct QuorumPlay {
 }
 
 impl QuorumPlay {
-    fn play(&mut self) -> Result<(), Violation> {
+    fn play(&mut self, longest_delay: Duration) -> Result<(), Violation> {
         self.advance(self.until)?;
         let nodes: Vec<NodeId> = self.world.nodes().iter().map(|node| node.id()).collect();
         self.world.make_well(&nodes.iter().copied().collect(), &BTreeMap::new());
-        // Requests whose outcome is unknown end, also those behind a slow disk or a clogged path.
-        self.advance(self.until.after(Duration::from_secs(2)))?;
+        // Requests whose outcome is unknown end. A message that is on its way keeps its delay, and holds back later ones.
+        self.advance(self.until.after(longest_delay + Duration::from_secs(2)))?;
         self.settle("moves end and hints go", |status| !status.layout.is_moving() && status.hints == 0)?;
         self.world.submit(nodes[0], QuorumCommand::Sync { timeout: RECOVERY });
         self.wait_for("a sync reaches all nodes", |it| it.is_synced)?;
