@@ -1,5 +1,7 @@
 //! Checks the requests of clients, and keeps those that wait for a token, for copies, or for agreement.
 
+use std::collections::BTreeMap;
+
 use crate::protocol::Outbox;
 use crate::store::causal::command::{CausalCommand, CausalReply, Error};
 use crate::store::causal::config::Config;
@@ -40,7 +42,7 @@ impl Causal {
             }
             CausalCommand::Sync { timeout } => {
                 self.ask_for_reports(|_, _| true, out);
-                (timeout, WaitingRequest::Sync { round, began: self.tick, target: None })
+                (timeout, WaitingRequest::Sync { round, began: self.tick, answers: BTreeMap::new() })
             }
             CausalCommand::Scan { after, limit, timeout } => (timeout, WaitingRequest::Scan { after, limit }),
             CausalCommand::SetMembers { epoch, nodes } => {
@@ -139,8 +141,8 @@ impl Causal {
         mut request: WaitingRequest,
         out: &mut Outbox<Self>,
     ) {
-        if let WaitingRequest::Sync { round, began, target } = &mut request
-            && let Some(unreachable) = self.agreement(*round, *began, target)
+        if let WaitingRequest::Sync { round, began, answers } = &mut request
+            && let Some(unreachable) = self.agreement(*round, *began, answers)
         {
             return out.reply_early(token, CausalReply::Synced { unreachable });
         }
@@ -188,20 +190,26 @@ impl Causal {
     }
 
     /// The members that did not answer, once the others have all writes that any of them had when it answered.
-    fn agreement(&self, round: u64, began: u64, target: &mut Option<VersionVector>) -> Option<Vec<NodeId>> {
+    fn agreement(
+        &self,
+        round: u64,
+        began: u64,
+        answers: &mut BTreeMap<NodeId, VersionVector>,
+    ) -> Option<Vec<NodeId>> {
         let takes_part = |peer: &OtherReplica| peer.answered >= round && peer.is_alive(self.tick);
-        let present = || self.other_members().map(|(_, peer)| peer).filter(|peer| takes_part(peer));
+        let present = || self.other_members().filter(|(_, peer)| takes_part(peer));
         let absent = || self.other_members().filter(|(_, peer)| !takes_part(peer));
+        // A member that answers late adds its writes, because the result does not name it.
+        let mut target = VersionVector::default();
+        for (node, peer) in present() {
+            target.join(answers.entry(node).or_insert_with(|| peer.clock.clone()));
+        }
         let may_answer = self.tick < began + SYNC_TICKS && absent().any(|(_, peer)| !peer.is_link_down);
         if may_answer || !self.is_serving() {
             return None;
         }
-        let target = target.get_or_insert_with(|| {
-            let mut all = union(present());
-            all.join(&self.admitted);
-            all
-        });
-        let agree = self.durable.includes(target) && present().all(|peer| peer.clock.includes(target));
+        target.join(answers.entry(self.config.id).or_insert_with(|| self.admitted.clone()));
+        let agree = self.durable.includes(&target) && present().all(|(_, peer)| peer.clock.includes(&target));
         agree.then(|| absent().map(|(node, _)| node).collect())
     }
 }

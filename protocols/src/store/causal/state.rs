@@ -163,11 +163,11 @@ pub(super) enum WaitingRequest {
         w: usize,
         context: Context,
     },
-    /// `target` is known once the members have answered `round`.
+    /// `answers` has the writes of each member when it answered `round`, and those of this node.
     Sync {
         round: u64,
         began: u64,
-        target: Option<VersionVector>,
+        answers: BTreeMap<NodeId, VersionVector>,
     },
 }
 

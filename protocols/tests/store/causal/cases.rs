@@ -146,6 +146,26 @@ fn both_sides_write_and_agree_after_a_sync() {
     it.assert_everywhere("cart", &["both"]);
 }
 
+#[test]
+fn a_sync_that_a_member_joins_late_names_it_or_spreads_its_writes() {
+    let mut outcomes = BTreeSet::new();
+    for stall in (1_000..2_500).step_by(50) {
+        let mut it = Cluster::with_siblings();
+        it.strike(Fault::Stall(NodeId(2), Duration::from_millis(stall)));
+        it.write(1, "cart", "tea");
+        it.pass(10);
+        it.strike(Fault::CutOff(NodeId(3)));
+        it.write(3, "list", "milk");
+        it.world.plan(it.world.now().after(Duration::from_millis(1_500)), Fault::Heal);
+        let unreachable = it.sync(1);
+        if unreachable.is_empty() {
+            it.assert_everywhere("list", &["milk"]);
+        }
+        outcomes.insert(unreachable);
+    }
+    assert_eq!(outcomes, [vec![], vec![NodeId(3)]].into());
+}
+
 /// MongoDB's drivers sent the token with reads only (DRIVERS-3274).
 #[test]
 fn a_token_from_the_other_side_fails_reads_and_writes_at_the_deadline() {
