@@ -38,6 +38,11 @@ fn no_seed_breaks_causal_order_and_some_have_stale_reads() {
 }
 
 #[test]
+fn replicas_converge_when_two_of_them_hold_alternate_pushes_of_a_lost_disk() {
+    run_seed(1_798_491_293_644, Profile::Swarm);
+}
+
+#[test]
 fn without_faults_every_request_is_answered_and_no_snapshot_is_needed() {
     for seed in 0..4 {
         let (outcome, _) = run_seed(seed, Profile::Calm);

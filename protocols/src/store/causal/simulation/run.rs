@@ -13,7 +13,7 @@ use crate::store::causal::simulation::sessions::{CausalSessions, key_bytes, numb
 use crate::store::causal::state::Causal;
 use crate::store::context::Context;
 use crate::store::invariants::{Guarantee, Resolution, StoreAccess, StoreHistory, check};
-use crate::store::version::Conflicts;
+use crate::store::version::{Conflicts, VersionVector};
 use crate::types::{ClientId, NodeId, StoreId, Timestamp};
 
 /// The paths that a sweep has to take.
@@ -133,10 +133,7 @@ impl CausalRun {
         self.wait_for("requests end", |world| {
             world.nodes().iter().all(|it| it.machine().is_some_and(is_idle))
         })?;
-        // The second one spreads the pushes of lost disks whose dependencies came with the first.
-        for _ in 0..2 {
-            self.synchronise()?;
-        }
+        self.converge()?;
         for (node, key) in self.nodes.clone().into_iter().flat_map(|it| (0..30).map(move |key| (it, key))) {
             if key < self.sessions.keys {
                 self.read_finally(node, key)?;
@@ -154,6 +151,26 @@ impl CausalRun {
                 .flat_map(|node| node.disk().durable().all_keyed())
                 .any(|it| is_garbage(it.1))
         })
+    }
+
+    /// Syncs until one brings no new write. Pushes of a lost disk may wait at several replicas, each for those at another.
+    fn converge(&mut self) -> Result<(), Violation> {
+        loop {
+            let mut stored = VersionVector::default();
+            self.replicas().for_each(|it| stored.join(&it.durable));
+            self.synchronise()?;
+            if let Some(behind) = self.replicas().find(|it| !it.durable.includes(&stored)) {
+                let details = format!("node {} has {:?} of {stored:?}", behind.config.id, behind.durable);
+                return Err(self.broken("a sync spreads all stored writes", details));
+            }
+            if self.replicas().all(|it| stored.includes(&it.admitted)) {
+                return Ok(());
+            }
+        }
+    }
+
+    fn replicas(&self) -> impl Iterator<Item = &Causal> {
+        self.world.nodes().iter().filter_map(|node| node.machine())
     }
 
     fn synchronise(&mut self) -> Result<(), Violation> {
