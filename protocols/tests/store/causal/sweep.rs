@@ -2,7 +2,7 @@
 
 use synod_protocols::sim::{FaultKind, Profile, Report};
 use synod_protocols::store::causal::simulation::{CausalOptions, CausalOutcome, RARE_PATHS, run};
-use synod_protocols::store::invariants::{Guarantee, Resolution, check};
+use synod_protocols::store::invariants::{Guarantee, Resolution, Rule, check};
 
 const QUICK: std::ops::Range<u64> = 0..60;
 
@@ -40,6 +40,18 @@ fn no_seed_breaks_causal_order_and_some_have_stale_reads() {
 #[test]
 fn replicas_converge_when_two_of_them_hold_alternate_pushes_of_a_lost_disk() {
     run_seed(1_798_491_293_644, Profile::Swarm);
+}
+
+#[test]
+fn replicas_converge_when_pushes_of_a_lost_disk_come_seconds_late() {
+    run_seed(500_005_698, Profile::Swarm);
+}
+
+#[test]
+fn a_write_of_a_former_member_may_outlive_a_concurrent_delete_whose_tombstone_is_gone() {
+    let (outcome, resolution) = run_seed(500_004_083, Profile::Swarm);
+    let verdict = check(Guarantee::Causal, resolution, &outcome.history);
+    assert_eq!(verdict.map_err(|it| it.rule), Err(Rule::WriteOrder));
 }
 
 #[test]
