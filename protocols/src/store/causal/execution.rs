@@ -101,8 +101,8 @@ impl Causal {
                 self.durable.add(update.dot);
             }
             KeyTask::Merge { key, theirs } => self.merge_key(&key, theirs, out),
-            KeyTask::Export { to, transfer, key } => self.export_key(to, transfer, key),
-            KeyTask::SendPage { to, transfer } => self.send_page(to, transfer, out),
+            KeyTask::Export { to, number, key } => self.export_key(to, number, key),
+            KeyTask::SendPage { to, number } => self.send_page(to, number, out),
             KeyTask::Collect(key) => self.collect(key, out),
         }
     }

@@ -27,8 +27,10 @@ impl Causal {
         let may_begin = others.count() < EXPORTS_MAX && self.is_serving() && !is_redoing;
         let Some(peer) = self.peers.get_mut(&from) else { return };
         if after.is_none() && may_begin && peer.export.as_ref().is_none_or(|it| it.transfer != transfer) {
+            self.last_export += 1;
             peer.export = Some(OutgoingSnapshot {
                 transfer,
+                number: self.last_export,
                 clock: self.applied.clone(),
                 stamp: self.stamp,
                 write: self.unsynced.back().map_or(WriteId::ZERO, |(write, ..)| *write),
@@ -41,9 +43,8 @@ impl Causal {
                 asked: self.tick,
             });
         }
-        let tick = self.tick;
-        let Some(export) = self.export(from, transfer) else { return };
-        export.asked = tick;
+        let Some(export) = peer.export.as_mut().filter(|it| it.transfer == transfer) else { return };
+        export.asked = self.tick;
         if export.page.is_none() && after >= export.cursor {
             while let Some(first) =
                 export.originals.first_entry().filter(|it| Some(it.key()) <= after.as_ref())
@@ -77,30 +78,30 @@ impl Causal {
             {
                 (export.page, export.is_page_wanted) = (Some((SnapshotPage::default(), 0)), false);
                 let start = listing_start(VALUES, export.cursor.as_ref());
-                listings.push((*node, export.transfer, start, export.page_keys));
+                listings.push((*node, export.number, start, export.page_keys));
             }
         }
-        for (node, transfer, start, limit) in listings {
-            out.list(self.read_for(ReadPurpose::Export(node, transfer, limit)), start, limit);
+        for (node, number, start, limit) in listings {
+            out.list(self.read_for(ReadPurpose::Export(node, number, limit)), start, limit);
         }
     }
 
-    pub(super) fn on_export_keys(&mut self, to: NodeId, transfer: u64, limit: usize, listed: &[Bytes]) {
-        let Some(export) = self.export(to, transfer) else { return };
+    pub(super) fn on_export_keys(&mut self, to: NodeId, number: u64, limit: usize, listed: &[Bytes]) {
+        let Some(export) = self.export(to, number) else { return };
         let Some((page, _)) = &mut export.page else { return };
         let mut keys: BTreeSet<Bytes> = listed_keys(VALUES, listed).into_iter().collect();
         page.until = keys.last().filter(|_| keys.len() == limit).cloned();
         let is_in_page = |key: &&Bytes| page.until.as_ref().is_none_or(|until| *key <= until);
         keys.extend(export.originals.keys().take_while(is_in_page).cloned());
         for key in keys {
-            self.queue(KeyTask::Export { to, transfer, key });
+            self.queue(KeyTask::Export { to, number, key });
         }
-        self.queue(KeyTask::SendPage { to, transfer });
+        self.queue(KeyTask::SendPage { to, number });
     }
 
-    pub(super) fn export_key(&mut self, to: NodeId, transfer: u64, key: Bytes) {
+    pub(super) fn export_key(&mut self, to: NodeId, number: u64, key: Bytes) {
         let (present, page_bytes) = (self.siblings(&key).to_vec(), self.config.page_bytes);
-        let Some(export) = self.export(to, transfer) else { return };
+        let Some(export) = self.export(to, number) else { return };
         let Some((page, bytes)) = &mut export.page else { return };
         let siblings = export.originals.get(&key).cloned().unwrap_or(present);
         if *bytes < page_bytes && !siblings.is_empty() {
@@ -112,8 +113,8 @@ impl Causal {
         }
     }
 
-    pub(super) fn send_page(&mut self, to: NodeId, transfer: u64, out: &mut Outbox<Self>) {
-        let Some(export) = self.export(to, transfer) else { return };
+    pub(super) fn send_page(&mut self, to: NodeId, number: u64, out: &mut Outbox<Self>) {
+        let Some(export) = self.export(to, number) else { return };
         let Some((page, _)) = export.page.take() else { return };
         export.page_keys = (2 * page.entries.len()).clamp(2, PAGE_KEYS_MAX);
         if !export.originals.is_empty() {
@@ -124,7 +125,7 @@ impl Causal {
         out.send_early(to, Message::Page { after, clock, stamp: export.stamp, page });
     }
 
-    fn export(&mut self, to: NodeId, transfer: u64) -> Option<&mut OutgoingSnapshot> {
-        self.peers.get_mut(&to)?.export.as_mut().filter(|export| export.transfer == transfer)
+    fn export(&mut self, to: NodeId, number: u64) -> Option<&mut OutgoingSnapshot> {
+        self.peers.get_mut(&to)?.export.as_mut().filter(|export| export.number == number)
     }
 }

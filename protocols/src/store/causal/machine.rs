@@ -158,7 +158,7 @@ impl Causal {
             Some(ReadPurpose::Scan(token)) => {
                 out.reply_early(token, CausalReply::Keys(listed_keys(VALUES, keys)))
             }
-            Some(ReadPurpose::Export(to, transfer, limit)) => self.on_export_keys(to, transfer, limit, keys),
+            Some(ReadPurpose::Export(to, number, limit)) => self.on_export_keys(to, number, limit, keys),
             Some(ReadPurpose::MergeKeys) => self.on_merge_keys(keys),
             Some(ReadPurpose::Marks) => self.on_marks(keys),
             Some(

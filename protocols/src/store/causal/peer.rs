@@ -50,6 +50,8 @@ pub(super) struct OutgoingBatch {
 #[derive(Clone, Debug)]
 pub(super) struct OutgoingSnapshot {
     pub(super) transfer: u64,
+    /// Names it in tasks and reads. A transfer may begin again while those of its earlier snapshot are still queued.
+    pub(super) number: u64,
     pub(super) clock: VersionVector,
     pub(super) stamp: Stamp,
     /// The snapshot is on the disk once this write is.

@@ -68,6 +68,8 @@ pub struct Causal {
     pub(super) early_bytes: usize,
     /// The tick of the pull that is not answered yet.
     pub(super) pulling: Option<u64>,
+    /// The number of the last outgoing snapshot.
+    pub(super) last_export: u64,
     pub(super) import: Option<IncomingSnapshot>,
     /// The number of received pages on the disk.
     pub(super) pages: u64,
@@ -98,7 +100,7 @@ pub(super) enum ReadPurpose {
     /// A write of a batch, and its position there.
     Batch(NodeId, usize),
     Scan(Token),
-    /// The keys of a page, with the transfer and the limit of the listing.
+    /// The keys of a page, with the snapshot's number and the limit of the listing.
     Export(NodeId, u64, usize),
     MergePage,
     MergeKeys,
@@ -125,12 +127,12 @@ pub(super) enum KeyTask {
     },
     Export {
         to: NodeId,
-        transfer: u64,
+        number: u64,
         key: Bytes,
     },
     SendPage {
         to: NodeId,
-        transfer: u64,
+        number: u64,
     },
     Collect(Bytes),
 }
@@ -228,6 +230,7 @@ impl Causal {
             early: BTreeMap::new(),
             early_bytes: 0,
             pulling: None,
+            last_export: 0,
             import: None,
             pages: 0,
             merge: None,
