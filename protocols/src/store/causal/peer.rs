@@ -50,7 +50,7 @@ pub(super) struct OutgoingBatch {
 #[derive(Clone, Debug)]
 pub(super) struct OutgoingSnapshot {
     pub(super) transfer: u64,
-    /// Names it in tasks and reads. A transfer may begin again while those of its earlier snapshot are still queued.
+    /// Identifies the snapshot in tasks and disk reads. `transfer` cannot, because a transfer may begin again while tasks are queued.
     pub(super) number: u64,
     pub(super) clock: VersionVector,
     pub(super) stamp: Stamp,

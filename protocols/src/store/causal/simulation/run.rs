@@ -20,13 +20,14 @@ use crate::types::{ClientId, NodeId, StoreId, Timestamp};
 pub const RARE_PATHS: &[&str] = &[
     "causal: a merge resumes after a crash",
     "causal: a snapshot is merged",
-    "causal: a tombstone is removed",
+    REMOVED_TOMBSTONE,
     "causal: a transfer is abandoned",
     "causal: a write is applied again after a crash",
     "causal: keys change during a snapshot",
     "causal: writes are pulled from a log",
     LOST_TOKENS,
 ];
+const REMOVED_TOMBSTONE: &str = "causal: a tombstone is removed";
 const LOST_TOKENS: &str = "causal: a token outlives its writes";
 
 /// The alarm that changes the members.
@@ -101,7 +102,8 @@ pub fn run(seed: u64, options: &CausalOptions) -> CausalOutcome {
         until,
         disks,
         losses: Vec::new(),
-        has_swept_without_a_node: false,
+        missing_a_peer: BTreeSet::new(),
+        has_removed_early: false,
     };
     let failure = run.play(longest_delay).and_then(|()| run.judge(options.resolution)).err();
     let (world, history) = (run.world, run.sessions.history);
@@ -129,8 +131,10 @@ struct CausalRun {
     until: Timestamp,
     disks: Vec<StoreId>,
     losses: Vec<(Timestamp, NodeId)>,
-    /// Whether a replica with tombstones has not known of some node. A write of that node may outlive a later delete.
-    has_swept_without_a_node: bool,
+    /// The replicas that have had tombstones while a former member was not among their peers.
+    missing_a_peer: BTreeSet<NodeId>,
+    /// Whether one of those has removed a tombstone. A write of the former member may then outlive a later delete.
+    has_removed_early: bool,
 }
 
 impl CausalRun {
@@ -168,9 +172,10 @@ impl CausalRun {
         })
     }
 
-    /// Syncs until one brings no new write. Pushes of a lost disk may wait at several replicas, each for those at another.
+    /// Syncs until no new write appears. A sync can bring a replica the dependencies of a lost disk's push, which it then applies.
     fn converge(&mut self) -> Result<(), Violation> {
-        loop {
+        let deadline = self.world.now().after(RECOVERY);
+        while self.world.now() <= deadline {
             let mut stored = VersionVector::default();
             self.replicas().for_each(|it| stored.join(&it.durable));
             self.synchronise()?;
@@ -182,6 +187,7 @@ impl CausalRun {
                 return Ok(());
             }
         }
+        Err(self.broken("liveness", format!("syncs still bring new writes after {RECOVERY:?}")))
     }
 
     fn replicas(&self) -> impl Iterator<Item = &Causal> {
@@ -228,9 +234,11 @@ impl CausalRun {
             }
         }
         check(Guarantee::Causal, resolution, &self.sessions.history)
-            .or_else(|it| {
-                if it.rule == Rule::WriteOrder && self.has_swept_without_a_node { Ok(()) } else { Err(it) }
-            })
+            .or_else(
+                |it| {
+                    if it.rule == Rule::WriteOrder && self.has_removed_early { Ok(()) } else { Err(it) }
+                },
+            )
             .map_err(|anomaly| self.broken("causal consistency", anomaly.to_string()))?;
         // A write may be missing only if as many disks were lost as had confirmed it. It then counts as unknown.
         let mut surviving = StoreHistory::default();
@@ -294,15 +302,21 @@ impl CausalRun {
     }
 
     fn step(&mut self) -> Result<(), Violation> {
+        let removed = self.removed_tombstones();
         match self.world.step()? {
             Some(Step::Node(position)) => {
                 let node = &self.world.nodes()[position];
                 if std::mem::replace(&mut self.disks[position], node.store()) != node.store() {
                     self.losses.push((self.world.now(), node.id()));
                 }
-                self.has_swept_without_a_node |= node
+                if node
                     .machine()
-                    .is_some_and(|it| it.status.tombstones > 0 && it.peers.len() + 1 < self.nodes.len());
+                    .is_some_and(|it| it.status.tombstones > 0 && it.peers.len() + 1 < self.nodes.len())
+                {
+                    self.missing_a_peer.insert(node.id());
+                }
+                self.has_removed_early |=
+                    self.missing_a_peer.contains(&node.id()) && self.removed_tombstones() > removed;
                 self.sessions.hear(&self.world);
             }
             Some(Step::Alarm(_)) if self.world.now() >= self.until => {}
@@ -311,6 +325,10 @@ impl CausalRun {
             Some(Step::World) | None => {}
         }
         Ok(())
+    }
+
+    fn removed_tombstones(&self) -> u64 {
+        self.world.reached().get(REMOVED_TOMBSTONE).copied().unwrap_or(0)
     }
 
     fn broken(&self, invariant: &'static str, details: String) -> Violation {
