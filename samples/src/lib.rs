@@ -2,12 +2,12 @@
 //! process of a cluster that is upgraded while it works.
 
 pub mod counter;
-mod ground;
+mod local_cluster;
 #[cfg(doctest)]
 mod manual;
 pub mod register;
 pub mod rolling;
-mod stage;
+mod mode;
 
-pub use ground::Ground;
-pub use stage::{Stage, perform, perform_with};
+pub use local_cluster::LocalCluster;
+pub use mode::{Mode, run};

@@ -9,7 +9,6 @@ use std::error::Error;
 use std::future::Future;
 use std::io::BufRead;
 use std::path::Path;
-use std::process::ExitCode;
 use std::rc::Rc;
 use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -31,7 +30,7 @@ pub const STOCK: u64 = 1 << 40;
 /// Long enough for an election, and for a node that starts again.
 const DEADLINE: Duration = Duration::from_secs(20);
 /// How long a request may take while its target is being replaced.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(2);
 /// How many requests are on their way to each other shelf.
 const ASKERS: usize = 8;
@@ -125,16 +124,11 @@ struct Desk {
 
 /// Runs one process: `<name> <directory> <address> [<address of another>…]`. It works until its input says `stop`, answers `total`, and
 /// ends with its input.
-pub fn process<E: Edition>() -> ExitCode {
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let result = System::new().block_on(live::<E>(&arguments));
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("{}: {error}", E::NAME);
-            ExitCode::FAILURE
-        }
-    }
+///
+/// # Errors
+/// A wrong argument, a failed start, or an answer that cannot be true.
+pub fn process<E: Edition>(arguments: &[String]) -> Result<(), Box<dyn Error>> {
+    System::new().block_on(live::<E>(arguments))
 }
 
 async fn live<E: Edition>(arguments: &[String]) -> Result<(), Box<dyn Error>> {
@@ -249,7 +243,7 @@ async fn take<E: Edition>(
     of: &'static str,
     desk: &Desk,
 ) -> Result<Result<(), AskError>, String> {
-    let taken = match shelf.ask(E::take(3)).deadline(PATIENCE).await {
+    let taken = match shelf.ask(E::take(3)).deadline(TIMEOUT).await {
         Ok(taken) => E::taken(taken),
         Err(error) => return Ok(Err(error)),
     };

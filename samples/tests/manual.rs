@@ -8,7 +8,7 @@ use synod::services::kv::{Call, Consistency, Put};
 use synod::services::members::Cluster;
 use synod::services::transient::TransientOptions;
 use synod::transport::Role;
-use synod_samples::{Ground, Stage};
+use synod_samples::{LocalCluster, Mode};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -59,8 +59,8 @@ impl Handler<User> for Session {
     }
 }
 
-async fn user_of_a_session(ground: Ground) -> Result<String, Box<dyn Error>> {
-    let node = ground.start("n1").await?;
+async fn user_of_a_session(cluster: LocalCluster) -> Result<String, Box<dyn Error>> {
+    let node = cluster.start("n1").await?;
     Cluster::found(&node, ["n1"]).await?;
     let options = TransientOptions::default();
     node.host_transient::<SessionApi, _>("session", options, |id| Session(id.to_owned())).await?;
@@ -72,7 +72,7 @@ async fn user_of_a_session(ground: Ground) -> Result<String, Box<dyn Error>> {
 #[test]
 fn a_transient_entity_starts_with_its_id() {
     let outcome = simulate(1, &["n1"], |simulation| {
-        user_of_a_session(Ground::new("shop", Stage::Simulated(simulation)).unwrap())
+        user_of_a_session(LocalCluster::new("shop", Mode::Simulated(simulation)).unwrap())
     });
     assert_eq!(outcome.value.unwrap(), "user-42");
 }

@@ -9,21 +9,21 @@ use synod::prelude::*;
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::{FaultKind, NetworkConfig};
 use synod_samples::register::{Command, Register};
-use synod_samples::{Ground, Stage};
+use synod_samples::{LocalCluster, Mode};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const SEEDS: u64 = 40;
 const TURNS: u64 = 30;
 const FAST: Duration = Duration::from_micros(200);
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A cluster of registers that are struck and asked in turn.
 struct Study {
-    ground: Ground,
+    cluster: LocalCluster,
     /// How long after the questions the strike comes at most.
     pause_max: Duration,
     machines: BTreeMap<&'static str, Machine<Register>>,
-    chance: Prng,
+    rng: Prng,
     /// The highest value that anybody was told, and the highest that anybody asked for.
     told: u64,
     asked: u64,
@@ -31,7 +31,7 @@ struct Study {
 
 impl Study {
     async fn start(&mut self, name: &'static str) {
-        let node = self.ground.start(name).await.unwrap();
+        let node = self.cluster.start(name).await.unwrap();
         let members = (node.id(), node.members(NODES).unwrap().into_keys().collect());
         let machine = node.host("height", members, || Box::new(PlainHost)).await.unwrap();
         self.machines.insert(name, machine);
@@ -39,14 +39,14 @@ impl Study {
 
     async fn kill(&mut self, name: &'static str) {
         self.machines.remove(name);
-        self.ground.end(name).await.unwrap();
+        self.cluster.end(name).await.unwrap();
     }
 
     /// Lets one node go, all of them, or none, and brings back whoever was away before.
     async fn strike(&mut self) {
-        let victims = match self.chance.below(8) {
+        let victims = match self.rng.below(8) {
             0 => &NODES[..],
-            1..4 => std::slice::from_ref(&NODES[self.chance.below(3) as usize]),
+            1..4 => std::slice::from_ref(&NODES[self.rng.below(3) as usize]),
             _ => &[],
         };
         let away: Vec<_> = NODES.into_iter().filter(|name| !self.machines.contains_key(name)).collect();
@@ -69,13 +69,13 @@ impl Study {
         let mut questions = Vec::new();
         for machine in self.machines.values() {
             let machine = machine.clone();
-            let low = self.chance.below(2) * (self.told + self.chance.below(3));
+            let low = self.rng.below(2) * (self.told + self.rng.below(3));
             let command = if low == 0 { Command::Read } else { Command::Raise(low) };
             self.asked = self.asked.max(low);
-            let ask = async move { actix::clock::timeout(PATIENCE, machine.command(command)).await };
+            let ask = async move { actix::clock::timeout(TIMEOUT, machine.command(command)).await };
             questions.push((low, actix::spawn(ask)));
         }
-        actix::clock::sleep(self.chance.duration(Duration::ZERO, self.pause_max)).await;
+        actix::clock::sleep(self.rng.duration(Duration::ZERO, self.pause_max)).await;
         self.strike().await;
         let mut answered = 0;
         for (low, question) in questions {
@@ -97,10 +97,10 @@ async fn run(simulation: Simulation) -> (usize, u64) {
     let delay_mean = if simulation.seed().is_multiple_of(2) { FAST } else { 50 * FAST };
     let delay_max = Duration::from_millis(200);
     simulation.weather(NetworkConfig { delay_mean, delay_max, loss: 0.1, ..NetworkConfig::calm() });
-    let ground = Ground::new("register", Stage::Simulated(simulation.clone())).unwrap();
-    let chance = Prng::fork(simulation.seed(), 99);
+    let cluster = LocalCluster::new("register", Mode::Simulated(simulation.clone())).unwrap();
+    let rng = Prng::fork(simulation.seed(), 99);
     let pause_max = 10 * delay_mean;
-    let mut study = Study { ground, pause_max, machines: BTreeMap::new(), chance, told: 0, asked: 0 };
+    let mut study = Study { cluster, pause_max, machines: BTreeMap::new(), rng, told: 0, asked: 0 };
     for name in NODES {
         study.start(name).await;
     }

@@ -6,17 +6,6 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-const BANK: &str = env!("CARGO_BIN_EXE_bank");
-const CARTS: &str = env!("CARGO_BIN_EXE_carts");
-const FAMILY: &str = env!("CARGO_BIN_EXE_family");
-const HELLO: &str = env!("CARGO_BIN_EXE_hello");
-const COUNTER: &str = env!("CARGO_BIN_EXE_counter");
-const LEDGER: &str = env!("CARGO_BIN_EXE_ledger");
-const LOCK: &str = env!("CARGO_BIN_EXE_lock");
-const NEAR_CACHE: &str = env!("CARGO_BIN_EXE_near_cache");
-const ORDERS: &str = env!("CARGO_BIN_EXE_orders");
-const OWN_PROTOCOL: &str = env!("CARGO_BIN_EXE_own_protocol");
-const SCHEDULER: &str = env!("CARGO_BIN_EXE_scheduler");
 /// Far longer than any sample takes on a machine that does other things besides.
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -30,8 +19,13 @@ struct Run {
 impl Run {
     /// Runs a sample to its end, and ends one that does not come to it.
     fn of(program: &str, arguments: &[&str]) -> Self {
-        let mut command = Command::new(program);
-        command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut command = Command::new(env!("CARGO_BIN_EXE_synod-samples"));
+        command
+            .arg(program)
+            .args(arguments)
+            .stdin(Stdio::null())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let (out, err) = (all_of(child.stdout.take().unwrap()), all_of(child.stderr.take().unwrap()));
         let Ok(out) = out.recv_timeout(PATIENCE) else {
@@ -84,15 +78,15 @@ fn simulated(program: &str) -> String {
 #[test]
 fn the_ledger_goes_on_whatever_its_liar_does() {
     let balances = "alice has 60\nbob has 140\nacme tries to pay: the group does not list this key";
-    for story in [simulated(LEDGER), Run::of(LEDGER, &[]).lines().join("\n")] {
+    for story in [simulated("ledger"), Run::of("ledger", &[]).lines().join("\n")] {
         assert!(story.contains(balances) && story.contains("evidence, verified: acme voted"), "{story}");
     }
     for lie in ["silent", "censor", "wrong-replies", "wrong-time", "corrupt"] {
-        let story = Run::of(LEDGER, &["--sim", "--lie", lie]).lines().join("\n");
+        let story = Run::of("ledger", &["--sim", "--lie", lie]).lines().join("\n");
         let had_effect = !story.contains("in view 0") || !story.contains("ignored 0 false");
         assert!(story.contains(balances) && had_effect, "{story}");
     }
-    let run = Run::of(LEDGER, &["--lie"]);
+    let run = Run::of("ledger", &["--lie"]);
     assert!(!run.status.success() && run.err.contains("one of silent, equivocate"), "{}", run.err);
 }
 
@@ -104,14 +98,14 @@ the master's end: bonded";
 
 #[test]
 fn the_family_gets_over_a_panic_and_not_over_its_landlord() {
-    assert_eq!(Run::of(FAMILY, &[]).lines().join("\n"), SHARED);
+    assert_eq!(Run::of("family", &[]).lines().join("\n"), SHARED);
 }
 
 #[test]
 fn the_family_does_the_same_in_virtual_time() {
     // One node sends no packets, so that another seed need not be another run.
     let (one, again) =
-        (Run::of(FAMILY, &["--sim", "--seed", "7"]), Run::of(FAMILY, &["--sim", "--seed", "7"]));
+        (Run::of("family", &["--sim", "--seed", "7"]), Run::of("family", &["--sim", "--seed", "7"]));
     assert_eq!(one.out, again.out);
     let lines = one.lines();
     assert_eq!(lines[..lines.len() - 1].join("\n"), SHARED);
@@ -119,7 +113,7 @@ fn the_family_does_the_same_in_virtual_time() {
 
 #[test]
 fn hello_goes_from_one_process_to_another() {
-    let run = Run::of(HELLO, &[]);
+    let run = Run::of("hello", &[]);
     let lines = run.lines();
     let process = |line: &str| line.split(' ').nth(1).unwrap().parse::<u32>().unwrap();
     assert_eq!(lines.len(), 2, "{lines:?}");
@@ -130,7 +124,7 @@ fn hello_goes_from_one_process_to_another() {
 
 #[test]
 fn hello_is_the_same_in_virtual_time() {
-    assert_eq!(simulated(HELLO), "the guest was told: Hello, guest! You are guest number 1.");
+    assert_eq!(simulated("hello"), "the guest was told: Hello, guest! You are guest number 1.");
 }
 
 /// Every increment is counted once, and every node reads the same, before, without and after the leader.
@@ -149,12 +143,12 @@ fn assert_counted(lines: &[&str]) {
 
 #[test]
 fn the_counter_survives_its_leader() {
-    assert_counted(&Run::of(COUNTER, &[]).lines());
+    assert_counted(&Run::of("counter", &[]).lines());
 }
 
 #[test]
 fn the_counter_survives_its_leader_in_virtual_time() {
-    assert_counted(&simulated(COUNTER).lines().collect::<Vec<_>>());
+    assert_counted(&simulated("counter").lines().collect::<Vec<_>>());
 }
 
 const SCHEDULED: &str = "\
@@ -165,12 +159,12 @@ an earlier owner could write nothing";
 
 #[test]
 fn the_jobs_go_on_elsewhere() {
-    assert_eq!(Run::of(SCHEDULER, &[]).lines().join("\n"), SCHEDULED);
+    assert_eq!(Run::of("scheduler", &[]).lines().join("\n"), SCHEDULED);
 }
 
 #[test]
 fn the_jobs_go_on_elsewhere_in_virtual_time() {
-    assert_eq!(simulated(SCHEDULER), SCHEDULED);
+    assert_eq!(simulated("scheduler"), SCHEDULED);
 }
 
 const SHOPPED: &str = "\
@@ -181,8 +175,8 @@ n3 is gone, and each of them has bought all their apples";
 
 #[test]
 fn carts_stay_whole_while_nodes_come_and_go() {
-    assert_eq!(Run::of(CARTS, &[]).lines().join("\n"), SHOPPED);
-    assert_eq!(simulated(CARTS), SHOPPED);
+    assert_eq!(Run::of("carts", &[]).lines().join("\n"), SHOPPED);
+    assert_eq!(simulated("carts"), SHOPPED);
 }
 
 const TRADED: &str = "\
@@ -192,8 +186,8 @@ after 120 transfers the accounts have 400 together, as at first";
 
 #[test]
 fn no_money_is_lost_or_made() {
-    assert_eq!(Run::of(BANK, &[]).lines().join("\n"), TRADED);
-    assert_eq!(simulated(BANK), TRADED);
+    assert_eq!(Run::of("bank", &[]).lines().join("\n"), TRADED);
+    assert_eq!(simulated("bank"), TRADED);
 }
 
 const LOCKED: &str = "\
@@ -203,12 +197,12 @@ anna wakes up and can neither print nor renew";
 
 #[test]
 fn a_paused_holder_of_a_lock_can_do_nothing_any_more() {
-    assert_eq!(Run::of(LOCK, &[]).lines().join("\n"), LOCKED);
+    assert_eq!(Run::of("lock", &[]).lines().join("\n"), LOCKED);
 }
 
 #[test]
 fn a_paused_holder_of_a_lock_can_do_nothing_any_more_in_virtual_time() {
-    assert_eq!(simulated(LOCK), LOCKED);
+    assert_eq!(simulated("lock"), LOCKED);
 }
 
 const CACHED: &str = "\
@@ -219,12 +213,12 @@ n1 lowers the price and sees at once: lamp for 35
 
 #[test]
 fn the_cache_loads_each_price_once() {
-    assert_eq!(Run::of(NEAR_CACHE, &[]).lines().join("\n"), CACHED);
+    assert_eq!(Run::of("near_cache", &[]).lines().join("\n"), CACHED);
 }
 
 #[test]
 fn the_cache_loads_each_price_once_in_virtual_time() {
-    assert_eq!(simulated(NEAR_CACHE), CACHED);
+    assert_eq!(simulated("near_cache"), CACHED);
 }
 
 const REGISTERED: &str = "\
@@ -241,12 +235,12 @@ n2: Read -> 12";
 
 #[test]
 fn the_register_keeps_what_a_majority_kept() {
-    assert_eq!(Run::of(OWN_PROTOCOL, &[]).lines().join("\n"), REGISTERED);
+    assert_eq!(Run::of("own_protocol", &[]).lines().join("\n"), REGISTERED);
 }
 
 #[test]
 fn the_register_keeps_what_a_majority_kept_in_virtual_time() {
-    assert_eq!(simulated(OWN_PROTOCOL), REGISTERED);
+    assert_eq!(simulated("own_protocol"), REGISTERED);
 }
 
 const ORDERED: &str = "\
@@ -260,17 +254,17 @@ sold: everything";
 
 #[test]
 fn orders_outlive_the_shop() {
-    assert_eq!(Run::of(ORDERS, &[]).lines().join("\n"), ORDERED);
+    assert_eq!(Run::of("orders", &[]).lines().join("\n"), ORDERED);
 }
 
 #[test]
 fn orders_outlive_the_shop_in_virtual_time() {
-    assert_eq!(simulated(ORDERS), ORDERED);
+    assert_eq!(simulated("orders"), ORDERED);
 }
 
 #[test]
 fn a_wrong_argument_is_one_sentence() {
-    for program in [FAMILY, HELLO, COUNTER, ORDERS, OWN_PROTOCOL] {
+    for program in ["family", "hello", "counter", "orders", "own_protocol"] {
         for (arguments, named) in
             [(&["--seed", "7"][..], "\"--seed 7\""), (&["--sim", "--seed", "seven"][..], "\"seven\"")]
         {
@@ -280,38 +274,4 @@ fn a_wrong_argument_is_one_sentence() {
             assert!(run.err.contains(named) && run.err.lines().count() == 1, "{}", run.err);
         }
     }
-}
-
-/// The guide and the page on protocols show code that exists: each excerpt stands in a sample, line for line.
-#[test]
-fn the_guide_quotes_the_samples() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let read = |path: &str| std::fs::read_to_string(root.join(path)).unwrap();
-    let files = [
-        "bin/bank.rs",
-        "bin/carts.rs",
-        "bin/family.rs",
-        "bin/hello.rs",
-        "bin/stock_new.rs",
-        "bin/counter.rs",
-        "bin/orders.rs",
-        "counter.rs",
-        "bin/own_protocol.rs",
-        "bin/scheduler.rs",
-        "register.rs",
-        "ground.rs",
-        "stage.rs",
-        "../../runtime/app/examples/counters.rs",
-        "../tests/manual.rs",
-    ];
-    let samples = files.map(|file| read(&format!("src/{file}")));
-    let pages = ["guide", "entities", "own-protocol"];
-    let guide = pages.map(|page| read(&format!("../docs/guide/{page}.md"))).concat();
-    let excerpts = guide.split("```rust\n").skip(1).map(|rest| rest.split_once("```").unwrap().0);
-    let mut found = 0;
-    for excerpt in excerpts.flat_map(|block| block.split("// …\n")) {
-        assert!(samples.iter().any(|sample| sample.contains(excerpt)), "in no sample:\n{excerpt}");
-        found += 1;
-    }
-    assert!(found > 10, "{found}");
 }

@@ -1,21 +1,20 @@
 //! A product page on three nodes, in front of a slow store. The cluster loads a product once, and a new price reaches every node.
 //!
 //! ```sh
-//! cargo run -p synod-samples --bin near_cache
-//! cargo run -p synod-samples --bin near_cache -- --sim --seed 7
+//! cargo run -p synod-samples -- near_cache
+//! cargo run -p synod-samples -- near_cache --sim --seed 7
 //! ```
 
 use std::cell::Cell;
 use std::error::Error;
 use std::io;
-use std::process::ExitCode;
 use std::rc::Rc;
 use std::time::Duration;
 
 use actix::clock::sleep;
 use synod::prelude::*;
 use synod::services::members::Cluster;
-use synod_samples::{Ground, Stage, perform};
+use synod_samples::{LocalCluster, Mode, run};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// How long a page may show a price after another node has changed it.
@@ -62,18 +61,18 @@ async fn rush(nodes: &[Products], store: &Rc<Store>) -> Result<(), Box<dyn Error
     Ok(())
 }
 
-fn main() -> ExitCode {
-    perform("near_cache", &NODES, sell)
+pub(crate) fn main(arguments: &[String]) -> Result<(), Box<dyn Error>> {
+    run(arguments, &NODES, sell)
 }
 
-async fn sell(stage: Stage) -> Result<(), Box<dyn Error>> {
-    let ground = Ground::new("shop", stage)?;
+async fn sell(mode: Mode) -> Result<(), Box<dyn Error>> {
+    let cluster = LocalCluster::new("shop", mode)?;
     let store = Rc::new(Store { price: Cell::new(40), queries: Cell::new(0) });
     let options =
         CacheOptions { staleness: STALENESS, timeout: Duration::from_secs(10), ..CacheOptions::default() };
     let mut nodes: Vec<Products> = Vec::new();
     for name in NODES {
-        let node = ground.start(name).await?;
+        let node = cluster.start(name).await?;
         Cluster::found(&node, NODES).await?;
         nodes.push(node.cache("products", options.clone())?);
     }

@@ -1,16 +1,17 @@
 //! An actor that fails and comes back, the one that is responsible for it, and one on which both depend.
 //!
+//! The actors are written by hand, with the traits that `#[actor]` implements. `hello.rs` uses the attribute.
+//!
 //! ```sh
-//! cargo run -p synod-samples --bin family
-//! cargo run -p synod-samples --bin family -- --sim --seed 7
+//! cargo run -p synod-samples -- family
+//! cargo run -p synod-samples -- family --sim --seed 7
 //! ```
 
 use std::error::Error;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use synod::prelude::*;
-use synod_samples::{Stage, perform};
+use synod_samples::{Mode, run};
 
 /// Shares a hundred among so many.
 #[derive(Message, Wire, Serialize, Deserialize)]
@@ -32,11 +33,11 @@ interface!(Labour = "family.labour" { Share });
 interface!(Trade = "family.trade" { Order });
 
 /// After each panic it is away for a while: 10 ms, 20 ms, 40 ms. At the fourth in ten seconds it takes its parent along.
-const PATIENCE: Restarts = Restarts::at_most(3, Duration::from_secs(10))
+const RESTARTS: Restarts = Restarts::at_most(3, Duration::from_secs(10))
     .after(Backoff::between(Duration::from_millis(10), Duration::from_secs(1)));
 
 #[derive(Default, Remote)]
-#[remote(Labour, restarts = PATIENCE)]
+#[remote(Labour, restarts = RESTARTS)]
 struct Worker;
 
 impl Actor for Worker {
@@ -87,20 +88,20 @@ impl Handler<Order> for Master {
 
 const HOST: &str = "host";
 
-fn main() -> ExitCode {
+pub(crate) fn main(arguments: &[String]) -> Result<(), Box<dyn Error>> {
     // What panics here is meant to.
     std::panic::set_hook(Box::new(|_| {}));
-    perform("family", &[HOST], family)
+    run(arguments, &[HOST], family)
 }
 
-async fn family(stage: Stage) -> Result<(), Box<dyn Error>> {
+async fn family(mode: Mode) -> Result<(), Box<dyn Error>> {
     let builder = Node::builder("family", HOST);
-    let node = match stage {
-        Stage::Real => {
+    let node = match mode {
+        Mode::Real => {
             let authority = Authority::create("family", Validity::days(1))?;
             builder.tls(Identity::brief(&authority, HOST)?).start().await?
         }
-        Stage::Simulated(simulation) => {
+        Mode::Simulated(simulation) => {
             let [host] = simulation.names() else { return Err("one node was announced".into()) };
             builder.env(simulation.boot(host)).start().await?
         }

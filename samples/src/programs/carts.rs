@@ -1,24 +1,23 @@
 //! Shopping carts that stay whole while the nodes that keep them come and go.
 //!
+//! The entity is written by hand, with the traits that `#[entity]` implements. `bank.rs` uses the attribute.
+//!
 //! ```sh
-//! cargo run -p synod-samples --bin carts
-//! cargo run -p synod-samples --bin carts -- --sim --seed 7
+//! cargo run -p synod-samples -- carts
+//! cargo run -p synod-samples -- carts --sim --seed 7
 //! ```
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use synod::prelude::*;
-use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
-use synod::services::members::Cluster;
-use synod_samples::{Ground, Stage, perform};
+use synod_samples::{LocalCluster, Mode, run};
 
 const FOUNDERS: [&str; 3] = ["n1", "n2", "n3"];
 const CUSTOMERS: u32 = 20;
 /// Long enough for another node to take over.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Puts something into a cart; the answer is how many pieces of it are there then.
 #[derive(Message, Wire, Serialize, Deserialize)]
@@ -83,15 +82,15 @@ impl Receive<Buy> for Cart {
     }
 }
 
-fn main() -> ExitCode {
-    perform("carts", &["n1", "n2", "n3", "n4"], shop)
+pub(crate) fn main(arguments: &[String]) -> Result<(), Box<dyn Error>> {
+    run(arguments, &["n1", "n2", "n3", "n4"], shop)
 }
 
-async fn shop(stage: Stage) -> Result<(), Box<dyn Error>> {
-    let ground = Ground::new("carts", stage)?;
+async fn shop(mode: Mode) -> Result<(), Box<dyn Error>> {
+    let cluster = LocalCluster::new("carts", mode)?;
     let mut nodes = BTreeMap::new();
     for name in FOUNDERS {
-        nodes.insert(name, host(&ground, name).await?);
+        nodes.insert(name, host(&cluster, name).await?);
     }
 
     fill(&nodes["n1"], 1).await?;
@@ -99,12 +98,12 @@ async fn shop(stage: Stage) -> Result<(), Box<dyn Error>> {
 
     // Each node has a third of the carts.
     nodes.remove("n2");
-    ground.end("n2").await?;
+    cluster.end("n2").await?;
     fill(&nodes["n1"], 2).await?;
     println!("n2 is gone, and they have put in another one");
 
-    nodes.insert("n2", host(&ground, "n2").await?);
-    nodes.insert("n4", host(&ground, "n4").await?);
+    nodes.insert("n2", host(&cluster, "n2").await?);
+    nodes.insert("n4", host(&cluster, "n4").await?);
     let mut apples = 2;
     while !has_its_share(&nodes["n4"]).await? {
         apples += 1;
@@ -114,10 +113,10 @@ async fn shop(stage: Stage) -> Result<(), Box<dyn Error>> {
     println!("n2 is back, and carts have moved to the new node n4 while they went on shopping");
 
     nodes.remove("n3");
-    ground.end("n3").await?;
+    cluster.end("n3").await?;
     for customer in 0..CUSTOMERS {
         let cart = nodes["n1"].entity::<CartApi>("cart", &format!("customer-{customer}"))?;
-        let bought = cart.ask(Buy).deadline(PATIENCE).await?;
+        let bought = cart.ask(Buy).deadline(TIMEOUT).await?;
         if !matches!(bought, Ok(pieces) if pieces == apples) {
             return Err(format!("customer {customer} has bought {bought:?} apples, not {apples}").into());
         }
@@ -127,8 +126,8 @@ async fn shop(stage: Stage) -> Result<(), Box<dyn Error>> {
 }
 
 /// Starts a node that hosts carts. Every node names the same founders and kinds.
-async fn host(ground: &Ground, name: &str) -> Result<Node, Box<dyn Error>> {
-    let node = ground.start(name).await?;
+async fn host(cluster: &LocalCluster, name: &str) -> Result<Node, Box<dyn Error>> {
+    let node = cluster.start(name).await?;
     if FOUNDERS.contains(&name) {
         Cluster::found(&node, FOUNDERS).await?;
     } else {
@@ -150,7 +149,7 @@ async fn has_its_share(node: &Node) -> Result<bool, Box<dyn Error>> {
 async fn fill(node: &Node, expected: u32) -> Result<(), Box<dyn Error>> {
     for customer in 0..CUSTOMERS {
         let cart = node.entity::<CartApi>("cart", &format!("customer-{customer}"))?;
-        let apples = cart.ask(Add { article: "apple".to_owned(), pieces: 1 }).deadline(PATIENCE).await?;
+        let apples = cart.ask(Add { article: "apple".to_owned(), pieces: 1 }).deadline(TIMEOUT).await?;
         if apples != expected {
             return Err(format!("customer {customer} has {apples} apples, not {expected}").into());
         }

@@ -1,16 +1,15 @@
 //! A lock service on registers. Its holder is paused, another one takes over, and the storage refuses what the first one still writes.
 //!
 //! ```sh
-//! cargo run -p synod-samples --bin lock
-//! cargo run -p synod-samples --bin lock -- --sim --seed 7
+//! cargo run -p synod-samples -- lock
+//! cargo run -p synod-samples -- lock --sim --seed 7
 //! ```
 
 use std::error::Error;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use synod::services::registers::{Condition, Register, Registers, Written};
-use synod_samples::{Ground, Stage, perform};
+use synod_samples::{LocalCluster, Mode, run};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const LOCK: &str = "printer";
@@ -67,15 +66,15 @@ impl Printer {
     }
 }
 
-fn main() -> ExitCode {
-    perform("lock", &NODES, share)
+pub(crate) fn main(arguments: &[String]) -> Result<(), Box<dyn Error>> {
+    run(arguments, &NODES, share)
 }
 
-async fn share(stage: Stage) -> Result<(), Box<dyn Error>> {
-    let ground = Ground::new("lock", stage)?;
+async fn share(mode: Mode) -> Result<(), Box<dyn Error>> {
+    let cluster = LocalCluster::new("lock", mode)?;
     let mut clients = Vec::new();
     for (node, name) in NODES.into_iter().zip(["anna", "ben", "chris"]) {
-        let node = ground.start(node).await?;
+        let node = cluster.start(node).await?;
         clients.push((node.clone(), Client { name, locks: node.registers("locks", NODES).await? }));
     }
     let [(_, anna), (_, ben), _] = &clients[..] else { return Err("three clients".into()) };

@@ -1,64 +1,48 @@
 //! Jobs that exactly one of three nodes runs, and another one when that is gone.
 //!
 //! ```sh
-//! cargo run -p synod-samples --bin scheduler
-//! cargo run -p synod-samples --bin scheduler -- --sim --seed 7
+//! cargo run -p synod-samples -- scheduler
+//! cargo run -p synod-samples -- scheduler --sim --seed 7
 //! ```
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use synod::prelude::*;
 use synod::services::kv::{Call, Consistency, Kv, Operation, Txn};
 use synod::services::locks::Ownership;
 use synod::services::members::Cluster;
-use synod_samples::{Ground, Stage, perform};
+use synod_samples::{LocalCluster, Mode, run};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// The number of the last job, in the cluster's map.
 const JOB: &str = "jobs/last";
 /// Long enough for the lease of a dead node to run out.
-const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Runs the next job, and tells its number and who ran it.
-#[derive(Clone, Message, Wire, Serialize, Deserialize)]
-#[rtype(result = "Option<Done>")]
-#[wire(id = "scheduler.RunNext")]
-struct RunNext;
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug, Wire, Serialize, Deserialize)]
-struct Done {
+pub(crate) struct Done {
     job: u64,
     node: String,
 }
 
-interface!(Schedule = "scheduler.schedule" { RunNext });
-
-#[derive(Remote)]
-#[remote(Schedule)]
 struct Scheduler {
     node: String,
     map: Option<Kv>,
     ownership: Ownership,
 }
 
+// `node.named` needs `Clone`: it repeats a message that was not executed.
+#[actor("scheduler", derive(Clone))]
 impl Scheduler {
     fn new(scope: &Scope, ownership: &Ownership) -> Self {
         let map = Node::of(scope).and_then(|node| Some(node.cluster().ok()?.map().clone()));
         Self { node: scope.system().name().to_string(), map, ownership: ownership.clone() }
     }
-}
 
-impl Actor for Scheduler {
-    type Context = Context<Self>;
-}
-
-impl Handler<RunNext> for Scheduler {
-    type Result = ResponseFuture<Option<Done>>;
-
-    fn handle(&mut self, _: RunNext, _: &mut Context<Self>) -> Self::Result {
+    /// Runs the next job, and returns its number and this node's name.
+    pub(crate) fn run_next(&self) -> ResponseFuture<Option<Done>> {
         let (node, map, ownership) = (self.node.clone(), self.map.clone(), self.ownership.clone());
         Box::pin(async move {
             let map = map?;
@@ -81,15 +65,15 @@ async fn last(map: &Kv) -> Option<u64> {
     row.map_or(Some(0), |row| std::str::from_utf8(&row.value).ok()?.parse().ok())
 }
 
-fn main() -> ExitCode {
-    perform("scheduler", &NODES, schedule)
+pub(crate) fn main(arguments: &[String]) -> Result<(), Box<dyn Error>> {
+    run(arguments, &NODES, schedule)
 }
 
-async fn schedule(stage: Stage) -> Result<(), Box<dyn Error>> {
-    let ground = Ground::new("scheduler", stage)?;
+async fn schedule(mode: Mode) -> Result<(), Box<dyn Error>> {
+    let cluster = LocalCluster::new("scheduler", mode)?;
     let mut nodes = BTreeMap::new();
     for name in NODES {
-        nodes.insert(name.to_owned(), candidate(&ground, name).await?);
+        nodes.insert(name.to_owned(), candidate(&cluster, name).await?);
     }
     let first = run_next(&nodes).await?;
     let second = run_next(&nodes).await?;
@@ -102,7 +86,7 @@ async fn schedule(stage: Stage) -> Result<(), Box<dyn Error>> {
     let lock = nodes[&first.node].lock("jobs").await?;
     let earlier = (*lock).clone();
     nodes.remove(&first.node);
-    ground.end(&first.node).await?;
+    cluster.end(&first.node).await?;
     println!("its node is gone");
     let third = run_next(&nodes).await?;
     if third.job != 3 || third.node == first.node {
@@ -111,7 +95,7 @@ async fn schedule(stage: Stage) -> Result<(), Box<dyn Error>> {
     println!("another node goes on with the next job");
 
     let node = nodes.values().next().ok_or("two nodes are left")?;
-    let _lock = actix::clock::timeout(PATIENCE, node.lock("jobs")).await??;
+    let _lock = actix::clock::timeout(TIMEOUT, node.lock("jobs")).await??;
     if record(node.cluster()?.map(), &earlier, 100).await {
         return Err("an earlier owner wrote".into());
     }
@@ -120,8 +104,8 @@ async fn schedule(stage: Stage) -> Result<(), Box<dyn Error>> {
 }
 
 /// Starts a node on which the jobs may run.
-async fn candidate(ground: &Ground, name: &str) -> Result<Node, Box<dyn Error>> {
-    let node = ground.start(name).await?;
+async fn candidate(cluster: &LocalCluster, name: &str) -> Result<Node, Box<dyn Error>> {
+    let node = cluster.start(name).await?;
     let map = node.kv("kv", NODES).await?;
     Cluster::start(&node, map).await?;
     node.singleton("scheduler", Scheduler::new)?;
@@ -131,7 +115,7 @@ async fn candidate(ground: &Ground, name: &str) -> Result<Node, Box<dyn Error>> 
 /// Runs the next job wherever the scheduler is.
 async fn run_next(nodes: &BTreeMap<String, Node>) -> Result<Done, Box<dyn Error>> {
     let node = nodes.values().next().ok_or("there is no node")?;
-    let scheduler = node.named::<Schedule>("scheduler");
-    let done = scheduler.ask(RunNext).deadline(PATIENCE).await?;
+    let scheduler = node.named::<SchedulerApi>("scheduler");
+    let done = scheduler.ask(SchedulerRunNext).deadline(TIMEOUT).await?;
     done.ok_or_else(|| "the map did not take the job".into())
 }

@@ -1,8 +1,9 @@
 //! The first version of a program whose messages change: a node of a cluster that is upgraded while it works.
 //!
 //! `samples/tests/rolling.rs` runs it together with `stock_new.rs`; what differs between the two is all in these two files.
+//! Their messages are written by hand, so that the fields on the wire can be compared.
 
-use std::process::ExitCode;
+use std::error::Error;
 
 use synod::prelude::*;
 use synod_samples::rolling::{ARTICLE, Book, Edition, STOCK, process};
@@ -97,6 +98,6 @@ impl Edition for Old {
     }
 }
 
-fn main() -> ExitCode {
-    process::<Old>()
+pub(crate) fn main(arguments: &[String]) -> Result<(), Box<dyn Error>> {
+    process::<Old>(arguments)
 }

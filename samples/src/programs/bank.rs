@@ -1,17 +1,15 @@
 //! Accounts that send each other money, of which none is lost or made, whichever node fails.
 //!
 //! ```sh
-//! cargo run -p synod-samples --bin bank
-//! cargo run -p synod-samples --bin bank -- --sim --seed 7
+//! cargo run -p synod-samples -- bank
+//! cargo run -p synod-samples -- bank --sim --seed 7
 //! ```
 
 use std::error::Error;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use synod::prelude::*;
-use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
-use synod_samples::{Ground, Stage, perform};
+use synod_samples::{LocalCluster, Mode, run};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const ACCOUNTS: [&str; 4] = ["ann", "bob", "cid", "dot"];
@@ -19,109 +17,76 @@ const ACCOUNTS: [&str; 4] = ["ann", "bob", "cid", "dot"];
 const BEGINNING: u64 = 100;
 const TRANSFERS: usize = 120;
 /// Long enough for another node to take over.
-const PATIENCE: Duration = Duration::from_secs(30);
-
-/// Sends money to another account, if there is enough.
-#[derive(Message, Wire, Serialize, Deserialize)]
-#[rtype(result = "bool")]
-#[wire(id = "bank.Transfer")]
-struct Transfer {
-    to: String,
-    amount: u64,
-}
-
-/// Money that arrives.
-#[derive(Message, Wire, Serialize, Deserialize)]
-#[rtype(result = "()")]
-#[wire(id = "bank.Credit")]
-struct Credit {
-    amount: u64,
-}
-
-/// Asks for the books of an account.
-#[derive(Message, Wire, Serialize, Deserialize)]
-#[rtype(result = "Account")]
-#[wire(id = "bank.Books")]
-struct Books;
-
-interface!(AccountApi = "bank.accounts" { Transfer, Credit, Books });
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Default, Clone, Copy, Wire, Serialize, Deserialize)]
-struct Account {
+pub(crate) struct Account {
     received: u64,
     sent: u64,
 }
 
-impl Account {
-    fn balance(self) -> u64 {
-        BEGINNING + self.received - self.sent
-    }
-}
-
 #[derive(Serialize, Deserialize)]
-enum Booked {
+pub(crate) enum Booked {
     Received(u64),
     Sent(u64),
 }
 
-impl Entity for Account {
-    type Event = Booked;
-
+#[entity("account")]
+impl Account {
     fn apply(&mut self, event: Booked) {
         match event {
             Booked::Received(amount) => self.received += amount,
             Booked::Sent(amount) => self.sent += amount,
         }
     }
-}
 
-impl Receive<Transfer> for Account {
-    fn receive(account: &mut Live<'_, Self>, Transfer { to, amount }: Transfer) -> bool {
+    /// Sends money to another account, if there is enough.
+    pub(crate) fn transfer(account: &mut Live<Self>, to: String, amount: u64) -> bool {
         if amount > account.balance() {
             return false;
         }
         // Both are kept, or neither. The message takes effect at the other account once.
         account.persist(Booked::Sent(amount));
-        account.send::<AccountApi, _>("account", &to, Credit { amount });
+        Account::at(&to).credit(amount).send(account);
         true
     }
-}
 
-impl Receive<Credit> for Account {
-    fn receive(account: &mut Live<'_, Self>, Credit { amount }: Credit) {
+    pub(crate) fn credit(account: &mut Live<Self>, amount: u64) {
         account.persist(Booked::Received(amount));
     }
-}
 
-impl Receive<Books> for Account {
-    fn receive(account: &mut Live<'_, Self>, Books: Books) -> Account {
-        **account
+    pub(crate) fn books(&self) -> Account {
+        *self
+    }
+
+    /// A private method is no message.
+    fn balance(self) -> u64 {
+        BEGINNING + self.received - self.sent
     }
 }
 
-fn main() -> ExitCode {
-    perform("bank", &NODES, trade)
+pub(crate) fn main(arguments: &[String]) -> Result<(), Box<dyn Error>> {
+    run(arguments, &NODES, trade)
 }
 
-async fn trade(stage: Stage) -> Result<(), Box<dyn Error>> {
-    let ground = Ground::new("bank", stage)?;
-    let node = host(&ground, "n1").await?;
+async fn trade(mode: Mode) -> Result<(), Box<dyn Error>> {
+    let cluster = LocalCluster::new("bank", mode)?;
+    let node = host(&cluster, "n1").await?;
     for name in ["n2", "n3"] {
-        host(&ground, name).await?;
+        host(&cluster, name).await?;
     }
     for number in 0..TRANSFERS {
         if number == TRANSFERS / 3 {
-            ground.end("n2").await?;
+            cluster.end("n2").await?;
             println!("n2 is gone");
         }
         if number == 2 * TRANSFERS / 3 {
-            host(&ground, "n2").await?;
-            ground.end("n3").await?;
+            host(&cluster, "n2").await?;
+            cluster.end("n3").await?;
             println!("n2 is back, and n3 is gone");
         }
         let (from, to) = (ACCOUNTS[number % 4], ACCOUNTS[(number * 7 + 1) % 4]);
-        let transfer = Transfer { to: to.to_owned(), amount: number as u64 % 50 };
-        node.entity::<AccountApi>("account", from)?.ask(transfer).deadline(PATIENCE).await?;
+        node.entities_of::<Account>()?.get(from).transfer(to, number as u64 % 50).deadline(TIMEOUT).await?;
         on_its_way(&node).await?;
     }
     while on_its_way(&node).await? > 0 {
@@ -136,16 +101,16 @@ async fn trade(stage: Stage) -> Result<(), Box<dyn Error>> {
 }
 
 /// Starts a node that hosts accounts. Every node names the same nodes and kinds.
-async fn host(ground: &Ground, name: &str) -> Result<Node, Box<dyn Error>> {
-    let node = ground.start(name).await?;
-    let kinds = Kinds::default().with::<Account, AccountApi>("account");
+async fn host(cluster: &LocalCluster, name: &str) -> Result<Node, Box<dyn Error>> {
+    let node = cluster.start(name).await?;
+    let kinds = Kinds::default().entity::<Account>();
     // A sample has few accounts. A cluster does well with the default of 256 shards.
     node.host_entities(NODES, kinds, EntityOptions { shards: 8, ..EntityOptions::default() }).await?;
     Ok(node)
 }
 
 async fn books(node: &Node, id: &str) -> Result<Account, Box<dyn Error>> {
-    Ok(node.entity::<AccountApi>("account", id)?.ask(Books).deadline(PATIENCE).await?)
+    Ok(node.entities_of::<Account>()?.get(id).books().deadline(TIMEOUT).await?)
 }
 
 /// The money that was sent and has not arrived. There is never less than none: what has arrived is looked at first.

@@ -1,19 +1,18 @@
 //! A ledger that four organisations share. One of them lies, payments go on, and no customer is deceived.
 //!
 //! ```sh
-//! cargo run -p synod-samples --bin ledger
-//! cargo run -p synod-samples --bin ledger -- --lie wrong-replies --sim --seed 7
+//! cargo run -p synod-samples -- ledger
+//! cargo run -p synod-samples -- ledger --lie wrong-replies --sim --seed 7
 //! ```
 
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::{self, Read};
-use std::process::ExitCode;
 use std::time::Duration;
 
 use synod::prelude::*;
 use synod_bft::{BftClient, ByzantineNode, Lie, Roster, SecretKey};
-use synod_samples::{Ground, Stage, perform_with};
+use synod_samples::{LocalCluster, Mode, run};
 
 /// The first organisation leads at first, and lies. The last node is no member: the customers use it.
 const NODES: [&str; 5] = ["acme", "bank", "city", "dock", "wallet"];
@@ -66,20 +65,20 @@ impl StateMachine for Ledger {
     }
 }
 
-fn main() -> ExitCode {
-    let mut arguments: Vec<String> = std::env::args().skip(1).collect();
+pub(crate) fn main(arguments: &[String]) -> Result<(), Box<dyn Error>> {
+    let mut arguments = arguments.to_vec();
     let name = match arguments.iter().position(|argument| argument == "--lie") {
         Some(at) => arguments.drain(at..arguments.len().min(at + 2)).nth(1).unwrap_or_default(),
         None => Lie::Equivocate.name().to_owned(),
     };
     let Some(lie) = Lie::ALL.into_iter().find(|lie| lie.name() == name) else {
-        eprintln!("ledger: --lie takes one of {}, not {name:?}", Lie::ALL.map(Lie::name).join(", "));
-        return ExitCode::FAILURE;
+        let names = Lie::ALL.map(Lie::name).join(", ");
+        return Err(format!("--lie takes one of {names}, not {name:?}").into());
     };
-    perform_with("ledger", &NODES, arguments, |stage| keep_ledger(stage, lie))
+    run(&arguments, &NODES, |mode| keep_ledger(mode, lie))
 }
 
-async fn keep_ledger(stage: Stage, lie: Lie) -> Result<(), Box<dyn Error>> {
+async fn keep_ledger(mode: Mode, lie: Lie) -> Result<(), Box<dyn Error>> {
     // Fixed keys, so that a simulation repeats. Real ones come from `synod bft keygen`, and each stays with its owner.
     let [alice, bob, member_keys @ ..] = [1, 2, 3, 4, 5, 6].map(|secret| SecretKey::from_bytes([secret; 32]));
     let mut roster = Roster::default().client("alice", alice.public_key()).client("bob", bob.public_key());
@@ -89,15 +88,15 @@ async fn keep_ledger(stage: Stage, lie: Lie) -> Result<(), Box<dyn Error>> {
     let accounts = [&alice, &bob].map(|key| Roster::client_id(&key.public_key()).0);
     let opening = Ledger(accounts.map(|account| (account, OPENING_BALANCE)).into());
 
-    let (ground, mut members) = (Ground::new("ledger", stage)?, Vec::new());
+    let (cluster, mut members) = (LocalCluster::new("ledger", mode)?, Vec::new());
     for (name, key) in NODES.into_iter().zip(member_keys) {
         let honest = roster.clone().with_key(key).timeout(Duration::from_millis(500));
         let participant = if name == NODES[0] { honest.lying(lie) } else { honest };
-        members.push(ground.start(name).await?.byzantine("ledger", participant, opening.clone()).await?);
+        members.push(cluster.start(name).await?.byzantine("ledger", participant, opening.clone()).await?);
     }
     println!("four organisations keep a ledger; {} leads, and lies: {}", NODES[0], lie.name());
 
-    let wallet = ground.start(NODES[4]).await?;
+    let wallet = cluster.start(NODES[4]).await?;
     let client = |key| wallet.byzantine_client::<Ledger>("ledger", roster.clone().with_key(key));
     let customers = [("alice", client(alice)?), ("bob", client(bob)?)];
     pay(&customers, accounts).await?;

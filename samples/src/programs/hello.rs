@@ -1,47 +1,31 @@
 //! One actor, two processes: the second one looks the actor up by name, over QUIC with mutual TLS, and asks it.
 //!
 //! ```sh
-//! cargo run -p synod-samples --bin hello
-//! cargo run -p synod-samples --bin hello -- --sim --seed 7
+//! cargo run -p synod-samples -- hello
+//! cargo run -p synod-samples -- hello --sim --seed 7
 //! ```
 
 use std::error::Error;
 use std::path::Path;
-use std::process::{Command, ExitCode};
+use std::process::Command;
 use std::time::Duration;
 
 use synod::prelude::*;
 use synod::transport::{AUTHORITY_FILE, Role};
-use synod_samples::{Stage, perform};
+use synod_samples::{Mode, run};
 
-/// What travels: plain actix, plus a name that is the same in every version of every program.
-#[derive(Clone, Message, Wire, Serialize, Deserialize)]
-#[rtype(result = "String")]
-#[wire(id = "greeter.Greet")]
-struct Greet {
-    name: String,
-}
-
-// All that a caller has to know of the actor. It could stand in a crate of its own, without the actor.
-interface!(Greeting = "greeter" { Greet });
-
-/// The actor, which counts whom it has greeted. The derive opens its interface to the other nodes of the cluster.
-#[derive(Default, Remote)]
-#[remote(Greeting)]
+#[derive(Default)]
 struct Greeter {
     guests: u64,
 }
 
-impl Actor for Greeter {
-    type Context = Context<Self>;
-}
-
-impl Handler<Greet> for Greeter {
-    type Result = String;
-
-    fn handle(&mut self, greet: Greet, _context: &mut Context<Self>) -> String {
+// Other nodes can call each public method. The attribute writes the client `GreeterRef`, the interface `GreeterApi` and the
+// message `GreeterGreet`.
+#[actor("greeter", derive(Clone))]
+impl Greeter {
+    pub(crate) fn greet(&mut self, name: String) -> String {
         self.guests += 1;
-        format!("Hello, {}! You are guest number {}.", greet.name, self.guests)
+        format!("Hello, {name}! You are guest number {}.", self.guests)
     }
 }
 
@@ -49,25 +33,18 @@ const HOST: &str = "host";
 const GUEST: &str = "guest";
 const EXPECTED: &str = "Hello, guest! You are guest number 1.";
 
-fn main() -> ExitCode {
+pub(crate) fn main(arguments: &[String]) -> Result<(), Box<dyn Error>> {
     // The second process is this program again, told where the first one listens and where its own credential lies.
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    match &arguments[..] {
-        [word, address, directory] if word == "visit" => match visit(address, Path::new(directory)) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("hello: the guest says: {error}");
-                ExitCode::FAILURE
-            }
-        },
-        _ => perform("hello", &[HOST, GUEST], hello),
+    match arguments {
+        [word, address, directory] if word == "visit" => visit(address, Path::new(directory)),
+        _ => run(arguments, &[HOST, GUEST], hello),
     }
 }
 
-async fn hello(stage: Stage) -> Result<(), Box<dyn Error>> {
-    match stage {
-        Stage::Real => two_processes().await,
-        Stage::Simulated(simulation) => two_nodes(&simulation).await,
+async fn hello(mode: Mode) -> Result<(), Box<dyn Error>> {
+    match mode {
+        Mode::Real => two_processes().await,
+        Mode::Simulated(simulation) => two_nodes(&simulation).await,
     }
 }
 
@@ -84,7 +61,7 @@ async fn two_processes() -> Result<(), Box<dyn Error>> {
     authority.issue(&guest, Role::Member, Validity::days(1))?.save(directory.path())?;
     println!("process {} hosts the actor `greeter` at {}", std::process::id(), node.address());
     let mut visit = Command::new(std::env::current_exe()?);
-    visit.arg("visit").arg(node.address().to_string()).arg(directory.path());
+    visit.args(["hello", "visit"]).arg(node.address().to_string()).arg(directory.path());
     let mut guest = visit.spawn()?;
     // The node's work goes on meanwhile: its network and its actors have threads of their own.
     let status = guest.wait()?;
@@ -122,11 +99,11 @@ async fn two_nodes(simulation: &Simulation) -> Result<(), Box<dyn Error>> {
 }
 
 async fn ask_for_greeting(node: &Node) -> Result<String, Box<dyn Error>> {
-    let greeter: ActorRef<Greeting> = node.lookup("greeter").await?;
+    let greeter = GreeterRef::from(node.lookup("greeter").await?);
     // An ask that fails says why, and whether the message may have taken effect all the same.
-    let greeting = greeter.ask(Greet { name: node.name().to_string() }).await?;
+    let greeting = greeter.greet(node.name().as_str()).await?;
     // Each request goes to an actor with this name that can be reached, on whichever node it is.
-    let greeter = node.named::<Greeting>("greeter");
-    greeter.ask(Greet { name: node.name().to_string() }).await?;
+    let greeter = node.named::<GreeterApi>("greeter");
+    greeter.ask(GreeterGreet { name: node.name().to_string() }).await?;
     if greeting == EXPECTED { Ok(greeting) } else { Err(format!("not what was expected: {greeting}").into()) }
 }

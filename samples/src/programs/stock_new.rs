@@ -1,7 +1,7 @@
 //! The version after `stock_old.rs`. The message `Take` has another name in the program and the same on the wire; one field is gone,
 //! one is new, the others have changed places; the answer says more; and there is one more message.
 
-use std::process::ExitCode;
+use std::error::Error;
 
 use synod::prelude::*;
 use synod_samples::rolling::{ARTICLE, Book, Edition, STOCK, process};
@@ -118,6 +118,6 @@ impl Edition for New {
     }
 }
 
-fn main() -> ExitCode {
-    process::<New>()
+pub(crate) fn main(arguments: &[String]) -> Result<(), Box<dyn Error>> {
+    process::<New>(arguments)
 }

@@ -11,13 +11,13 @@ use synod::prelude::*;
 use synod::storage::LogOptions;
 use tempfile::TempDir;
 
-use crate::stage::Stage;
+use crate::mode::Mode;
 
 /// How long a real node may take for each phase of its end.
 const GRACE: Duration = Duration::from_secs(2);
 
-/// The world of one cluster.
-pub struct Ground {
+/// The nodes of one cluster, all in this process.
+pub struct LocalCluster {
     cluster: &'static str,
     world: World,
     running: RefCell<BTreeMap<String, Node>>,
@@ -30,18 +30,18 @@ enum World {
     Simulated(Simulation),
 }
 
-impl Ground {
-    /// Ground for a cluster: QUIC on loopback, an authority of its own and disks in a temporary directory; or a simulation.
+impl LocalCluster {
+    /// A cluster without nodes: QUIC on loopback, an authority of its own and disks in a temporary directory; or a simulation.
     ///
     /// # Errors
     /// When the authority or the directory cannot be made.
-    pub fn new(cluster: &'static str, stage: Stage) -> Result<Self, Box<dyn Error>> {
-        let world = match stage {
-            Stage::Real => World::Real {
+    pub fn new(cluster: &'static str, mode: Mode) -> Result<Self, Box<dyn Error>> {
+        let world = match mode {
+            Mode::Real => World::Real {
                 authority: Box::new(Authority::create(cluster, Validity::days(1))?),
                 disks: TempDir::with_prefix("synod-sample-")?,
             },
-            Stage::Simulated(simulation) => World::Simulated(simulation),
+            Mode::Simulated(simulation) => World::Simulated(simulation),
         };
         Ok(Self { cluster, world, running: RefCell::default() })
     }

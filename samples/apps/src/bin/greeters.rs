@@ -1,7 +1,7 @@
 //! Three instances of a service, and a caller that knows only its name. One instance fails, and the caller stops using it.
 //!
 //! ```sh
-//! cargo run -p synod-app --example greeters
+//! cargo run -p synod-app-samples --bin greeters
 //! curl localhost:8000/call             # the answers of 300 calls, and what the client has learnt
 //! curl -X POST localhost:8001/toggle   # the second instance fails from now on, or works again
 //! curl localhost:8000/call

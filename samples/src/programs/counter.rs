@@ -1,33 +1,32 @@
 //! A replicated counter: three nodes, one state machine, and a total that survives the loss of the leader.
 //!
 //! ```sh
-//! cargo run -p synod-samples --bin counter
-//! cargo run -p synod-samples --bin counter -- --sim --seed 7
+//! cargo run -p synod-samples -- counter
+//! cargo run -p synod-samples -- counter --sim --seed 7
 //! ```
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::process::ExitCode;
 use std::time::Duration;
 
 use synod::prelude::*;
 use synod_samples::counter::{Add, Counter, Total};
-use synod_samples::{Ground, Stage, perform};
+use synod_samples::{LocalCluster, Mode, run};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 const INCREMENTS: u64 = 10;
 /// Long enough for an election.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-fn main() -> ExitCode {
-    perform("counter", &NODES, count)
+pub(crate) fn main(arguments: &[String]) -> Result<(), Box<dyn Error>> {
+    run(arguments, &NODES, count)
 }
 
-async fn count(stage: Stage) -> Result<(), Box<dyn Error>> {
-    let ground = Ground::new("counter", stage)?;
+async fn count(mode: Mode) -> Result<(), Box<dyn Error>> {
+    let cluster = LocalCluster::new("counter", mode)?;
     let mut counters = BTreeMap::new();
     for name in NODES {
-        counters.insert(name, replica(&ground, name).await?);
+        counters.insert(name, replica(&cluster, name).await?);
     }
 
     // Any node takes a command: it finds the leader, and repeats what has to be repeated. Each command takes effect once.
@@ -36,20 +35,20 @@ async fn count(stage: Stage) -> Result<(), Box<dyn Error>> {
 
     let leader = leader_of(&counters).await?;
     counters.remove(leader);
-    ground.end(leader).await?;
+    cluster.end(leader).await?;
     println!("{leader}, the leader, is gone; the other two elect one of them");
     increment_through_all(&counters).await?;
     expect_everywhere(&counters, 5 * INCREMENTS).await?;
 
-    counters.insert(leader, replica(&ground, leader).await?);
+    counters.insert(leader, replica(&cluster, leader).await?);
     println!("{leader} is back, with what its disk holds; it catches up with the rest");
     increment_through_all(&counters).await?;
     expect_everywhere(&counters, 8 * INCREMENTS).await
 }
 
 /// Starts a node and its replica. Every member names the same members and the same initial state.
-async fn replica(ground: &Ground, name: &str) -> Result<Replicated<Counter>, Box<dyn Error>> {
-    let node = ground.start(name).await?;
+async fn replica(cluster: &LocalCluster, name: &str) -> Result<Replicated<Counter>, Box<dyn Error>> {
+    let node = cluster.start(name).await?;
     Ok(node.replicated("counter", NODES, Counter::default()).await?)
 }
 
