@@ -1,0 +1,18 @@
+//! What the tests of synod share: child processes, ports, polling and HTTP calls.
+//!
+//! A function panics where its test has to fail. Each wait in real time ends after [`TIMEOUT`].
+//! Simulated clusters are not here, but in `synod::sim`.
+
+mod capture;
+pub mod http;
+mod polling;
+mod ports;
+mod process;
+mod process_tree;
+
+pub use capture::Capture;
+pub use polling::{TIMEOUT, eventually, poll_every, soon, until};
+pub use ports::Ports;
+pub use process::{Finished, Process, child_arguments, run, test_as_child};
+pub use process_tree::{has_ended, signal};
+pub use rustix::process::Signal;
