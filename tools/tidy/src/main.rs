@@ -3,47 +3,31 @@
 //! Not a linter: rustfmt and clippy (with the bans in each crate's `clippy.toml`) check single lines. All violations are
 //! reported at once, each as `file:line: rule: what`. Each rule has a test that shows it firing on a small tree in memory.
 
-#[path = "tidy/banned_names.rs"]
 mod banned_names;
-#[path = "tidy/dependencies.rs"]
 mod dependencies;
-#[path = "tidy/file_contents.rs"]
 mod file_contents;
-#[path = "tidy/file_cycles.rs"]
 mod file_cycles;
-#[path = "tidy/imports.rs"]
 mod imports;
-#[path = "tidy/links.rs"]
 mod links;
-#[path = "tidy/minimum_versions.rs"]
 mod minimum_versions;
-#[path = "tidy/module_cycles.rs"]
 mod module_cycles;
-#[path = "tidy/modules.rs"]
 mod modules;
-#[path = "tidy/mutants.rs"]
 mod mutants;
-#[path = "tidy/protocol_imports.rs"]
+mod page_size;
 mod protocol_imports;
-#[path = "tidy/provenance.rs"]
 mod provenance;
-#[path = "tidy/test_files.rs"]
 mod test_files;
-#[path = "tidy/tokens.rs"]
 mod tokens;
-#[path = "tidy/tree.rs"]
 mod tree;
-#[path = "tidy/type_names.rs"]
 mod type_names;
-#[path = "tidy/vague_names.rs"]
+mod untested_targets;
 mod vague_names;
-#[path = "tidy/workspace.rs"]
 mod workspace;
 
 use std::path::Path;
 
 use tree::Tree;
-use workspace::{Violation, Workspace};
+use workspace::{Member, Violation, Workspace};
 
 /// All violations in a tree.
 fn violations(tree: &Tree) -> Vec<Violation> {
@@ -54,12 +38,14 @@ fn violations(tree: &Tree) -> Vec<Violation> {
     banned_names::check(&workspace, &mut found);
     provenance::check(tree, &mut found);
     links::check(tree, &mut found);
+    page_size::check(tree, &mut found);
     minimum_versions::check(tree, &mut found);
     mutants::check(tree, &mut found);
     test_files::check(tree, &workspace, &mut found);
     type_names::check(tree, &workspace, &mut found);
     for member in &workspace.members {
         let modules = modules::Modules::of(member, &mut found);
+        untested_targets::check(member, &modules, &mut found);
         let edges = imports::edges(member, &modules);
         protocol_imports::check(member, &edges, &mut found);
         file_cycles::check(&edges, &mut found);
@@ -72,11 +58,15 @@ fn violations(tree: &Tree) -> Vec<Violation> {
 
 #[test]
 fn the_workspace_has_no_violations() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("the runtime is in the workspace");
+    let root =
+        Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("this crate is in the workspace");
     let tree = Tree::read(root).expect("the workspace can be read");
     let (workspace, _) = Workspace::parse(&tree);
     for rules in dependencies::CRATES {
-        let seen = workspace.members.iter().any(|m| m.name == rules.package && !m.sources.is_empty());
+        let has_code = |it: &Member| {
+            !it.sources.is_empty() || tree.files.contains_key(&format!("{}/tests/main.rs", it.folder))
+        };
+        let seen = workspace.members.iter().any(|it| it.name == rules.package && has_code(it));
         assert!(
             seen,
             "{} has dependency rules but no sources were found: is this the workspace?",

@@ -11,7 +11,7 @@ use crate::workspace::{Source, Violation, Workspace, is_for_tests};
 const RULE: &str = "type-name";
 
 /// The exceptions, one a line: package, type name, and number of types.
-const LIST: &str = "runtime/tests/tidy/duplicate_types.txt";
+const LIST: &str = "tools/tidy/duplicate_types.txt";
 
 /// Names that every module may use for a type of its own.
 const PER_MODULE: [&str; 4] = ["Config", "Message", "State", "Error"];

@@ -73,6 +73,7 @@ pub(crate) const CRATES: &[CrateRules] = &[
         internal: &[],
         external: External::Only(&["syn", "quote", "proc-macro2"]),
     },
+    CrateRules { package: "synod-tidy", layer: 0, internal: &[], external: External::Only(&[]) },
     CrateRules {
         package: "synod",
         layer: 1,
@@ -159,6 +160,12 @@ pub(crate) const CRATES: &[CrateRules] = &[
             "synod-store",
             "synod-bft",
         ],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
+        package: "synod-app-samples",
+        layer: 7,
+        internal: &["synod-app"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
