@@ -176,10 +176,11 @@ pub(crate) const CRATES: &[CrateRules] = &[
     },
     CrateRules {
         package: "synod-compatible",
-        layer: 5,
+        layer: 9,
         internal: &["synod"],
         external: External::Except(OF_LOWER_LAYERS),
     },
+    CrateRules { package: "synod-compatible-app", layer: 9, internal: &[], external: External::Only(&[]) },
 ];
 
 /// Checks the manifest of every member.

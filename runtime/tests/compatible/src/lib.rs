@@ -8,4 +8,4 @@ pub mod rolling;
 mod stage;
 
 pub use ground::Ground;
-pub use stage::{Stage, perform};
+pub use stage::{Stage, perform, perform_with};

@@ -21,7 +21,20 @@ pub fn perform<F>(sample: &str, nodes: &[&str], story: impl FnOnce(Stage) -> F) 
 where
     F: Future<Output = Result<(), Box<dyn Error>>>,
 {
-    let result = match seed(std::env::args().skip(1)) {
+    perform_with(sample, nodes, std::env::args().skip(1).collect(), story)
+}
+
+/// The same with the arguments that are left after the sample has taken its own.
+pub fn perform_with<F>(
+    sample: &str,
+    nodes: &[&str],
+    arguments: Vec<String>,
+    story: impl FnOnce(Stage) -> F,
+) -> ExitCode
+where
+    F: Future<Output = Result<(), Box<dyn Error>>>,
+{
+    let result = match seed(arguments.into_iter()) {
         Ok(None) => System::new().block_on(story(Stage::Real)),
         Ok(Some(seed)) => in_virtual_time(nodes, seed, story),
         Err(mistake) => Err(mistake.into()),

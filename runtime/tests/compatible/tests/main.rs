@@ -7,3 +7,11 @@ mod register;
 mod replica;
 mod rolling;
 mod samples;
+
+use std::process::Command;
+
+fn released(program: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_released"));
+    command.env("RELEASED_PROGRAM", program);
+    command
+}

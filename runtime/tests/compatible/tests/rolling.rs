@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, ChildStdin, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
@@ -11,8 +11,8 @@ use synod::prelude::*;
 use synod::transport::Role;
 use synod_compatible::rolling::MEMBERS;
 
-const OLD: &str = env!("CARGO_BIN_EXE_released_stock_old");
-const NEW: &str = env!("CARGO_BIN_EXE_released_stock_new");
+const OLD: &str = "stock_old";
+const NEW: &str = "stock_new";
 /// Far longer than any step takes on a machine that does other things besides.
 const PATIENCE: Duration = Duration::from_secs(60);
 /// How much work each process has to have done with each other one at each stage.
@@ -28,7 +28,7 @@ struct Process {
 
 impl Process {
     fn start(program: &str, name: &str, directory: &Path, address: &str, others: &[String]) -> Self {
-        let mut command = Command::new(program);
+        let mut command = crate::released(program);
         command.arg(name).arg(directory).arg(address).args(others);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let (sender, lines) = channel();

@@ -1,21 +1,21 @@
 //! Runs every sample as its users do: for real, in virtual time, and with arguments it does not understand.
 
 use std::io::Read;
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-const BANK: &str = env!("CARGO_BIN_EXE_released_bank");
-const CARTS: &str = env!("CARGO_BIN_EXE_released_carts");
-const FAMILY: &str = env!("CARGO_BIN_EXE_released_family");
-const HELLO: &str = env!("CARGO_BIN_EXE_released_hello");
-const HELLO_815B648: &str = env!("CARGO_BIN_EXE_released_hello_815b648");
-const COUNTER: &str = env!("CARGO_BIN_EXE_released_counter");
-const LOCK: &str = env!("CARGO_BIN_EXE_released_lock");
-const NEAR_CACHE: &str = env!("CARGO_BIN_EXE_released_near_cache");
-const ORDERS: &str = env!("CARGO_BIN_EXE_released_orders");
-const OWN_PROTOCOL: &str = env!("CARGO_BIN_EXE_released_own_protocol");
-const SCHEDULER: &str = env!("CARGO_BIN_EXE_released_scheduler");
+const BANK: &str = "bank";
+const CARTS: &str = "carts";
+const FAMILY: &str = "family";
+const HELLO: &str = "hello";
+const HELLO_815B648: &str = "hello_815b648";
+const COUNTER: &str = "counter";
+const LOCK: &str = "lock";
+const NEAR_CACHE: &str = "near_cache";
+const ORDERS: &str = "orders";
+const OWN_PROTOCOL: &str = "own_protocol";
+const SCHEDULER: &str = "scheduler";
 /// Far longer than any sample takes on a machine that does other things besides.
 const PATIENCE: Duration = Duration::from_secs(120);
 
@@ -29,7 +29,7 @@ struct Run {
 impl Run {
     /// Runs a sample to its end, and ends one that does not come to it.
     fn of(program: &str, arguments: &[&str]) -> Self {
-        let mut command = Command::new(program);
+        let mut command = crate::released(program);
         command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();
         let (out, err) = (all_of(child.stdout.take().unwrap()), all_of(child.stderr.take().unwrap()));

@@ -20,7 +20,7 @@ const NODES: [&str; 3] = ["n1", "n2", "n3"];
 /// How long a command may take. The register itself never gives up: who asks decides how long to wait.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     perform("own_protocol", &NODES, raise)
 }
 

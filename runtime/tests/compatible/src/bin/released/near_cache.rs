@@ -62,7 +62,7 @@ async fn rush(nodes: &[Products], store: &Rc<Store>) -> Result<(), Box<dyn Error
     Ok(())
 }
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     perform("near_cache", &NODES, sell)
 }
 

@@ -25,7 +25,7 @@ impl Handler<Greet> for Greeter {
 }
 
 #[actix::main]
-async fn main() -> Result<(), Box<dyn std::error::Error>> {
+pub async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let authority = Authority::create("town", Validity::days(1))?;
     let host = Node::builder("town", "host").tls(Identity::brief(&authority, "host")?).start().await?;
     host.spawn("greeter", || Greeter).await?; // supervised, found by its name

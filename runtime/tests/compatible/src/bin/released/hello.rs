@@ -15,7 +15,7 @@ use synod::transport::{AUTHORITY_FILE, Role};
 use synod_compatible::{Stage, perform};
 
 /// What travels: plain actix, plus a name that is the same in every version of every program.
-#[derive(Message, Wire, Serialize, Deserialize)]
+#[derive(Clone, Message, Wire, Serialize, Deserialize)]
 #[rtype(result = "String")]
 #[wire(id = "greeter.Greet")]
 struct Greet {
@@ -49,7 +49,7 @@ const HOST: &str = "host";
 const GUEST: &str = "guest";
 const EXPECTED: &str = "Hello, guest! You are guest number 1.";
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     // The second process is this program again, told where the first one listens and where its own credential lies.
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match &arguments[..] {
@@ -125,5 +125,8 @@ async fn ask_for_greeting(node: &Node) -> Result<String, Box<dyn Error>> {
     let greeter: ActorRef<Greeting> = node.lookup("greeter").await?;
     // An ask that fails says why, and whether the message may have taken effect all the same.
     let greeting = greeter.ask(Greet { name: node.name().to_string() }).await?;
+    // Each request goes to an actor with this name that can be reached, on whichever node it is.
+    let greeter = node.named::<Greeting>("greeter");
+    greeter.ask(Greet { name: node.name().to_string() }).await?;
     if greeting == EXPECTED { Ok(greeting) } else { Err(format!("not what was expected: {greeting}").into()) }
 }

@@ -97,6 +97,6 @@ impl Edition for Old {
     }
 }
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     process::<Old>()
 }

@@ -22,7 +22,7 @@ struct Purchase {
     item: String,
 }
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     perform("orders", &NODES, trade)
 }
 

@@ -19,7 +19,7 @@ const INCREMENTS: u64 = 10;
 /// Long enough for an election.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     perform("counter", &NODES, count)
 }
 

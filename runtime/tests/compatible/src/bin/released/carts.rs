@@ -83,7 +83,7 @@ impl Receive<Buy> for Cart {
     }
 }
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     perform("carts", &["n1", "n2", "n3", "n4"], shop)
 }
 

@@ -87,7 +87,7 @@ impl Handler<Order> for Master {
 
 const HOST: &str = "host";
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     // What panics here is meant to.
     std::panic::set_hook(Box::new(|_| {}));
     perform("family", &[HOST], family)

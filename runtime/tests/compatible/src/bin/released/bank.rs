@@ -99,7 +99,7 @@ impl Receive<Books> for Account {
     }
 }
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     perform("bank", &NODES, trade)
 }
 

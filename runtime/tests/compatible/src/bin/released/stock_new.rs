@@ -118,6 +118,6 @@ impl Edition for New {
     }
 }
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     process::<New>()
 }

@@ -81,7 +81,7 @@ async fn last(map: &Kv) -> Option<u64> {
     row.map_or(Some(0), |row| std::str::from_utf8(&row.value).ok()?.parse().ok())
 }
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     perform("scheduler", &NODES, schedule)
 }
 

@@ -67,7 +67,7 @@ impl Printer {
     }
 }
 
-fn main() -> ExitCode {
+pub fn main() -> ExitCode {
     perform("lock", &NODES, share)
 }
 

@@ -1,0 +1,14 @@
+//! One line in the list of a user.
+
+use synod_app::prelude::*;
+
+/// Maximum number of rows in one answer.
+pub const PAGE: u16 = 1000;
+
+#[derive(Default, Serialize, Deserialize)]
+pub struct Row {
+    pub order_id: String,
+    pub user_id: String,
+    pub paid: bool,
+    pub total_cost: u64,
+}
