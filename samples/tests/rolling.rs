@@ -1,66 +1,50 @@
 //! A cluster of three processes is upgraded one by one while all of them work, and one is taken back to the old version.
 
 use std::collections::BTreeMap;
-use std::io::{BufRead, BufReader, Write};
+use std::io::Write;
 use std::path::Path;
-use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
 use synod::prelude::*;
 use synod::transport::Role;
 use synod_samples::rolling::MEMBERS;
+use synod_testkit::{Process, until};
 
 const OLD: &str = "stock_old";
 const NEW: &str = "stock_new";
-/// Far longer than any step takes on a machine that does other things besides.
-const PATIENCE: Duration = Duration::from_secs(60);
 /// How much work each process has to have done with each other one at each stage.
 const PROGRESS: u64 = 20;
 
 /// One process of the cluster.
-struct Process {
-    child: Child,
-    input: Option<ChildStdin>,
-    lines: Receiver<String>,
+struct Member {
+    process: Process,
     address: String,
 }
 
-impl Process {
+impl Member {
     fn start(program: &str, name: &str, directory: &Path, address: &str, others: &[String]) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_synod-samples"));
         command.arg(program).arg(name).arg(directory).arg(address).args(others);
-        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let (sender, lines) = channel();
-        let output = BufReader::new(child.stdout.take().unwrap());
-        std::thread::spawn(move || {
-            output.lines().map_while(Result::ok).try_for_each(|line| sender.send(line))
-        });
-        let input = child.stdin.take();
-        let mut process = Self { child, input, lines, address: String::new() };
-        process.address = process.next("ready");
-        process
+        let mut process = Process::spawn(&mut command);
+        Self { address: process.stdout.after(" ready "), process }
     }
 
-    /// What its next line of this kind says.
-    fn next(&self, kind: &str) -> String {
-        loop {
-            let line = self.lines.recv_timeout(PATIENCE).expect("it goes on");
-            let mut words = line.splitn(3, ' ').skip(1);
-            if words.next() == Some(kind) {
-                return words.next().unwrap_or_default().to_owned();
-            }
-        }
+    /// The rest of its next line of this kind.
+    fn next(&mut self, kind: &str) -> String {
+        self.process.stdout.after(&format!(" {kind} "))
     }
 
-    /// Its account as of now: older lines are passed over.
+    /// The first account that it prints from now on.
     fn account(&self) -> BTreeMap<String, u64> {
-        while self.lines.try_recv().is_ok() {}
-        read(&self.next("account"))
+        let output = &self.process.stdout;
+        let earlier = output.so_far().len();
+        until("another account", || {
+            output.so_far()[earlier..].lines().find_map(|line| Some(read(line.split_once(" account ")?.1)))
+        })
     }
 
     fn say(&mut self, word: &str) {
-        writeln!(self.input.as_mut().unwrap(), "{word}").unwrap();
+        writeln!(self.process.stdin.as_mut().unwrap(), "{word}").unwrap();
     }
 
     /// Lets it stop working; gives its last account.
@@ -71,18 +55,8 @@ impl Process {
 
     /// Ends it; gives what came to its shelf, and what came back to it.
     fn end(mut self) -> BTreeMap<String, u64> {
-        drop(self.input.take());
-        let notes = read(&self.next("closed"));
-        assert!(self.child.wait().unwrap().success());
-        notes
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // One that has ended is ended once more.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        assert!(self.process.stop().success());
+        read(&self.next("closed"))
     }
 }
 
@@ -94,7 +68,7 @@ fn read(account: &str) -> BTreeMap<String, u64> {
 /// The cluster, and what its processes did before they were replaced.
 struct Cluster {
     directory: tempfile::TempDir,
-    running: BTreeMap<&'static str, Process>,
+    running: BTreeMap<&'static str, Member>,
     added: u64,
     unknown: u64,
     /// Notes that were accepted from their senders, that came to a shelf, and that came back.
@@ -119,7 +93,7 @@ impl Cluster {
 
     fn start(&mut self, program: &str, name: &'static str, address: &str) {
         let others: Vec<String> = self.running.values().map(|process| process.address.clone()).collect();
-        let process = Process::start(program, name, &self.directory.path().join(name), address, &others);
+        let process = Member::start(program, name, &self.directory.path().join(name), address, &others);
         self.running.insert(name, process);
     }
 
@@ -133,7 +107,7 @@ impl Cluster {
         self.start(program, name, &address);
     }
 
-    fn end(&mut self, process: Process) {
+    fn end(&mut self, process: Member) {
         let notes = process.end();
         assert_eq!(notes["astray"], 0, "a series is heard in order, and nothing of it twice: {notes:?}");
         self.heard += notes["heard"];
@@ -164,14 +138,10 @@ impl Cluster {
                 .chain(["added".to_owned()])
                 .collect();
             let of = |account: &BTreeMap<String, u64>, key: &String| account.get(key).copied().unwrap_or(0);
-            let begun = Instant::now();
-            loop {
+            until(&format!("{name} gets beyond {before:?}"), || {
                 let now = process.account();
-                if counts.iter().all(|key| of(&now, key) >= of(&before, key) + PROGRESS) {
-                    break;
-                }
-                assert!(begun.elapsed() < PATIENCE, "{name} comes no further: {before:?}, {now:?}");
-            }
+                counts.iter().all(|key| of(&now, key) >= of(&before, key) + PROGRESS).then_some(())
+            });
         }
     }
 

@@ -1,65 +1,28 @@
 //! Runs every sample as its users do: for real, in virtual time, and with arguments it does not understand.
 
-use std::io::Read;
-use std::path::Path;
-use std::process::{Command, ExitStatus, Stdio};
-use std::sync::mpsc::{Receiver, channel};
-use std::time::Duration;
+use std::process::Command;
 
-/// Far longer than any sample takes on a machine that does other things besides.
-const PATIENCE: Duration = Duration::from_secs(120);
+use synod_testkit::Finished;
 
-/// What a run left behind.
-struct Run {
-    status: ExitStatus,
-    out: String,
-    err: String,
+const PROGRAM: &str = env!("CARGO_BIN_EXE_synod-samples");
+
+fn run(sample: &str, arguments: &[&str]) -> Finished {
+    synod_testkit::run(Command::new(PROGRAM).arg(sample).args(arguments))
 }
 
-impl Run {
-    /// Runs a sample to its end, and ends one that does not come to it.
-    fn of(program: &str, arguments: &[&str]) -> Self {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_synod-samples"));
-        command
-            .arg(program)
-            .args(arguments)
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-        let mut child = command.spawn().unwrap();
-        let (out, err) = (all_of(child.stdout.take().unwrap()), all_of(child.stderr.take().unwrap()));
-        let Ok(out) = out.recv_timeout(PATIENCE) else {
-            child.kill().unwrap();
-            panic!("{program} {arguments:?} did not end within {PATIENCE:?}: {}", err.recv().unwrap());
-        };
-        Self { status: child.wait().unwrap(), out, err: err.recv().unwrap() }
-    }
-
-    /// The lines that a run wrote that went well.
-    fn lines(&self) -> Vec<&str> {
-        assert!(self.status.success(), "{}: {}\n{}", self.status, self.err, self.out);
-        assert_eq!(self.err, "", "a sample that goes well has nothing to complain of");
-        self.out.lines().collect()
-    }
-}
-
-/// Everything that comes out of a pipe until it is closed.
-fn all_of(mut pipe: impl Read + Send + 'static) -> Receiver<String> {
-    let (sender, receiver) = channel();
-    std::thread::spawn(move || {
-        let mut text = String::new();
-        pipe.read_to_string(&mut text).unwrap();
-        sender.send(text).unwrap();
-    });
-    receiver
+/// The output of a run that has to succeed, without its last line end.
+fn output(sample: &str, arguments: &[&str]) -> String {
+    let run = run(sample, arguments);
+    assert_eq!(run.stderr, "", "{}", run.stdout);
+    run.success().strip_suffix('\n').unwrap().to_owned()
 }
 
 /// Runs a sample in virtual time: equal seeds tell the same story to the last event, another seed has other packets.
 /// Gives the story without the line of the hashes.
 fn simulated(program: &str) -> String {
     let run = |seed| {
-        let run = Run::of(program, &["--sim", "--seed", seed]);
-        let mut lines = run.lines();
+        let text = output(program, &["--sim", "--seed", seed]);
+        let mut lines: Vec<_> = text.lines().collect();
         let last = lines.pop().unwrap().to_owned();
         let (words, hashes) = last.rsplit_once("hashes ").unwrap();
         assert!(words.starts_with(&format!("seed {seed}: ")), "{last}");
@@ -78,16 +41,16 @@ fn simulated(program: &str) -> String {
 #[test]
 fn the_ledger_goes_on_whatever_its_liar_does() {
     let balances = "alice has 60\nbob has 140\nacme tries to pay: the group does not list this key";
-    for story in [simulated("ledger"), Run::of("ledger", &[]).lines().join("\n")] {
+    for story in [simulated("ledger"), output("ledger", &[])] {
         assert!(story.contains(balances) && story.contains("evidence, verified: acme voted"), "{story}");
     }
     for lie in ["silent", "censor", "wrong-replies", "wrong-time", "corrupt"] {
-        let story = Run::of("ledger", &["--sim", "--lie", lie]).lines().join("\n");
+        let story = output("ledger", &["--sim", "--lie", lie]);
         let had_effect = !story.contains("in view 0") || !story.contains("ignored 0 false");
         assert!(story.contains(balances) && had_effect, "{story}");
     }
-    let run = Run::of("ledger", &["--lie"]);
-    assert!(!run.status.success() && run.err.contains("one of silent, equivocate"), "{}", run.err);
+    let run = run("ledger", &["--lie"]);
+    assert!(!run.status.success() && run.stderr.contains("one of silent, equivocate"), "{}", run.stderr);
 }
 
 const SHARED: &str = "\
@@ -98,23 +61,21 @@ the master's end: bonded";
 
 #[test]
 fn the_family_gets_over_a_panic_and_not_over_its_landlord() {
-    assert_eq!(Run::of("family", &[]).lines().join("\n"), SHARED);
+    assert_eq!(output("family", &[]), SHARED);
 }
 
 #[test]
 fn the_family_does_the_same_in_virtual_time() {
     // One node sends no packets, so that another seed need not be another run.
-    let (one, again) =
-        (Run::of("family", &["--sim", "--seed", "7"]), Run::of("family", &["--sim", "--seed", "7"]));
-    assert_eq!(one.out, again.out);
-    let lines = one.lines();
-    assert_eq!(lines[..lines.len() - 1].join("\n"), SHARED);
+    let [one, again] = [(); 2].map(|()| output("family", &["--sim", "--seed", "7"]));
+    assert_eq!(one, again);
+    assert_eq!(one.rsplit_once('\n').unwrap().0, SHARED);
 }
 
 #[test]
 fn hello_goes_from_one_process_to_another() {
-    let run = Run::of("hello", &[]);
-    let lines = run.lines();
+    let text = output("hello", &[]);
+    let lines: Vec<_> = text.lines().collect();
     let process = |line: &str| line.split(' ').nth(1).unwrap().parse::<u32>().unwrap();
     assert_eq!(lines.len(), 2, "{lines:?}");
     assert!(lines[0].contains(" hosts the actor `greeter` at 127.0.0.1:"), "{lines:?}");
@@ -128,7 +89,8 @@ fn hello_is_the_same_in_virtual_time() {
 }
 
 /// Every increment is counted once, and every node reads the same, before, without and after the leader.
-fn assert_counted(lines: &[&str]) {
+fn assert_counted(text: &str) {
+    let lines: Vec<_> = text.lines().collect();
     let totals = |word: &str| -> Vec<u64> {
         let number = |line: &&str| {
             let rest = line.split_once(word)?.1;
@@ -143,12 +105,12 @@ fn assert_counted(lines: &[&str]) {
 
 #[test]
 fn the_counter_survives_its_leader() {
-    assert_counted(&Run::of("counter", &[]).lines());
+    assert_counted(&output("counter", &[]));
 }
 
 #[test]
 fn the_counter_survives_its_leader_in_virtual_time() {
-    assert_counted(&simulated("counter").lines().collect::<Vec<_>>());
+    assert_counted(&simulated("counter"));
 }
 
 const SCHEDULED: &str = "\
@@ -159,7 +121,7 @@ an earlier owner could write nothing";
 
 #[test]
 fn the_jobs_go_on_elsewhere() {
-    assert_eq!(Run::of("scheduler", &[]).lines().join("\n"), SCHEDULED);
+    assert_eq!(output("scheduler", &[]), SCHEDULED);
 }
 
 #[test]
@@ -175,7 +137,7 @@ n3 is gone, and each of them has bought all their apples";
 
 #[test]
 fn carts_stay_whole_while_nodes_come_and_go() {
-    assert_eq!(Run::of("carts", &[]).lines().join("\n"), SHOPPED);
+    assert_eq!(output("carts", &[]), SHOPPED);
     assert_eq!(simulated("carts"), SHOPPED);
 }
 
@@ -186,7 +148,7 @@ after 120 transfers the accounts have 400 together, as at first";
 
 #[test]
 fn no_money_is_lost_or_made() {
-    assert_eq!(Run::of("bank", &[]).lines().join("\n"), TRADED);
+    assert_eq!(output("bank", &[]), TRADED);
     assert_eq!(simulated("bank"), TRADED);
 }
 
@@ -197,7 +159,7 @@ anna wakes up and can neither print nor renew";
 
 #[test]
 fn a_paused_holder_of_a_lock_can_do_nothing_any_more() {
-    assert_eq!(Run::of("lock", &[]).lines().join("\n"), LOCKED);
+    assert_eq!(output("lock", &[]), LOCKED);
 }
 
 #[test]
@@ -213,7 +175,7 @@ n1 lowers the price and sees at once: lamp for 35
 
 #[test]
 fn the_cache_loads_each_price_once() {
-    assert_eq!(Run::of("near_cache", &[]).lines().join("\n"), CACHED);
+    assert_eq!(output("near_cache", &[]), CACHED);
 }
 
 #[test]
@@ -235,7 +197,7 @@ n2: Read -> 12";
 
 #[test]
 fn the_register_keeps_what_a_majority_kept() {
-    assert_eq!(Run::of("own_protocol", &[]).lines().join("\n"), REGISTERED);
+    assert_eq!(output("own_protocol", &[]), REGISTERED);
 }
 
 #[test]
@@ -254,7 +216,7 @@ sold: everything";
 
 #[test]
 fn orders_outlive_the_shop() {
-    assert_eq!(Run::of("orders", &[]).lines().join("\n"), ORDERED);
+    assert_eq!(output("orders", &[]), ORDERED);
 }
 
 #[test]
@@ -268,10 +230,26 @@ fn a_wrong_argument_is_one_sentence() {
         for (arguments, named) in
             [(&["--seed", "7"][..], "\"--seed 7\""), (&["--sim", "--seed", "seven"][..], "\"seven\"")]
         {
-            let run = Run::of(program, arguments);
+            let run = run(program, arguments);
             assert_eq!(run.status.code(), Some(1));
-            assert_eq!(run.out, "");
-            assert!(run.err.contains(named) && run.err.lines().count() == 1, "{}", run.err);
+            assert_eq!(run.stdout, "");
+            assert!(run.stderr.contains(named) && run.stderr.lines().count() == 1, "{}", run.stderr);
         }
     }
+}
+
+#[test]
+fn without_a_name_every_sample_is_listed() {
+    let list = synod_testkit::run(&mut Command::new(PROGRAM)).success();
+    for file in std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src/programs")).unwrap() {
+        let name = file.unwrap().file_name().into_string().unwrap().replace(".rs", "");
+        assert!(name == "mod" || list.contains(&format!("\n  {name} ")), "{name} is not in:\n{list}");
+    }
+}
+
+#[test]
+fn an_unknown_name_is_refused() {
+    let run = run("bnak", &[]);
+    assert_eq!(run.status.code(), Some(1));
+    assert!(run.stderr.starts_with("bnak: there is no such sample"), "{}", run.stderr);
 }
