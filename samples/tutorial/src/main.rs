@@ -1,0 +1,59 @@
+//! A bank on three nodes.
+
+mod account;
+
+use account::Account;
+use synod_app::prelude::*;
+
+fn main() -> std::process::ExitCode {
+    app().run()
+}
+
+fn app() -> App {
+    App::new("bank")
+        .entity::<Account>()
+        .entity_options(EntityOptions { shards: 12, ..Default::default() })
+        .get("/{id}", balance)
+        .post("/{id}/deposits/{key}", deposit)
+        .post("/{id}/transfers/{to}/{key}", transfer)
+        .post("/{id}/payouts/{ticket}", payout)
+}
+
+async fn balance(node: Data<Node>, id: Path<String>) -> HttpResult<Json<u64>> {
+    let account = node.entities_of::<Account>()?.get(&*id);
+    Ok(Json(account.balance().await?))
+}
+
+async fn deposit(
+    node: Data<Node>,
+    path: Path<(String, String)>,
+    amount: Json<u32>,
+) -> HttpResult<Json<u64>> {
+    let (id, key) = path.into_inner();
+    let account = node.entities_of::<Account>()?.get(&id);
+    Ok(Json(account.deposit(*amount).idempotent(&key).await?))
+}
+
+async fn transfer(
+    node: Data<Node>,
+    path: Path<(String, String, String)>,
+    amount: Json<u32>,
+) -> HttpResult<Json<u64>> {
+    let (id, to, key) = path.into_inner();
+    let account = node.entities_of::<Account>()?.get(&id);
+    let answer = account.transfer(to, *amount).idempotent(&key).await?;
+    answer.map(Json).map_err(HttpError::bad_request)
+}
+
+async fn payout(
+    node: Data<Node>,
+    path: Path<(String, String)>,
+    amount: Json<u32>,
+) -> HttpResult<Json<&'static str>> {
+    let (id, ticket) = path.into_inner();
+    node.entities_of::<Account>()?.get(&id).payout(*amount).start(&ticket).await?;
+    Ok(Json("started"))
+}
+
+#[cfg(test)]
+mod tests;
