@@ -1,0 +1,93 @@
+#!/usr/bin/env python3
+"""Checks that the tests catch mutants: patches that each remove one rule from the code.
+
+The chosen mutants share one build in a copy of the tree, where each is behind a switch.
+So a patch may change only function bodies, in one file of a library. It begins with:
+
+    rule: more than half decide
+    by: protocols simulation::no_seed SYNOD_SEEDS=0..2000
+
+`by:` has a test target (for unit tests, the package), the start of the tests' names, and any environment variables.
+One test of these lines has to fail with the mutant and pass without it. Otherwise the exit status is 1.
+"""
+
+import argparse
+import signal
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+import patches
+import switches
+from build import TARGET, Binary, Build
+from patches import ROOT, Mutant, MutantError
+from trials import Catch, find_catch
+
+
+def main() -> int:
+    options = parse_options()
+    mutants = choose(options)
+    TARGET.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="mutants-", dir=TARGET) as folder:
+        build = Build(Path(folder), mutants)
+        if options.check:
+            build.check()
+            return 0
+        tests = [test for it in mutants for test in it.tests]
+        if options.names or options.group is not None:
+            # For a few mutants, optimising takes longer than the tests do.
+            build.set_optimisation(1 if any(it.is_long for it in tests) else 0)
+        binaries = {target: build.binary(target) for target in sorted({it.target for it in tests})}
+        caught = 0
+        for mutant in mutants:
+            catch = try_and_report(mutant, binaries)
+            caught += catch is not None
+            if catch and options.record:
+                mutant.record(options.key, catch.test)
+    print(f"{caught} of {len(mutants)} mutants were caught")
+    return int(caught < len(mutants))
+
+
+def parse_options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    choice = parser.add_mutually_exclusive_group()
+    choice.add_argument("names", nargs="*", default=[], metavar="NAME", help="Patches, without `.patch`. Default all.")
+    choice.add_argument("--group", type=int, metavar="N", help="30 or more mutants. Consecutive N give all in turn.")
+    parser.add_argument("--check", action="store_true", help="Only checks that the mutants compile.")
+    parser.add_argument("--record", action="store_true", help="Writes the catching test's full name into the patch.")
+    model = "Runs the lines `model:`, which name model checks, instead of `by:`."
+    parser.add_argument("--model", dest="key", action="store_const", const="model", default="by", help=model)
+    return parser.parse_args()
+
+
+def choose(options: argparse.Namespace) -> list[Mutant]:
+    mutants = patches.read_all(options.key)
+    if options.group is not None:
+        # A patch that cannot be switched fails now, not only when its group is due.
+        for mutant in mutants:
+            switches.merge((ROOT / mutant.file).read_text(), [mutant])
+        return patches.group(mutants, options.group)
+    if unknown := set(options.names) - {it.name for it in mutants}:
+        raise MutantError(f"no such mutant: {', '.join(sorted(unknown))}")
+    return [it for it in mutants if not options.names or it.name in options.names]
+
+
+def try_and_report(mutant: Mutant, binaries: dict[str, Binary]) -> Catch | None:
+    start = time.monotonic()
+    try:
+        catch = find_catch(mutant, binaries)
+        verdict = f"{catch.test.prefix} {catch.note}".strip() if catch else "SURVIVED"
+    except MutantError as error:
+        catch, verdict = None, f"ERROR: {error}"
+    print(f"{mutant.name:52} {time.monotonic() - start:6.1f} s  {verdict}", flush=True)
+    return catch
+
+
+if __name__ == "__main__":
+    # An exception ends the running test and removes the copy.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        sys.exit(main())
+    except MutantError as failure:
+        sys.exit(str(failure))
