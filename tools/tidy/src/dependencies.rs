@@ -180,6 +180,7 @@ pub(crate) const CRATES: &[CrateRules] = &[
         internal: &["synod"],
         external: External::Except(OF_LOWER_LAYERS),
     },
+    CrateRules { package: "synod-allocations", layer: 9, internal: &[], external: External::Only(&[]) },
     CrateRules { package: "synod-compatible-app", layer: 9, internal: &[], external: External::Only(&[]) },
 ];
 

@@ -7,6 +7,7 @@ use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use synod_transport::memory::{Conditions, MemoryTransport, Network, Process, Verdict};
 use synod_transport::quic::QuicTransport;
 use synod_transport::simulated;
@@ -129,14 +130,14 @@ pub(crate) fn simulated() -> Backend {
 
 /// Runs one test: simulations under a paused clock, QUIC on loopback under the real one.
 pub(crate) fn run<F: Future<Output = ()>>(backend: Backend, test: impl FnOnce(Backend) -> F) {
-    let paused = !matches!(backend.kind, Kind::Quic(..));
+    let paused = backend.has_virtual_time();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .start_paused(paused)
         .build()
         .expect("a runtime");
     let local = tokio::task::LocalSet::new();
-    local.block_on(&runtime, test(backend));
+    local.block_on(&runtime, test(backend).boxed_local());
 }
 
 /// Who is to be started.
@@ -164,12 +165,35 @@ pub(crate) fn member(node: &str) -> Who {
     Who { name: name(node), role: Role::Member, cluster: "shop", incarnation: 1, config }
 }
 
+/// A member whose connections break after half a second of silence, and are awaited for `window`.
+pub(crate) fn member_with_short_timeouts(node: &str, window: Duration) -> Who {
+    let mut who = member(node);
+    who.config.idle_timeout = Duration::from_millis(500);
+    who.config.keep_alive = Duration::from_millis(100);
+    who.config.connect_timeout = Duration::from_millis(300);
+    who.config.reconnect_window = window;
+    who
+}
+
 impl Backend {
+    pub(crate) fn has_virtual_time(&self) -> bool {
+        !matches!(self.kind, Kind::Quic(..))
+    }
+
+    /// Timeouts are longer in real time, so that a busy machine does not look like a silent peer.
+    pub(crate) fn scaled(&self, time: Duration) -> Duration {
+        if self.has_virtual_time() { time } else { 4 * time }
+    }
+
     pub(crate) fn try_start(&self, who: &Who) -> Result<Node, StartError> {
         let recorder = Arc::new(Recorder::default());
         let receiver = recorder.clone();
         let seed = 7;
-        let config = who.config.clone();
+        let mut config = who.config.clone();
+        let Config { connect_timeout, idle_timeout, keep_alive, reconnect_window, .. } = &mut config;
+        for time in [connect_timeout, idle_timeout, keep_alive, reconnect_window] {
+            *time = self.scaled(*time);
+        }
         let (transport, metrics): (Arc<dyn Transport>, Arc<dyn Fn() -> Metrics + Send + Sync>) =
             match &self.kind {
                 Kind::Memory(network, _) => {

@@ -6,20 +6,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use synod_transport::{CloseReason, Lane, Link, LinkError, Role, TransportError, Undelivered};
 
-use crate::conformance::backends::{Backend, Way, member, name, named};
+use crate::conformance::backends::{Backend, Way, member, member_with_short_timeouts, name, named};
 use crate::conformance::suite::{LANES, numbered, put, send};
 use crate::recorder::{Heard, Node, Recorder};
 
-/// Two members whose connections break after half a second of silence and are awaited for `window`.
+/// Two members with short timeouts, and a link between them.
 async fn pair(backend: &Backend, window: Duration) -> (Node, Node, Way) {
-    let [mut one, mut two] = [member("a"), member("b")];
-    for who in [&mut one, &mut two] {
-        who.config.idle_timeout = Duration::from_millis(500);
-        who.config.keep_alive = Duration::from_millis(100);
-        who.config.connect_timeout = Duration::from_millis(300);
-        who.config.reconnect_window = window;
-    }
-    let (a, b) = (backend.start(&one), backend.start(&two));
+    let [a, b] = ["a", "b"].map(|node| backend.start(&member_with_short_timeouts(node, window)));
     let way = backend.way("b", &b);
     a.transport.connect(way.address());
     a.recorder.link(0).await;
@@ -30,13 +23,13 @@ async fn pair(backend: &Backend, window: Duration) -> (Node, Node, Way) {
 const LONG: Duration = Duration::from_secs(60);
 
 /// Sends `count` frames on every lane, a few at a time.
-async fn flood(link: &dyn Link, count: u32) {
+async fn flood(backend: &Backend, link: &dyn Link, count: u32) {
     for number in 0..count {
         for lane in LANES {
             send(link, lane, &numbered(number, number as usize % 900)).await;
         }
         if number % 50 == 0 {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            tokio::time::sleep(backend.scaled(Duration::from_millis(10))).await;
         }
     }
 }
@@ -60,7 +53,7 @@ pub(crate) async fn a_break_loses_and_repeats_nothing(backend: &Backend) {
     let breaks = async {
         for nth in 1..=BREAKS {
             way.rough();
-            tokio::time::sleep(Duration::from_millis(150)).await;
+            tokio::time::sleep(backend.scaled(Duration::from_millis(150))).await;
             way.cut(true);
             a.recorder.interrupted(nth).await;
             b.recorder.interrupted(nth).await;
@@ -69,7 +62,7 @@ pub(crate) async fn a_break_loses_and_repeats_nothing(backend: &Backend) {
             b.recorder.resumed(nth).await;
         }
     };
-    futures_util::future::join3(breaks, flood(&*at_a, COUNT), flood(&*at_b, COUNT)).await;
+    futures_util::future::join3(breaks, flood(backend, &*at_a, COUNT), flood(backend, &*at_b, COUNT)).await;
     for node in [&a, &b] {
         for lane in LANES {
             node.recorder.frames(lane, COUNT as usize).await;
@@ -160,8 +153,7 @@ pub(crate) async fn a_peer_that_is_awaited_is_displaced_by_nobody_who_comes_befo
     let client = |error: &TransportError| error.to_string().contains("the name of a member");
     // Both ways round: the smaller name decides which connection is the link.
     for [node, peer] in [["a", "b"], ["c", "b"]] {
-        let (mut at, mut who) = (member(node), member(peer));
-        at.config.reconnect_window = LONG;
+        let [at, mut who] = [node, peer].map(|node| member_with_short_timeouts(node, LONG));
         who.incarnation = 2;
         let waiting = backend.start(&at);
         let gone = backend.start(&who);

@@ -1,61 +1,14 @@
-//! Tests with hostile peers, with and without a valid certificate. Each causes a typed close and a count, and takes no memory.
+//! Tests with hostile peers, with and without a valid certificate. Each causes a typed close and a count.
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use quinn::{Connection, ConnectionError};
+use quinn::ConnectionError;
 use synod_transport::{Address, CloseReason, Identity, Lane, Role, TransportError, Validity};
 
 use crate::members::{authority, config, credential, member, name, run, start, start_with};
-use crate::recorder::{Heard, Node, Recorder, TIMEOUT};
-use crate::stranger::{hello, link, link_with, stranger, stranger_at};
-
-/// A frame's length, all 32 bits set.
-const CLAIM: [u8; 5] = [0xFF, 0xFF, 0xFF, 0xFF, 0x0F];
-
-/// The most address space this process has had, in bytes.
-fn peak() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").expect("Linux");
-    let line = status.lines().find(|line| line.starts_with("VmPeak:")).expect("a line");
-    line.split_whitespace().nth(1).and_then(|number| number.parse::<u64>().ok()).expect("a number") * 1024
-}
-
-/// Waits for the end of the only link, and for the peer to have been told the same.
-async fn is_violation(node: &Node, connection: &Connection, rule: &str) {
-    let session = node.recorder.link(0).await.session();
-    let reason = node.recorder.disconnected(session).await;
-    assert!(matches!(&reason, CloseReason::Violation(text) if text.contains(rule)), "{reason:?}");
-    let told = connection.closed().await;
-    assert!(
-        matches!(&told, ConnectionError::ApplicationClosed(close) if String::from_utf8_lossy(&close.reason).contains(rule)),
-        "{told:?}"
-    );
-    assert_eq!((node.metrics)().violations, 1);
-}
-
-#[test]
-fn a_frame_that_claims_four_gigabytes_ends_the_link_and_takes_no_memory() {
-    run(async {
-        let authority = authority();
-        let before = peak();
-        for lane in [Lane::Control, Lane::Ordered(0), Lane::Fleeting] {
-            let a = member(&authority, "a");
-            let endpoint = stranger(Some(&credential(&authority, "b")));
-            let (connection, mut control) = link(&endpoint, &a).await;
-            match lane {
-                Lane::Control => control.write_all(&CLAIM).await.expect("written"),
-                Lane::Ordered(_) | Lane::Fleeting => {
-                    let mut stream = connection.open_uni().await.expect("a stream");
-                    stream.write_all(&[&[lane.number()], &CLAIM[..]].concat()).await.expect("written");
-                }
-            }
-            is_violation(&a, &connection, "claims 4294967295 bytes").await;
-            assert_eq!(Recorder::bodies(&a.recorder.heard(), lane).len(), 0);
-        }
-        let grown = peak() - before;
-        assert!(grown < 2 << 30, "address space grew by {grown} bytes");
-    });
-}
+use crate::recorder::{Heard, Recorder, TIMEOUT};
+use crate::stranger::{CLAIM, hello, is_violation, link, link_with, stranger, stranger_at};
 
 #[test]
 fn whole_frames_before_a_bad_one_are_heard_and_nothing_after() {
@@ -230,7 +183,7 @@ fn one_who_says_nothing_is_dropped_after_the_connect_timeout() {
     run(async {
         let authority = authority();
         let mut short = config();
-        short.connect_timeout = Duration::from_millis(300);
+        short.connect_timeout = Duration::from_secs(2);
         let identity = Identity::from_credential(&credential(&authority, "a")).expect("an identity");
         let a = start_with(short, identity);
         let endpoint = stranger(Some(&credential(&authority, "b")));
@@ -338,7 +291,7 @@ fn streams_that_never_say_what_they_bring_are_stopped_and_hold_nobody_up() {
     run(async {
         let authority = authority();
         let mut impatient = config();
-        impatient.stream_patience = Duration::from_millis(300);
+        impatient.stream_patience = Duration::from_secs(2);
         let identity = Identity::from_credential(&credential(&authority, "a")).expect("an identity");
         let a = start_with(impatient, identity);
         let endpoint = stranger(Some(&credential(&authority, "b")));

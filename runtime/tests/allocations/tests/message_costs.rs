@@ -1,19 +1,18 @@
 //! The cost of small messages between two whole nodes over QUIC, on any machine: bytes on the stream, allocations,
 //! datagrams, and system calls.
 //!
-//! Counted by the transport and by an allocator of this test's own; in virtual time, all nodes on one thread, but for the calls of a real
+//! Counted by the transport and by the allocator; in virtual time, all nodes on one thread, but for the calls of a real
 //! socket. And what a member costs that says whatever comes to it.
 
-use std::alloc::System;
 use std::cell::Cell;
 use std::error::Error;
 use std::num::NonZeroUsize;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
+use stats_alloc::Region;
 use synod::env::{Env, Open};
 use synod::prelude::*;
 use synod::protocols::Incarnation;
@@ -25,11 +24,7 @@ use synod::transport::{Address, Lane, Metrics, Role};
 use synod::wire::{Form, decode, encode};
 use tokio::time::sleep;
 
-#[global_allocator]
-static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
-
-/// Held by the test that counts: the allocator counts for all threads.
-static COUNTING: Mutex<()> = Mutex::new(());
+use crate::isolation::{ALLOCATOR, alone};
 
 const PAYLOAD: usize = 64;
 /// Tells in a row, and rows of which costs are counted.
@@ -172,27 +167,33 @@ fn costs() -> Costs {
 
 #[test]
 fn a_small_message_is_little_more_than_its_payload() {
-    let _alone = COUNTING.lock().unwrap_or_else(PoisonError::into_inner);
-    let costs = costs();
-    let each = |cost: f64| cost / costs.messages;
-    // The length, kind, message and target, and what MessagePack puts around a payload. The question after each row is part of it.
-    let around = each(costs.bytes) - PAYLOAD as f64;
-    assert!(around <= 8.0, "{around} bytes beside the payload: {costs:?}");
-    // One for the payload where it arrives; what is for batches is shared by all in them.
-    assert!(each(costs.allocations) <= 1.25, "{} allocations a message: {costs:?}", each(costs.allocations));
-    let thousand = |cost: f64| each(cost) * 1_000.0;
-    assert!(thousand(costs.datagrams) <= 16.0, "{} datagrams: {costs:?}", thousand(costs.datagrams));
-    // The simulated socket takes one datagram at a time; a real one takes up to ten.
-    assert!(thousand(costs.sends) <= 16.0, "{} calls: {costs:?}", thousand(costs.sends));
+    alone(|| {
+        let costs = costs();
+        let each = |cost: f64| cost / costs.messages;
+        // The length, kind, message and target, and what MessagePack puts around a payload. The question after each row is part of it.
+        let around = each(costs.bytes) - PAYLOAD as f64;
+        assert!(around <= 8.0, "{around} bytes beside the payload: {costs:?}");
+        // One for the payload where it arrives; what is for batches is shared by all in them.
+        assert!(
+            each(costs.allocations) <= 1.25,
+            "{} allocations a message: {costs:?}",
+            each(costs.allocations)
+        );
+        let thousand = |cost: f64| each(cost) * 1_000.0;
+        assert!(thousand(costs.datagrams) <= 16.0, "{} datagrams: {costs:?}", thousand(costs.datagrams));
+        // The simulated socket takes one datagram at a time; a real one takes up to ten.
+        assert!(thousand(costs.sends) <= 16.0, "{} calls: {costs:?}", thousand(costs.sends));
+    });
 }
 
-/// How often it is measured what a real socket takes: other work on the machine makes it more, never less.
-const ROUNDS: usize = 6;
+/// Maximum number of measurements on a real socket. Other work on the machine adds calls, so the best one counts.
+const ROUNDS: usize = 100;
+/// Maximum number of system calls for 1,000 messages.
+const CALLS_MAX: u64 = 50;
 
 #[test]
 #[expect(clippy::disallowed_methods, reason = "in real time")]
 fn a_real_socket_takes_many_messages_in_one_call() {
-    let _alone = COUNTING.lock().unwrap_or_else(PoisonError::into_inner);
     let authority = Authority::create("test", Validity::days(1)).expect("an authority");
     let node = |name: &str| {
         let identity = Identity::brief(&authority, name).expect("a certificate");
@@ -204,7 +205,7 @@ fn a_real_socket_takes_many_messages_in_one_call() {
         keeper.spawn("sink", Counts::default).await.expect("an actor");
         let sink: ActorRef<Sink> = teller.wait_for("sink", Duration::from_secs(20)).await.expect("found");
         let mut costs = Vec::new();
-        for _ in 0..ROUNDS {
+        while costs.len() < ROUNDS && costs.last().is_none_or(|calls| *calls > CALLS_MAX) {
             let before = teller.system().transport().metrics().sends;
             for _ in 0..ROWS {
                 row(&sink).await;
@@ -216,26 +217,27 @@ fn a_real_socket_takes_many_messages_in_one_call() {
     });
     // Five to sixty, as the machine has time for both nodes; one message a call would be a thousand.
     let least = costs.iter().min().expect("rounds");
-    assert!(*least <= 50, "for 1,000 messages {costs:?} calls");
+    assert!(*least <= CALLS_MAX, "for 1,000 messages {costs:?} calls");
 }
 
 #[test]
 fn a_large_answer_is_in_memory_once() {
-    let _alone = COUNTING.lock().unwrap_or_else(PoisonError::into_inner);
-    let outcome = simulate_on(Medium::Memory, 7, &["a", "b"], |simulation| async move {
-        let [a, b] = simulation.names() else { panic!("two names were given") };
-        let asker = Node::builder("test", "a").env(simulation.boot(a)).start().await.expect("a node");
-        let keeper = Node::builder("test", "b").env(simulation.boot(b));
-        let keeper = keeper.join([asker.address().to_string()]).start().await.expect("a node");
-        keeper.spawn("sink", Counts::default).await.expect("an actor");
-        let sink: ActorRef<Sink> = asker.wait_for("sink", Duration::from_secs(5)).await.expect("found");
-        let region = Region::new(ALLOCATOR);
-        let load = sink.ask(Fetch).await.expect("an answer");
-        assert_eq!(load.content, LARGE[..]);
-        region.change().bytes_allocated
+    alone(|| {
+        let outcome = simulate_on(Medium::Memory, 7, &["a", "b"], |simulation| async move {
+            let [a, b] = simulation.names() else { panic!("two names were given") };
+            let asker = Node::builder("test", "a").env(simulation.boot(a)).start().await.expect("a node");
+            let keeper = Node::builder("test", "b").env(simulation.boot(b));
+            let keeper = keeper.join([asker.address().to_string()]).start().await.expect("a node");
+            keeper.spawn("sink", Counts::default).await.expect("an actor");
+            let sink: ActorRef<Sink> = asker.wait_for("sink", Duration::from_secs(5)).await.expect("found");
+            let region = Region::new(ALLOCATOR);
+            let load = sink.ask(Fetch).await.expect("an answer");
+            assert_eq!(load.content, LARGE[..]);
+            region.change().bytes_allocated
+        });
+        let times = outcome.value as f64 / LARGE.len() as f64;
+        assert!(times < 1.5, "{times:.2} times as much memory as the answer has bytes was asked for");
     });
-    let times = outcome.value as f64 / LARGE.len() as f64;
-    assert!(times < 1.5, "{times:.2} times as much memory as the answer has bytes was asked for");
 }
 
 /// A member that says whatever comes to it to everybody, for as long as it lives; counts what its links took.
@@ -283,52 +285,54 @@ async fn rave(simulation: Simulation, name: PeerName, env: Env, slot: u64, said:
 
 #[test]
 fn whatever_a_member_says_for_long_takes_up_no_memory() {
-    let _alone = COUNTING.lock().unwrap_or_else(PoisonError::into_inner);
-    let outcome = simulate_on(Medium::Memory, 7, &["a", "b", "mad"], |simulation| async move {
-        let [a, b, mad] = simulation.names() else { panic!("three names were given") };
-        let on = |name: &PeerName| {
-            let builder = Node::builder("test", name.as_str()).env(simulation.boot(name));
-            builder.log(LogOptions::sim()).bind(([0, 0, 0, 0], PORT).into())
-        };
-        let asker = on(a).start().await.expect("a node");
-        let keeper = on(b).join([simulation.endpoint(a, PORT)]).start().await.expect("a node");
-        let sink = keeper.spawn("sink", Counts::default).await.expect("an actor").reference::<Sink>();
-        let mut bytes = BytesMut::new();
-        encode(&sink, Form::Compact, &mut bytes).expect("a reference can be encoded");
-        let (_, _, slot): (String, u64, u64) = decode(&bytes, 100).expect("a reference");
-        let sink: ActorRef<Sink> = asker.wait_for("sink", Duration::from_secs(5)).await.expect("found");
-        // Everything that it speaks to is there.
-        let orders = keeper.reliable_receiver::<u64>("orders", ReceiverOptions::one_at_a_time()).await?;
-        let news = keeper.topic::<u64>("news")?.listen(NonZeroUsize::MIN);
-        let (here, there) = (asker.kv("ballots", ["a", "b"]).await?, keeper.kv("ballots", ["a", "b"]).await?);
-        here.put(Put::new("key", "value"), Call::default()).await?;
+    alone(|| {
+        let outcome = simulate_on(Medium::Memory, 7, &["a", "b", "mad"], |simulation| async move {
+            let [a, b, mad] = simulation.names() else { panic!("three names were given") };
+            let on = |name: &PeerName| {
+                let builder = Node::builder("test", name.as_str()).env(simulation.boot(name));
+                builder.log(LogOptions::sim()).bind(([0, 0, 0, 0], PORT).into())
+            };
+            let asker = on(a).start().await.expect("a node");
+            let keeper = on(b).join([simulation.endpoint(a, PORT)]).start().await.expect("a node");
+            let sink = keeper.spawn("sink", Counts::default).await.expect("an actor").reference::<Sink>();
+            let mut bytes = BytesMut::new();
+            encode(&sink, Form::Compact, &mut bytes).expect("a reference can be encoded");
+            let (_, _, slot): (String, u64, u64) = decode(&bytes, 100).expect("a reference");
+            let sink: ActorRef<Sink> = asker.wait_for("sink", Duration::from_secs(5)).await.expect("found");
+            // Everything that it speaks to is there.
+            let orders = keeper.reliable_receiver::<u64>("orders", ReceiverOptions::one_at_a_time()).await?;
+            let news = keeper.topic::<u64>("news")?.listen(NonZeroUsize::MIN);
+            let (here, there) =
+                (asker.kv("ballots", ["a", "b"]).await?, keeper.kv("ballots", ["a", "b"]).await?);
+            here.put(Put::new("key", "value"), Call::default()).await?;
 
-        let (said, region) = (Rc::new(Cell::new(0)), Region::new(ALLOCATOR));
-        let (world, name, count) = (simulation.clone(), mad.clone(), said.clone());
-        simulation.start(mad, move |env| rave(world, name, env, slot, count));
-        let mut held = Vec::new();
-        for _ in 0..20 {
-            for _ in 0..10 {
-                sleep(Duration::from_millis(100)).await;
-                sink.ask(Count).await.expect("an honest member is served");
+            let (said, region) = (Rc::new(Cell::new(0)), Region::new(ALLOCATOR));
+            let (world, name, count) = (simulation.clone(), mad.clone(), said.clone());
+            simulation.start(mad, move |env| rave(world, name, env, slot, count));
+            let mut held = Vec::new();
+            for _ in 0..20 {
+                for _ in 0..10 {
+                    sleep(Duration::from_millis(100)).await;
+                    sink.ask(Count).await.expect("an honest member is served");
+                }
+                let change = region.change();
+                held.push((change.bytes_allocated as i64 - change.bytes_deallocated as i64) >> 10);
             }
-            let change = region.change();
-            held.push((change.bytes_allocated as i64 - change.bytes_deallocated as i64) >> 10);
-        }
-        let text = keeper.system().metrics().render();
-        let metrics = ["synod_frames_malformed_total", "synod_messages_refused_total"];
-        let lines = text.lines().filter(|line| metrics.iter().any(|name| line.starts_with(name)));
-        let refused: u64 = lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum();
-        println!("{} frames, {refused} refused by one; KiB held each second: {held:?}", said.get());
-        assert!(refused > 5_000, "{refused} of {} frames were heard and refused", said.get());
-        here.put(Put::new("key", "another value"), Call::default()).await?;
-        assert!(there.get("key", Consistency::Linearizable).await?.value.is_some());
-        drop((orders, news));
-        Ok::<_, Box<dyn Error>>((said.get(), held))
+            let text = keeper.system().metrics().render();
+            let metrics = ["synod_frames_malformed_total", "synod_messages_refused_total"];
+            let lines = text.lines().filter(|line| metrics.iter().any(|name| line.starts_with(name)));
+            let refused: u64 = lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum();
+            println!("{} frames, {refused} refused by one; KiB held each second: {held:?}", said.get());
+            assert!(refused > 5_000, "{refused} of {} frames were heard and refused", said.get());
+            here.put(Put::new("key", "another value"), Call::default()).await?;
+            assert!(there.get("key", Consistency::Linearizable).await?.value.is_some());
+            drop((orders, news));
+            Ok::<_, Box<dyn Error>>((said.get(), held))
+        });
+        let (said, held) = outcome.value.expect("the group works");
+        assert!(said > 50_000, "{said} frames");
+        assert!(held.iter().all(|held| *held < 32 << 10), "{held:?} KiB");
     });
-    let (said, held) = outcome.value.expect("the group works");
-    assert!(said > 50_000, "{said} frames");
-    assert!(held.iter().all(|held| *held < 32 << 10), "{held:?} KiB");
 }
 
 /// The lane in which an actor's messages travel.
@@ -341,38 +345,42 @@ fn lane(of: &ActorRef<Sink>) -> Lane {
 
 #[test]
 fn what_waits_before_a_slow_actor_does_not_keep_what_came_with_it() {
-    const ROUNDS: usize = 200;
-    let _alone = COUNTING.lock().unwrap_or_else(PoisonError::into_inner);
-    let outcome = simulate_on(Medium::Memory, 7, &["a", "b"], |simulation| async move {
-        let [a, b] = simulation.names() else { panic!("two names were given") };
-        let teller = Node::builder("test", "a").env(simulation.boot(a)).start().await.expect("a node");
-        let keeper = Node::builder("test", "b").env(simulation.boot(b));
-        let keeper = keeper.join([teller.address().to_string()]).start().await.expect("a node");
-        let slow = keeper.spawn("slow", Counts::default).await.expect("an actor").reference::<Sink>();
-        let mut number = 0;
-        let quick = loop {
-            let name = format!("quick-{number}");
-            let quick = keeper.spawn(&name, Counts::default).await.expect("an actor").reference::<Sink>();
-            if lane(&quick) == lane(&slow) {
-                break name;
+    alone(|| {
+        const ROUNDS: usize = 200;
+        let outcome = simulate_on(Medium::Memory, 7, &["a", "b"], |simulation| async move {
+            let [a, b] = simulation.names() else { panic!("two names were given") };
+            let teller = Node::builder("test", "a").env(simulation.boot(a)).start().await.expect("a node");
+            let keeper = Node::builder("test", "b").env(simulation.boot(b));
+            let keeper = keeper.join([teller.address().to_string()]).start().await.expect("a node");
+            let slow = keeper.spawn("slow", Counts::default).await.expect("an actor").reference::<Sink>();
+            let mut number = 0;
+            let quick = loop {
+                let name = format!("quick-{number}");
+                let quick = keeper.spawn(&name, Counts::default).await.expect("an actor").reference::<Sink>();
+                if lane(&quick) == lane(&slow) {
+                    break name;
+                }
+                number += 1;
+            };
+            let slow: ActorRef<Sink> = teller.wait_for("slow", Duration::from_secs(5)).await.expect("found");
+            let quick: ActorRef<Sink> = teller.wait_for(&quick, Duration::from_secs(5)).await.expect("found");
+            slow.tell(Pause(60)).await.expect("a tell");
+            let region = Region::new(ALLOCATOR);
+            for _ in 0..ROUNDS {
+                quick.tell(Tell { payload: Bytes::from_static(&FILLING) }).await.expect("a tell");
+                slow.tell(Tell { payload: Bytes::from_static(&[7; PAYLOAD]) }).await.expect("a tell");
             }
-            number += 1;
-        };
-        let slow: ActorRef<Sink> = teller.wait_for("slow", Duration::from_secs(5)).await.expect("found");
-        let quick: ActorRef<Sink> = teller.wait_for(&quick, Duration::from_secs(5)).await.expect("found");
-        slow.tell(Pause(60)).await.expect("a tell");
-        let region = Region::new(ALLOCATOR);
-        for _ in 0..ROUNDS {
-            quick.tell(Tell { payload: Bytes::from_static(&FILLING) }).await.expect("a tell");
-            slow.tell(Tell { payload: Bytes::from_static(&[7; PAYLOAD]) }).await.expect("a tell");
-        }
-        assert_eq!(quick.ask(Count).await, Ok(ROUNDS as u64));
-        sleep(Duration::from_secs(1)).await;
-        let change = region.change();
-        let held = change.bytes_allocated as i64 - change.bytes_deallocated as i64;
-        assert_eq!(slow.ask(Count).deadline(Duration::from_secs(90)).await, Ok(ROUNDS as u64));
-        held
+            assert_eq!(quick.ask(Count).await, Ok(ROUNDS as u64));
+            sleep(Duration::from_secs(1)).await;
+            let change = region.change();
+            let held = change.bytes_allocated as i64 - change.bytes_deallocated as i64;
+            assert_eq!(slow.ask(Count).deadline(Duration::from_secs(90)).await, Ok(ROUNDS as u64));
+            held
+        });
+        let buffers = outcome.value / FILLING.len() as i64;
+        assert!(
+            buffers < 80,
+            "{ROUNDS} small messages that wait keep {buffers} times as much as came with one"
+        );
     });
-    let buffers = outcome.value / FILLING.len() as i64;
-    assert!(buffers < 80, "{ROUNDS} small messages that wait keep {buffers} times as much as came with one");
 }

@@ -1,13 +1,10 @@
-//! The memory of an idle actor, and of an ask to an actor of the same node. This test's own allocator counts it.
+//! The memory of an idle actor, and of an ask to an actor of the same node.
 
-use std::alloc::System;
-
-use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
+use stats_alloc::Region;
 use synod::prelude::*;
 use synod::sim::simulate;
 
-#[global_allocator]
-static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+use crate::isolation::{ALLOCATOR, alone};
 
 /// Actors and asks before anything is counted, so that what is there once is there.
 const FIRST: usize = 1_024;
@@ -59,27 +56,29 @@ async fn held(node: &Node, count: usize, prefix: Option<&str>) -> usize {
 
 #[test]
 fn an_idle_actor_is_small_and_an_ask_takes_one_piece_of_memory() {
-    simulate(1, &["a"], |simulation| async move {
-        let node = Node::builder("test", "a").env(simulation.boot(&simulation.names()[0]));
-        let node = node.start().await.expect("a node");
-        held(&node, FIRST, None).await;
-        let idle = held(&node, COUNTED, None).await;
-        let named = held(&node, COUNTED, Some("idle-")).await;
-        assert!(idle <= IDLE, "{idle} bytes an actor, {named} with a name");
-        assert!(named <= idle + NAMED, "{named} bytes an actor with a name, {idle} without");
-        assert!(idle > 500, "something was counted");
+    alone(|| {
+        simulate(1, &["a"], |simulation| async move {
+            let node = Node::builder("test", "a").env(simulation.boot(&simulation.names()[0]));
+            let node = node.start().await.expect("a node");
+            held(&node, FIRST, None).await;
+            let idle = held(&node, COUNTED, None).await;
+            let named = held(&node, COUNTED, Some("idle-")).await;
+            assert!(idle <= IDLE, "{idle} bytes an actor, {named} with a name");
+            assert!(named <= idle + NAMED, "{named} bytes an actor with a name, {idle} without");
+            assert!(idle > 500, "something was counted");
 
-        let clerk = node.spawn("clerk", Doubler::default).await.expect("it lives").reference::<Sums>();
-        for number in 0..FIRST as u64 {
-            assert_eq!(clerk.ask(Double(number)).await, Ok(2 * number));
-        }
-        let region = Region::new(ALLOCATOR);
-        for number in 0..COUNTED as u64 {
-            assert_eq!(clerk.ask(Double(number)).await, Ok(2 * number));
-        }
-        let change = region.change();
-        let each = (change.allocations + change.reallocations) as f64 / COUNTED as f64;
-        // The message, in whose place its answer comes.
-        assert!(each <= 1.0, "{each} allocations an ask");
+            let clerk = node.spawn("clerk", Doubler::default).await.expect("it lives").reference::<Sums>();
+            for number in 0..FIRST as u64 {
+                assert_eq!(clerk.ask(Double(number)).await, Ok(2 * number));
+            }
+            let region = Region::new(ALLOCATOR);
+            for number in 0..COUNTED as u64 {
+                assert_eq!(clerk.ask(Double(number)).await, Ok(2 * number));
+            }
+            let change = region.change();
+            let each = (change.allocations + change.reallocations) as f64 / COUNTED as f64;
+            // The message, in whose place its answer comes.
+            assert!(each <= 1.0, "{each} allocations an ask");
+        });
     });
 }

@@ -1,11 +1,10 @@
-//! The memory of the keyed store and of a store of registers, however large the values. This test's own allocator counts it.
+//! The memory of the keyed store and of a store of registers, however large the values.
 
-use std::alloc::System;
 use std::sync::Arc;
 use std::sync::mpsc::channel;
 
 use bytes::Bytes;
-use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
+use stats_alloc::Region;
 use synod::address::MachineId;
 use synod::protocols::paxos::registers::{self, Command, Condition, Config, Registers, Reply};
 use synod::protocols::prng::Prng;
@@ -14,8 +13,7 @@ use synod::protocols::{NodeId, Protocol, StoreId, Timestamp, Token, WriteId};
 use synod::storage::{Change, DamagedLog, Keys, KeysOptions, OpenKeys, RealDisk, ThreadWorker};
 use synod::telemetry::Metrics;
 
-#[global_allocator]
-static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+use crate::isolation::{ALLOCATOR, alone};
 
 const MACHINE: MachineId = MachineId(1);
 const RECORDS: usize = 50_000;
@@ -34,11 +32,12 @@ fn change(prng: &mut Prng, value: Option<&Bytes>) -> Change {
     Change { machine: MACHINE, key: key.into(), value: value.cloned() }
 }
 
-/// One test, because the allocator counts for the whole process.
 #[test]
 fn values_are_not_in_memory() {
-    a_record_takes_little_memory_beside_its_key();
-    registers_keep_no_more_than_their_caches();
+    alone(|| {
+        a_record_takes_little_memory_beside_its_key();
+        registers_keep_no_more_than_their_caches();
+    });
 }
 
 /// Each value is a slice of a larger buffer, as the body of an HTTP request is.

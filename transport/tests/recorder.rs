@@ -1,4 +1,4 @@
-//! A receiver that keeps what it hears, and lets a test wait for it. What only some tests wait for is in the folder beside.
+//! A receiver that keeps what it hears, and lets a test wait for it.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use synod_transport::{
     Address, BulkReceiver, CloseReason, Frames, Lane, Link, Metrics, Peer, PeerName, Receiver, Refusal,
-    Transport, Undelivered,
+    Transport, TransportError, Undelivered,
 };
 use tokio::sync::Notify;
 
@@ -34,7 +34,7 @@ pub(crate) enum Heard {
 #[derive(Default)]
 pub(crate) struct Recorder {
     heard: Mutex<Vec<Heard>>,
-    pub(crate) streams: Mutex<Vec<Box<dyn BulkReceiver>>>,
+    streams: Mutex<Vec<Box<dyn BulkReceiver>>>,
     links: Mutex<Vec<Arc<dyn Link>>>,
     change: Notify,
     /// What the thread that tells the next event does before.
@@ -102,6 +102,82 @@ impl Recorder {
             (bodies.len() >= count).then_some(bodies)
         })
         .await
+    }
+
+    /// Waits until a link was without a connection for the `nth` time, counted from 1.
+    pub(crate) async fn interrupted(&self, nth: usize) -> CloseReason {
+        self.until("a break", |heard| {
+            let mut breaks = heard.iter().filter_map(|event| match event {
+                Heard::Interrupted(_, reason) => Some(reason.clone()),
+                _ => None,
+            });
+            breaks.nth(nth - 1)
+        })
+        .await
+    }
+
+    /// The sessions that are open, in order of their birth.
+    pub(crate) fn living(heard: &[Heard]) -> Vec<u64> {
+        let mut living = Vec::new();
+        for event in heard {
+            match event {
+                Heard::Connected(_, session) => living.push(*session),
+                Heard::Disconnected(_, session, _) => living.retain(|found| found != session),
+                _ => {}
+            }
+        }
+        living
+    }
+
+    pub(crate) async fn disconnected(&self, session: u64) -> CloseReason {
+        self.until("the end of a link", |heard| {
+            heard.iter().find_map(|event| match event {
+                Heard::Disconnected(_, found, reason) if *found == session => Some(reason.clone()),
+                _ => None,
+            })
+        })
+        .await
+    }
+
+    pub(crate) async fn refused(&self, what: &str, matches: impl Fn(&TransportError) -> bool) -> Refusal {
+        self.until(what, |heard| {
+            heard.iter().find_map(|event| match event {
+                Heard::Refused(refusal) if matches(&refusal.error) => Some(refusal.clone()),
+                _ => None,
+            })
+        })
+        .await
+    }
+
+    /// Waits until a link got another connection for the `nth` time, counted from 1.
+    pub(crate) async fn resumed(&self, nth: usize) {
+        self.until("another connection", |heard| {
+            (heard.iter().filter(|event| matches!(event, Heard::Resumed(_))).count() >= nth).then_some(())
+        })
+        .await;
+    }
+
+    /// The bodies of all frames that came back, with what is known of them.
+    pub(crate) fn returned(heard: &[Heard]) -> Vec<(Bytes, Undelivered)> {
+        heard
+            .iter()
+            .filter_map(|event| match event {
+                Heard::Returned(_, bodies, known, _) => {
+                    Some(bodies.iter().map(|body| (body.clone(), *known)))
+                }
+                _ => None,
+            })
+            .flatten()
+            .collect()
+    }
+
+    pub(crate) async fn stream(&self) -> Box<dyn BulkReceiver> {
+        self.until("a bulk stream", |_| self.streams.lock().expect("no test panics here").pop()).await
+    }
+
+    /// Whether anything but refusals was heard.
+    pub(crate) fn is_untouched(&self) -> bool {
+        self.heard().iter().all(|event| matches!(event, Heard::Refused(_)))
     }
 }
 

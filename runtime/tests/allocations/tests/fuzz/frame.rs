@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use synod::transport::parsers::{Cut, cut};
 
-use crate::target::{Target, Verdict, unsealed};
+use crate::fuzz::target::{Target, Verdict, unsealed};
 
 pub(crate) const TARGET: Target =
     Target { name: "frame", seeds, reseal: unsealed, run, most: |length| 128 * length + 4096 };

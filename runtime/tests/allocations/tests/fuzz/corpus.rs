@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
-use crate::target::Target;
+use crate::fuzz::target::Target;
 
 /// The target's inputs: what the program makes, and what is in the folder; in order.
 pub(crate) fn inputs(target: &Target) -> Vec<Vec<u8>> {

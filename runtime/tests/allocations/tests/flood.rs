@@ -1,31 +1,18 @@
 //! Strangers in numbers: handshakes that nobody means to finish, and first flights that are sent again. What they cost is counted in bytes, by
-//! an allocator of this test's own.
+//! the allocator.
 
-#[path = "quic/dialling.rs"]
-mod dialling;
-#[path = "conformance/recorder/ends.rs"]
-mod ends;
-#[path = "quic/members.rs"]
-mod members;
-#[path = "conformance/recorder.rs"]
-mod recorder;
-
-use std::alloc::System;
 use std::net::{SocketAddr, UdpSocket};
 use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use quinn::{ClientConfig, EndpointConfig};
 use quinn_proto::Endpoint;
-use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 use synod_transport::{Address, CloseReason, Lane};
 
-use dialling::settings;
-use members::{authority, member, run};
-use recorder::{Heard, Node, Recorder};
-
-#[global_allocator]
-static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+use crate::dialling::settings;
+use crate::isolation::{ALLOCATOR, alone};
+use crate::members::{authority, member, run};
+use crate::recorder::{Heard, Node, Recorder};
 
 /// How many handshakes are begun.
 const FLOOD: usize = 10_000;
@@ -45,6 +32,7 @@ fn address(of: &Node) -> Address {
 }
 
 /// The first datagram of a handshake that will never have a second one.
+#[expect(clippy::disallowed_methods, reason = "the handshake is in real time")]
 fn first_datagram(config: ClientConfig, to: SocketAddr) -> Vec<u8> {
     let mut endpoint = Endpoint::new(Arc::new(EndpointConfig::default()), None, true, None);
     let (_, mut connection) = endpoint.connect(Instant::now(), config, to, "shop.synod").expect("usable");
@@ -74,12 +62,13 @@ impl Traffic<'_> {
     }
 }
 
-/// Both in one test: the allocator counts for the whole process.
 #[test]
 fn floods_and_repetitions_cost_little_and_keep_nobody_out() {
-    run(async {
-        ten_thousand_half_open_handshakes().await;
-        first_flights_sent_again().await;
+    alone(|| {
+        run(async {
+            ten_thousand_half_open_handshakes().await;
+            first_flights_sent_again().await;
+        });
     });
 }
 

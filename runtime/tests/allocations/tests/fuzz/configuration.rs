@@ -5,7 +5,7 @@ use std::path::Path;
 use synod::node::{ConfigError, NodeConfig, Override};
 use synod::transport::PeerName;
 
-use crate::target::{Target, Verdict, unsealed};
+use crate::fuzz::target::{Target, Verdict, unsealed};
 
 /// The reader keeps a tree of the text; an error quotes the line it is about.
 pub(crate) const TARGET: Target = Target {

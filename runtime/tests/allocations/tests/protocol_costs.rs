@@ -1,12 +1,11 @@
-//! Heap allocations on the leader's path and in a balanced call, counted by an allocator of this test's own: a cost that no machine changes.
+//! Heap allocations on the leader's path and in a balanced call, counted by the allocator: a cost that no machine changes.
 //!
 //! Three machines are pumped on one thread, and only what happens inside the leader is counted. Payloads are made before.
 
-use std::alloc::System;
 use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
+use stats_alloc::Region;
 use synod_protocols::balance::{Backend, Balancer, BalancerConfig, PickOutcome, Strategy};
 use synod_protocols::raft::{Command, Config, Message, Raft, Reply, Role};
 use synod_protocols::resilience::{Breaker, BreakerConfig, CallResult, RetryBudget, RetryBudgetConfig};
@@ -14,8 +13,7 @@ use synod_protocols::{
     Effect, Input, LogWork, NodeId, Outbox, Protocol, Recovered, SessionId, Timestamp, Token,
 };
 
-#[global_allocator]
-static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+use crate::isolation::{ALLOCATOR, alone};
 
 const LEADER: usize = 0;
 const NOW: Timestamp = Timestamp(1_000_000_000);
@@ -124,11 +122,12 @@ impl Group {
     }
 }
 
-/// One test, because the allocator also counts other threads.
 #[test]
 fn hot_paths_keep_to_their_allocations() {
-    the_leader_allocates_for_each_write_and_not_for_each_entry();
-    a_balanced_call_allocates_nothing();
+    alone(|| {
+        the_leader_allocates_for_each_write_and_not_for_each_entry();
+        a_balanced_call_allocates_nothing();
+    });
 }
 
 /// For one entry at a time: the batch that log, disk, peers and application share. For many at once it is shared by all of them. What is left

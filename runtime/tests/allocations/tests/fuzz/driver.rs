@@ -11,10 +11,10 @@ use std::time::{Duration, Instant};
 use stats_alloc::Region;
 use synod::protocols::prng::Prng;
 
-use crate::ALLOCATOR;
-use crate::corpus::{complete, inputs, keep};
-use crate::mutation::mutate;
-use crate::target::{Target, Verdict};
+use crate::fuzz::corpus::{complete, inputs, keep};
+use crate::fuzz::mutation::mutate;
+use crate::fuzz::target::{Target, Verdict};
+use crate::isolation::ALLOCATOR;
 
 /// How many inputs are kept beside the corpus.
 const KEPT: usize = 1024;

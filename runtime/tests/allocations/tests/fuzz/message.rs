@@ -8,7 +8,7 @@ use synod::protocols::raft::{AppendResult, Epoch, Message, Voice};
 use synod::protocols::{LogIndex, LogTime, NodeId, Term};
 use synod::wire::{DEPTH_LIMIT, Form, decode, encode};
 
-use crate::target::{Target, Verdict, unsealed};
+use crate::fuzz::target::{Target, Verdict, unsealed};
 
 /// A collection takes no more memory ahead than 1 MiB, whatever it claims, and there are two of them in a message.
 pub(crate) const TARGET: Target =

@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use synod::error::{AskError, Cause};
 use synod::wire::{Call, Grant, Head, Load, Reserved};
 
-use crate::target::{Target, Verdict, unsealed};
+use crate::fuzz::target::{Target, Verdict, unsealed};
 
 pub(crate) const TARGET: Target =
     Target { name: "envelope", seeds, reseal: unsealed, run, most: |length| 2 * length + 1024 };

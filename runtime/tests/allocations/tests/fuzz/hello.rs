@@ -2,7 +2,7 @@
 
 use synod::transport::parsers::{hello, written_hello};
 
-use crate::target::{Target, Verdict, unsealed};
+use crate::fuzz::target::{Target, Verdict, unsealed};
 
 pub(crate) const TARGET: Target = Target { name: "hello", seeds, reseal: unsealed, run, most: |_| 2048 };
 

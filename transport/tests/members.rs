@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use synod_transport::quic::QuicTransport;
 use synod_transport::{Authority, Config, Credential, Identity, PeerName, Role, Transport as _, Validity};
 
@@ -12,7 +13,7 @@ use crate::recorder::{Node, Recorder};
 
 pub(crate) fn run(test: impl Future<Output = ()>) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(test);
+    runtime.block_on(test.boxed_local());
 }
 
 pub(crate) fn name(name: &str) -> PeerName {
@@ -30,6 +31,7 @@ pub(crate) fn credential(authority: &Authority, node: &str) -> Credential {
 pub(crate) fn config() -> Config {
     let mut config = Config::lan(SocketAddr::from(([127, 0, 0, 1], 0)));
     config.connect_timeout = Duration::from_secs(5);
+    config.idle_timeout = Duration::from_secs(15);
     config.backoff_min = Duration::from_millis(10);
     config
 }

@@ -2,11 +2,14 @@
 
 use std::net::SocketAddr;
 
-use quinn::{Connection, Endpoint, SendStream};
-use synod_transport::Credential;
+use quinn::{Connection, ConnectionError, Endpoint, SendStream};
+use synod_transport::{CloseReason, Credential};
 
 use crate::dialling::settings;
 use crate::recorder::Node;
+
+/// A frame's length, all 32 bits set.
+pub(crate) const CLAIM: [u8; 5] = [0xFF, 0xFF, 0xFF, 0xFF, 0x0F];
 
 /// An endpoint that dials with this certificate, or with none.
 pub(crate) fn stranger(credential: Option<&Credential>) -> Endpoint {
@@ -69,4 +72,17 @@ pub(crate) async fn link_with(
     answer.read_exact(&mut own.0).await.expect("the word about the session");
     control.write_all(&of(own).0).await.expect("written");
     (connection, control, own)
+}
+
+/// Waits for the end of the only link, and for the peer to have been told the same.
+pub(crate) async fn is_violation(node: &Node, connection: &Connection, rule: &str) {
+    let session = node.recorder.link(0).await.session();
+    let reason = node.recorder.disconnected(session).await;
+    assert!(matches!(&reason, CloseReason::Violation(text) if text.contains(rule)), "{reason:?}");
+    let told = connection.closed().await;
+    assert!(
+        matches!(&told, ConnectionError::ApplicationClosed(close) if String::from_utf8_lossy(&close.reason).contains(rule)),
+        "{told:?}"
+    );
+    assert_eq!((node.metrics)().violations, 1);
 }

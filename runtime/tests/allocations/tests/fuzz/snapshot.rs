@@ -9,8 +9,8 @@ use synod::protocols::prng::Prng;
 use synod::protocols::{LogIndex, LogTime, NodeId, Term};
 use synod::storage::{DamagedLog, SimDisk, SnapshotFault, Store};
 
-use crate::memory_store::{at_once, open};
-use crate::target::{Target, Verdict};
+use crate::fuzz::memory_store::{at_once, open};
+use crate::fuzz::target::{Target, Verdict};
 
 /// A receiver holds one piece at a time; an accepted snapshot is installed, read whole and sent on.
 pub(crate) const TARGET: Target =

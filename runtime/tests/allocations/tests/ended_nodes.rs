@@ -1,14 +1,12 @@
 //! A simulation that has ended leaves nothing behind: thousands of them run in one process, and each ends its nodes by killing them.
 
-use std::alloc::System;
 use std::time::Duration;
 
-use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
+use stats_alloc::Region;
 use synod::sim::Medium;
 use synod::sim::study::{Options, study};
 
-#[global_allocator]
-static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+use crate::isolation::{ALLOCATOR, alone};
 
 /// What a simulation may leave, in bytes: libraries keep some of what they have taken for the next one.
 const LEFT: usize = 100_000;
@@ -27,8 +25,10 @@ fn grown(medium: Medium) -> usize {
 
 #[test]
 fn a_simulation_that_has_ended_keeps_no_node() {
-    for medium in [Medium::Memory, Medium::Quic] {
-        let left = grown(medium);
-        assert!(left < LEFT, "{medium:?}: {left} bytes a simulation");
-    }
+    alone(|| {
+        for medium in [Medium::Memory, Medium::Quic] {
+            let left = grown(medium);
+            assert!(left < LEFT, "{medium:?}: {left} bytes a simulation");
+        }
+    });
 }

@@ -2,11 +2,11 @@
 
 use bytes::BytesMut;
 
-use crate::target::{Target, Verdict, unsealed};
+use crate::fuzz::target::{Target, Verdict, unsealed};
 use parser::{Parser, Request, RequestLimits};
 
 // The parser is private to the gateway, and needs nothing else of it.
-#[path = "../../gateway/src/redis/protocol/parser.rs"]
+#[path = "../../../../gateway/src/redis/protocol/parser.rs"]
 mod parser;
 
 pub(crate) const TARGET: Target =

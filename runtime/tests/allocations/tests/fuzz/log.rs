@@ -8,8 +8,8 @@ use synod::protocols::LogIndex;
 use synod::protocols::prng::Prng;
 use synod::storage::{DamagedLog, Disk, OpenError, RecoveredLog, SetAside, SimDisk, Store, Write};
 
-use crate::memory_store::{SEGMENT, at_once, get, open, put, write};
-use crate::target::{Target, Verdict};
+use crate::fuzz::memory_store::{SEGMENT, at_once, get, open, put, write};
+use crate::fuzz::target::{Target, Verdict};
 
 /// Each byte is read a few times (twice for evidence of what was durable, once more by a repair), and each opening reserves two segments.
 pub(crate) const TARGET: Target =
