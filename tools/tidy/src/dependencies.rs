@@ -32,6 +32,12 @@ const OF_LOWER_LAYERS: &[&str] = &["quinn", "quinn-proto", "rcgen", "rmp-serde",
 /// All crates, from the lowest layer up.
 pub(crate) const CRATES: &[CrateRules] = &[
     CrateRules {
+        package: "synod-testkit",
+        layer: 0,
+        internal: &[],
+        external: External::Only(&["rustix", "tokio"]),
+    },
+    CrateRules {
         package: "synod-protocols",
         layer: 0,
         internal: &[],
