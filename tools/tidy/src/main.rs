@@ -41,6 +41,7 @@ fn violations(tree: &Tree) -> Vec<Violation> {
     page_size::check(tree, &mut found);
     minimum_versions::check(tree, &mut found);
     mutants::check(tree, &mut found);
+    mutants::check_tests(tree, &workspace, &mut found);
     test_files::check(tree, &workspace, &mut found);
     type_names::check(tree, &workspace, &mut found);
     for member in &workspace.members {
@@ -63,9 +64,8 @@ fn the_workspace_has_no_violations() {
     let tree = Tree::read(root).expect("the workspace can be read");
     let (workspace, _) = Workspace::parse(&tree);
     for rules in dependencies::CRATES {
-        let has_code = |it: &Member| {
-            !it.sources.is_empty() || tree.files.contains_key(&format!("{}/tests/main.rs", it.folder))
-        };
+        let has_code =
+            |it: &Member| tree.files.keys().any(|path| path.starts_with(&it.folder) && path.ends_with(".rs"));
         let seen = workspace.members.iter().any(|it| it.name == rules.package && has_code(it));
         assert!(
             seen,

@@ -1,7 +1,11 @@
-//! A mutant takes a rule out of the code as it is: a patch that no longer fits tests nothing.
+//! Checks that each mutant's patch fits the code, and that the tests which it names exist.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use toml::Value;
 
 use crate::tree::Tree;
-use crate::workspace::Violation;
+use crate::workspace::{Member, Violation, Workspace};
 
 const RULE: &str = "mutants fit";
 const FOLDERS: [&str; 2] = ["protocols/tests/mutants/", "runtime/tests/mutants/"];
@@ -14,10 +18,8 @@ struct Hunk<'a> {
 }
 
 pub(crate) fn check(tree: &Tree, found: &mut Vec<Violation>) {
-    let is_mutant =
-        |path: &&String| path.ends_with(".patch") && FOLDERS.iter().any(|folder| path.starts_with(folder));
-    for path in tree.files.keys().filter(is_mutant) {
-        let hunks = hunks(&tree.files[path]);
+    for (path, patch) in patches(tree) {
+        let hunks = hunks(patch);
         if hunks.is_empty() {
             found.push(Violation::new(path, 1, RULE, "it changes nothing"));
         }
@@ -28,6 +30,51 @@ pub(crate) fn check(tree: &Tree, found: &mut Vec<Violation>) {
             }
         }
     }
+}
+
+/// Finds a renamed test before its mutant is due. Only the parts of its name are checked, not their nesting.
+pub(crate) fn check_tests(tree: &Tree, workspace: &Workspace, found: &mut Vec<Violation>) {
+    let mut targets = BTreeMap::new();
+    for (path, patch) in patches(tree) {
+        for (index, line) in patch.lines().enumerate() {
+            let ["by:" | "model:", target, test, ..] = line.split(' ').collect::<Vec<_>>()[..] else {
+                continue;
+            };
+            let names = targets.entry(target).or_insert_with(|| item_names(tree, workspace, target));
+            if !test.split("::").all(|part| names.range(part..).next().is_some_and(|it| it.starts_with(part)))
+            {
+                found.push(Violation::new(path, index + 1, RULE, format!("{target} has no test {test}")));
+            }
+        }
+    }
+}
+
+fn patches(tree: &Tree) -> impl Iterator<Item = (&String, &String)> {
+    tree.files
+        .iter()
+        .filter(|(path, _)| path.ends_with(".patch") && FOLDERS.iter().any(|it| path.starts_with(it)))
+}
+
+/// The text after each `fn` and `mod` in the sources of a test target.
+fn item_names<'a>(tree: &'a Tree, workspace: &Workspace, target: &str) -> BTreeSet<&'a str> {
+    let Some(folder) = workspace.members.iter().find_map(|it| folder_of(it, target)) else {
+        return BTreeSet::new();
+    };
+    tree.files
+        .iter()
+        .filter(|(path, _)| path.starts_with(&folder) && path.ends_with(".rs"))
+        .flat_map(|(_, text)| ["fn ", "mod "].map(|keyword| text.split(keyword).skip(1)))
+        .flatten()
+        .collect()
+}
+
+/// A package's name stands for its unit tests.
+fn folder_of(member: &Member, target: &str) -> Option<String> {
+    let mut tests = member.manifest.get("test").and_then(Value::as_array).into_iter().flatten();
+    if tests.any(|it| it.get("name").and_then(Value::as_str) == Some(target)) {
+        return Some(format!("{}/tests/", member.folder));
+    }
+    (member.name == target).then(|| format!("{}/src/", member.folder))
 }
 
 fn hunks(patch: &str) -> Vec<Hunk<'_>> {
@@ -58,6 +105,21 @@ mod tests {
         let mut found = Vec::new();
         check(&tree, &mut found);
         found.iter().map(|violation| violation.what.clone()).collect()
+    }
+
+    #[test]
+    fn a_patch_has_to_find_its_tests() {
+        let patch = "by: all votes::\nby: all votes::one A=1\nby: a unit\nby: all unit\nby: gone votes::\nmodel: all logs::";
+        let tree = Tree::of(&[
+            ("Cargo.toml", "[workspace]\nmembers = [\"a\"]"),
+            ("a/Cargo.toml", "[package]\nname = \"a\"\n[[test]]\nname = \"all\""),
+            ("a/src/lib.rs", "fn unit() {}"),
+            ("a/tests/main.rs", "mod votes { fn one_a_term() {} }"),
+            ("protocols/tests/mutants/m.patch", patch),
+        ]);
+        let (workspace, mut found) = Workspace::parse(&tree);
+        check_tests(&tree, &workspace, &mut found);
+        assert_eq!(found.iter().map(|it| it.line).collect::<Vec<_>>(), [4, 5, 6]);
     }
 
     #[test]
