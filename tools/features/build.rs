@@ -1,0 +1,3 @@
+//! Empty. Cargo reads `[build-dependencies]`, which unify the features of macros, only if there is a build script.
+
+fn main() {}
