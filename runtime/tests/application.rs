@@ -4,7 +4,6 @@ mod actors;
 mod entities;
 mod faults;
 mod kit;
-mod manual;
 mod shop;
 mod singletons;
 mod versions;

@@ -3,8 +3,6 @@
 
 pub mod counter;
 mod local_cluster;
-#[cfg(doctest)]
-mod manual;
 pub mod register;
 pub mod rolling;
 mod mode;

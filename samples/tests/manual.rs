@@ -1,4 +1,9 @@
-//! Programs that the manual quotes and that are too short for a sample.
+//! Compiles the Rust blocks of the manual and runs their tests. Also runs a client and a transient entity as the guide describes them.
+
+#[allow(dead_code, unreachable_pub, reason = "each page is a program of its own, which nothing calls")]
+mod pages {
+    include!(concat!(env!("OUT_DIR"), "/pages.rs"));
+}
 
 use std::error::Error;
 use std::time::Duration;
