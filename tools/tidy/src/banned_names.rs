@@ -29,11 +29,13 @@ const BANNED_OF_STD: [(&str, &str); 3] = [
 const SCOPE: &str = "runtime/src/scope.rs";
 /// The one file that may name an allocator, once.
 const PROGRAM: &str = "runtime/cli/src/main.rs";
+/// Hands out ports to all tests of a process, which takes global state.
+const TEST_PORTS: &str = "runtime/testkit/src/ports.rs";
 
 /// Checks every source of every member.
 pub(crate) fn check(workspace: &Workspace, found: &mut Vec<Violation>) {
     for member in &workspace.members {
-        for source in &member.sources {
+        for source in member.sources.iter().filter(|source| source.path != TEST_PORTS) {
             // What cannot be read as tokens was not parsed either.
             let Ok(stream) = source.text.parse() else { continue };
             let words = words(stream);

@@ -29,8 +29,12 @@ enum External {
 /// QUIC and certificates are the transport's, the encoding and the actors' tables are the runtime's.
 const OF_LOWER_LAYERS: &[&str] = &["quinn", "quinn-proto", "rcgen", "rmp-serde", "rmpv", "dashmap"];
 
+/// Has no code and only unifies features. Every crate may depend on it, and it on every external crate.
+const FEATURES: &str = "synod-features";
+
 /// All crates, from the lowest layer up.
 pub(crate) const CRATES: &[CrateRules] = &[
+    CrateRules { package: FEATURES, layer: 0, internal: &[], external: External::Except(&[]) },
     CrateRules {
         package: "synod-testkit",
         layer: 0,
@@ -222,6 +226,8 @@ fn rules_of(package: &str) -> Option<&'static CrateRules> {
 fn refusal(rules: &CrateRules, section: Section, package: &str) -> Option<String> {
     let ours = rules_of(package);
     match (section, ours) {
+        _ if package == FEATURES => None,
+        (Section::Build, None) if rules.package == FEATURES => None,
         (Section::Dev, Some(other)) if other.layer >= rules.layer => {
             Some(format!("{} is tested with {package}, which is not in a lower layer", rules.package))
         }

@@ -57,7 +57,7 @@ fn patches(tree: &Tree) -> impl Iterator<Item = (&String, &String)> {
 
 /// The text after each `fn` and `mod` in the sources of a test target.
 fn item_names<'a>(tree: &'a Tree, workspace: &Workspace, target: &str) -> BTreeSet<&'a str> {
-    let Some(folder) = workspace.members.iter().find_map(|it| folder_of(it, target)) else {
+    let Some(folder) = workspace.members.iter().find_map(|it| folder_of(tree, it, target)) else {
         return BTreeSet::new();
     };
     tree.files
@@ -69,9 +69,10 @@ fn item_names<'a>(tree: &'a Tree, workspace: &Workspace, target: &str) -> BTreeS
 }
 
 /// A package's name stands for its unit tests.
-fn folder_of(member: &Member, target: &str) -> Option<String> {
+fn folder_of(tree: &Tree, member: &Member, target: &str) -> Option<String> {
     let mut tests = member.manifest.get("test").and_then(Value::as_array).into_iter().flatten();
-    if tests.any(|it| it.get("name").and_then(Value::as_str) == Some(target)) {
+    let is_discovered = tree.files.contains_key(&format!("{}/tests/{target}/main.rs", member.folder));
+    if is_discovered || tests.any(|it| it.get("name").and_then(Value::as_str) == Some(target)) {
         return Some(format!("{}/tests/", member.folder));
     }
     (member.name == target).then(|| format!("{}/src/", member.folder))
