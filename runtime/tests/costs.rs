@@ -4,10 +4,7 @@
 //! The bounds are what is measured and a little more. What they leave room for are the heartbeats and probes that go on meanwhile; one
 //! message, sync or copy too many for each command goes beyond them.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::ops::Sub;
-use std::rc::Rc;
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
@@ -15,14 +12,12 @@ use synod::node::Node;
 use synod::protocols::raft::Role;
 use synod::services::replicated::{DEADLINE, Replicated};
 use synod::sim::{Simulation, simulate};
-use synod::storage::LogOptions;
-use synod::transport::PeerName;
 use tokio::time::sleep;
 
 use crate::counter::Counter;
+use crate::sim_nodes::SimNodes;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
-const PORT: u16 = 7400;
 
 /// What the nodes have counted together.
 #[derive(Clone, Copy, Debug)]
@@ -83,26 +78,15 @@ fn counted(text: &str, name: &str) -> f64 {
 }
 
 async fn start(simulation: &Simulation) -> Vec<Node> {
-    let nodes: Rc<RefCell<BTreeMap<&str, Node>>> = Rc::default();
-    for own in NAMES {
-        let (all, simulation_of) = (Rc::clone(&nodes), simulation.clone());
-        simulation.start(&named(own), move |env| async move {
-            let endpoint = |name| simulation_of.endpoint(&named(name), PORT);
-            let bind = endpoint(own).parse().expect("an address");
-            let mut builder = Node::builder("test", own).env(env).bind(bind).log(LogOptions::sim());
-            for peer in NAMES.into_iter().filter(|peer| *peer != own) {
-                builder = builder.peer(peer, endpoint(peer)).expect("a peer");
-            }
-            let node = builder.start().await.expect("the node starts");
-            all.borrow_mut().insert(own, node);
-            // The node lives until its process is killed.
-            std::future::pending::<()>().await;
+    let nodes = SimNodes::new(simulation.clone());
+    for name in NAMES {
+        nodes.spawn(name, |env| {
+            let builder = nodes.builder(name, env, &NAMES);
+            async { builder.start().await.expect("the node starts") }
         });
     }
-    while nodes.borrow().len() < NAMES.len() {
-        sleep(Duration::from_millis(5)).await;
-    }
-    nodes.borrow().values().cloned().collect()
+    nodes.until_started(&NAMES, Duration::from_millis(5)).await;
+    nodes.running()
 }
 
 /// The service where its leader is, so that no command is forwarded.
@@ -133,10 +117,6 @@ fn measure(count: usize, rounds: usize) -> Costs {
     });
     println!("{count} at once: {:.3?}", outcome.value);
     outcome.value
-}
-
-fn named(name: &str) -> PeerName {
-    PeerName::new(name).expect("a name")
 }
 
 /// One append to each of two followers and its answer; one sync on each of three disks, of an entry and the mark of an idle log.

@@ -2,10 +2,9 @@
 
 mod listed;
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::io::{self, Read};
-use std::rc::Rc;
+use std::ops::Deref;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -17,73 +16,58 @@ use synod::services::replicated::{Change, DEADLINE, NoSuccessor, ReplicaCause, R
 use synod::services::{Applied, Outcome, StateMachine, decode_command};
 use synod::sim::{Simulation, simulate};
 use synod::storage::LogOptions;
-use synod::transport::PeerName;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::counter::Counter;
+use crate::sim_nodes::{BoxedTest, SimNodes, boxed, named, poll_until};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
-const PORT: u16 = 7400;
 
 #[derive(Clone)]
 struct Cluster {
-    simulation: Simulation,
     raft: RaftConfig,
-    nodes: Rc<RefCell<BTreeMap<&'static str, Node>>>,
+    nodes: SimNodes,
+}
+
+impl Deref for Cluster {
+    type Target = SimNodes;
+
+    fn deref(&self) -> &SimNodes {
+        &self.nodes
+    }
 }
 
 impl Cluster {
     /// Three nodes that know each other and run nothing.
     async fn new(simulation: Simulation, raft: RaftConfig) -> Self {
-        let cluster = Self { simulation, raft, nodes: Rc::default() };
+        let cluster = Self { raft, nodes: SimNodes::new(simulation) };
         for name in NAMES {
             cluster.start(name).await;
         }
-        while cluster.nodes.borrow().values().any(|node| node.system().members().len() < NAMES.len() - 1) {
-            sleep(Duration::from_millis(5)).await;
-        }
+        let is_linked = |node: &Node| node.system().members().len() >= NAMES.len() - 1;
+        poll_until(Duration::from_millis(5), &|| cluster.running().iter().all(is_linked)).await;
         cluster
     }
 
-    async fn start(&self, own: &'static str) {
-        let cluster = self.clone();
-        self.simulation.start(&named(own), move |env| async move {
-            let endpoint = |name| cluster.simulation.endpoint(&named(name), PORT);
-            let bind = endpoint(own).parse().expect("an address");
+    async fn start(&self, name: &str) {
+        self.spawn(name, |env| {
             let log = LogOptions { segment_bytes: 4 << 20, ..LogOptions::sim() };
-            let mut builder = Node::builder("test", own).env(env).bind(bind).log(log).raft(cluster.raft);
-            for peer in NAMES.into_iter().filter(|peer| *peer != own) {
-                builder = builder.peer(peer, endpoint(peer)).expect("a peer");
-            }
-            let node = builder.start().await.expect("the node starts");
-            cluster.nodes.borrow_mut().insert(own, node);
-            // The node lives until its process is killed.
-            std::future::pending::<()>().await;
+            let builder = self.builder(name, env, &NAMES).log(log).raft(self.raft);
+            async { builder.start().await.expect("the node starts") }
         });
-        while !self.nodes.borrow().contains_key(own) {
-            sleep(Duration::from_millis(1)).await;
-        }
-    }
-
-    fn kill(&self, name: &str) {
-        self.nodes.borrow_mut().remove(name);
-        assert!(self.simulation.kill(&named(name)));
-    }
-
-    fn node(&self, name: &str) -> Node {
-        self.nodes.borrow()[name].clone()
+        self.until_started(&[name], Duration::from_millis(1)).await;
     }
 
     /// Runs a service on every node that lives.
     async fn run(&self, service: &str) -> Vec<Replicated<Counter>> {
-        let nodes: Vec<Node> = self.nodes.borrow().values().cloned().collect();
+        let nodes = self.running();
         let started = nodes.iter().map(|node| node.replicated(service, NAMES, Counter::default()));
         try_join_all(started).await.expect("the service starts")
     }
 
     /// Protocol messages that all nodes have sent, of one protocol.
     fn sent(&self, protocol: &str) -> u64 {
-        self.nodes.borrow().values().map(|node| sent(node, protocol)).sum()
+        self.running().iter().map(|node| sent(node, protocol)).sum()
     }
 }
 
@@ -106,11 +90,11 @@ fn sleepy() -> RaftConfig {
     RaftConfig { hibernate_after: Some(Duration::from_secs(1)), ..RaftConfig::default() }
 }
 
-fn named(name: &str) -> PeerName {
-    PeerName::new(name).expect("a name")
+fn run<F: Future<Output = ()>>(seed: u64, raft: RaftConfig, test: impl FnOnce(Cluster) -> F) {
+    run_boxed(seed, raft, boxed(test));
 }
 
-fn run<F: Future<Output = ()>>(seed: u64, raft: RaftConfig, test: impl FnOnce(Cluster) -> F) {
+fn run_boxed(seed: u64, raft: RaftConfig, test: BoxedTest<'_, Cluster>) {
     simulate(seed, &NAMES, |simulation| async move { test(Cluster::new(simulation, raft).await).await });
 }
 
@@ -315,7 +299,7 @@ fn rt_47_a_thousand_groups_made_at_once_do_not_tick_together() {
 /// A service of which `founders` are the members at first, on every node that lives.
 async fn run_by(cluster: &Cluster, group: &Group) -> BTreeMap<&'static str, Replicated<Counter>> {
     let mut replicas = BTreeMap::new();
-    for name in NAMES.into_iter().filter(|name| cluster.nodes.borrow().contains_key(name)) {
+    for name in NAMES.into_iter().filter(|name| cluster.living(name).is_some()) {
         let started = cluster.node(name).replicated_by("count", group, Counter::default()).await;
         replicas.insert(name, started.expect("the service starts"));
     }
@@ -384,7 +368,7 @@ fn leadership_is_handed_over_from_anywhere_and_never_to_who_cannot_lead() {
 #[test]
 fn a_read_is_confirmed_by_a_round_where_its_caller_wants_it_and_under_a_lease_otherwise() {
     run(35, RaftConfig { lease_reads: true, ..RaftConfig::default() }, |cluster| async move {
-        let nodes: Vec<Node> = cluster.nodes.borrow().values().cloned().collect();
+        let nodes = cluster.running();
         let maps = try_join_all(nodes.iter().map(|node| node.kv("map", NAMES))).await.expect("a map");
         maps[0].get("k", Consistency::Linearizable).await.expect("a leader");
         sleep(Duration::from_secs(2)).await;
@@ -575,7 +559,7 @@ impl StateMachine for PanicsOnWrite {
 #[test]
 fn a_service_that_panics_over_its_snapshot_keeps_nobody_else_from_writing_one() {
     run(36, RaftConfig::default(), |cluster| async move {
-        let nodes: Vec<Node> = cluster.nodes.borrow().values().cloned().collect();
+        let nodes = cluster.running();
         let shy = nodes.iter().map(|node| node.replicated("shy", NAMES, PanicsOnWrite::default()));
         let (shy, sound) = (try_join_all(shy).await.expect("it starts"), cluster.run("sound").await);
         assert_eq!(shy[0].execute(&1, DEADLINE).await, Ok(1));

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use synod::node::{LinkThread, Node, NodeBuilder, NodeConfig, RestingFault, Restored, StartError};
 use synod::services::kv::{Call, Consistency, Expect, Put};
 use synod::storage::{BackupReader, OpenError};
@@ -19,7 +20,7 @@ const GRACE: Duration = Duration::from_secs(1);
 
 #[expect(clippy::disallowed_methods, reason = "the test is the caller that has the system")]
 fn run(test: impl Future<Output = ()>) {
-    actix_rt::System::new().block_on(test);
+    actix_rt::System::new().block_on(test.boxed_local());
 }
 
 fn authority() -> Authority {

@@ -20,3 +20,4 @@ mod counter;
 mod seeds;
 #[path = "nodes/setup.rs"]
 mod setup;
+mod sim_nodes;

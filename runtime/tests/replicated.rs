@@ -3,6 +3,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Deref;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,9 +34,11 @@ use synod::transport::PeerName;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::counter::Counter;
+use crate::setup;
+use crate::sim_nodes::{BoxedTest, PORT, SimNodes, boxed, named};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
-const PORT: u16 = 7400;
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 #[derive(Clone)]
 struct Handles {
@@ -47,68 +50,58 @@ struct Handles {
 
 #[derive(Clone)]
 struct Cluster {
-    simulation: Simulation,
     raft: RaftConfig,
-    handles: Rc<RefCell<BTreeMap<PeerName, Handles>>>,
+    nodes: SimNodes<Handles>,
+}
+
+impl Deref for Cluster {
+    type Target = SimNodes<Handles>;
+
+    fn deref(&self) -> &SimNodes<Handles> {
+        &self.nodes
+    }
 }
 
 impl Cluster {
     /// Three nodes, of which one leads the map.
     async fn new(simulation: Simulation, raft: RaftConfig) -> Self {
-        let cluster = Self { simulation, raft, handles: Rc::default() };
+        let cluster = Self { raft, nodes: SimNodes::new(simulation) };
         for name in NAMES {
-            cluster.start(&named(name));
+            cluster.start(name);
         }
-        while cluster.handles.borrow().len() < NAMES.len() {
-            sleep(Duration::from_millis(5)).await;
-        }
+        cluster.until_started(&NAMES, POLL_INTERVAL).await;
         cluster.leader().await;
         cluster
     }
 
-    fn start(&self, name: &PeerName) {
-        let (own, simulation, handles, raft) =
-            (name.clone(), self.simulation.clone(), self.handles.clone(), self.raft);
-        self.simulation.start(name, move |env| async move {
-            let bind = simulation.endpoint(&own, PORT).parse().expect("an address");
+    fn start(&self, name: &str) {
+        let (cluster, own) = (self.clone(), name.to_owned());
+        self.spawn(name, |env| async move {
             // A record has to fit into a segment, and the largest value is a mebibyte.
             let log = LogOptions { segment_bytes: 4 << 20, ..LogOptions::sim() };
-            let mut builder = Node::builder("test", own.as_str()).env(env).bind(bind).log(log).raft(raft);
-            builder = builder.open_to_clients("counter").open_to_clients("kv");
-            for peer in NAMES.map(named).iter().filter(|peer| **peer != own) {
-                builder = builder.peer(peer.as_str(), simulation.endpoint(peer, PORT)).expect("a peer");
-            }
+            let builder = cluster.builder(&own, env, &NAMES).log(log).raft(cluster.raft);
+            let builder = builder.open_to_clients("counter").open_to_clients("kv");
             let node = builder.start().await.expect("the node starts");
             let kv = node.kv("kv", NAMES).await.expect("the map starts");
             let counter =
                 node.replicated("counter", NAMES, Counter::default()).await.expect("the counter starts");
-            let metrics = node.metrics().clone();
-            handles.borrow_mut().insert(own, Handles { kv, counter, metrics, node });
-            // The node lives until its process is killed.
-            std::future::pending::<()>().await;
+            Handles { kv, counter, metrics: node.metrics().clone(), node }
         });
     }
 
-    fn kill(&self, name: &PeerName) {
-        self.handles.borrow_mut().remove(name);
-        assert!(self.simulation.kill(name));
-    }
-
     async fn restart(&self, name: &PeerName) {
-        self.start(name);
-        while !self.handles.borrow().contains_key(name) {
-            sleep(Duration::from_millis(5)).await;
-        }
+        self.start(name.as_str());
+        self.until_started(&[name.as_str()], POLL_INTERVAL).await;
     }
 
     fn at(&self, name: &PeerName) -> Handles {
-        self.handles.borrow()[name].clone()
+        self.node(name.as_str())
     }
 
     /// Who leads the map, once somebody does and all that live know.
     async fn leader(&self) -> PeerName {
         loop {
-            let handles: Vec<_> = self.handles.borrow().clone().into_iter().collect();
+            let handles: Vec<_> = self.running_names().into_iter().zip(self.running()).collect();
             let mut leaders = Vec::new();
             let mut known = 0;
             for (name, handles) in &handles {
@@ -128,12 +121,8 @@ impl Cluster {
 
     async fn follower(&self) -> PeerName {
         let leader = self.leader().await;
-        self.handles.borrow().keys().find(|name| **name != leader).cloned().expect("three nodes")
+        self.running_names().into_iter().find(|name| *name != leader).expect("three nodes")
     }
-}
-
-fn named(name: &str) -> PeerName {
-    PeerName::new(name).expect("a name")
 }
 
 fn put(key: &str, value: impl Into<Bytes>) -> Put {
@@ -141,7 +130,11 @@ fn put(key: &str, value: impl Into<Bytes>) -> Put {
 }
 
 fn run<T, F: Future<Output = T>>(seed: u64, raft: RaftConfig, test: impl FnOnce(Cluster) -> F) -> T {
-    simulate(seed, &NAMES, |simulation| async move { test(Cluster::new(simulation, raft).await).await }).value
+    run_boxed(seed, &NAMES, raft, boxed(test))
+}
+
+fn run_boxed<T>(seed: u64, names: &[&str], raft: RaftConfig, test: BoxedTest<'_, Cluster, T>) -> T {
+    simulate(seed, names, |simulation| async move { test(Cluster::new(simulation, raft).await).await }).value
 }
 
 #[test]
@@ -232,7 +225,7 @@ fn a_key_that_names_a_request_makes_it_take_effect_once_wherever_it_is_retried()
 async fn add(cluster: Cluster, worker: usize, times: usize) -> u64 {
     let mut acknowledged = 0;
     for round in 0..times {
-        let names: Vec<_> = cluster.handles.borrow().keys().cloned().collect();
+        let names = cluster.running_names();
         let counter = cluster.at(&names[(worker + round) % names.len()]).counter;
         match counter.execute(&1, Duration::from_secs(20)).await {
             Ok(_) => acknowledged += 1,
@@ -251,7 +244,7 @@ fn requests_at_survivors_take_effect_exactly_once_while_leaders_are_killed() {
     for seed in 10..14 {
         run(seed, RaftConfig::default(), |cluster| async move {
             // The node on which no worker runs is killed: whatever it leads, and whatever it answers, dies with it.
-            let survivors: Vec<_> = cluster.handles.borrow().keys().cloned().collect();
+            let survivors = cluster.running_names();
             let workers = async {
                 let adding = survivors.iter().take(2).flat_map(|name| {
                     let counter = cluster.at(name).counter;
@@ -280,7 +273,7 @@ fn requests_at_survivors_take_effect_exactly_once_while_leaders_are_killed() {
                         }
                     }
                     sleep(Duration::from_millis(60)).await;
-                    cluster.kill(&victim);
+                    cluster.kill(victim.as_str());
                     sleep(Duration::from_millis(900)).await;
                     cluster.restart(&victim).await;
                     sleep(Duration::from_millis(300)).await;
@@ -303,7 +296,7 @@ fn a_cluster_killed_as_a_whole_remembers_every_acknowledged_addition() {
             join_all((0..6).map(|worker| add(cluster.clone(), worker, 20))).await.into_iter().sum();
         assert_eq!(acknowledged, 120);
         for name in NAMES.map(named) {
-            cluster.kill(&name);
+            cluster.kill(name.as_str());
         }
         for name in NAMES.map(named) {
             cluster.restart(&name).await;
@@ -320,7 +313,7 @@ fn a_minority_refuses_in_time_and_says_that_nothing_happened() {
         let kv = cluster.at(&follower).kv;
         for name in NAMES.map(named) {
             if name != follower {
-                cluster.kill(&name);
+                cluster.kill(name.as_str());
             }
         }
         assert_ne!(leader, follower);
@@ -405,7 +398,7 @@ fn a_node_that_was_away_for_long_takes_over_a_snapshot() {
     let raft = RaftConfig { snapshot_entries: 4_000, ..RaftConfig::default() };
     run(5, raft, |cluster| async move {
         let away = cluster.follower().await;
-        cluster.kill(&away);
+        cluster.kill(away.as_str());
         let leader = cluster.leader().await;
         let kv = cluster.at(&leader).kv;
         // The leader keeps 10,000 entries below its snapshot: more than that have to be written.
@@ -429,7 +422,7 @@ fn a_node_that_was_away_for_long_takes_over_a_snapshot() {
         let error = back.watch("", Some(LogIndex(1))).map(drop).unwrap_err();
         assert!(matches!(error.cause, KvCause::Compacted { .. }));
         // What it has taken over, it keeps.
-        cluster.kill(&away);
+        cluster.kill(away.as_str());
         cluster.restart(&away).await;
         let back = cluster.at(&away).kv;
         assert_eq!(back.get("k0/7", Consistency::Linearizable).await.unwrap().value.unwrap().value, "7");
@@ -460,9 +453,7 @@ async fn as_client<F: Future<Output = ()> + 'static>(
 
 /// A cluster of three and names for clients beside it.
 fn run_with_clients<T, F: Future<Output = T>>(seed: u64, test: impl FnOnce(Cluster) -> F) -> T {
-    let names = ["a", "b", "c", "client"];
-    let start = |simulation| async move { test(Cluster::new(simulation, RaftConfig::default()).await).await };
-    simulate(seed, &names, start).value
+    run_boxed(seed, &["a", "b", "c", "client"], RaftConfig::default(), boxed(test))
 }
 
 #[test]
@@ -500,7 +491,7 @@ fn a_clients_requests_take_effect_exactly_once_while_leaders_die_and_are_served_
                 for _ in 0..3 {
                     sleep(Duration::from_millis(500)).await;
                     let leader = cluster.leader().await;
-                    cluster.kill(&leader);
+                    cluster.kill(leader.as_str());
                     sleep(Duration::from_millis(1_500)).await;
                     cluster.restart(&leader).await;
                     // The client's link to it has to be noticed dead, after 3 s, and dialled again.
@@ -542,7 +533,7 @@ fn a_leader_that_came_back_is_found_at_once_by_a_client_that_knew_its_earlier_pr
             while !*leads.borrow() {
                 sleep(Duration::from_millis(5)).await;
             }
-            cluster.kill(&first);
+            cluster.kill(first.as_str());
             let second = cluster.leader().await;
             assert!(survivors.contains(&second));
             cluster.restart(&first).await;
@@ -750,12 +741,7 @@ fn a_leader_whose_disk_is_full_gives_way_to_who_has_room() {
             let (mut env, disk) = (simulation.boot(&name), SimDisk::default());
             env.disk = Some(Arc::new(disk.clone()));
             disks.insert(name.clone(), disk);
-            let bind = simulation.endpoint(&name, PORT).parse().expect("an address");
-            let mut builder = Node::builder("test", name.as_str()).env(env).bind(bind).log(LogOptions::sim());
-            for peer in NAMES.map(named).iter().filter(|peer| **peer != name) {
-                builder = builder.peer(peer.as_str(), simulation.endpoint(peer, PORT)).expect("a peer");
-            }
-            nodes.push(builder.start().await.expect("the node starts"));
+            nodes.push(setup::start(&simulation, &name, env).await);
         }
         let maps = try_join_all(nodes.iter().map(|node| node.kv("kv", NAMES))).await.expect("the map starts");
         let put_one = async || maps[0].put(put("key", Bytes::from(vec![7; 50 << 10])), Call::default()).await;

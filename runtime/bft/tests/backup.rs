@@ -8,9 +8,8 @@ use synod_bft::{ByzantineNode, Lie, Participant};
 use tokio::time::sleep;
 
 use crate::counter::{Add, Counter, Total};
-use crate::world::{
-    DEADLINE, FOUNDERS, GROUP, SECOND, WALLET, World, count, key, peer, roster_of, run, until,
-};
+use crate::sim_nodes::named;
+use crate::world::{DEADLINE, FOUNDERS, GROUP, SECOND, WALLET, World, count, key, roster_of, run, until};
 
 fn of(incarnation: u64, name: &str) -> Participant {
     roster_of(&FOUNDERS).incarnation(incarnation).with_key(key(name))
@@ -27,9 +26,9 @@ async fn found(world: &World, incarnation: u64, hosting: &[&str]) {
 
 async fn restore(world: &World, file: &[u8]) {
     FOUNDERS.into_iter().for_each(|name| world.lose_disk(name));
-    for name in FOUNDERS.map(peer) {
+    for name in FOUNDERS.map(named) {
         let env = world.simulation.boot(&name);
-        synod::sim::restore(&env, (&name, &FOUNDERS.map(peer)), file, &RestoreOptions::default())
+        synod::sim::restore(&env, (&name, &FOUNDERS.map(named)), file, &RestoreOptions::default())
             .await
             .unwrap();
         world.simulation.kill(&name);

@@ -12,7 +12,8 @@ use synod_bft::{BftCause, Lie, PublicKey};
 use tokio::time::sleep;
 
 use crate::counter::Add;
-use crate::world::{DEADLINE, FOUNDERS, SECOND, WALLET, World, count, founding, key, peer, run};
+use crate::sim_nodes::named;
+use crate::world::{DEADLINE, FOUNDERS, SECOND, WALLET, World, count, founding, key, run};
 
 const SERVER: &str = "synod/bft/counter";
 
@@ -91,7 +92,7 @@ fn a_false_reply_does_not_count_twice_under_another_name_or_key() {
             })
             .await;
             for honest in &FOUNDERS[2..] {
-                world.simulation.distance(&peer(WALLET), &peer(honest), SECOND / 10);
+                world.simulation.distance(&named(WALLET), &named(honest), SECOND / 10);
             }
             let wallet = world.wallet().await;
             count(&wallet, 0, 3).await;

@@ -7,4 +7,7 @@ mod impostors;
 mod members;
 mod replication;
 mod requests;
+#[expect(dead_code, reason = "the runtime's tests use the rest")]
+#[path = "../../tests/sim_nodes.rs"]
+mod sim_nodes;
 mod world;

@@ -9,9 +9,9 @@ use synod_bft::{BftCause, ByzantineNode, Roster};
 use tokio::time::sleep;
 
 use crate::counter::{Add, Counter};
+use crate::sim_nodes::named;
 use crate::world::{
-    DEADLINE, FOUNDERS, GROUP, SECOND, WALLET, World, count, founding, key, peer, roster_of, run, run_on,
-    until,
+    DEADLINE, FOUNDERS, GROUP, SECOND, WALLET, World, count, founding, key, roster_of, run, run_on, until,
 };
 
 async fn approve(world: &World, names: &[&str], next: &Roster) {
@@ -60,7 +60,7 @@ fn a_member_that_was_down_at_the_founding_learns_the_claims_of_the_others() {
         // Three disks are lost at once, and the only witness answers late.
         for name in &FOUNDERS[..3] {
             world.lose_disk(name);
-            world.simulation.distance(&peer("n4"), &peer(name), SECOND / 20);
+            world.simulation.distance(&named("n4"), &named(name), SECOND / 20);
         }
         world.start_unused(&FOUNDERS[..3]).await;
         for name in &FOUNDERS[..3] {

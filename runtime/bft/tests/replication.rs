@@ -11,7 +11,8 @@ use synod_bft::{BftCause, Lie};
 use tokio::time::sleep;
 
 use crate::counter::{Add, Counter, Total};
-use crate::world::{DEADLINE, FOUNDERS, SECOND, count, founding, peer, roster_of, run, run_on};
+use crate::sim_nodes::named;
+use crate::world::{DEADLINE, FOUNDERS, SECOND, count, founding, roster_of, run, run_on};
 
 #[test]
 fn members_count_over_quic_while_each_is_stopped_in_turn() {
@@ -66,7 +67,7 @@ fn a_restart_of_all_loses_nothing_and_a_command_that_spans_it_takes_effect_once(
         let wallet = world.wallet().await;
         count(&wallet, 0, 11).await;
         // The command is executed, and its replies are lost with the members.
-        world.simulation.partition_one_way(&FOUNDERS.map(peer));
+        world.simulation.partition_one_way(&FOUNDERS.map(named));
         let restart = async {
             world.expect_total(&FOUNDERS, 12).await;
             FOUNDERS.into_iter().for_each(|name| world.kill(name));
@@ -154,7 +155,7 @@ fn no_seed_lets_a_command_take_effect_twice_or_blames_an_honest_member() {
                         sleep(lasts).await;
                         world.start(name, participant(name)).await;
                     } else {
-                        world.simulation.partition(&[peer(name)]);
+                        world.simulation.partition(&[named(name)]);
                         sleep(lasts).await;
                         world.simulation.weather(NetworkConfig::calm());
                     }

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Deref;
 use std::time::Duration;
 
 use synod::address::stable_hash;
@@ -12,6 +13,7 @@ use synod_bft::{BftClient, Byzantine, ByzantineNode, Participant, Roster, Secret
 use tokio::time::{Instant, sleep};
 
 use crate::counter::{Add, Counter};
+use crate::sim_nodes::{BoxedTest, PORT, SimNodes, among, boxed, named};
 
 pub(crate) const GROUP: &str = "counter";
 pub(crate) const FOUNDERS: [&str; 4] = ["n1", "n2", "n3", "n4"];
@@ -19,11 +21,9 @@ pub(crate) const FOUNDERS: [&str; 4] = ["n1", "n2", "n3", "n4"];
 pub(crate) const WALLET: &str = "wallet";
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
-const PORT: u16 = 7000;
 
 pub(crate) struct World {
-    pub(crate) simulation: Simulation,
-    nodes: RefCell<BTreeMap<String, Node>>,
+    nodes: SimNodes,
     members: RefCell<BTreeMap<String, Byzantine<Counter>>>,
 }
 
@@ -45,17 +45,17 @@ pub(crate) fn founding(key_name: &str) -> Participant {
     roster_of(&FOUNDERS).with_key(key(key_name))
 }
 
-pub(crate) fn peer(name: &str) -> PeerName {
-    PeerName::new(name).unwrap()
-}
-
 pub(crate) fn run(seed: u64, test: impl AsyncFnOnce(World)) {
     run_on(Medium::Memory, seed, &FOUNDERS, test);
 }
 
 pub(crate) fn run_on(medium: Medium, seed: u64, nodes: &[&str], test: impl AsyncFnOnce(World)) {
+    run_boxed(medium, seed, nodes, boxed(|world| test(world)));
+}
+
+fn run_boxed(medium: Medium, seed: u64, nodes: &[&str], test: BoxedTest<'_, World>) {
     simulate_on(medium, seed, &[nodes, &[WALLET]].concat(), |simulation| {
-        test(World { simulation, nodes: RefCell::default(), members: RefCell::default() })
+        test(World { nodes: SimNodes::new(simulation), members: RefCell::default() })
     });
 }
 
@@ -74,21 +74,23 @@ pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     }
 }
 
+impl Deref for World {
+    type Target = SimNodes;
+
+    fn deref(&self) -> &SimNodes {
+        &self.nodes
+    }
+}
+
 impl World {
     /// Starts a node on the disk that it left.
     pub(crate) async fn boot(&self, name: &str) -> Node {
-        let (simulation, own) = (&self.simulation, peer(name));
         let builder = if name == WALLET { Node::client("sim", name) } else { Node::builder("sim", name) };
-        let bind = simulation.endpoint(&own, PORT).parse().unwrap();
-        let mut builder = builder
-            .env(simulation.boot(&own))
-            .bind(bind)
-            .log(LogOptions { segment_bytes: 4 << 20, ..LogOptions::sim() });
-        for other in simulation.names().iter().filter(|other| **other != own && other.as_str() != WALLET) {
-            builder = builder.peer(other.as_str(), simulation.endpoint(other, PORT)).unwrap();
-        }
-        let node = builder.start().await.unwrap();
-        self.nodes.borrow_mut().insert(name.to_owned(), node.clone());
+        let log = LogOptions { segment_bytes: 4 << 20, ..LogOptions::sim() };
+        let builder = builder.env(self.env(name)).bind(([0, 0, 0, 0], PORT).into()).log(log);
+        let (_wallet, peers) = self.simulation.names().split_last().unwrap();
+        let node = among(&self.simulation, peers, &named(name), builder).start().await.unwrap();
+        self.insert(name, node.clone());
         node
     }
 
@@ -120,23 +122,18 @@ impl World {
         self.boot(WALLET).await.byzantine_client(GROUP, founding(WALLET)).unwrap()
     }
 
-    pub(crate) fn node(&self, name: &str) -> Node {
-        self.nodes.borrow()[name].clone()
-    }
-
     pub(crate) fn member(&self, name: &str) -> Byzantine<Counter> {
         self.members.borrow()[name].clone()
     }
 
     pub(crate) fn kill(&self, name: &str) {
-        self.simulation.kill(&peer(name));
+        self.kill_if_running(name);
         self.members.borrow_mut().remove(name);
-        self.nodes.borrow_mut().remove(name);
     }
 
     pub(crate) fn lose_disk(&self, name: &str) {
         self.kill(name);
-        assert!(self.simulation.replace_disk(&peer(name)));
+        assert!(self.simulation.replace_disk(&named(name)));
     }
 
     /// Waits until a node reports a problem with these words.

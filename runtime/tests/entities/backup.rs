@@ -24,7 +24,8 @@ use tokio::time::{Instant, sleep};
 use crate::entities::ledger::{Add, Count, Note};
 use crate::entities::sweep::{seeds, trouble_while_shards_move};
 use crate::entities::transfers::{Open, PURSES, Pay, Purses, check, open};
-use crate::entities::world::{HOSTS, NAMES, SHARDS, TIMEOUT, World, id_in, named, run_cluster};
+use crate::entities::world::{HOSTS, NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster};
+use crate::sim_nodes::named;
 
 /// For each purse, the number of coins that it was known to have sent.
 type Acknowledged = BTreeMap<&'static str, usize>;

@@ -22,7 +22,8 @@ use crate::entities::feed_sink::Delivery::{AtLeastOnce, ExactlyOnce};
 use crate::entities::feed_sink::{KIND, ReadSide};
 use crate::entities::ledger::{Add, Burn, Ledger, Ledgers, List, Note, Stumble};
 use crate::entities::sweep::trouble_while_shards_move;
-use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, named, run, run_cluster};
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run, run_cluster};
+use crate::sim_nodes::named;
 
 /// Longer than a projection takes to start, or to try again.
 const PAUSE: Duration = Duration::from_secs(7);

@@ -1,8 +1,7 @@
 //! A cluster whose core hosts nothing, with pools on the nodes that join it, and wallets that send coins to any kind.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::ops::Deref;
 use std::time::Duration;
 
 use synod::Node;
@@ -11,11 +10,10 @@ use synod::prelude::*;
 use synod::services::ServiceError;
 use synod::services::members::Cluster;
 use synod::sim::simulate;
-use synod::storage::LogOptions;
 use tokio::time::sleep;
 
-use crate::entities::world::{TIMEOUT, named};
-use crate::setup::{PORT, among};
+use crate::entities::world::TIMEOUT;
+use crate::sim_nodes::{BoxedTest, SimNodes, boxed, named};
 
 /// The only voter of the first map.
 pub(super) const CORE: &str = "core";
@@ -105,23 +103,34 @@ impl Pool {
 
 #[derive(Clone)]
 pub(super) struct Site {
-    pub(super) simulation: Simulation,
-    nodes: Rc<RefCell<BTreeMap<String, Node>>>,
+    nodes: SimNodes,
 }
 
 /// Starts the core and the founders of these pools.
 pub(super) fn run<F: Future<Output = ()>>(seed: u64, pools: &[Pool], test: impl FnOnce(Site) -> F) {
+    run_boxed(seed, pools, boxed(test));
+}
+
+fn run_boxed(seed: u64, pools: &[Pool], test: BoxedTest<'_, Site>) {
     simulate(seed, &[CORE, "a", "b", "c", "d", "e", "f", "app"], |simulation| async move {
-        let site = Site { simulation, nodes: Rc::default() };
+        let site = Site { nodes: SimNodes::new(simulation) };
         site.start_all(pools).await;
         test(site).await;
     });
 }
 
+impl Deref for Site {
+    type Target = SimNodes;
+
+    fn deref(&self) -> &SimNodes {
+        &self.nodes
+    }
+}
+
 impl Site {
     pub(super) async fn start_all(&self, pools: &[Pool]) {
         for name in [CORE].iter().chain(pools.iter().flat_map(|pool| pool.founders)) {
-            if !self.nodes.borrow().contains_key(*name) {
+            if self.living(name).is_none() {
                 self.start(name, pools).await;
             }
         }
@@ -130,9 +139,7 @@ impl Site {
 
     /// Starts a node with those of the pools that it founds.
     pub(super) async fn start(&self, name: &str, pools: &[Pool]) -> Node {
-        let builder = Node::builder("test", name).env(self.simulation.boot(&named(name)));
-        let builder = builder.log(LogOptions::sim()).bind(([0, 0, 0, 0], PORT).into());
-        let node = among(&self.simulation, &[named(CORE)], &named(name), builder).start().await.unwrap();
+        let node = self.builder(name, self.env(name), &[CORE]).start().await.unwrap();
         if name == CORE {
             Cluster::found(&node, [CORE]).await.unwrap();
         } else {
@@ -142,21 +149,12 @@ impl Site {
         for pool in pools.iter().filter(|pool| pool.founders.contains(&name)) {
             pool.host(&node).await.expect("the pool is hosted");
         }
-        self.nodes.borrow_mut().insert(name.to_owned(), node.clone());
+        self.insert(name, node.clone());
         node
     }
 
-    pub(super) fn node(&self, name: &str) -> Node {
-        self.nodes.borrow()[name].clone()
-    }
-
-    pub(super) fn kill(&self, name: &str) {
-        self.nodes.borrow_mut().remove(name);
-        self.simulation.kill(&named(name));
-    }
-
     pub(super) fn kill_all(&self) {
-        self.simulation.names().iter().for_each(|name| self.kill(name.as_str()));
+        self.simulation.names().iter().for_each(|name| drop(self.kill_if_running(name.as_str())));
     }
 
     /// Kills all nodes, and restores the backup on their emptied disks.

@@ -17,9 +17,10 @@ use tokio::time::sleep;
 
 use crate::entities::backup::back_up;
 use crate::entities::pool_site::{CORE, Pool, Site, give, run, show};
-use crate::entities::world::{TIMEOUT, named};
+use crate::entities::world::TIMEOUT;
 use crate::seeds::seeds_or;
-use crate::setup::{Disturbance, among, disturb};
+use crate::setup::{Disturbance, disturb};
+use crate::sim_nodes::{among, named};
 
 const DEFAULT: Pool = Pool { name: "default", founders: &["a", "b", "c"], kinds: &["account"], shards: 2 };
 const BANK: Pool = Pool { name: "bank", ..DEFAULT };

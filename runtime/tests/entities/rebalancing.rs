@@ -8,7 +8,8 @@ use synod::services::members::Cluster;
 use tokio::time::sleep;
 
 use crate::entities::ledger::{Add, Count, Ledgers, Note};
-use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, named, run_cluster};
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, run_cluster};
+use crate::sim_nodes::named;
 
 /// Adds a note to ledgers in all shards, which have so many then.
 async fn add_to_all(world: &World, through: &str, number: u32) {

@@ -12,7 +12,8 @@ use tokio::time::sleep;
 
 use crate::entities::backup::back_up;
 use crate::entities::transfers::{Open, Pay, Purse, Purses};
-use crate::entities::world::{HOSTS, NAMES, TIMEOUT, World, id_in, named, run_cluster};
+use crate::entities::world::{HOSTS, NAMES, TIMEOUT, World, id_in, run_cluster};
+use crate::sim_nodes::named;
 
 const STRIDE: u64 = 1 << 40;
 /// Longer than an election, and than messages and reminders take.

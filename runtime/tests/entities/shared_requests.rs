@@ -12,7 +12,8 @@ use synod::wire::{Form, encode};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::entities::ledger::{Add, Count, Note};
-use crate::entities::world::{NAMES, TIMEOUT, World, named, run_sharded};
+use crate::entities::world::{NAMES, TIMEOUT, World, run_sharded};
+use crate::sim_nodes::named;
 
 const SHARDS: u32 = 48;
 const NOTE: Note = Note { writer: 0, number: 0 };

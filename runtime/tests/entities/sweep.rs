@@ -13,8 +13,9 @@ use synod::protocols::sim::{FaultKind, NetworkConfig, Tally};
 use tokio::time::{Instant, sleep};
 
 use crate::entities::ledger::{Add, Count, List, Note};
-use crate::entities::world::{HOSTS, NAMES, SHARDS, TIMEOUT, World, named, run, run_cluster};
+use crate::entities::world::{HOSTS, NAMES, SHARDS, TIMEOUT, World, run, run_cluster};
 use crate::setup::{Disturbance, disturb};
+use crate::sim_nodes::named;
 
 const IDS: [&str; 3] = ["one", "two", "three"];
 const WRITERS: u32 = 6;

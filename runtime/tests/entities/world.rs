@@ -1,15 +1,14 @@
 //! Nodes that host ledgers, which come and go, and one that only writes to them.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
+use std::ops::Deref;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use synod::Node;
 use synod::actor::Interface;
-use synod::env::Env;
 use synod::node::{RaftConfig, RestoreOptions};
 use synod::prelude::*;
 use synod::protocols::shard::shard_of;
@@ -21,7 +20,7 @@ use tokio::time::sleep;
 
 use crate::entities::ledger::{Ledger, Ledgers};
 use crate::entities::transfers::{Purse, Purses};
-use crate::setup::{PORT, among};
+use crate::sim_nodes::{BoxedTest, SimNodes, boxed, named};
 
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
 pub(crate) const ALL: [&str; 4] = ["a", "b", "c", "writer"];
@@ -33,7 +32,6 @@ pub(crate) const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Clone)]
 pub(crate) struct World {
-    pub(crate) simulation: Simulation,
     hosts: &'static [&'static str],
     /// The voters of the first map; none without a cluster.
     core: &'static [&'static str],
@@ -42,15 +40,11 @@ pub(crate) struct World {
     /// What a host has besides ledgers and purses when it starts.
     kinds: Rc<RefCell<Kinds>>,
     raft: RaftConfig,
-    nodes: Rc<RefCell<BTreeMap<String, Node>>>,
-}
-
-pub(crate) fn named(name: &str) -> PeerName {
-    PeerName::new(name).expect("a name")
+    nodes: SimNodes,
 }
 
 pub(crate) fn run<T, F: Future<Output = T>>(seed: u64, test: impl FnOnce(World) -> F) -> T {
-    run_on(&NAMES, LogOptions::sim(), seed, test)
+    run_boxed(Layout::Hosts(&NAMES, LogOptions::sim()), seed, boxed(test))
 }
 
 /// The same with these hosts of ledgers and logs like this.
@@ -60,14 +54,7 @@ pub(crate) fn run_on<T, F: Future<Output = T>>(
     seed: u64,
     test: impl FnOnce(World) -> F,
 ) -> T {
-    simulate(seed, &ALL, |simulation| async move {
-        let world = World { log, ..World::new(simulation, hosts) };
-        for name in ALL {
-            world.start(name).await;
-        }
-        test(world).await
-    })
-    .value
+    run_boxed(Layout::Hosts(hosts, log), seed, boxed(test))
 }
 
 /// The same with so many shards. The node `app` can start too.
@@ -76,14 +63,7 @@ pub(crate) fn run_sharded<T, F: Future<Output = T>>(
     seed: u64,
     test: impl FnOnce(World) -> F,
 ) -> T {
-    simulate(seed, &[&ALL[..], &["app"]].concat(), |simulation| async move {
-        let world = World { shards, ..World::new(simulation, &NAMES) };
-        for name in ALL {
-            world.start(name).await;
-        }
-        test(world).await
-    })
-    .value
+    run_boxed(Layout::Shards(shards), seed, boxed(test))
 }
 
 /// The same with further kinds, and a limit for entries of the log. The node `app` can start too.
@@ -93,16 +73,7 @@ pub(crate) fn run_with<T, F: Future<Output = T>>(
     seed: u64,
     test: impl FnOnce(World) -> F,
 ) -> T {
-    simulate(seed, &[&ALL[..], &["app"]].concat(), |simulation| async move {
-        let log = LogOptions { segment_bytes: 17 << 20, ..LogOptions::sim() };
-        let mut world = World { log, kinds: Rc::new(kinds.into()), ..World::new(simulation, &NAMES) };
-        world.raft.max_uncommitted_bytes = entry_bytes_max;
-        for name in ALL {
-            world.start(name).await;
-        }
-        test(world).await
-    })
-    .value
+    run_boxed(Layout::Kinds { kinds, entry_bytes_max }, seed, boxed(test))
 }
 
 /// An id that begins with `name`, of an entity in this shard.
@@ -117,23 +88,59 @@ pub(crate) fn run_cluster<T, F: Future<Output = T>>(
     seed: u64,
     test: impl FnOnce(World) -> F,
 ) -> T {
-    simulate(seed, &[&HOSTS[..], &["writer", "app"]].concat(), |simulation| async move {
-        let core = if hosts == NAMES { hosts } else { &["writer"] };
-        let world = World { core, ..World::new(simulation, hosts) };
-        for name in core.iter().chain(if core == hosts { &["writer"] } else { hosts }) {
-            world.start(name).await;
-        }
-        test(world).await
-    })
-    .value
+    run_boxed(Layout::Cluster(hosts), seed, boxed(test))
+}
+
+/// The arguments of the `run` functions.
+enum Layout {
+    Hosts(&'static [&'static str], LogOptions),
+    Shards(u32),
+    Kinds { kinds: Kinds, entry_bytes_max: usize },
+    Cluster(&'static [&'static str]),
+}
+
+fn run_boxed<T>(layout: Layout, seed: u64, test: BoxedTest<'_, World, T>) -> T {
+    let names = match layout {
+        Layout::Hosts(..) => ALL.to_vec(),
+        Layout::Shards(_) | Layout::Kinds { .. } => [&ALL[..], &["app"]].concat(),
+        Layout::Cluster(_) => [&HOSTS[..], &["writer", "app"]].concat(),
+    };
+    simulate(seed, &names, |simulation| async { test(World::new(simulation, layout).await).await }).value
+}
+
+impl Deref for World {
+    type Target = SimNodes;
+
+    fn deref(&self) -> &SimNodes {
+        &self.nodes
+    }
 }
 
 impl World {
-    /// Its nodes take snapshots often.
-    fn new(simulation: Simulation, hosts: &'static [&'static str]) -> Self {
+    /// Starts the first nodes. They take snapshots often.
+    async fn new(simulation: Simulation, layout: Layout) -> Self {
         let raft = RaftConfig { snapshot_entries: 50, keep_entries: 10, ..RaftConfig::default() };
-        let (log, kinds, nodes) = (LogOptions::sim(), Rc::default(), Rc::default());
-        Self { simulation, hosts, core: &[], log, shards: SHARDS, kinds, raft, nodes }
+        let (log, kinds, nodes) = (LogOptions::sim(), Rc::default(), SimNodes::new(simulation));
+        let mut world = Self { hosts: &NAMES, core: &[], log, shards: SHARDS, kinds, raft, nodes };
+        let mut first = ALL.to_vec();
+        match layout {
+            Layout::Hosts(hosts, log) => (world.hosts, world.log) = (hosts, log),
+            Layout::Shards(shards) => world.shards = shards,
+            Layout::Kinds { kinds, entry_bytes_max } => {
+                world.kinds.replace(kinds);
+                world.log.segment_bytes = 17 << 20;
+                world.raft.max_uncommitted_bytes = entry_bytes_max;
+            }
+            Layout::Cluster(hosts) if hosts == NAMES => world.core = hosts,
+            Layout::Cluster(hosts) => {
+                (world.core, world.hosts) = (&["writer"], hosts);
+                first = [world.core, hosts].concat();
+            }
+        }
+        for name in first {
+            world.start(name).await;
+        }
+        world
     }
 
     /// Kills all hosts and starts them again, with other kinds if there are some.
@@ -165,10 +172,8 @@ impl World {
         backup: &[u8],
         options: &RestoreOptions,
     ) -> Self {
-        self.nodes.borrow_mut().clear();
         for name in self.simulation.names() {
-            self.simulation.kill(name);
-            self.simulation.replace_disk(name);
+            self.erase_disk(name.as_str());
         }
         let world = Self { hosts, core, ..self.clone() };
         for name in restored {
@@ -188,11 +193,6 @@ impl World {
         let env = self.simulation.boot(&name);
         synod::sim::restore(&env, (&name, &voters), backup, options).await.expect("it is restored");
         self.simulation.kill(&name);
-    }
-
-    /// The nodes that run.
-    pub(crate) fn running(&self) -> Vec<Node> {
-        self.nodes.borrow().values().cloned().collect()
     }
 
     /// Starts a node on the disk that it left.
@@ -220,31 +220,26 @@ impl World {
         } else {
             node.reach_entities(self.hosts, &options).expect("entities are reached");
         }
-        self.nodes.borrow_mut().insert(name.to_owned(), node);
+        self.insert(name, node);
     }
 
     /// A node without services.
     pub(crate) async fn boot(&self, name: &str) -> Node {
-        let (peer, known) = (named(name), if self.core.is_empty() { &ALL } else { self.core });
-        let mut env = self.simulation.boot(&peer);
+        let (mut env, known) = (self.env(name), if self.core.is_empty() { &ALL } else { self.core });
         env.disk.take_if(|_| name == "writer" && self.core == NAMES);
-        let builder = Node::builder("test", name).env(env).log(self.log.clone()).raft(self.raft);
+        let builder = self.builder(name, env, known).log(self.log.clone()).raft(self.raft);
         // Nodes of one cluster differ in this: 1 for `a`, 2 for `b`, and so on.
         let drivers = HOSTS.iter().position(|host| *host == name).unwrap_or_default();
         let builder = builder.raft_drivers(NonZeroUsize::MIN.saturating_add(drivers));
-        let known: Vec<PeerName> = known.iter().copied().map(named).collect();
-        let builder = among(&self.simulation, &known, &peer, builder.bind(([0, 0, 0, 0], PORT).into()));
         builder.start().await.expect("the node starts")
     }
 
     /// Starts the client `app`, which knows one node.
     pub(crate) async fn client(&self, shards: u32) -> Node {
-        let env = Env { disk: None, ..self.simulation.boot(&named("app")) };
-        let builder =
-            among(&self.simulation, &[named("a")], &named("app"), Node::client("test", "app").env(env));
+        let builder = self.client_builder("app", self.env("app"), &["a"]);
         let client = builder.start().await.expect("the client starts");
         client.reach_entities(self.hosts, &EntityOptions { shards, ..EntityOptions::default() }).unwrap();
-        self.nodes.borrow_mut().insert("app".to_owned(), client.clone());
+        self.insert("app", client.clone());
         client
     }
 
@@ -265,10 +260,6 @@ impl World {
         panic!("seed {}: the shards do not come to rest: {plan:?} {shards:?}", self.simulation.seed());
     }
 
-    pub(crate) fn node(&self, name: &str) -> Node {
-        self.nodes.borrow()[name].clone()
-    }
-
     pub(crate) fn entities(&self) -> Arc<Entities> {
         self.node("writer").entities().expect("it reaches entities")
     }
@@ -278,21 +269,16 @@ impl World {
         metrics.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).expect("a gauge")
     }
 
-    pub(crate) fn kill(&self, name: &str) {
-        self.nodes.borrow_mut().remove(name);
-        assert!(self.simulation.kill(&named(name)));
-    }
-
     /// A ledger as a node reaches it.
     pub(crate) fn ledger(&self, node: &str, id: &str) -> ActorRef<Ledgers> {
         self.entity(node, "ledger", id)
     }
 
     pub(crate) fn entity<I: Interface>(&self, node: &str, kind: &str, id: &str) -> ActorRef<I> {
-        self.nodes.borrow()[node].entity(kind, id).expect("this node reaches entities")
+        self.node(node).entity(kind, id).expect("this node reaches entities")
     }
 
     pub(crate) fn system(&self, node: &str) -> ActorSystem {
-        self.nodes.borrow()[node].system().clone()
+        self.node(node).system().clone()
     }
 }

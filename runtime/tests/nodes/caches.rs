@@ -22,6 +22,7 @@ use synod::sim::{Medium, simulate_on};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::setup::{self, Disturbance, disturb};
+use crate::sim_nodes::{BoxedTest, SimNodes, boxed};
 
 const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
 const FOUNDERS: usize = 3;
@@ -32,14 +33,17 @@ const MOMENT: Duration = Duration::from_millis(100);
 type Prices = ClusterCache<u32, u64>;
 
 struct World {
-    simulation: Simulation,
-    nodes: RefCell<BTreeMap<usize, Node>>,
+    nodes: SimNodes,
 }
 
 /// Runs a test with the first `count` nodes.
 fn run(medium: Medium, seed: u64, count: usize, test: impl AsyncFnOnce(&World)) {
+    run_boxed(medium, seed, count, boxed(|world| async move { test(&world).await }));
+}
+
+fn run_boxed(medium: Medium, seed: u64, count: usize, test: BoxedTest<'_, World>) {
     simulate_on(medium, seed, &NAMES, |simulation| async move {
-        let world = World { simulation, nodes: RefCell::default() };
+        let world = World { nodes: SimNodes::new(simulation) };
         for node in 0..count {
             world.start(node).await;
         }
@@ -47,34 +51,33 @@ fn run(medium: Medium, seed: u64, count: usize, test: impl AsyncFnOnce(&World)) 
             world.prices(node).ready().await.unwrap();
         }
         sleep(SECOND).await;
-        test(&world).await;
+        test(world).await;
     });
 }
 
 impl World {
     async fn start(&self, number: usize) {
-        let env = self.simulation.boot(&self.name(number));
+        let env = self.nodes.simulation.boot(&self.name(number));
         let env = Env { disk: env.disk.filter(|_| number < FOUNDERS), ..env };
-        let node = setup::start(&self.simulation, &self.name(number), env).await;
+        let node = setup::start(&self.nodes.simulation, &self.name(number), env).await;
         match number {
             0..FOUNDERS => Cluster::found(&node, &NAMES[..FOUNDERS]).await.unwrap(),
             _ => Cluster::join(&node).await.unwrap(),
         };
-        self.nodes.borrow_mut().insert(number, node);
+        self.nodes.insert(NAMES[number], node);
         self.prices(number);
     }
 
     fn kill(&self, node: usize) {
-        self.nodes.borrow_mut().remove(&node);
-        assert!(self.simulation.kill(&self.name(node)));
+        self.nodes.kill(NAMES[node]);
     }
 
     fn name(&self, node: usize) -> PeerName {
-        self.simulation.names()[node].clone()
+        self.nodes.simulation.names()[node].clone()
     }
 
     fn node(&self, node: usize) -> Node {
-        self.nodes.borrow()[&node].clone()
+        self.nodes.node(NAMES[node])
     }
 
     fn prices(&self, node: usize) -> Prices {
@@ -268,7 +271,7 @@ fn a_node_that_is_cut_off_stops_serving_and_loads_for_itself() {
     run(Medium::Memory, 6, 4, async |world| {
         world.fill(0, 1).await;
         assert_eq!(world.finds(3, 1).await, 40);
-        world.simulation.partition(&[world.name(3)]);
+        world.nodes.simulation.partition(&[world.name(3)]);
         sleep(SECOND).await;
         assert_eq!(world.finds(3, 1).await, world.metric(3, "entries", "owned").await);
         sleep(15 * SECOND).await;
@@ -276,7 +279,7 @@ fn a_node_that_is_cut_off_stops_serving_and_loads_for_itself() {
         assert_eq!(timeout(MOMENT, world.finds(3, 1)).await, Ok(0));
         assert!(matches!(world.prices(3).invalidate(&1).await, Err(CacheError::Unavailable)));
         assert_eq!(world.prices(3).get_with(&1, slowly(5)).await.unwrap(), 5);
-        world.simulation.weather(NetworkConfig::calm());
+        world.nodes.simulation.weather(NetworkConfig::calm());
         sleep(20 * SECOND).await;
         assert_eq!((world.finds(3, 1).await, world.metric(3, "hosts", "").await), (0, 4));
         world.fill(3, 3).await;
@@ -412,8 +415,8 @@ async fn trouble(world: &World, mut chance: Prng) {
                 continue;
             }
         };
-        join(disturb(&world.simulation, &mut chance, world.name(node), how, lasts), sleep(lasts)).await;
-        world.simulation.weather(NetworkConfig::calm());
+        join(disturb(&world.nodes.simulation, &mut chance, world.name(node), how, lasts), sleep(lasts)).await;
+        world.nodes.simulation.weather(NetworkConfig::calm());
     }
 }
 
@@ -427,7 +430,7 @@ fn no_seed_reads_a_price_that_is_too_old() {
                 let (node, mut chance) = (number as usize % 5, Prng::fork(seed, number));
                 loop {
                     sleep(chance.duration(Duration::ZERO, MOMENT)).await;
-                    if world.nodes.borrow().contains_key(&node) {
+                    if world.nodes.living(NAMES[node]).is_some() {
                         shop.visit(world.prices(node), node, &mut chance).await;
                     }
                 }

@@ -17,7 +17,8 @@ use synod::storage::LogOptions;
 use synod::transport::PeerName;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::setup::{Disturbance, PORT, disturb};
+use crate::setup::{Disturbance, disturb};
+use crate::sim_nodes::PORT;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 

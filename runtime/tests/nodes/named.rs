@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures_util::future::LocalBoxFuture;
 use synod::Node;
 use synod::prelude::*;
 use tokio::time::{Instant, sleep};
@@ -87,6 +88,10 @@ impl Fixture {
 }
 
 fn run<F: Future<Output = ()>>(test: impl Fn(Fixture) -> F) {
+    run_boxed(&|fixture| Box::pin(test(fixture)));
+}
+
+fn run_boxed<'a>(test: &dyn Fn(Fixture) -> LocalBoxFuture<'a, ()>) {
     for seed in 0..10 {
         synod::sim::simulate(seed, &Fixture::NAMES, |simulation| async {
             test(Fixture::new(simulation).await).await

@@ -16,6 +16,8 @@ use tokio::time::{Instant, sleep};
 
 use super::cluster::{found, join};
 
+use crate::sim_nodes::named;
+
 const NAMES: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 const STRIDE: u64 = 1 << 40;
 
@@ -34,10 +36,6 @@ const OLD: Layout = Layout { voters: &["a", "b", "c"], store: "locks", founders:
 const ALONE: Layout = Layout { voters: &["a"], store: "locks", founders: &["a"] };
 /// The store's founders have no vote in the first map.
 const APART: Layout = Layout { voters: &["a"], store: "locks", founders: &["d", "e", "f"] };
-
-fn named(name: &str) -> PeerName {
-    PeerName::new(name).expect("a proper name")
-}
 
 impl Layout {
     fn voters(self) -> Vec<PeerName> {

@@ -18,11 +18,17 @@ use tokio::time::{sleep, timeout};
 
 use super::cluster::{found, join, sees};
 
+use crate::sim_nodes::{BoxedTest, boxed};
+
 /// Three voters, a node without a vote, and a node without a directory.
 const NAMES: [&str; 5] = ["a", "b", "c", "joined", "diskless"];
 const SECOND: Duration = Duration::from_secs(1);
 
 fn run<F: Future<Output = ()>>(seed: u64, test: impl FnOnce(Simulation, Vec<Node>) -> F) {
+    run_boxed(seed, boxed(|(simulation, nodes)| test(simulation, nodes)));
+}
+
+fn run_boxed(seed: u64, test: BoxedTest<'_, (Simulation, Vec<Node>)>) {
     simulate(seed, &NAMES, |simulation| async move {
         let (names, mut nodes) = (simulation.names().to_vec(), Vec::new());
         for name in &names[..3] {
@@ -34,7 +40,7 @@ fn run<F: Future<Output = ()>>(seed: u64, test: impl FnOnce(Simulation, Vec<Node
         assert!(cluster.map().replicated().is_none());
         nodes.push(node);
         sees(&cluster, &names, MemberState::Up).await;
-        test(simulation, nodes).await;
+        test((simulation, nodes)).await;
     });
 }
 

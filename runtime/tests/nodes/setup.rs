@@ -12,26 +12,12 @@ use synod::storage::LogOptions;
 use synod::transport::PeerName;
 use tokio::time::sleep;
 
-/// Where every node listens.
-pub(crate) const PORT: u16 = 7400;
+use crate::sim_nodes::{PORT, among};
 
 /// What becomes a node that knows all others of the simulation.
 pub(crate) fn builder(simulation: &Simulation, name: &PeerName, env: Env) -> NodeBuilder {
     let builder = Node::builder("test", name.as_str()).env(env).log(LogOptions::sim());
     among(simulation, simulation.names(), name, builder.bind(([0, 0, 0, 0], PORT).into()))
-}
-
-/// Tells a node or client of the others among `names`.
-pub(crate) fn among(
-    simulation: &Simulation,
-    names: &[PeerName],
-    name: &PeerName,
-    mut builder: NodeBuilder,
-) -> NodeBuilder {
-    for other in names.iter().filter(|other| *other != name) {
-        builder = builder.peer(other.as_str(), simulation.endpoint(other, PORT)).expect("a proper name");
-    }
-    builder
 }
 
 /// Such a node.

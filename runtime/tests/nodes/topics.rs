@@ -20,6 +20,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use crate::setup::{builder, foul, start};
+use crate::sim_nodes::SimNodes;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 const SETTLED: Duration = Duration::from_secs(1);
@@ -338,15 +339,14 @@ struct Listener {
 }
 
 /// One process, from its start to its end.
+#[derive(Clone)]
 struct Process {
     node: Node,
-    listeners: Vec<Listener>,
+    listeners: Rc<RefCell<Vec<Listener>>>,
 }
 
-#[derive(Default)]
 struct World {
-    processes: RefCell<BTreeMap<PeerName, Process>>,
-    starts: RefCell<u64>,
+    processes: SimNodes<Process>,
     numbers: RefCell<u64>,
     ended: RefCell<Vec<(&'static str, Heard)>>,
 }
@@ -354,16 +354,11 @@ struct World {
 impl World {
     async fn begin(&self, simulation: &Simulation, name: &PeerName) {
         let node = start(simulation, name, simulation.boot(name)).await;
-        *self.starts.borrow_mut() += 1;
-        self.processes.borrow_mut().insert(name.clone(), Process { node, listeners: Vec::new() });
+        self.processes.insert(name.as_str(), Process { node, listeners: Rc::default() });
     }
 
-    fn bury(&self, name: &PeerName) {
-        if let Some(process) = self.processes.borrow_mut().remove(name) {
-            for listener in process.listeners {
-                self.part(listener);
-            }
-        }
+    fn end_listeners(&self, process: &Process) {
+        process.listeners.take().into_iter().for_each(|listener| self.part(listener));
     }
 
     fn part(&self, listener: Listener) {
@@ -373,15 +368,14 @@ impl World {
 
     /// Somebody subscribes, ends that, or publishes, on some node that lives.
     fn stir(&self, chance: &mut Prng) {
-        let mut processes = self.processes.borrow_mut();
-        let names: Vec<PeerName> = processes.keys().cloned().collect();
-        let Some(process) = chance.pick(&names).and_then(|name| processes.get_mut(name)) else { return };
+        let Some(process) = chance.pick(&self.processes.running()).cloned() else { return };
+        let mut listeners = process.listeners.borrow_mut();
         let topic = *chance.pick(&TOPICS).expect("there are four");
         match chance.below(10) {
-            0 => process.listeners.push(listen(&process.node, topic)),
-            1 if !process.listeners.is_empty() => {
-                let which = chance.below(process.listeners.len() as u64) as usize;
-                let listener = process.listeners.swap_remove(which);
+            0 => listeners.push(listen(&process.node, topic)),
+            1 if !listeners.is_empty() => {
+                let which = chance.below(listeners.len() as u64) as usize;
+                let listener = listeners.swap_remove(which);
                 self.part(listener);
             }
             _ => drop(self.publish(&process.node, topic)),
@@ -413,8 +407,7 @@ async fn strike(simulation: &Simulation, world: &World, chance: &mut Prng) {
     let name = chance.pick(simulation.names()).expect("there are three").clone();
     match chance.below(5) {
         0 => {
-            simulation.kill(&name);
-            world.bury(&name);
+            world.end_listeners(&world.processes.kill_if_running(name.as_str()).expect("it ran"));
             world.begin(simulation, &name).await;
         }
         1 => simulation.partition(&[name]),
@@ -427,7 +420,8 @@ async fn strike(simulation: &Simulation, world: &World, chance: &mut Prng) {
 /// A while under faults, and then everybody hears everything that is his.
 fn study(seed: u64, medium: Medium) -> (usize, Tally) {
     let run = simulate_on(medium, seed, &NAMES, |simulation| async move {
-        let world = World::default();
+        let processes = SimNodes::new(simulation.clone());
+        let world = World { processes, numbers: RefCell::default(), ended: RefCell::default() };
         for name in simulation.names() {
             world.begin(&simulation, name).await;
         }
@@ -443,9 +437,7 @@ fn study(seed: u64, medium: Medium) -> (usize, Tally) {
         sleep(Duration::from_secs(15)).await;
         settle(seed, &world).await;
         let mut count = 0;
-        for name in simulation.names() {
-            world.bury(name);
-        }
+        world.processes.running().iter().for_each(|process| world.end_listeners(process));
         for (topic, heard) in world.ended.borrow().iter() {
             let mut last = BTreeMap::new();
             for &(from, number) in heard.borrow().iter() {
@@ -466,10 +458,10 @@ fn study(seed: u64, medium: Medium) -> (usize, Tally) {
 async fn settle(seed: u64, world: &World) {
     for topic in TOPICS {
         let published: Vec<News> =
-            world.processes.borrow().values().map(|process| world.publish(&process.node, topic)).collect();
+            world.processes.running().iter().map(|process| world.publish(&process.node, topic)).collect();
         sleep(SETTLED).await;
-        for (name, process) in world.processes.borrow().iter() {
-            for listener in &process.listeners {
+        for name in NAMES {
+            for listener in world.processes.node(name).listeners.borrow().iter() {
                 for news in &published {
                     let heard = listener.heard.borrow();
                     let count = heard.iter().filter(|heard| **heard == (news.from, news.number)).count();

@@ -18,7 +18,8 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Dispatch, Event, Level, Metadata, Subscriber};
 
 use crate::nodes::cluster::{bare, sees};
-use crate::setup::{PORT, builder, start};
+use crate::setup::{builder, start};
+use crate::sim_nodes::PORT;
 
 /// What nodes log at the default level: a line for each event, with its fields.
 #[derive(Clone, Default)]

@@ -14,7 +14,8 @@ use synod::services::{Role, Status};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::operator::clients::{Kind, REQUEST_TIMEOUT};
-use crate::operator::fleet::{Fleet, Member, NAMES, Name, TIMEOUT, named};
+use crate::operator::fleet::{Fleet, Member, NAMES, Name, TIMEOUT};
+use crate::sim_nodes::named;
 
 /// How long a node that is ready may take to answer. That covers elections and handovers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);

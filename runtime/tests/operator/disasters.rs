@@ -14,7 +14,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::operator::checks::{Quorums, id, service_of};
 use crate::operator::clients::{GROUP, Kind};
-use crate::operator::fleet::{Disk, FOUNDERS, File, Fleet, NAMES, Name, STORE, TIMEOUT, named};
+use crate::operator::fleet::{Disk, FOUNDERS, File, Fleet, NAMES, Name, STORE, TIMEOUT};
+use crate::sim_nodes::named;
 
 impl Fleet {
     /// Two voters are lost for good. The service stays dead if it needed them.

@@ -21,7 +21,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::entities::ledger::{Ledger, Ledgers};
 use crate::operator::clients::History;
-use crate::setup::PORT;
+use crate::sim_nodes::{PORT, named};
 
 pub(super) type Name = &'static str;
 
@@ -80,10 +80,6 @@ pub(super) struct Fleet {
     /// The processes whose start has ended.
     started: Rc<RefCell<BTreeMap<Name, Result<Member, String>>>>,
     rng: RefCell<Prng>,
-}
-
-pub(super) fn named(name: &str) -> PeerName {
-    PeerName::new(name).expect("a name")
 }
 
 impl Layout {

@@ -8,7 +8,8 @@ use tokio::time::{sleep, timeout};
 
 use crate::operator::checks::{id, voters};
 use crate::operator::clients::{GROUP, Kind};
-use crate::operator::fleet::{Disk, File, Fleet, Layout, NAMES, Name, TIMEOUT, named};
+use crate::operator::fleet::{Disk, File, Fleet, Layout, NAMES, Name, TIMEOUT};
+use crate::sim_nodes::named;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {

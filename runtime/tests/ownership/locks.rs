@@ -7,7 +7,8 @@ use synod::protocols::sim::{FaultKind, NetworkConfig, Tally};
 use synod::services::kv::{Call, Consistency, Operation, Put, Txn};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::ownership::world::{LEASE, NAMES, Pauses, World, named, run, trouble};
+use crate::ownership::world::{LEASE, NAMES, Pauses, World, run, trouble};
+use crate::sim_nodes::named;
 
 const ROW: &str = "synod/locks/x";
 

@@ -10,7 +10,8 @@ use synod::protocols::sim::NetworkConfig;
 use synod::services::names::{ActorNames, Choice, NameError, NamedActors};
 use tokio::time::{sleep, timeout};
 
-use crate::ownership::world::{LEASE, NAMES, World, named, run};
+use crate::ownership::world::{LEASE, NAMES, World, run};
+use crate::sim_nodes::named;
 
 /// Asks for the number of a clerk.
 #[derive(Clone, Message, Wire, Serialize, Deserialize)]

@@ -12,7 +12,8 @@ use synod::protocols::sim::{FaultKind, NetworkConfig, Tally};
 use synod::services::locks::Ownership;
 use tokio::time::{Instant, sleep};
 
-use crate::ownership::world::{LEASE, NAMES, Pauses, Storage, World, named, run, trouble};
+use crate::ownership::world::{LEASE, NAMES, Pauses, Storage, World, run, trouble};
+use crate::sim_nodes::named;
 
 /// Asks for the node and the token of the instance.
 #[derive(Clone, Message, Wire, Serialize, Deserialize)]

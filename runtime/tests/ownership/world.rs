@@ -1,23 +1,21 @@
 //! Three nodes with a cluster, which come and go, and a storage outside it that checks fencing tokens.
 
-use std::cell::RefCell;
 use std::collections::BTreeMap;
-use std::rc::Rc;
+use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use synod::Node;
-use synod::env::Env;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
 use synod::protocols::sim::NetworkConfig;
 use synod::services::locks::{Leaseholder, Ownership};
 use synod::services::members::Cluster;
 use synod::sim::simulate;
-use synod::storage::LogOptions;
 use tokio::time::sleep;
 
-use crate::setup::{Disturbance, PORT, among, disturb};
+use crate::setup::{Disturbance, disturb};
+use crate::sim_nodes::{BoxedTest, SimNodes, boxed, named};
 
 pub(crate) const NAMES: [&str; 3] = ["a", "b", "c"];
 /// A client beside them.
@@ -28,8 +26,7 @@ pub(crate) const LEASE: Duration = Duration::from_secs(1);
 /// The cluster. Clones are the same one.
 #[derive(Clone)]
 pub(crate) struct World {
-    pub(crate) simulation: Simulation,
-    nodes: Rc<RefCell<BTreeMap<PeerName, Node>>>,
+    nodes: SimNodes,
     pub(crate) storage: Storage,
 }
 
@@ -49,21 +46,24 @@ pub(crate) struct Written {
 }
 
 pub(crate) fn run<T, F: Future<Output = T>>(seed: u64, test: impl FnOnce(World) -> F) -> T {
-    simulate(
-        seed,
-        &["a", "b", "c", APP],
-        |simulation| async move { test(World::new(simulation).await).await },
-    )
-    .value
+    run_boxed(seed, boxed(test))
 }
 
-pub(crate) fn named(name: &str) -> PeerName {
-    PeerName::new(name).expect("a name")
+fn run_boxed<T>(seed: u64, test: BoxedTest<'_, World, T>) -> T {
+    simulate(seed, &["a", "b", "c", APP], async |simulation| test(World::new(simulation).await).await).value
+}
+
+impl Deref for World {
+    type Target = SimNodes;
+
+    fn deref(&self) -> &SimNodes {
+        &self.nodes
+    }
 }
 
 impl World {
     async fn new(simulation: Simulation) -> Self {
-        let world = Self { simulation, nodes: Rc::default(), storage: Storage::default() };
+        let world = Self { nodes: SimNodes::new(simulation), storage: Storage::default() };
         for name in NAMES {
             world.start(&named(name)).await;
         }
@@ -72,40 +72,24 @@ impl World {
 
     /// Starts a node on the disk that it left.
     pub(crate) async fn start(&self, name: &PeerName) -> Node {
-        let builder =
-            Node::builder("test", name.as_str()).env(self.simulation.boot(name)).log(LogOptions::sim());
-        let builder = builder.bind(([0, 0, 0, 0], PORT).into()).open_to_clients("kv");
-        let builder = among(&self.simulation, &NAMES.map(named), name, builder);
+        let builder = self.builder(name.as_str(), self.simulation.boot(name), &NAMES).open_to_clients("kv");
         let node = builder.start().await.expect("the node starts");
         let kv = node.kv("kv", NAMES).await.expect("the first map");
         Cluster::start(&node, kv).await.expect("the cluster starts");
         Leaseholder::start(&node, LEASE).expect("nothing is owned yet");
-        self.nodes.borrow_mut().insert(name.clone(), node.clone());
+        self.insert(name.as_str(), node.clone());
         node
     }
 
     /// A client of the cluster.
     pub(crate) async fn client(&self) -> Node {
-        let name = named(APP);
-        let env = Env { disk: None, ..self.simulation.boot(&name) };
-        let builder = among(&self.simulation, &NAMES.map(named), &name, Node::client("test", APP).env(env));
-        builder.start().await.expect("the client starts")
-    }
-
-    pub(crate) fn node(&self, name: &str) -> Node {
-        self.living(name).expect("it runs")
-    }
-
-    /// The node of this name, unless it is dead or still starting.
-    pub(crate) fn living(&self, name: &str) -> Option<Node> {
-        self.nodes.borrow().get(&named(name)).cloned()
+        self.client_builder(APP, self.env(APP), &NAMES).start().await.expect("the client starts")
     }
 
     /// Kills a node. A dead one owns nothing.
     pub(crate) fn kill(&self, name: &PeerName) {
-        self.nodes.borrow_mut().remove(name);
         self.storage.written().owners.retain(|_, (owner, _)| owner != name);
-        assert!(self.simulation.kill(name));
+        self.nodes.kill(name.as_str());
     }
 
     /// Waits until a row of the first map is there, or is not.

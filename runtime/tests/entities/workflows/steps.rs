@@ -14,7 +14,8 @@ use crate::entities::workflows::job::Action::{Ask, Call, Change, Race, Signal, S
 use crate::entities::workflows::job::{
     Job, JobFollow, Mishap, Site, results, seconds, step, with_jobs, with_jobs_in_cluster, with_options,
 };
-use crate::entities::world::{SHARDS, named};
+use crate::entities::world::SHARDS;
+use crate::sim_nodes::named;
 
 const HOUR_MS: u64 = 3_600_000;
 
