@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use proptest::test_runner::{Config, RngSeed};
+
 /// The chosen seeds, or else `quick`. `.ci/run` looks for the printed line.
 pub(crate) fn seeds_or(quick: Range<u64>) -> Range<u64> {
     let Ok(text) = std::env::var("SYNOD_SEEDS") else { return quick };
@@ -10,4 +12,9 @@ pub(crate) fn seeds_or(quick: Range<u64>) -> Range<u64> {
     assert!(!seeds.is_empty(), "SYNOD_SEEDS={text} holds no seed");
     println!("sweeping {seeds:?}");
     seeds
+}
+
+/// Makes a property test draw its cases from the first chosen seed.
+pub(crate) fn proptest_config() -> Config {
+    Config { rng_seed: RngSeed::Fixed(seeds_or(0..1).start), failure_persistence: None, ..Config::default() }
 }

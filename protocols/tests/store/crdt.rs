@@ -88,7 +88,7 @@ fn survivors(changes: &[Change], past: &BTreeSet<usize>, key: u8) -> Vec<i8> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 64, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 64, ..crate::seeds::proptest_config() })]
 
     #[test]
     fn a_counter_counts_each_addition_once(steps in steps()) {

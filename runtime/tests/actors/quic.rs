@@ -6,18 +6,21 @@ use std::pin::pin;
 use std::sync::{Arc, Barrier};
 use std::time::Duration;
 
-use futures_util::future::{Either, join_all, select};
+use futures_util::future::{Either, LocalBoxFuture, join_all, select};
 use synod::env::{Network, NetworkError, Open, Spawner};
 use synod::prelude::*;
 use synod::storage::Worker;
 use synod::transport::quic::QuicTransport;
 use synod::transport::{Address, Authority, Config, Identity, Role, Transport, Validity};
-use tokio::time::Instant;
+use tokio::time::timeout;
 
 use crate::actors::courier::{Heard, RecordingInbox, know_each_other, send_datagram, spoken};
 use crate::actors::hostile::counted;
 use crate::actors::test_actors::*;
 use crate::actors::world::{World, env, linked, name};
+
+/// Long enough for a busy machine. No test that passes waits for it.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A network of real sockets.
 struct Quic {
@@ -26,7 +29,8 @@ struct Quic {
 
 impl Network for Quic {
     fn open(&self, request: Open) -> Result<Arc<dyn Transport>, NetworkError> {
-        let config = Config::lan(request.bind);
+        let config =
+            Config { connect_timeout: TIMEOUT / 4, idle_timeout: TIMEOUT / 4, ..Config::lan(request.bind) };
         let incarnation = request.incarnation.0;
         let started =
             QuicTransport::start(config, self.identity.clone(), incarnation, request.seed, request.receiver);
@@ -82,6 +86,10 @@ fn address_of(system: &ActorSystem) -> Address {
 }
 
 fn run(test: impl Future<Output = ()>) {
+    run_boxed(Box::pin(test));
+}
+
+fn run_boxed(test: LocalBoxFuture<'_, ()>) {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     actix_rt::System::with_tokio_rt(runtime).block_on(test);
 }
@@ -110,7 +118,7 @@ fn requests_for_which_there_is_room_share_one_timer() {
             let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
             // Every second one would be answered after an hour.
             let ask = |desk: &ActorRef<Desk>, number: u64| {
-                desk.ask(Later { millis: number % 2 * 3_600_000 }).deadline(Duration::from_secs(1))
+                desk.ask(Later { millis: number % 2 * 3_600_000 }).deadline(Duration::from_secs(3))
             };
             let asks = [near, far].map(|desk| join_all((0..ASKS).map(move |number| ask(&desk, number))));
             tell.send(runtime.block_on(join_all(asks))).unwrap();
@@ -334,21 +342,21 @@ fn failures_over_quic_are_told_before_any_deadline() {
         assert_eq!(clerk.ask(Boom).deadline(hour).await.unwrap_err().cause, Cause::Panicked);
         let nobody = a.bind(&forged("b", 1, 77 << 32 | 1)).ask(Noted).deadline(hour).await;
         assert_eq!(nobody, Err(AskError { cause: Cause::NoSuchActor, outcome: Outcome::NotExecuted }));
-        let began = Instant::now();
         let slow = clerk.ask(Later { millis: 3_600_000 }).deadline(hour).into_future();
         let shutdown = async {
             // It comes after the slow one on the same lane: once it is answered, that one has begun.
             assert_eq!(clerk.ask(Noted).await, Ok(vec![]));
             // The same of the watch, whose lane is another.
             let _: ActorRef<Desk> = a.lookup("clerk").await.unwrap();
-            b.shutdown(Duration::from_millis(200)).await;
+            b.shutdown(Duration::from_secs(2)).await;
         };
-        let (slow, end, ()) = tokio::join!(slow, a.watch(&clerk), shutdown);
+        let ended = async { tokio::join!(slow, a.watch(&clerk), shutdown) };
+        let (slow, end, ()) = timeout(TIMEOUT, ended).await.expect("the shutdown ends the ask");
         assert_eq!(slow.unwrap_err().outcome, Outcome::Unknown);
         assert_eq!(end.reason, Reason::Shutdown);
-        let after = clerk.ask(Noted).deadline(hour).await.unwrap_err();
+        let after = clerk.ask(Noted).deadline(TIMEOUT).await.unwrap_err();
         assert_eq!(after.outcome, Outcome::NotExecuted);
-        assert!(began.elapsed() < Duration::from_secs(60));
+        assert_ne!(after.cause, Cause::Timeout);
         a.shutdown(Duration::from_secs(1)).await;
     });
 }

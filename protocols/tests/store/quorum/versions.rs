@@ -219,6 +219,8 @@ fn replicas(steps: &[(usize, usize, bool)], conflicts: Conflicts) -> [Versions; 
 }
 
 proptest! {
+    #![proptest_config(crate::seeds::proptest_config())]
+
     #[test]
     fn merging_is_commutative_associative_and_idempotent(steps in prop::collection::vec((0..3_usize, 0..3_usize, any::<bool>()), 0..16)) {
         for conflicts in [Conflicts::Siblings, Conflicts::LastWriterWins] {
