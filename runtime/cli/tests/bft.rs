@@ -3,11 +3,10 @@
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
-use std::thread;
-use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use synod_app::cli::processes::{Children, Place, choose_http, choose_quic, prepare};
+use synod_app::cli::processes::{Place, prepare};
+use synod_testkit::{Ports, Process, http, until};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_synod");
 
@@ -27,14 +26,6 @@ fn assert_refused(output: Output, words: &str) {
     );
 }
 
-fn until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(120);
-    while !holds() {
-        assert!(Instant::now() < deadline, "never: {what}");
-        thread::sleep(Duration::from_millis(200));
-    }
-}
-
 /// The roster of the group with this status.
 fn roster(status: &Value) -> String {
     let members =
@@ -47,25 +38,18 @@ fn roster(status: &Value) -> String {
 fn a_liar_is_caught_its_evidence_is_verified_and_the_others_replace_its_key() {
     let root = tempfile::tempdir().unwrap();
     let (root, run) = (root.path(), |line: &str| synod(root.path(), line));
-    let places = Place::all(root, &choose_http(4).unwrap(), &choose_quic(4).unwrap());
+    let ports = Ports::reserve();
+    let places =
+        Place::all(root, &[0, 1, 2, 3].map(|it| ports.address(it)), &[4, 5, 6, 7].map(|it| ports.port(it)));
     prepare(root, &places).unwrap();
-    let _nodes = Children::start(&places, Duration::from_secs(5), |place| {
-        let mut command = Command::new(BINARY);
-        command.args([
-            "node",
-            "--exit-with-stdin",
-            "--chaos-workload=byzantine",
-            "--set=liar.lie=equivocate",
-        ]);
-        command.arg("--config").arg(place.config());
-        command
-    })
-    .unwrap();
+    let line = ["node", "--chaos-workload=byzantine", "--set=liar.lie=equivocate", "--config"];
+    let start = |place: &Place| Process::spawn(Command::new(BINARY).args(line).arg(place.config()));
+    let _nodes: Vec<_> = places.iter().map(start).collect();
     let at = |node: usize, line: &str| run(&format!("bft {line} --addr {} --timeout 60", places[node].http));
     let status = || serde_json::from_slice::<Value>(&at(1, "status --json").stdout).unwrap()[0].take();
-    let agent = ureq::Agent::from(ureq::Agent::config_builder().proxy(None).build());
-    let write = || agent.put(format!("http://{}/cells", places[1].http)).send(r#"["x",{"Write":1},"tag"]"#);
-    until("the liar is caught", || write().is_ok() && status()["evidence"] == 1);
+    let body = r#"["x",{"Write":1},"tag"]"#;
+    let write = || http::request(places[1].http, "PUT", "/cells", body).filter(|it| it.0 < 300);
+    until("the liar is caught", || write().filter(|_| status()["evidence"] == 1));
     assert_refused(at(1, "status"), "cells: node-1 voted");
     assert_refused(at(1, "evidence other"), "no member of a Byzantine group \"other\"");
 
@@ -99,7 +83,7 @@ fn a_liar_is_caught_its_evidence_is_verified_and_the_others_replace_its_key() {
     ] {
         assert_eq!(printed(at(node, &format!("approve cells {file}.toml"))).trim(), expected);
     }
-    until("the next epoch", || status()["epoch"] == 1 && write().is_ok());
+    until("the next epoch", || (status()["epoch"] == 1).then(write)?);
     assert!(printed(at(1, "status")).contains("node-1,node-2,node-3,node-4"));
 
     let settings = "node --config node-1/node.toml --set bft.roster=../roster.toml";

@@ -1,44 +1,39 @@
 //! `synod chaos` as people use it: real processes, a real proxy, real faults; what it judges, and that nothing is left behind.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::process::Command;
 
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use synod_testkit::{Finished, Process, Signal, run, signal, until};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_synod");
 
 fn chaos(directory: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new(BINARY);
     command.args(["chaos", "--json", "--nodes", "3", "--history"]).arg(directory.join("history.jsonl"));
-    command.args(arguments).env("TMPDIR", directory).stdin(Stdio::null());
-    command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    command.args(arguments).env("TMPDIR", directory);
     command
 }
 
-fn card(output: &Output) -> Value {
-    let complaint = String::from_utf8_lossy(&output.stderr);
-    serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{error}: {complaint}"))
+fn card(output: &Finished) -> Value {
+    output.stdout.parse().unwrap_or_else(|error| panic!("{error}: {}", output.stderr))
 }
 
 /// The nodes that run and whose files are in this directory.
-fn living(directory: &Path) -> Vec<Pid> {
+fn living(directory: &Path) -> Vec<u32> {
     let name = directory.to_str().unwrap();
     let processes = std::fs::read_dir("/proc").unwrap().flatten().filter(|entry| {
         let line = std::fs::read(entry.path().join("cmdline")).unwrap_or_default();
         let line = String::from_utf8_lossy(&line).into_owned();
         line.contains(name) && line.contains("--exit-with-stdin")
     });
-    let number = |name: OsString| Pid::from_raw(name.to_str()?.parse().ok()?);
-    processes.filter_map(|entry| number(entry.file_name())).collect()
+    processes.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
 }
 
 fn assert_clean(directory: &Path) {
-    assert_eq!(living(directory), [], "a node lives on");
+    assert_eq!(living(directory), [0_u32; 0], "a node lives on");
     let left: Vec<_> =
         std::fs::read_dir(directory).unwrap().flatten().map(|entry| entry.file_name()).collect();
     assert_eq!(left, ["history.jsonl"], "files are left behind");
@@ -46,11 +41,7 @@ fn assert_clean(directory: &Path) {
 
 fn wait_for_a_fault(directory: &Path) {
     let history = directory.join("history.jsonl");
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !std::fs::read_to_string(&history).unwrap_or_default().contains("nemesis") {
-        assert!(Instant::now() < deadline, "no fault strikes");
-        thread::sleep(Duration::from_millis(20));
-    }
+    until("a fault strikes", || std::fs::read_to_string(&history).ok().filter(|it| it.contains("nemesis")));
 }
 
 #[test]
@@ -65,7 +56,7 @@ fn registers_under_faults_are_linearizable_too() {
 
 fn judge_and_leave_nothing(arguments: &[&str]) {
     let directory = tempfile::tempdir().unwrap();
-    let output = chaos(directory.path(), arguments).output().unwrap();
+    let output = run(&mut chaos(directory.path(), arguments));
     let card = card(&output);
     assert_eq!(output.status.code(), Some(0), "{card}");
     assert_eq!((&card["verdict"], &card["seed"]), (&"linearizable".into(), &5.into()));
@@ -82,7 +73,7 @@ fn judge_and_leave_nothing(arguments: &[&str]) {
 fn a_run_with_stale_reads_is_judged_not_linearizable() {
     let directory = tempfile::tempdir().unwrap();
     let arguments = ["--for", "8", "--faults", "pause,cut", "--reads", "stale", "--seed", "6"];
-    let output = chaos(directory.path(), &arguments).output().unwrap();
+    let output = run(&mut chaos(directory.path(), &arguments));
     let card = card(&output);
     assert_eq!(output.status.code(), Some(1), "{card}");
     assert_eq!(card["verdict"], "not linearizable");
@@ -91,9 +82,9 @@ fn a_run_with_stale_reads_is_judged_not_linearizable() {
 #[test]
 fn a_history_that_cannot_be_written_is_no_verdict() {
     let directory = tempfile::tempdir().unwrap();
-    let output = chaos(&directory.path().join("nowhere"), &[]).output().unwrap();
+    let output = run(&mut chaos(&directory.path().join("nowhere"), &[]));
     assert_eq!(output.status.code(), Some(74), "{output:?}");
-    assert!(String::from_utf8_lossy(&output.stderr).contains("nowhere/history.jsonl: cannot write it"));
+    assert!(output.stderr.contains("nowhere/history.jsonl: cannot write it"));
 }
 
 #[test]
@@ -101,19 +92,16 @@ fn a_node_that_ends_by_itself_fails_the_run_and_stands_on_the_card() {
     for faults in ["pause", "kill"] {
         let directory = tempfile::tempdir().unwrap();
         let child =
-            chaos(directory.path(), &["--for", "6", "--faults", faults, "--seed", "7"]).spawn().unwrap();
+            Process::spawn(&mut chaos(directory.path(), &["--for", "6", "--faults", faults, "--seed", "7"]));
         wait_for_a_fault(directory.path());
         // As the kernel does when memory runs out. All may be down just then.
-        let ends = |node: &Pid| kill_process(*node, Signal::KILL).is_ok();
-        while !living(directory.path()).first().is_some_and(ends) {
-            thread::sleep(Duration::from_millis(20));
-        }
-        let output = child.wait_with_output().unwrap();
+        until("a node is killed", || signal(*living(directory.path()).first()?, Signal::KILL).then_some(()));
+        let output = child.finish();
         let card = card(&output);
         assert_eq!(output.status.code(), Some(1), "{card}");
         assert_eq!(card["verdict"], "linearizable");
         assert_eq!(card["crashes"].as_array().unwrap().len(), 1, "{card}");
-        let complaint = String::from_utf8_lossy(&output.stderr);
+        let complaint = output.stderr;
         assert!(complaint.contains("ended by itself (signal: 9"), "{complaint}");
         assert_clean(directory.path());
     }
@@ -133,9 +121,9 @@ fn a_path_need_not_be_text() {
 #[test]
 fn a_signal_ends_everything_even_nodes_that_stand_still() {
     let directory = tempfile::tempdir().unwrap();
-    let mut child = chaos(directory.path(), &["--for", "60", "--faults", "pause"]).spawn().unwrap();
+    let mut child = Process::spawn(&mut chaos(directory.path(), &["--for", "60", "--faults", "pause"]));
     wait_for_a_fault(directory.path());
-    kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
-    assert_eq!(child.wait().unwrap().code(), Some(2));
+    child.signal(Signal::TERM);
+    assert_eq!(child.wait().code(), Some(2));
     assert_clean(directory.path());
 }

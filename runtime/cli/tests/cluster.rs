@@ -13,30 +13,27 @@ mod topology;
 mod workflows;
 
 use std::fs::{self, File};
-use std::hash::{BuildHasher, Hasher, RandomState};
-use std::io::{Read, Write};
-use std::net::TcpStream;
+use std::net::{SocketAddr, TcpStream};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
+use synod_testkit::http::{self, answer};
+use synod_testkit::{Ports, Process, Signal, run, until};
 use tempfile::TempDir;
 
 const BINARY: &str = env!("CARGO_BIN_EXE_synod");
-/// How long anything may take that a process does and tells nobody of. It bounds a test that fails; none asserts how long anything took.
-const PATIENCE: Duration = Duration::from_secs(120);
 const NAMES: [&str; 3] = ["node-1", "node-2", "node-3"];
 
 /// The nodes that run, by their place in [`NAMES`]; killed when dropped.
 struct Cluster {
+    running: [Option<Process>; 3],
     root: TempDir,
-    port: u16,
+    ports: Ports,
     flags: &'static [&'static str],
-    running: [Option<Child>; 3],
 }
 
 impl Cluster {
@@ -46,21 +43,23 @@ impl Cluster {
     }
 
     fn start_with(raft: &str, flags: &'static [&'static str]) -> Self {
-        // Below the ports that outgoing connections get.
-        let port = 10_000 + (RandomState::new().build_hasher().finish() % 9_000) as u16;
-        let mut cluster =
-            Self { root: tempfile::tempdir().unwrap(), port, flags, running: [const { None }; 3] };
+        let mut cluster = Self {
+            root: tempfile::tempdir().unwrap(),
+            ports: Ports::reserve(),
+            flags,
+            running: [const { None }; 3],
+        };
         let root = cluster.root.path();
         synod(&["ca", "init", "--cluster", "three", "--dir", root.to_str().unwrap()]);
         for (place, name) in NAMES.into_iter().enumerate() {
             synod(&["ca", "issue", "--name", name, "--dir", root.to_str().unwrap()]);
             let mut text = format!(
                 "cluster = \"three\"\nnode = \"{name}\"\ndirectory = \"{name}\"\n\
-                 [listen]\nquic = \"127.0.0.1:{}\"\nhttp = \"127.0.0.1:{}\"\n\
+                 [listen]\nquic = \"127.0.0.1:{}\"\nhttp = \"{}\"\n\
                  [tls]\nauthority = \"ca.pem\"\ncertificate = \"{name}.pem\"\nkey = \"{name}-key.pem\"\n\
                  [raft]\n{raft}\n[peers]\n",
                 cluster.quic(place),
-                cluster.http(place),
+                cluster.address(place),
             );
             for other in (0..3).filter(|other| *other != place) {
                 text.push_str(&format!("{} = \"127.0.0.1:{}\"\n", NAMES[other], cluster.quic(other)));
@@ -73,49 +72,53 @@ impl Cluster {
 
     fn begin(&mut self, place: usize) {
         let file = self.root.path().join(format!("{}.toml", NAMES[place]));
-        let log = File::create(self.root.path().join(format!("{}.log", NAMES[place]))).unwrap();
         let mut command = Command::new(BINARY);
-        command
-            .args(["node", "--config"])
-            .arg(file)
-            .args(self.flags)
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log);
-        self.running[place] = Some(command.spawn().unwrap());
+        command.args(["node", "--config"]).arg(file).args(self.flags);
+        self.running[place] = Some(Process::spawn(&mut command));
     }
 
     fn kill(&mut self, place: usize) {
-        if let Some(mut child) = self.running[place].take() {
-            child.kill().unwrap();
-            child.wait().unwrap();
+        self.running[place] = None;
+    }
+
+    fn process(&mut self, place: usize) -> &mut Process {
+        self.running[place].as_mut().expect("it was started")
+    }
+
+    fn quic(&self, place: usize) -> u16 {
+        self.ports.port(place)
+    }
+
+    fn address(&self, place: usize) -> SocketAddr {
+        self.ports.address(10 + place)
+    }
+
+    /// Runs a command in the folder of the nodes. Gives whether it succeeded, and all that it printed.
+    fn run(&self, line: &str) -> (bool, String) {
+        run(Command::new(BINARY).args(line.split(' ')).current_dir(self.root.path())).outcome()
+    }
+
+    /// The same at a node. The output has single spaces.
+    fn run_at(&self, place: usize, line: &str) -> (bool, String) {
+        let (done, said) = self.run(&format!("{line} --addr {} --timeout 120", self.address(place)));
+        assert!(!said.contains(|it: char| it.is_control() && it != '\n'), "{line}: {said:?}");
+        (done, said.split_whitespace().collect::<Vec<_>>().join(" "))
+    }
+
+    /// Runs each line at a node, and checks its success and some words of its output.
+    fn check(&self, place: usize, script: &[(&str, bool, &str)]) {
+        for (line, succeeds, words) in script {
+            let (done, said) = self.run_at(place, line);
+            assert!(done == *succeeds && said.contains(words), "{line}: {said}");
         }
     }
 
-    fn signal(&self, place: usize, signal: Signal) {
-        kill_process(Pid::from_child(self.running[place].as_ref().expect("it runs")), signal).unwrap();
-    }
-
-    const fn quic(&self, place: usize) -> u16 {
-        self.port + place as u16
-    }
-
-    const fn http(&self, place: usize) -> u16 {
-        self.port + 10 + place as u16
-    }
-
-    /// A request that a node has been given; `None` when nobody listens there.
     fn ask(&self, place: usize, method: &str, path: &str, body: &str) -> Option<TcpStream> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.http(place))).ok()?;
-        let length = body.len();
-        let request = format!("{method} {path} HTTP/1.0\r\ncontent-length: {length}\r\n\r\n{body}");
-        stream.write_all(request.as_bytes()).ok()?;
-        Some(stream)
+        http::send(self.address(place), method, path, body)
     }
 
-    /// The answer: its status and its body.
     fn request(&self, place: usize, method: &str, path: &str, body: &str) -> Option<(u16, String)> {
-        answer(self.ask(place, method, path, body)?)
+        http::request(self.address(place), method, path, body)
     }
 
     fn status(&self, place: usize) -> Option<Value> {
@@ -144,35 +147,8 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        (0..3).for_each(|place| self.kill(place));
-    }
-}
-
 fn synod(arguments: &[&str]) {
-    let output = Command::new(BINARY).args(arguments).output().unwrap();
-    assert!(output.status.success(), "{arguments:?}: {output:?}");
-}
-
-fn answer(mut stream: TcpStream) -> Option<(u16, String)> {
-    stream.set_read_timeout(Some(Duration::from_secs(20))).ok()?;
-    let mut said = String::new();
-    stream.read_to_string(&mut said).ok()?;
-    let (head, body) = said.split_once("\r\n\r\n")?;
-    Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned()))
-}
-
-/// Looks again and again, because a process announces neither that it leads nor that it has caught up, until there is something.
-fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
-    while Instant::now() < deadline {
-        if let Some(found) = look() {
-            return found;
-        }
-        thread::sleep(Duration::from_millis(50));
-    }
-    panic!("not within {PATIENCE:?}: {what}");
+    run(Command::new(BINARY).args(arguments)).success();
 }
 
 /// Changes one byte of the newest segment of a node's log, before much of what was durable.
@@ -191,18 +167,20 @@ fn damage(directory: &Path) {
 
 #[test]
 fn a_leader_that_was_suspended_answers_no_read_under_a_lease_that_is_over() {
-    let cluster = Cluster::start("lease_reads = true");
+    let mut cluster = Cluster::start("lease_reads = true");
     for round in 0..4 {
         cluster.put(&[0, 1, 2], &format!("old {round}"));
-        let leader = until("somebody leads", || cluster.leader(&[0, 1, 2]));
-        let read = cluster.request(leader, "GET", "/kv/k", "");
-        assert_eq!(read, Some((200, format!("old {round}"))));
-        cluster.signal(leader, Signal::STOP);
+        let (leader, read) = until("a leader answers", || {
+            let leader = cluster.leader(&[0, 1, 2])?;
+            Some((leader, cluster.request(leader, "GET", "/kv/k", "").filter(|it| it.0 != 503)?))
+        });
+        assert_eq!(read, (200, format!("old {round}")));
+        cluster.process(leader).signal(Signal::STOP);
         let others: Vec<usize> = (0..3).filter(|place| *place != leader).collect();
         cluster.put(&others, &format!("new {round}"));
         // They wait in the leader's sockets, and are read before anything that tells it of its successor.
         let asked: Vec<_> = (0..8).filter_map(|_| cluster.ask(leader, "GET", "/kv/k", "")).collect();
-        cluster.signal(leader, Signal::CONT);
+        cluster.process(leader).signal(Signal::CONT);
         assert_eq!(asked.len(), 8);
         for (status, value) in asked.into_iter().filter_map(answer) {
             assert!(status != 200 || value == format!("new {round}"), "{value} is read in round {round}");
@@ -215,6 +193,12 @@ fn a_node_whose_log_was_damaged_sets_it_aside_and_has_no_vote_until_the_group_ta
     let mut cluster = Cluster::start("");
     let value = "x".repeat(1_000);
     (0..60).for_each(|_| cluster.put(&[0, 1, 2], &value));
+    // A majority can write without the third node.
+    let value = "y".repeat(1_000);
+    cluster.put(&[0, 1, 2], &value);
+    until("the third node has all writes", || {
+        http::get(cluster.address(2), "/kv/k?consistency=stale").filter(|it| *it == value)
+    });
     let before = until("the members are known", || cluster.configured(2));
     assert_eq!(cluster.status(2).expect("a status")["set_aside"], Value::Array(Vec::new()));
     (0..3).for_each(|place| cluster.kill(place));
@@ -240,11 +224,9 @@ fn a_node_whose_log_was_damaged_sets_it_aside_and_has_no_vote_until_the_group_ta
         let anew = |place: usize| cluster.configured(place).is_some_and(|index| index > before);
         (0..3).all(anew).then_some(())
     });
-    let found = until("it has caught up", || {
-        let (status, value) = cluster.request(2, "GET", "/kv/k?consistency=stale", "")?;
-        (status == 200).then_some(value)
+    until("it has caught up", || {
+        http::get(cluster.address(2), "/kv/k?consistency=stale").filter(|it| *it == value)
     });
-    assert_eq!(found, value);
     cluster.kill(0);
     cluster.put(&[1, 2], "its vote counts again");
 }
@@ -252,14 +234,9 @@ fn a_node_whose_log_was_damaged_sets_it_aside_and_has_no_vote_until_the_group_ta
 #[test]
 fn a_group_is_made_by_one_command_used_at_every_node_and_there_after_a_restart_until_it_is_removed() {
     let mut cluster = Cluster::start("");
-    let (first, last) = (format!("127.0.0.1:{}", cluster.http(0)), format!("127.0.0.1:{}", cluster.http(2)));
-    let patience = PATIENCE.as_secs().to_string();
+    let (first, last) = (cluster.address(0).to_string(), cluster.address(2).to_string());
     let at = |address: &str, arguments: &[&str]| {
-        let output =
-            Command::new(BINARY).args(arguments).args(["--addr", address, "--timeout", &patience]).output();
-        let output = output.unwrap();
-        let said = [output.stdout, output.stderr].concat();
-        (output.status.success(), String::from_utf8(said).unwrap())
+        run(Command::new(BINARY).args(arguments).args(["--addr", address, "--timeout", "120"])).outcome()
     };
     let (made, said) = at(&first, &["group", "add", "orders", "--voters", "node-1,node-2"]);
     assert!(made && said.contains("node-1, node-2"), "{said}");
@@ -316,7 +293,7 @@ fn a_member_that_lost_its_disk_is_named_with_the_command_that_gives_it_its_vote_
         (members["disks"].as_object()?.len() == 3).then_some(())
     };
     until("the disks are known", || is_named(0));
-    let address = format!("127.0.0.1:{}", cluster.http(0));
+    let address = cluster.address(0).to_string();
     // Only a leader knows this of the others.
     until("the node that is asked leads", || {
         let status: Value = serde_json::from_str(&cluster.request(0, "GET", "/status", "")?.1).ok()?;
@@ -355,7 +332,7 @@ fn a_node_that_outlives_the_majority_goes_on_alone_and_others_join_it_again() {
         let read = |path: &str| cluster.request(place, "GET", &format!("{path}{more}"), "");
         rows.iter().all(|(path, value)| read(path) == Some((200, (*value).to_owned()))).then_some(())
     };
-    let (first, last) = (format!("127.0.0.1:{}", cluster.http(0)), format!("127.0.0.1:{}", cluster.http(2)));
+    let (first, last) = (cluster.address(0).to_string(), cluster.address(2).to_string());
     synod(&["group", "add", "orders", "--addr", &first, "--timeout", "120"]);
     for (path, value) in rows {
         until("a write is taken", || {
@@ -369,11 +346,7 @@ fn a_node_that_outlives_the_majority_goes_on_alone_and_others_join_it_again() {
 
     let config = cluster.root.path().join("node-3.toml");
     let recover = |more: &[&str]| {
-        let mut command = Command::new(BINARY);
-        let output =
-            command.args(["recover", "--config"]).arg(&config).args(more).stdin(Stdio::null()).output();
-        let output = output.unwrap();
-        (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+        run(Command::new(BINARY).args(["recover", "--config"]).arg(&config).args(more)).outcome()
     };
     cluster.kill(1);
     let (done, said) = recover(&["--yes"]);
@@ -442,7 +415,7 @@ fn backups_list_the_present_members(cluster: &mut Cluster) {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         serde_json::from_slice::<Value>(&output.stdout).unwrap()["members"].clone()
     };
-    let running = members("running.backup", ["--addr", &format!("127.0.0.1:{}", cluster.http(2))]);
+    let running = members("running.backup", ["--addr", &cluster.address(2).to_string()]);
     cluster.kill(0);
     let stopped = members("stopped.backup", ["--config", root.join("node-1.toml").to_str().unwrap()]);
     assert_eq!([&running, &stopped], [&serde_json::json!(["node-1", "node-3"]); 2]);
@@ -455,13 +428,6 @@ fn an_operator_plans_and_drains_shards() {
         let ask = || cluster.request(2, "POST", "/entities/cell/one/chaos.Access", body);
         until("the entity answers", || ask().filter(|(status, _)| *status == 200)).1
     };
-    let shards = |arguments: &[&str]| {
-        let mut command = Command::new(BINARY);
-        command.arg("shards").args(arguments).args(["--timeout", "120", "--addr"]);
-        let output = command.arg(format!("127.0.0.1:{}", cluster.http(2))).output().unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        (output.status.success(), text.split_whitespace().collect::<Vec<_>>().join(" "))
-    };
     access(r#"{"Write":7}"#);
     for (arguments, succeeds, words) in [
         (&["plan", "--drain", "node-3"][..], true, "node-3 drained 8 0 0"),
@@ -473,7 +439,7 @@ fn an_operator_plans_and_drains_shards() {
         (&["plan", "--drain", "node-1,node-2"], false, "node-2 is the last node"),
         (&["undrain", "node-3"], true, "- node-3 repair"),
     ] {
-        let (succeeded, text) = shards(arguments);
+        let (succeeded, text) = cluster.run_at(2, &format!("shards {}", arguments.join(" ")));
         assert!(succeeded == succeeds && text.contains(words), "{arguments:?}: {text}");
     }
     assert_eq!(access(r#""Read""#), "7");

@@ -2,29 +2,22 @@
 
 use std::ffi::OsStr;
 use std::fs;
-use std::io::{BufRead, BufReader, PipeReader, PipeWriter, Read, Write, pipe};
-use std::net::TcpStream;
+use std::io::{BufRead, BufReader, PipeWriter, Write, pipe};
+use std::net::{SocketAddr, TcpStream};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::process::{Command, ExitStatus};
 
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
-use rustix::process::{Pid, Resource, Rlimit, Signal, kill_process, prlimit};
+use rustix::process::{Pid, Resource, Rlimit, prlimit};
+use synod_testkit::{Ports, Process, Signal, http, run, until};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_synod");
-const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A cluster of one, killed when dropped.
 struct Alone {
-    child: Child,
-    http: String,
-    /// What it logged until it served.
-    began: String,
-    log: BufReader<PipeReader>,
-    /// The other end of its log, for tests that fill it.
-    log_end: PipeWriter,
+    process: Process,
+    http: SocketAddr,
 }
 
 impl Alone {
@@ -34,93 +27,41 @@ impl Alone {
 
     /// With `more` at the end of its file.
     fn configured(directory: &Path, more: &str) -> Self {
-        Self::surrounded(directory, more, "", &[])
+        Self::spawn(&mut prepare(directory, more, ""))
     }
 
-    /// With `more` at the end of its file, after the shell has done `before`, with these variables.
-    fn surrounded(directory: &Path, more: &str, before: &str, variables: &[(&[u8], &[u8])]) -> Self {
-        let ca = |arguments: &[&str]| {
-            let made = Command::new(BINARY).args(["ca"]).args(arguments).arg("--dir").arg(directory).output();
-            assert!(made.as_ref().is_ok_and(|output| output.status.success()), "{made:?}");
-        };
-        ca(&["init", "--cluster", "alone"]);
-        ca(&["issue", "--name", "a"]);
-        let file = directory.join("node.toml");
-        let text = "cluster = \"alone\"\nnode = \"a\"\ndirectory = \"data\"\n\
-             [listen]\nquic = \"127.0.0.1:0\"\nhttp = \"127.0.0.1:0\"\n\
-             [tls]\nauthority = \"ca.pem\"\ncertificate = \"a.pem\"\nkey = \"a-key.pem\"\n";
-        fs::write(&file, [text, more].concat()).unwrap();
-        let (reader, log_end) = pipe().unwrap();
-        // In a session of its own it has no terminal, and it ignores no signal, wherever the tests run.
-        let child = Command::new("setsid")
-            .args([
-                "env",
-                "--default-signal",
-                "sh",
-                "-c",
-                &format!("{before} exec \"$@\""),
-                "sh",
-                BINARY,
-                "node",
-                "--config",
-            ])
-            .arg(&file)
-            .envs(variables.iter().map(|(name, value)| (OsStr::from_bytes(name), OsStr::from_bytes(value))))
-            .stdin(Stdio::null())
-            .stdout(Stdio::null())
-            .stderr(log_end.try_clone().unwrap())
-            .spawn()
-            .unwrap();
-        let mut log = BufReader::new(reader);
-        let (mut line, mut began) = (String::new(), String::new());
-        let http = loop {
-            began += &line;
-            line.clear();
-            assert!(log.read_line(&mut line).unwrap() > 0, "the node ended before it served");
-            if let Some((_, address)) = line.split_once("serving HTTP address=") {
-                break address.trim().to_owned();
-            }
-        };
-        Self { child, http, began, log, log_end }
+    fn spawn(command: &mut Command) -> Self {
+        let mut process = Process::spawn(command);
+        Self { http: process.stderr.after("serving HTTP address=").parse().unwrap(), process }
     }
 
-    /// Sends it a signal.
-    fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).unwrap();
+    /// Its log goes to a pipe of the test.
+    fn logging_to(directory: &Path, http: SocketAddr, log: PipeWriter) -> Self {
+        let mut command = prepare(directory, "", "");
+        let process =
+            Process::spawn_with_stderr(command.arg(format!("--set=listen.http={http}")), log.into());
+        until("the node is ready", || http::get(http, "/readyz"));
+        Self { process, http }
     }
 
-    /// Reads the log up to a line with this text, and gives that line.
-    fn logged(&mut self, text: &str) -> String {
-        let mut line = String::new();
-        while !line.contains(text) {
-            line.clear();
-            assert!(self.log.read_line(&mut line).unwrap() > 0, "the node ended");
-        }
-        line
+    /// The status of a write. A node that ends may give none.
+    fn put(&self) -> Option<u16> {
+        Some(http::request(self.http, "PUT", "/kv/k?timeout_ms=60000", "v")?.0)
     }
 
-    /// Asks for a write and gives the first line of the answer.
-    fn put(&self) -> String {
-        let mut stream = TcpStream::connect(&self.http).unwrap();
-        stream.write_all(b"PUT /kv/k HTTP/1.0\r\ncontent-length: 1\r\n\r\nv").unwrap();
-        let mut line = String::new();
-        // A node that ends may close the connection without an answer.
-        let _ = BufReader::new(stream).read_line(&mut line);
-        line
-    }
-
-    /// Everything it counts.
     fn metrics(&self) -> String {
-        let mut stream = TcpStream::connect(&self.http).unwrap();
-        write!(stream, "GET /metrics HTTP/1.0\r\nhost: {}\r\n\r\n", self.http).unwrap();
-        let mut text = String::new();
-        stream.read_to_string(&mut text).unwrap();
-        text
+        http::get(self.http, "/metrics").unwrap()
+    }
+
+    /// Makes each further write to a file fail.
+    fn fail_writes(&self) {
+        let nothing = Rlimit { current: Some(1), maximum: Some(1) };
+        prlimit(Pid::from_raw(self.process.id().try_into().unwrap()), Resource::Fsize, nothing).unwrap();
     }
 
     /// Begins a watch and gives the first line of the answer; the watch goes on for as long as the stream lives.
     fn watch(&self) -> (String, BufReader<TcpStream>) {
-        let mut stream = TcpStream::connect(&self.http).unwrap();
+        let mut stream = TcpStream::connect(self.http).unwrap();
         write!(stream, "GET /kv?watch= HTTP/1.1\r\nhost: {}\r\n\r\n", self.http).unwrap();
         let (mut line, mut stream) = (String::new(), BufReader::new(stream));
         stream.read_line(&mut line).unwrap();
@@ -136,41 +77,38 @@ impl Alone {
         if with_key {
             take("a-key.pem");
         }
-        self.signal(signal);
-        self.logged("renewed")
+        self.process.signal(signal);
+        self.process.stderr.line_with("renewed")
     }
 
     /// How many lines of its log it says that it has dropped.
     fn dropped(&self) -> u64 {
-        let mut stream = TcpStream::connect(&self.http).unwrap();
-        write!(stream, "GET /metrics HTTP/1.0\r\nhost: {}\r\n\r\n", self.http).unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
+        let answer = self.metrics();
         let count = answer.lines().find_map(|line| line.strip_prefix("synod_log_lines_dropped_total "));
         count.unwrap_or_else(|| panic!("{answer}")).parse().unwrap()
     }
 
-    /// How the process ended, and the rest of what it said.
+    /// How the process ended, and its log.
     fn end(mut self) -> (ExitStatus, String) {
-        let status = ended(&mut self.child);
-        let mut said = String::new();
-        // The end of the log is the end of everybody who could write it.
-        drop(std::mem::replace(&mut self.log_end, pipe().unwrap().1));
-        self.log.read_to_string(&mut said).unwrap();
-        (status, said)
+        (self.process.wait(), self.process.stderr.whole())
     }
 }
 
-/// Waits for the end of a process.
-fn ended(child: &mut Child) -> ExitStatus {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        if let Some(status) = child.try_wait().unwrap() {
-            return status;
-        }
-        assert!(Instant::now() < deadline, "the node goes on");
-        thread::sleep(Duration::from_millis(20));
+/// Writes the files of a node, with `more` at the end of its own. Returns the command that runs it after the shell has done `before`.
+fn prepare(directory: &Path, more: &str, before: &str) -> Command {
+    for line in ["ca init --cluster alone --dir", "ca issue --name a --dir"] {
+        run(Command::new(BINARY).args(line.split(' ')).arg(directory)).success();
     }
+    let file = directory.join("node.toml");
+    let text = "cluster = \"alone\"\nnode = \"a\"\ndirectory = \"data\"\n\
+         [listen]\nquic = \"127.0.0.1:0\"\nhttp = \"127.0.0.1:0\"\n\
+         [tls]\nauthority = \"ca.pem\"\ncertificate = \"a.pem\"\nkey = \"a-key.pem\"\n";
+    fs::write(&file, [text, more].concat()).unwrap();
+    // In a session of its own it has no terminal, and it ignores no signal, wherever the tests run.
+    let mut command = Command::new("setsid");
+    command.args(["env", "--default-signal", "sh", "-c", &format!("{before} exec \"$@\""), "sh"]);
+    command.args([BINARY, "node", "--config"]).arg(file);
+    command
 }
 
 /// Fills a pipe, as a reader does that has stopped reading.
@@ -179,14 +117,6 @@ fn fill(pipe: &mut PipeWriter) {
     fcntl_setfl(&*pipe, flags | OFlags::NONBLOCK).unwrap();
     while pipe.write(b".").is_ok() {}
     fcntl_setfl(&*pipe, flags).unwrap();
-}
-
-impl Drop for Alone {
-    fn drop(&mut self) {
-        // Errors mean that it has ended.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 /// Writes another credential of the node, which is valid for so many days, to a directory of its own.
@@ -201,11 +131,10 @@ fn issue(authority: &Path, out: &Path, days: &str) {
 fn a_node_whose_log_has_failed_says_so_and_ends() {
     let directory = tempfile::tempdir().unwrap();
     let node = Alone::start(directory.path());
-    assert!(node.put().contains("201"));
-    let nothing = Rlimit { current: Some(1), maximum: Some(1) };
-    prlimit(Some(Pid::from_child(&node.child)), Resource::Fsize, nothing).unwrap();
+    assert_eq!(node.put(), Some(201));
+    node.fail_writes();
     let answer = node.put();
-    assert!(answer.is_empty() || answer.contains("503"), "{answer}");
+    assert!(matches!(answer, None | Some(503)), "{answer:?}");
     let (status, said) = node.end();
     assert_eq!(status.code(), Some(1), "{said}");
     let last = said.lines().last().unwrap();
@@ -219,7 +148,7 @@ fn a_node_whose_log_has_failed_says_so_and_ends() {
 fn the_file_of_a_node_with_stores_serves_for_a_backup_of_its_directory() {
     let directory = tempfile::tempdir().unwrap();
     let node = Alone::configured(directory.path(), "[stores]\n");
-    assert!(node.put().contains("201"));
+    assert_eq!(node.put(), Some(201));
     drop(node);
     let mut backup = Command::new(BINARY);
     backup.args(["backup", "a.backup", "--config", "node.toml"]).current_dir(directory.path());
@@ -231,7 +160,7 @@ fn the_file_of_a_node_with_stores_serves_for_a_backup_of_its_directory() {
 fn a_node_has_as_many_connections_as_its_file_says() {
     let directory = tempfile::tempdir().unwrap();
     let node = Alone::configured(directory.path(), "[http]\nconnections_max = 4\n");
-    assert!(node.put().contains("201"));
+    assert_eq!(node.put(), Some(201));
     let watches: Vec<_> = (0..4).map(|_| node.watch()).collect();
     let begun = watches.iter().map(|(line, _)| line.contains("200")).collect::<Vec<_>>();
     assert_eq!(begun, [true, true, true, false], "watches have three quarters of the connections");
@@ -245,7 +174,7 @@ fn a_node_takes_another_certificate_and_goes_on_and_keeps_its_own_when_it_cannot
     assert!(taken.contains("the identity was renewed") && taken.contains("serial"), "{taken}");
     let refused = node.renew(directory.path(), false, Signal::USR1);
     assert!(refused.contains("was not renewed") && refused.contains("does not belong"), "{refused}");
-    assert!(node.put().contains("201"));
+    assert_eq!(node.put(), Some(201));
 }
 
 #[test]
@@ -257,10 +186,10 @@ fn a_node_tells_when_its_certificates_expire() {
     for file in ["a.pem", "a-key.pem"] {
         fs::rename(next.join(file), directory.path().join(file)).unwrap();
     }
-    node.signal(Signal::USR1);
-    let warned = node.logged("expires in ");
+    node.process.signal(Signal::USR1);
+    let warned = node.process.stderr.line_with("expires in ");
     assert!(warned.contains("WARN") && warned.contains("the node's certificate"), "{warned}");
-    node.logged("the identity was renewed");
+    node.process.stderr.line_with("the identity was renewed");
     let metrics = node.metrics();
     let left = |purpose: &str| {
         let begun = format!("synod_certificate_left_seconds{{purpose=\"{purpose}\",");
@@ -280,12 +209,9 @@ fn a_step_of_an_import_whose_answer_was_lost_is_answered_again() {
     let put = |row| format!("{{\"put\":{{\"key\":\"{row}\",\"value\":\"eA==\"}}}}");
     let body = format!("{{\"then\":[{}]}}", (0..256).map(put).collect::<Vec<_>>().join(","));
     let ask = || {
-        let head = "POST /txn HTTP/1.0\r\nidempotency-key: once\r\n";
-        let mut stream = TcpStream::connect(&node.http).unwrap();
-        write!(stream, "{head}host: {}\r\ncontent-length: {}\r\n\r\n{body}", node.http, body.len()).unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        answer.split_once("\r\n\r\n").unwrap().1.to_owned()
+        let head = "POST /txn?timeout_ms=60000 HTTP/1.0\r\nidempotency-key: once\r\n";
+        let request = format!("{head}content-length: {}\r\n\r\n{body}", body.len());
+        http::send_raw(node.http, &request).and_then(http::answer).unwrap().1
     };
     let first = ask();
     assert_eq!(first.matches("\"created\":true").count(), 256, "{first}");
@@ -336,31 +262,28 @@ fn a_variable_that_is_named_almost_like_a_key_is_refused_and_those_of_others_are
 #[test]
 fn a_node_goes_on_when_its_log_has_no_reader() {
     let directory = tempfile::tempdir().unwrap();
-    let mut node = Alone::start(directory.path());
-    let (_, nobody) = pipe().unwrap();
-    let reader = std::mem::replace(&mut node.log, BufReader::new(pipe().unwrap().0));
-    drop((reader, std::mem::replace(&mut node.log_end, nobody)));
-    node.signal(Signal::USR1);
-    let deadline = Instant::now() + PATIENCE;
-    while node.dropped() == 0 {
-        assert!(Instant::now() < deadline, "the line about the renewal was written");
-        thread::sleep(Duration::from_millis(20));
-    }
-    assert!(node.put().contains("201"));
-    node.signal(Signal::TERM);
+    let (ports, (reader, log)) = (Ports::reserve(), pipe().unwrap());
+    let node = Alone::logging_to(directory.path(), ports.address(0), log);
+    drop(reader);
+    until("the line about a renewal is dropped", || {
+        node.process.signal(Signal::USR1);
+        (node.dropped() > 0).then_some(())
+    });
+    assert_eq!(node.put(), Some(201));
+    node.process.signal(Signal::TERM);
     assert_eq!(node.end().0.code(), Some(0));
 }
 
 #[test]
 fn a_node_goes_on_and_ends_when_the_reader_of_its_log_does_not_read() {
     let directory = tempfile::tempdir().unwrap();
-    let mut node = Alone::start(directory.path());
-    fill(&mut node.log_end);
-    node.signal(Signal::USR1);
-    assert!(node.put().contains("201"));
+    let (ports, (_reader, mut log)) = (Ports::reserve(), pipe().unwrap());
+    let node = Alone::logging_to(directory.path(), ports.address(0), log.try_clone().unwrap());
+    fill(&mut log);
+    node.process.signal(Signal::USR1);
+    assert_eq!(node.put(), Some(201));
     // It has something to complain about, too.
-    let nothing = Rlimit { current: Some(1), maximum: Some(1) };
-    prlimit(Some(Pid::from_child(&node.child)), Resource::Fsize, nothing).unwrap();
+    node.fail_writes();
     node.put();
     assert_eq!(node.end().0.code(), Some(1));
 }
@@ -368,8 +291,7 @@ fn a_node_goes_on_and_ends_when_the_reader_of_its_log_does_not_read() {
 #[test]
 fn a_node_does_not_begin_without_the_file_that_says_who_may_do_what() {
     let directory = tempfile::tempdir().unwrap();
-    drop(Alone::start(directory.path()));
-    fs::remove_dir_all(directory.path().join("data")).unwrap();
+    prepare(directory.path(), "", "");
     let mut node = Command::new(BINARY);
     let node = node.args(["node", "--config", "node.toml", "--set", "http.tokens=tokens.toml"]);
     let ended = node.current_dir(directory.path()).output().unwrap();
@@ -381,8 +303,9 @@ fn a_node_does_not_begin_without_the_file_that_says_who_may_do_what() {
 #[test]
 fn a_node_serves_dns_only_if_told_and_does_not_begin_with_bad_settings_for_it() {
     let directory = tempfile::tempdir().unwrap();
-    let node = Alone::surrounded(directory.path(), "", "", &[(b"SYNOD_DNS_NAME", b"of a script")]);
-    assert!(!node.began.contains("DNS"), "{}", node.began);
+    let node = Alone::spawn(prepare(directory.path(), "", "").env("SYNOD_DNS_NAME", "of a script"));
+    let began = node.process.stderr.so_far();
+    assert!(!began.contains("DNS"), "{began}");
     let taken = format!("dns.listen={}", node.http);
     for (set, words) in [("dns.domain=a..b", "dns.domain: "), ("dns.domain=a", "dns.listen: cannot listen")] {
         let mut other = Command::new(BINARY);
@@ -396,43 +319,31 @@ fn a_node_serves_dns_only_if_told_and_does_not_begin_with_bad_settings_for_it() 
 #[test]
 fn a_node_that_cannot_start_ends_although_nobody_reads_why() {
     let directory = tempfile::tempdir().unwrap();
-    drop(Alone::start(directory.path()));
+    prepare(directory.path(), "", "");
     let (_reader, mut log) = pipe().unwrap();
     fill(&mut log);
     // It needs about 40 files. With fewer, some of its threads panic.
-    let mut node = Command::new("sh")
-        .args(["-c", "ulimit -n 32; exec \"$0\" node --config node.toml", BINARY])
-        .current_dir(directory.path())
-        .stderr(log)
-        .spawn()
-        .unwrap();
-    assert_eq!(ended(&mut node).code(), Some(1));
+    let mut node = Command::new("sh");
+    node.args(["-c", "ulimit -n 32; exec \"$0\" node --config node.toml", BINARY])
+        .current_dir(directory.path());
+    assert_eq!(Process::spawn_with_stderr(&mut node, log.into()).wait().code(), Some(1));
 }
 
 #[test]
 fn a_node_ends_in_order_when_its_terminal_goes() {
     let directory = tempfile::tempdir().unwrap();
-    drop(Alone::start(directory.path()));
+    prepare(directory.path(), "", "");
     let log = directory.path().join("log");
     let node = "exec \"$SYNOD\" node --config node.toml 2>log";
-    let mut terminal = Command::new("env")
+    let mut command = Command::new("env");
+    command
         .args(["--default-signal", "script", "--quiet", "--command", node, "/dev/null"])
         .env("SYNOD", BINARY)
-        .current_dir(directory.path())
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .spawn()
-        .unwrap();
-    let logged = |text: &str| {
-        let deadline = Instant::now() + PATIENCE;
-        while !fs::read_to_string(&log).unwrap_or_default().contains(text) {
-            assert!(Instant::now() < deadline, "{text} is not in {:?}", fs::read_to_string(&log));
-            thread::sleep(Duration::from_millis(20));
-        }
-    };
+        .current_dir(directory.path());
+    let terminal = Process::spawn(&mut command);
+    let logged = |text: &str| until(text, || fs::read_to_string(&log).ok().filter(|it| it.contains(text)));
     logged("serving HTTP");
-    terminal.kill().unwrap();
-    terminal.wait().unwrap();
+    terminal.signal(Signal::KILL);
     logged("reason=\"SIGHUP\"");
     logged("closing the links");
 }
@@ -441,23 +352,25 @@ fn a_node_ends_in_order_when_its_terminal_goes() {
 fn signals_at_once_are_one_wish_and_a_later_one_insists() {
     let directory = tempfile::tempdir().unwrap();
     let node = Alone::start(directory.path());
-    node.signal(Signal::INT);
-    node.signal(Signal::TERM);
+    // A stopped process gets both signals at once, however slow the test is.
+    for signal in [Signal::STOP, Signal::INT, Signal::TERM, Signal::CONT] {
+        node.process.signal(signal);
+    }
     let (status, said) = node.end();
     assert!(status.code() == Some(0) && said.contains("closing the links"), "{said}");
     let another = tempfile::tempdir().unwrap();
     let mut node = Alone::start(another.path());
     // A request that never ends holds the end in order up. The node has begun with it once it asks for the rest.
-    let mut stream = TcpStream::connect(&node.http).unwrap();
+    let mut stream = TcpStream::connect(node.http).unwrap();
     let head = "PUT /kv/k HTTP/1.1\r\nhost: 127.0.0.1\r\nexpect: 100-continue\r\ncontent-length: 9\r\n\r\n";
     stream.write_all(head.as_bytes()).unwrap();
     let mut line = String::new();
     BufReader::new(&stream).read_line(&mut line).unwrap();
     assert!(line.contains("100 Continue"), "{line}");
-    while node.child.try_wait().unwrap().is_none() {
-        node.signal(Signal::TERM);
-        thread::sleep(Duration::from_millis(20));
-    }
+    until("the node ends", || {
+        node.process.signal(Signal::TERM);
+        node.process.status()
+    });
     let (status, said) = node.end();
     assert!(status.code() == Some(1) && said.contains("ended before everything was closed"), "{said}");
 }
@@ -465,17 +378,19 @@ fn signals_at_once_are_one_wish_and_a_later_one_insists() {
 #[test]
 fn signals_of_other_servers_end_no_node_and_ignored_ones_stay_ignored() {
     let directory = tempfile::tempdir().unwrap();
-    let mut node = Alone::surrounded(directory.path(), "", "trap '' INT;", &[(b"CHEESE", b"K\xe4se")]);
-    let status = fs::read_to_string(format!("/proc/{}/status", node.child.id())).unwrap();
+    let mut command = prepare(directory.path(), "", "trap '' INT;");
+    let mut node = Alone::spawn(command.env("CHEESE", OsStr::from_bytes(b"K\xe4se")));
+    let status = fs::read_to_string(format!("/proc/{}/status", node.process.id())).unwrap();
     let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:")).unwrap();
     let ignored = u64::from_str_radix(ignored.trim(), 16).unwrap();
     assert!(ignored & 1 << (Signal::INT.as_raw() - 1) != 0, "{ignored:x}");
     let data = directory.path().join("data");
-    assert!(node.began.contains(&format!("directory={}\n", data.display())), "{}", node.began);
+    let began = node.process.stderr.so_far();
+    assert!(began.contains(&format!("directory={}\n", data.display())), "{began}");
     for harmless in [Signal::USR2, Signal::PIPE, Signal::WINCH, Signal::INT] {
-        node.signal(harmless);
+        node.process.signal(harmless);
     }
     let taken = node.renew(directory.path(), true, Signal::HUP);
     assert!(taken.contains("the identity was renewed"), "{taken}");
-    assert!(node.put().contains("201"));
+    assert_eq!(node.put(), Some(201));
 }

@@ -3,22 +3,18 @@
 //! The archive also holds the files of the nodes, a backup, and in `expected.json` what was written.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream, UdpSocket};
+use std::fs;
+use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::process::Command;
 
 use serde::Deserialize;
 use serde_json::Value;
+use synod_testkit::{Ports, Process, http, until};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_synod");
 const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored_cluster/dea9174.tar.xz");
 const NODES: usize = 4;
-/// Bounds a test that fails.
-const TIMEOUT: Duration = Duration::from_secs(120);
 /// The first QUIC, HTTP and Redis port in the stored files.
 const STORED_PORTS: [usize; 3] = [24_101, 24_111, 24_121];
 
@@ -67,30 +63,30 @@ fn a_cluster_of_dea9174_holds_what_it_held() {
 
 /// The running nodes, which are killed when it is dropped.
 struct Cluster {
-    processes: Vec<Child>,
+    processes: Vec<Process>,
     /// QUIC, HTTP and Redis port of each node.
-    ports: [[u16; 3]; NODES],
+    ports: Ports,
 }
 
 impl Cluster {
     /// Starts the stored directories on free ports, with new certificates: the archive holds no keys.
     fn start(root: &Path) -> Self {
         run(root, BINARY, &["ca", "init", "--dir", "ca", "--cluster", "shop"]);
-        let mut cluster = Self { processes: Vec::new(), ports: free_ports() };
+        let mut cluster = Self { processes: Vec::new(), ports: Ports::reserve() };
         for number in 1..=NODES {
             run(root, BINARY, &["ca", "issue", "--dir", "ca", "--name", &format!("node-{number}")]);
             let file = root.join(format!("{number}.toml"));
             let mut text = fs::read_to_string(&file).unwrap();
-            for (node, ports) in cluster.ports.iter().enumerate() {
-                for (stored, port) in STORED_PORTS.iter().zip(ports) {
+            for node in 0..NODES {
+                for (kind, stored) in STORED_PORTS.iter().enumerate() {
+                    let port = cluster.ports.port(3 * node + kind);
                     text = text.replace(&format!(":{}\"", stored + node), &format!(":{port}\""));
                 }
             }
             fs::write(&file, text).unwrap();
-            let log = File::create(root.join(format!("{number}.log"))).unwrap();
             let mut command = Command::new(BINARY);
-            command.args(["node", "--chaos-entities", "--config"]).arg(file).stdin(Stdio::null()).stderr(log);
-            cluster.processes.push(command.spawn().unwrap());
+            command.args(["node", "--chaos-entities", "--config"]).arg(file);
+            cluster.processes.push(Process::spawn(&mut command));
         }
         for node in 0..NODES {
             cluster.http(node, "GET", "/readyz", "").expect("the route exists");
@@ -101,17 +97,11 @@ impl Cluster {
     /// The body of an answer, or `None` for 404. Repeats the request while the node is unavailable.
     fn http(&self, node: usize, method: &str, path: &str, body: &str) -> Option<String> {
         until(&format!("{method} {path} at node {node}"), || {
-            let mut stream = connect(self.ports[node][1])?;
-            write!(stream, "{method} {path} HTTP/1.0\r\ncontent-length: {}\r\n\r\n{body}", body.len())
-                .ok()?;
-            let mut answer = String::new();
-            stream.read_to_string(&mut answer).ok()?;
-            let (head, body) = answer.split_once("\r\n\r\n")?;
-            match head.split(' ').nth(1)? {
-                "200" => Some(Some(body.to_owned())),
-                "404" => Some(None),
-                "503" | "504" => None,
-                _ => panic!("{method} {path}: {answer}"),
+            match http::request(self.ports.address(3 * node + 1), method, path, body)? {
+                (200, body) => Some(Some(body)),
+                (404, _) => Some(None),
+                (503 | 504, _) => None,
+                answer => panic!("{method} {path}: {answer:?}"),
             }
         })
     }
@@ -119,9 +109,9 @@ impl Cluster {
     /// The text of a bulk reply, or else the first line of the reply. Repeats the command after an error.
     fn redis(&self, node: usize, words: &[&str]) -> String {
         until(&format!("{words:?} at node {node}"), || {
-            let mut stream = connect(self.ports[node][2])?;
             let bulks: String = words.iter().map(|word| format!("${}\r\n{word}\r\n", word.len())).collect();
-            write!(stream, "*{}\r\n{bulks}", words.len()).ok()?;
+            let stream =
+                http::send_raw(self.ports.address(3 * node + 2), &format!("*{}\r\n{bulks}", words.len()))?;
             let mut lines = BufReader::new(stream).lines();
             let first = lines.next()?.ok().filter(|line| !line.starts_with('-'))?;
             if first.starts_with('$') && first != "$-1" { lines.next()?.ok() } else { Some(first) }
@@ -129,45 +119,6 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for process in &mut self.processes {
-            // An error means that it has ended.
-            let _ = process.kill();
-            let _ = process.wait();
-        }
-    }
-}
-
-/// Ports below those of outgoing connections, and apart from those of the other tests.
-fn free_ports() -> [[u16; 3]; NODES] {
-    let is_free = |port: &u16| {
-        TcpListener::bind(("127.0.0.1", *port)).is_ok() && UdpSocket::bind(("127.0.0.1", *port)).is_ok()
-    };
-    let first = 8_500 + (std::process::id() % 100) as u16 * 12;
-    let mut free = (first..10_000).filter(is_free);
-    [(); NODES].map(|()| [(); 3].map(|()| free.next().expect("a free port")))
-}
-
-fn connect(port: u16) -> Option<TcpStream> {
-    let stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
-    stream.set_read_timeout(Some(Duration::from_secs(20))).ok()?;
-    Some(stream)
-}
-
 fn run(directory: &Path, program: &str, arguments: &[&str]) -> String {
-    let output = Command::new(program).args(arguments).current_dir(directory).output().unwrap();
-    assert!(output.status.success(), "{arguments:?}: {}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8(output.stdout).unwrap()
-}
-
-fn until<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + TIMEOUT;
-    while Instant::now() < deadline {
-        if let Some(found) = attempt() {
-            return found;
-        }
-        thread::sleep(Duration::from_millis(50));
-    }
-    panic!("not within {TIMEOUT:?}: {what}");
+    synod_testkit::run(Command::new(program).args(arguments).current_dir(directory)).success()
 }

@@ -9,7 +9,7 @@ use synod::node::LogOptions;
 use synod::services::members::{Cluster, Entry};
 use synod::sim::{Boot, SimCluster};
 use synod::transport::PeerName;
-use tokio::time::{Instant, sleep};
+use synod_testkit::poll_every;
 
 /// Those of them that a test names found the cluster. Other nodes join.
 pub(crate) const VOTERS: [&str; 3] = ["a", "b", "c"];
@@ -33,13 +33,8 @@ pub(crate) fn run<T: Clone + 'static, F: Future<Output = Result<T, StartError>> 
 }
 
 /// Waits until a condition holds, and returns how long that took in virtual time.
-pub(crate) async fn until(what: &str, limit: Duration, mut holds: impl AsyncFnMut() -> bool) -> Duration {
-    let start = Instant::now();
-    while !holds().await {
-        assert!(start.elapsed() < limit, "not within {limit:?}: {what}");
-        sleep(Duration::from_millis(10)).await;
-    }
-    start.elapsed()
+pub(crate) async fn until(what: &str, limit: Duration, holds: impl AsyncFnMut() -> bool) -> Duration {
+    poll_every(Duration::from_millis(10), limit, what, holds).await
 }
 
 pub(crate) const fn seconds(seconds: u64) -> Duration {

@@ -12,7 +12,7 @@ use synod::services::members::{Cluster, Entry, MemberState};
 use synod::sim::{Boot, SimCluster};
 use synod::transport::PeerName;
 use synod_store::{Level, NodeState, NodeStores, Store, StoreDefinition, StoreReport, StoreState, Stores};
-use tokio::time::{Instant, sleep};
+use synod_testkit::poll_every;
 
 pub(crate) const THREE: [&str; 3] = ["a", "b", "c"];
 pub(crate) const FOUR: [&str; 4] = ["a", "b", "c", "d"];
@@ -97,12 +97,8 @@ pub(crate) async fn until_problem(node: &Node, words: &str) {
     .await;
 }
 
-pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let start = Instant::now();
-    while !holds().await {
-        assert!(start.elapsed() < seconds(60), "not within a minute: {what}");
-        sleep(Duration::from_millis(200)).await;
-    }
+pub(crate) async fn until(what: &str, holds: impl AsyncFnMut() -> bool) {
+    poll_every(Duration::from_millis(200), seconds(60), what, holds).await;
 }
 
 pub(crate) const fn seconds(seconds: u64) -> Duration {

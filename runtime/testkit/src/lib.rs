@@ -1,4 +1,4 @@
-//! What the tests of synod share: child processes, ports, polling and HTTP calls.
+//! Child processes, ports, polling and HTTP calls for the tests of synod.
 //!
 //! A function panics where its test has to fail. Each wait in real time ends after [`TIMEOUT`].
 //! Simulated clusters are not here, but in `synod::sim`.
@@ -12,7 +12,7 @@ mod process_tree;
 
 pub use capture::Capture;
 pub use polling::{TIMEOUT, eventually, poll_every, soon, until};
-pub use ports::Ports;
+pub use ports::{Ports, silent_address};
 pub use process::{Finished, Process, child_arguments, run, test_as_child};
 pub use process_tree::{has_ended, signal};
 pub use rustix::process::Signal;

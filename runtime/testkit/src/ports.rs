@@ -3,6 +3,7 @@
 //! Other servers listen on port 0.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use crate::until;
@@ -45,6 +46,12 @@ impl Ports {
         let is_free = |address| TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok();
         (first..last).map(loopback).all(is_free).then_some(Self { first, _lock: lock })
     }
+}
+
+/// The address of a UDP socket that never answers, for a peer that is absent.
+pub fn silent_address() -> String {
+    static SOCKET: LazyLock<UdpSocket> = LazyLock::new(|| UdpSocket::bind(loopback(0)).unwrap());
+    SOCKET.local_addr().unwrap().to_string()
 }
 
 fn loopback(port: u16) -> SocketAddr {

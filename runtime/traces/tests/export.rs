@@ -3,10 +3,11 @@
 use synod::prelude::*;
 use synod::sim::simulate;
 use synod::telemetry::Metrics;
+use synod_testkit::until;
 use synod_traces::{ExportOptions, Exporter};
 use tracing::info_span;
 
-use crate::collector::{Collector, TIMEOUT, exporting};
+use crate::collector::{Collector, exporting};
 
 /// The metrics of a node to which the exporter is attached.
 fn metrics_of(exporter: &Exporter) -> Metrics {
@@ -26,11 +27,9 @@ fn count(metrics: &Metrics, what: &str) -> usize {
 
 /// Waits until this many spans are counted as exported or dropped.
 fn wait_for_counts(metrics: &Metrics, spans: usize) {
-    let until = std::time::Instant::now() + TIMEOUT;
-    while count(metrics, "exported") + count(metrics, "dropped") < spans {
-        assert!(std::time::Instant::now() < until, "{}", metrics.render());
-        std::thread::sleep(std::time::Duration::from_millis(10));
-    }
+    until("all spans are counted", || {
+        (count(metrics, "exported") + count(metrics, "dropped") >= spans).then_some(())
+    });
 }
 
 #[test]

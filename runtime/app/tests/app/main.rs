@@ -1,5 +1,9 @@
 //! Tests of `App`: its parts on simulated nodes, and its process. The tests of `samples/shop` cover the cluster for development.
+//!
+//! Each `App` has the HTTP API and the dashboard, so their tests share this binary.
 
+mod dashboard;
+mod gateway;
 mod greeter;
 mod process;
 mod registration;

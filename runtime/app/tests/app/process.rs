@@ -1,15 +1,15 @@
 //! One node of a program as a process. The test binary starts itself for that.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpStream};
-use std::process::{Child, ChildStderr, Command, Stdio};
+use std::io::Write;
+use std::net::SocketAddr;
 
 use clap::Parser;
-use synod_app::cli::processes::{Place, choose_quic, prepare};
+use synod_app::cli::processes::{Place, prepare};
 use synod_app::discovery::config::{ConfigCentre, Document, WriteOptions};
 use synod_app::http::{Right, Route, RouteRequest};
 use synod_app::prelude::*;
 use synod_app::process::{NodeOptions, run_node};
+use synod_testkit::{Ports, Process, child_arguments, http, test_as_child};
 use tempfile::TempDir;
 
 use crate::greeter::Greeter;
@@ -90,8 +90,8 @@ async fn discount(node: Data<Node>, mut prices: LiveConfig<Prices>) -> HttpResul
 #[test]
 #[ignore = "the other tests run it as a process"]
 fn program() {
-    let Ok(line) = std::env::var("APP_ARGUMENTS") else { return };
-    let Arguments { program, config, options } = Arguments::parse_from(line.split('\n'));
+    let Some(line) = child_arguments() else { return };
+    let Arguments { program, config, options } = Arguments::parse_from(line);
     let app = App::new("greeter").version("1.2.3").settings::<Settings>();
     let app = match program.as_str() {
         "config" => app.config::<Prices>("prices").post("/discount", discount),
@@ -111,51 +111,25 @@ fn program() {
     assert!(run_node(app, config, options).is_ok());
 }
 
-pub(crate) struct Process {
-    child: Child,
-    log: BufReader<ChildStderr>,
-    /// The part of the log that was read.
-    logged: String,
+pub(crate) struct Program {
+    pub(crate) child: Process,
     _root: TempDir,
+    _ports: Ports,
 }
 
-impl Process {
+impl Program {
     pub(crate) fn start(program: &str, section: &str, options: &[&str]) -> Self {
         let (root, any) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], 0)));
-        let mut places = Place::all(root.path(), &[any], &choose_quic(1).unwrap());
+        let ports = Ports::reserve();
+        let mut places = Place::all(root.path(), &[any], &[ports.port(0)]);
         places[0].app = Some(any);
         prepare(root.path(), &places).unwrap();
         let config = places[0].config();
         write!(std::fs::File::options().append(true).open(&config).unwrap(), "[app]\n{section}").unwrap();
         let line = [&["greeter", program, config.to_str().unwrap(), "--exit-with-stdin"], options].concat();
-        let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "process::program", "--ignored"])
-            .envs([("APP_ARGUMENTS", &*line.join("\n")), ("SYNOD_APP_TIMES", "2"), ("SYNOD_LOG", "info")])
-            .env("SYNOD_GREETER_NAME", "you")
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        Self { log: BufReader::new(child.stderr.take().unwrap()), logged: String::new(), child, _root: root }
-    }
-
-    /// What follows `text` in the next line of the log that contains it.
-    pub(crate) fn logged_after(&mut self, text: &str) -> String {
-        let mut lines = self.log.by_ref().lines().map(Result::unwrap).inspect(|line| self.logged += line);
-        let found = lines.find_map(|line| Some(line.split_once(text)?.1.to_owned()));
-        found.unwrap_or_else(|| panic!("the log ended without {text:?}: {}", self.logged))
-    }
-
-    /// Waits for the end of the log.
-    pub(crate) fn whole_log(&mut self) -> String {
-        self.log.read_to_string(&mut self.logged).unwrap();
-        self.logged.clone()
-    }
-
-    /// Begins its shutdown.
-    pub(crate) fn stop(&mut self) {
-        drop(self.child.stdin.take());
+        let mut command = test_as_child("process::program", &line);
+        command.envs([("SYNOD_APP_TIMES", "2"), ("SYNOD_LOG", "info"), ("SYNOD_GREETER_NAME", "you")]);
+        Self { child: Process::spawn(&mut command), _root: root, _ports: ports }
     }
 
     fn exchange(&mut self, request: &str) -> String {
@@ -164,22 +138,19 @@ impl Process {
 
     /// Sends a request to the address that the log has after `text`.
     fn exchange_with(&mut self, text: &str, request: &str) -> String {
-        let mut stream = TcpStream::connect(self.logged_after(text)).unwrap();
-        stream.write_all(request.as_bytes()).unwrap();
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).unwrap();
-        answer
+        let address = self.child.stderr.after(text).parse().unwrap();
+        std::io::read_to_string(http::send_raw(address, request).unwrap()).unwrap()
     }
 
     /// Closes its standard input, and waits for its end.
     pub(crate) fn succeeds(mut self) -> bool {
-        self.child.wait().unwrap().success()
+        self.child.stop().success()
     }
 }
 
 #[test]
 fn a_route_gets_the_node_and_the_settings_with_their_overrides() {
-    let mut process = Process::start("routes", "greeting = 'hi'\ntimes = 1", &["--set", "app.greeting=42"]);
+    let mut process = Program::start("routes", "greeting = 'hi'\ntimes = 1", &["--set", "app.greeting=42"]);
     let answer = process.exchange("GET /greet HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("4242 from node-1"), "{answer}");
     assert!(process.succeeds());
@@ -187,7 +158,7 @@ fn a_route_gets_the_node_and_the_settings_with_their_overrides() {
 
 #[test]
 fn the_requests_to_a_programs_routes_are_counted() {
-    let mut process = Process::start("routes", "greeting = 'hi'", &[]);
+    let mut process = Program::start("routes", "greeting = 'hi'", &[]);
     process.exchange("GET /nothing HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     let request = "GET /metrics HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
     let answer = process.exchange_with("serving HTTP address=", request);
@@ -201,7 +172,7 @@ fn a_program_has_the_dashboard_unless_it_uses_its_path() {
     for (program, section, wanted) in
         [("routes", "", "</html>"), ("own page", "[ui]\ntitle = 'mine'", "mine")]
     {
-        let mut process = Process::start(program, &format!("greeting = ''\n{section}"), &[]);
+        let mut process = Program::start(program, &format!("greeting = ''\n{section}"), &[]);
         let request = "GET /ui HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
         let answer = process.exchange_with("serving HTTP address=", request);
         assert!(answer.starts_with("HTTP/1.1 200") && answer.trim_end().ends_with(wanted), "{answer}");
@@ -211,7 +182,7 @@ fn a_program_has_the_dashboard_unless_it_uses_its_path() {
 
 #[test]
 fn a_route_gets_the_live_value_of_a_document() {
-    let mut process = Process::start("config", "greeting = 'hi'", &[]);
+    let mut process = Program::start("config", "greeting = 'hi'", &[]);
     let answer = process.exchange("POST /discount HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
     assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("0 then 7"), "{answer}");
     assert!(process.succeeds());
@@ -220,7 +191,7 @@ fn a_route_gets_the_live_value_of_a_document() {
 #[test]
 fn a_feature_reads_its_section_and_serves_its_route_on_the_operators_port() {
     let sections = "greeting = ''\n[greeter]\nword = 'hi'\nname = 'me'";
-    let mut process = Process::start("feature", sections, &["--set", "greeter.mark=!"]);
+    let mut process = Program::start("feature", sections, &["--set", "greeter.mark=!"]);
     let request = "GET /greeter HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
     let answer = process.exchange_with("serving HTTP address=", request);
     assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("hi you!"), "{answer}");
@@ -229,7 +200,7 @@ fn a_feature_reads_its_section_and_serves_its_route_on_the_operators_port() {
 
 #[test]
 fn the_metrics_of_backups_that_the_alerts_read_are_served() {
-    let mut process = Process::start("routes", "greeting = ''\n[backup]\ndirectory = 'backups'", &[]);
+    let mut process = Program::start("routes", "greeting = ''\n[backup]\ndirectory = 'backups'", &[]);
     let request = "GET /metrics HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n";
     let served = process.exchange_with("serving HTTP address=", request);
     let deploy = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy");
@@ -244,9 +215,9 @@ fn the_metrics_of_backups_that_the_alerts_read_are_served() {
 
 #[test]
 fn a_server_of_the_program_gets_the_port_and_its_end_stops_the_node() {
-    let mut process = Process::start("own", "greeting = ''", &[]);
+    let mut process = Program::start("own", "greeting = ''", &[]);
     assert_eq!(process.exchange(""), "node-1");
-    assert_eq!(process.logged_after("greeter: listen.app: "), "cannot serve: one client is enough");
+    assert_eq!(process.child.stderr.after("greeter: listen.app: "), "cannot serve: one client is enough");
     assert!(!process.succeeds());
 }
 
@@ -270,8 +241,8 @@ fn a_wrong_setting_or_a_failed_hook_ends_the_process_with_its_cause() {
         ("backup", "greeting = ''\n[backup]\nbucket = 'b'", &[], "cannot start the feature backup: b"),
         ("hook", "greeting = ''", &[], "greeter: cannot run the start hook: no database"),
     ] {
-        let mut process = Process::start(program, section, options);
-        process.logged_after(cause);
+        let mut process = Program::start(program, section, options);
+        process.child.stderr.after(cause);
         assert!(!process.succeeds(), "{cause}");
     }
 }

@@ -2,40 +2,34 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use synod_testkit::{http, until};
 
-use crate::process::Process;
-
-const TIMEOUT: Duration = Duration::from_secs(120);
+use crate::process::Program;
 
 /// Starts a program. Gives its process, its own port and the operator's address.
-fn start(program: &str, section: &str, options: &[&str]) -> (Process, u16, String) {
-    let mut process = Process::start(program, &format!("greeting = ''\n{section}"), options);
-    let own = process.logged_after("serving the program's routes address=");
-    let operator = process.logged_after("serving HTTP address=");
+fn start(program: &str, section: &str, options: &[&str]) -> (Program, u16, String) {
+    let mut process = Program::start(program, &format!("greeting = ''\n{section}"), options);
+    let own = process.child.stderr.after("serving the program's routes address=");
+    let operator = process.child.stderr.after("serving HTTP address=");
     (process, own.rsplit_once(':').unwrap().1.parse().unwrap(), operator)
 }
 
 fn get(address: &str, path: &str) -> String {
-    let mut stream = TcpStream::connect(address).unwrap();
-    write!(stream, "GET {path} HTTP/1.0\r\n\r\n").unwrap();
-    std::io::read_to_string(stream).unwrap().split_once("\r\n\r\n").unwrap().1.to_owned()
+    http::request(address.parse().unwrap(), "GET", path, "").unwrap().1
 }
 
 /// Follows the service until it has so many instances.
 fn instances(operator: &str, count: usize) -> Value {
-    let (begun, mut after) = (Instant::now(), 0);
-    loop {
+    let mut after = 0;
+    until(&format!("the service has {count} instances"), || {
         let path = format!("/services/greeter?after={after}&wait_ms=1000");
         let list: Value = serde_json::from_str(&get(operator, &path)).unwrap();
-        if list["instances"].as_array().is_some_and(|instances| instances.len() == count) {
-            return list["instances"].clone();
-        }
-        assert!(begun.elapsed() < TIMEOUT, "{list}");
         after = list["index"].as_u64().unwrap_or(after);
-    }
+        list["instances"].as_array().filter(|instances| instances.len() == count).cloned()
+    })
+    .into()
 }
 
 #[test]
@@ -55,7 +49,7 @@ fn a_program_registers_its_port_and_leaves_while_it_still_serves() {
     let head = "Host: a\r\nConnection: close\r\nExpect: 100-continue\r\nContent-Length: 4";
     write!(open, "POST /echo HTTP/1.1\r\n{head}\r\n\r\n").unwrap();
     open.read_exact(&mut [0; "HTTP/1.1 100".len()]).unwrap();
-    process.stop();
+    process.child.stdin = None;
     instances(&operator, 0);
     open.write_all(b"late").unwrap();
     assert!(std::io::read_to_string(open).unwrap().ends_with("late"));
@@ -88,14 +82,10 @@ fn a_program_that_does_not_register_serves_all_the_same() {
         instances(&operator, 0);
         assert!(get(&format!("127.0.0.1:{port}"), "/greet").ends_with("from node-1"));
         // It becomes a monitor after it is a member, which is when it would register.
-        let begun = Instant::now();
-        while !get(&operator, "/status").contains(r#""monitors":1"#) {
-            assert!(begun.elapsed() < TIMEOUT);
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        until("it is a monitor", || get(&operator, "/status").contains(r#""monitors":1"#).then_some(()));
         assert_eq!(get(&operator, "/services"), r#"{"services":[]}"#);
-        process.stop();
-        let log = process.whole_log();
+        process.child.stdin = None;
+        let log = process.child.stderr.whole();
         assert!(!log.contains("is in the registry") && warning.is_none_or(|it| log.contains(it)), "{log}");
         assert!(process.succeeds());
     }
@@ -111,8 +101,8 @@ fn a_wrong_key_of_the_section_is_refused_before_the_start() {
         ("port = 0", &[], "node.toml: registry.port: invalid value"),
         ("", &["--set", "registry.weight=0"], "--set registry.weight: registry.weight: weight is 0"),
     ] {
-        let mut process = Process::start("routes", &format!("greeting = ''\n[registry]\n{section}"), options);
-        process.logged_after(cause);
+        let mut process = Program::start("routes", &format!("greeting = ''\n[registry]\n{section}"), options);
+        process.child.stderr.after(cause);
         assert!(!process.succeeds(), "{cause}");
     }
 }

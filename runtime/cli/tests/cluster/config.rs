@@ -1,21 +1,11 @@
 //! `synod config` on real processes: releases, tokens, and a backup that is restored.
 
 use std::fs;
-use std::io::{BufRead, BufReader};
-use std::process::{Command, Stdio};
+use std::process::Command;
+
+use synod_testkit::Process;
 
 use super::{BINARY, Cluster, NAMES, until};
-
-/// Runs each line at a node, and checks its success and some words of its output, in which spaces count as one.
-pub(super) fn check(cluster: &Cluster, place: usize, script: &[(&str, bool, &str)]) {
-    for (line, succeeds, words) in script {
-        let (done, said) =
-            cluster.run(&format!("{line} --addr 127.0.0.1:{} --timeout 120", cluster.http(place)));
-        assert!(!said.contains(|it: char| it.is_control() && it != '\n'), "{line}: {said:?}");
-        let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(done == *succeeds && said.contains(words), "{line}: {said}");
-    }
-}
 
 fn write_files(cluster: &Cluster) {
     let windows: Vec<u8> =
@@ -42,15 +32,12 @@ fn a_document_is_released_compared_watched_and_restored_from_a_backup() {
     let mut cluster = Cluster::start("");
     write_files(&cluster);
     wait_for_members(&cluster);
-    let mut watch = Command::new(BINARY)
-        .args(["config", "watch", "prices", "--addr", &format!("127.0.0.1:{}", cluster.http(2))])
-        .stdout(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut watched = BufReader::new(watch.stdout.take().unwrap()).lines().map(Result::unwrap);
+    let address = cluster.address(2).to_string();
+    let mut watch =
+        Process::spawn(Command::new(BINARY).args(["config", "watch", "prices", "--addr", &address]));
+    let watched = &mut watch.stdout;
     assert_eq!(watched.next().unwrap(), "# there is no document prices");
-    check(
-        &cluster,
+    cluster.check(
         0,
         &[
             ("config get prices", false, "there is no document prices"),
@@ -87,13 +74,19 @@ fn a_document_is_released_compared_watched_and_restored_from_a_backup() {
             ("config rollback prices", true, "version 4 is released to all nodes"),
             ("config history prices", true, "withdrawn"),
             ("backup all.backup --all", true, ""),
+        ],
+    );
+    // A watch may skip a version that is replaced soon.
+    assert!(watched.any(|line| line == "# version 4, released to all nodes"));
+    cluster.check(
+        0,
+        &[
             ("config delete prices", true, "prices is deleted"),
             ("config delete prices", false, "there is no document prices"),
         ],
     );
-    assert!(watched.any(|line| line == "# version 4, released to all nodes"));
     assert_eq!(watched.take(3).last().unwrap(), "# there is no document prices");
-    watch.kill().and_then(|()| watch.wait()).unwrap();
+    drop(watch);
     for query in ["shares=10", "zones=", "share=", "share=1&share=2", "format=yaml"] {
         let answer = cluster.request(1, "PUT", &format!("/config/prices?{query}"), "a = 1").unwrap();
         assert!(answer.0 == 400 && answer.1.contains("not_executed"), "{query}: {answer:?}");
@@ -106,8 +99,7 @@ fn a_document_is_released_compared_watched_and_restored_from_a_backup() {
     assert!(done, "{said}");
     (0..3).for_each(|place| cluster.begin(place));
     wait_for_members(&cluster);
-    check(
-        &cluster,
+    cluster.check(
         1,
         &[
             ("config get prices --json", true, r##""text":"# sale\ndiscount = 10\n""##),
@@ -135,8 +127,7 @@ fn a_token_reads_and_writes_only_the_documents_below_its_prefixes() {
     fs::write(&file, fs::read_to_string(&file).unwrap() + "[http]\ntokens = 'tokens.toml'\n").unwrap();
     cluster.begin(0);
     until("node-1 is ready", || cluster.request(0, "GET", "/readyz", "").filter(|it| it.0 == 200));
-    check(
-        &cluster,
+    cluster.check(
         0,
         &[
             ("config put a 10.toml --token-file ada", true, "version 1"),
@@ -163,9 +154,8 @@ fn a_token_reads_and_writes_only_the_documents_below_its_prefixes() {
         "kv get synod/names/synod-config/documents/b",
         "kv range synod/names/synod-config/history/",
     ] {
-        check(&cluster, 0, &[(&format!("{line} --token-file ada"), false, "ada")]);
+        cluster.check(0, &[(&format!("{line} --token-file ada"), false, "ada")]);
     }
-    let listed =
-        cluster.run(&format!("config list --json --token-file ada --addr 127.0.0.1:{}", cluster.http(0))).1;
+    let listed = cluster.run(&format!("config list --json --token-file ada --addr {}", cluster.address(0))).1;
     assert!(listed.contains(r#""name":"a""#) && !listed.contains(r#""name":"b""#), "{listed}");
 }

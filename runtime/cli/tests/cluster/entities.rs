@@ -1,10 +1,8 @@
 //! `synod entities` against three nodes that host entities.
 
-use std::process::Command;
-
 use serde_json::Value;
 
-use super::{BINARY, Cluster, until};
+use super::{Cluster, until};
 
 #[test]
 fn an_operator_lists_and_shows_entities_whose_ids_stay_text() {
@@ -14,14 +12,7 @@ fn an_operator_lists_and_shows_entities_whose_ids_stay_text() {
             || cluster.request(2, "POST", &format!("/entities/cell/{id}/chaos.Access"), r#"{"Write":7}"#);
         until("the entity answers", || write().filter(|(status, _)| *status == 200));
     }
-    let run = |arguments: &[&str]| {
-        let address = format!("127.0.0.1:{}", cluster.http(2));
-        let mut command = Command::new(BINARY);
-        command.args(["entities", "--timeout", "120", "--addr", &address]).args(arguments);
-        let output = command.output().unwrap();
-        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        (output.status.success(), text)
-    };
+    let run = |arguments: &[&str]| cluster.run_at(2, &[&["entities"], arguments].concat().join(" "));
     until("all shards have hosts", || run(&[]).0.then_some(()));
     for (arguments, succeeds, words) in [
         (&["kinds"][..], true, "cell members and clients 3"),
@@ -38,8 +29,6 @@ fn an_operator_lists_and_shows_entities_whose_ids_stay_text() {
         (&["drop", "0", "1"], false, "shard 0 has no undelivered send 1"),
     ] {
         let (succeeded, text) = run(arguments);
-        assert!(!text.contains(|it: char| it.is_control() && it != '\n'), "{arguments:?}: {text:?}");
-        let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(succeeded == succeeds && text.contains(words), "{arguments:?}: {text}");
     }
     let page =

@@ -1,30 +1,20 @@
 //! Real processes that meet another cluster, start on a wrong directory, or return after their removal.
 
 use std::fs;
-use std::process::Command;
 
-use rustix::process::Signal;
+use synod_testkit::Signal;
 
-use super::{BINARY, Cluster, NAMES, synod, until};
+use super::{Cluster, NAMES, synod, until};
 
 impl Cluster {
-    /// Runs a command in the folder of the nodes. Gives whether it succeeded, and all that it printed.
-    pub(super) fn run(&self, line: &str) -> (bool, String) {
-        let output =
-            Command::new(BINARY).args(line.split(' ')).current_dir(self.root.path()).output().unwrap();
-        (output.status.success(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
-    }
-
     fn identity(&self, place: usize) -> String {
         until("the node knows its cluster", || Some(self.status(place)?["identity"].as_str()?.to_owned()))
     }
 
     /// Waits until a node has failed, and gives its log.
     fn failure(&mut self, place: usize) -> String {
-        let child = self.running[place].as_mut().expect("it was started");
-        assert!(!until("the node ends", || child.try_wait().unwrap()).success());
-        self.running[place] = None;
-        fs::read_to_string(self.root.path().join(format!("{}.log", NAMES[place]))).unwrap()
+        assert!(!self.process(place).wait().success());
+        self.process(place).stderr.whole()
     }
 
     /// Three voters that have stored their identity and are killed.
@@ -102,7 +92,7 @@ fn a_backup_restored_into_one_voter_does_not_replace_the_cluster() {
     (0..3).for_each(|place| cluster.begin(place));
     cluster.put(&[1, 2], "new");
     until("status names both clusters", || {
-        let (done, said) = cluster.run(&format!("status --addr 127.0.0.1:{}", cluster.http(1)));
+        let (done, said) = cluster.run(&format!("status --addr {}", cluster.address(1)));
         (!done && said.contains(&identity) && said.contains("node-1 belongs to a new cluster")).then_some(())
     });
     // A restored node waits up to two seconds for its registers before it listens.
@@ -112,7 +102,7 @@ fn a_backup_restored_into_one_voter_does_not_replace_the_cluster() {
 #[test]
 fn a_removed_voter_returns_as_a_node_without_a_vote_and_drains_itself() {
     let mut cluster = Cluster::start("");
-    let [first, last] = [0, 2].map(|place| format!("127.0.0.1:{}", cluster.http(place)));
+    let [first, last] = [0, 2].map(|place| cluster.address(place).to_string());
     let is_listed =
         |cluster: &Cluster| cluster.run(&format!("nodes --addr {first}")).1.contains("node-3  up");
     until("node-3 is up", || is_listed(&cluster).then_some(()));
@@ -139,8 +129,8 @@ fn a_single_node_whose_registers_lose_their_end_says_so_and_begins_again_when_to
     };
     put(&cluster, "earlier value");
     put(&cluster, "later value");
-    cluster.signal(0, Signal::TERM);
-    cluster.running[0].take().unwrap().wait().unwrap();
+    cluster.process(0).signal(Signal::TERM);
+    cluster.process(0).wait();
 
     let segment = cluster.root.path().join("node-1/keys/00000001.segment");
     let bytes = fs::read(&segment).unwrap();
@@ -148,11 +138,12 @@ fn a_single_node_whose_registers_lose_their_end_says_so_and_begins_again_when_to
     fs::write(&segment, &bytes[..later]).unwrap();
     cluster.begin(0);
     until("status names the registers", || {
-        let (done, said) = cluster.run(&format!("status --addr 127.0.0.1:{}", cluster.http(0)));
+        let (done, said) = cluster.run(&format!("status --addr {}", cluster.address(0)));
         (!done && said.contains("the registers of default do not answer")).then_some(())
     });
-    let log = fs::read_to_string(cluster.root.path().join("node-1.log")).unwrap();
-    assert!(log.contains("00000001.segment") && log.contains("its end is lost"), "{log}");
+    cluster.process(0).stderr.line_with("its end is lost");
+    let log = cluster.process(0).stderr.so_far();
+    assert!(log.contains("00000001.segment"), "{log}");
 
     cluster.kill(0);
     let (done, said) = cluster.run("recover --config node-1.toml --registers --yes");

@@ -1,14 +1,12 @@
 //! A node without the map's data serves a command, or refuses it at once with the cause.
 
-use std::process::Command;
-
-use super::{BINARY, Cluster, synod, until};
+use super::{Cluster, synod, until};
 
 #[test]
 fn commands_at_a_node_without_the_data_work_or_are_refused_at_once() {
     let cluster = Cluster::start("");
     cluster.put(&[0, 1, 2], "before");
-    let address = |place| format!("127.0.0.1:{}", cluster.http(place));
+    let address = |place| cluster.address(place).to_string();
     synod(&["member", "remove", "node-3", "--addr", &address(0), "--timeout", "120"]);
     until("it knows that it is out", || cluster.status(2).filter(|status| status["role"] == "outsider"));
     // This it does not learn.
@@ -24,13 +22,7 @@ fn commands_at_a_node_without_the_data_work_or_are_refused_at_once() {
         "--timeout",
         "120",
     ]);
-    let run = |line: &str| {
-        let mut command = Command::new(BINARY);
-        command.args(line.split(' ')).args(["--addr", &address(2), "--timeout", "120"]);
-        let output = command.current_dir(cluster.root.path()).output().unwrap();
-        let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-        (output.status.success(), said.split_whitespace().collect::<Vec<_>>().join(" "))
-    };
+    let run = |line: &str| cluster.run_at(2, line);
     for (line, cause) in [
         ("kv watch", "no member"),
         ("snapshot", "holds no data"),

@@ -1,21 +1,21 @@
 //! `synod proxy` on real processes, and the access log of a node that serves the gateway.
 
 use std::fs;
-use std::io::Write;
-use std::net::TcpStream;
 
-use super::config::check;
-use super::{Cluster, NAMES, answer, until};
+use synod_testkit::http;
+
+use super::{Cluster, until};
 
 #[test]
 fn routes_are_checked_applied_explained_and_rolled_back() {
-    let cluster = Cluster::start_with("", &["--set", "proxy.listen=127.0.0.1:0", "--set", "proxy.workers=1"]);
+    let mut cluster =
+        Cluster::start_with("", &["--set", "proxy.listen=127.0.0.1:0", "--set", "proxy.workers=1"]);
     let routes = |path| {
         format!(
             "[[route]]\r\nname = 'carts'\r\npath = '/carts/{{id}}'\r\nmethods = ['POST']\r\nto.service = 'carts'\r\n\
              [[route]]\r\nname = 'ops'\r\npath = '{path}'\r\nrewrite = '/{{x}}'\r\naccess_log = true\r\n\
-             to.addresses = ['127.0.0.1:{}']\r\n",
-            cluster.http(1)
+             to.addresses = ['{}']\r\n",
+            cluster.address(1)
         )
     };
     let windows: Vec<u8> =
@@ -45,7 +45,7 @@ fn routes_are_checked_applied_explained_and_rolled_back() {
         ("proxy routes", true, "2 routes, version 2"),
         ("config rollback synod-proxy", true, "version 3"),
     ];
-    check(&cluster, 0, &script);
+    cluster.check(0, &script);
     let status = in_force(3);
     let script = [
         ("proxy routes", true, "carts POST * /carts/{id} * none - service carts"),
@@ -58,17 +58,12 @@ fn routes_are_checked_applied_explained_and_rolled_back() {
         ),
         ("proxy explain /v1/%zz", false, "without two hex digits"),
     ];
-    check(&cluster, 0, &script);
+    cluster.check(0, &script);
 
     until("the target is ready", || cluster.request(1, "GET", "/healthz", ""));
-    let mut stream =
-        TcpStream::connect(status["services"]["proxy_port"]["address"].as_str().unwrap()).unwrap();
-    stream.write_all(b"GET /v1/healthz?key=secret HTTP/1.0\r\n\r\n").unwrap();
-    let (status, _) = answer(stream).unwrap();
-    let log = || fs::read_to_string(cluster.root.path().join(format!("{}.log", NAMES[0]))).ok();
-    let line = until("the request is logged", || {
-        log()?.lines().find(|it| it.contains("route=ops")).map(str::to_owned)
-    });
+    let gateway = status["services"]["proxy_port"]["address"].as_str().unwrap().parse().unwrap();
+    let (status, _) = http::request(gateway, "GET", "/v1/healthz?key=secret", "").unwrap();
+    let line = cluster.process(0).stderr.line_with("route=ops");
     assert!(
         line.contains(&format!("path=\"/v1/healthz\" status={status}")) && !line.contains("secret"),
         "{line}"
@@ -80,8 +75,7 @@ fn apply_says_that_no_node_serves_the_routes() {
     let cluster = Cluster::start_with("", &[]);
     fs::write(cluster.root.path().join("none.toml"), "# No routes.").unwrap();
     until("all nodes answer", || {
-        let (done, said) =
-            cluster.run(&format!("proxy apply none.toml --addr 127.0.0.1:{}", cluster.http(0)));
+        let (done, said) = cluster.run(&format!("proxy apply none.toml --addr {}", cluster.address(0)));
         (done && said.contains("no node serves the routes: set proxy.listen")).then_some(())
     });
 }

@@ -9,7 +9,7 @@ fn the_shards_of_a_recovered_node_go_on_after_the_operator_has_agreed() {
         let ask = || cluster.request(2, "POST", "/entities/cell/one/chaos.Access", body);
         until("the entity answers", || ask().filter(|(status, _)| *status == 200)).1
     };
-    let address = format!("--addr 127.0.0.1:{}", cluster.http(2));
+    let address = format!("--addr {}", cluster.address(2));
     access(&cluster, r#"{"Write":7}"#);
     until("all shards have a host", || cluster.run(&format!("shards {address}")).0.then_some(()));
     // Without node-1, every write needs node-3.

@@ -3,15 +3,13 @@
 use std::fs;
 use std::net::TcpListener;
 use std::pin::Pin;
-use std::process::{Command, Stdio};
 use std::sync::Arc;
+use std::time::Duration;
 
-use clap::Parser;
-use rustix::process::Signal;
 use serde_json::{Value, json};
 use synod::node::{Drain, Service};
 use synod_app::App;
-use synod_app::process::{NodeOptions, run_node};
+use synod_testkit::{Process, Signal, child_arguments, test_as_child};
 
 use super::{Cluster, NAMES, answer, until};
 
@@ -20,9 +18,7 @@ const TWO_VOTERS: &[&str] = &["--set", "members.voters=node-1,node-2"];
 impl Cluster {
     /// Runs `synod service` at a node. Gives whether it succeeded, and its output with single spaces.
     fn service(&self, place: usize, line: &str) -> (bool, String) {
-        let (done, said) =
-            self.run(&format!("service {line} --addr 127.0.0.1:{} --timeout 120", self.http(place)));
-        (done, said.split_whitespace().collect::<Vec<_>>().join(" "))
+        self.run_at(place, &format!("service {line}"))
     }
 
     /// Runs commands at the node without a vote, each with its success and a part of its output.
@@ -91,7 +87,7 @@ fn commands(cluster: &Cluster) {
         "stock-1: in maintenance: disk stock-2: check service:stock-2 is warning: slow",
     );
     cluster.shows(2, "show stock --available --json", r#""instances":[{"id":"stock-2""#);
-    let status = cluster.run(&format!("status --addr 127.0.0.1:{}", cluster.http(0))).1;
+    let status = cluster.run(&format!("status --addr {}", cluster.address(0))).1;
     assert!(
         status.contains("registry: 2 services, 3 instances (1 passing, 1 warning, 1 critical)"),
         "{status}"
@@ -140,9 +136,12 @@ fn waiting(cluster: &Cluster) {
     let waits = get(&format!("{after}&wait_ms=60000"));
     assert_eq!(parsed(answer(get(&format!("{after}&wait_ms=300")))), before);
     assert_eq!(parsed(answer(get(&format!("{after}&timeout_ms=1000")))), before);
-    // The wait is longer than `answer` reads.
-    assert_eq!(parsed(answer(get(&format!("?after={}&wait_ms=60000", u64::MAX)))), before);
+    // The node must not wait for an index that it never gave out, so the client gives up first.
+    let ahead = get(&format!("?after={}&wait_ms=60000", u64::MAX));
+    ahead.set_read_timeout(Some(Duration::from_secs(45))).unwrap();
+    assert_eq!(parsed(answer(ahead)), before);
     assert!(cluster.service(0, "maintenance stock stock-1 --end").0);
+    waits.set_read_timeout(Some(Duration::from_secs(45))).unwrap();
     let changed = parsed(answer(waits));
     assert!(changed["index"].as_u64() > before["index"].as_u64(), "{changed}");
     assert_eq!(changed["instances"][0]["health"], "passing");
@@ -152,8 +151,8 @@ fn waiting(cluster: &Cluster) {
 }
 
 fn active_check(cluster: &Cluster) {
-    let server = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = server.local_addr().unwrap();
+    let server = TcpListener::bind(cluster.address(3)).unwrap();
+    let address = cluster.address(3);
     cluster.expect(&[(&format!("register db db-1 {address} --tcp {address} --interval 0.2"), true, "")]);
     cluster.shows(2, "list", "db 1 0 0");
     drop(server);
@@ -167,7 +166,7 @@ fn restore_with_tokens(cluster: &mut Cluster) {
         assert!(done, "{line}: {said}");
         said
     };
-    run(cluster, &format!("backup all.backup --all --addr 127.0.0.1:{}", cluster.http(0)));
+    run(cluster, &format!("backup all.backup --all --addr {}", cluster.address(0)));
     for (name, rights) in
         [("stock", "--read services/stock --write services/stock"), ("reader", "--read services/")]
     {
@@ -230,37 +229,25 @@ impl Service for NeverDrained {
     }
 }
 
-#[derive(Parser)]
-struct Arguments {
-    #[command(flatten)]
-    options: NodeOptions,
-}
-
 #[test]
 #[ignore = "another test runs it as a process"]
 fn program() {
-    let Ok(config) = std::env::var("TEST_NODE_FILE") else { return };
-    let port = format!("listen.app=127.0.0.1:{}", std::env::var("TEST_APP_PORT").unwrap());
-    let Arguments { options } = Arguments::parse_from(["node", "--exit-with-stdin", "--set", &port]);
+    let Some(arguments) = child_arguments() else { return };
     let app = App::new("web").get("/", async || "hello").on_start(async |node| {
         node.add_service(Arc::new(NeverDrained));
         Ok(())
     });
-    assert!(run_node(app, config.into(), options).is_ok());
+    crate::child_node::run(app, &arguments);
 }
 
 /// Runs the program as `node-3`, and waits until it answers on its own port.
 fn begin_program(cluster: &mut Cluster) {
-    let port = cluster.http(3);
-    let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", "cluster::services::program", "--ignored"]);
-    command
-        .env("TEST_NODE_FILE", cluster.root.path().join("node-3.toml"))
-        .env("TEST_APP_PORT", port.to_string());
+    let (config, port) =
+        (cluster.root.path().join("node-3.toml"), format!("--set=listen.app={}", cluster.address(3)));
+    let mut command = test_as_child("cluster::services::program", &[config.to_str().unwrap(), &port]);
     // Earlier releases left such variables to scripts.
     command.env("SYNOD_REGISTRY_URL", "images.example");
-    cluster.running[2] =
-        Some(command.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+    cluster.running[2] = Some(Process::spawn(&mut command));
     until("the program serves", || cluster.request(3, "GET", "/", "").filter(|(_, body)| body == "hello"));
 }
 
@@ -269,7 +256,7 @@ fn a_program_follows_its_membership_and_starts_without_a_majority() {
     let mut cluster = Cluster::start("");
     cluster.put(&[0, 1, 2], "founded");
     until("all are members", || {
-        let said = cluster.run(&format!("nodes --addr 127.0.0.1:{}", cluster.http(2))).1;
+        let said = cluster.run(&format!("nodes --addr {}", cluster.address(2))).1;
         (said.matches("  up").count() >= 3).then_some(())
     });
     (0..3).for_each(|place| cluster.kill(place));
@@ -277,12 +264,12 @@ fn a_program_follows_its_membership_and_starts_without_a_majority() {
     let (status, said) = until("it serves the operator", || cluster.request(2, "GET", "/services/web", ""));
     assert!(status == 503 && said.contains("majority"), "no empty list: {status} {said}");
     (0..2).for_each(|place| cluster.begin(place));
-    let passing = format!("web@node-3 127.0.0.1:{} passing", cluster.http(3));
+    let passing = format!("web@node-3 {} passing", cluster.address(3));
     cluster.shows(0, "show web", &passing);
 
-    cluster.signal(2, Signal::STOP);
+    cluster.process(2).signal(Signal::STOP);
     cluster.shows(0, "show web", "web@node-3: its process on node-3 is down");
-    cluster.signal(2, Signal::CONT);
+    cluster.process(2).signal(Signal::CONT);
     cluster.shows(0, "show web", &passing);
 
     let drain = |method| {

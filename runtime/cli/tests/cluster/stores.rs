@@ -4,24 +4,10 @@ use std::fs;
 
 use super::{Cluster, NAMES, until};
 
-/// Runs each line at a node, and checks its success and some words of its output, in which spaces count as one.
-fn check(cluster: &Cluster, place: usize, script: &[(&str, bool, &str)]) {
-    for (line, succeeds, words) in script {
-        let (done, said) = run(cluster, place, line);
-        assert!(done == *succeeds && said.contains(words), "{line}: {said}");
-    }
-}
-
-fn run(cluster: &Cluster, place: usize, line: &str) -> (bool, String) {
-    let (done, said) = cluster.run(&format!("{line} --addr 127.0.0.1:{} --timeout 120", cluster.http(place)));
-    (done, said.split_whitespace().collect::<Vec<_>>().join(" "))
-}
-
 #[test]
 fn stores_are_written_without_a_majority_and_restored_from_a_backup() {
     let mut cluster = Cluster::start("");
-    check(
-        &cluster,
+    cluster.check(
         0,
         &[
             ("store create carts --level best", false, "the levels are strong, quorum"),
@@ -44,21 +30,18 @@ fn stores_are_written_without_a_majority_and_restored_from_a_backup() {
         ],
     );
     until("all nodes keep the keys", || {
-        let (_, said) = run(&cluster, 1, "store status carts");
+        let (_, said) = cluster.run_at(1, "store status carts");
         (said.matches("ready").count() == 4).then_some(())
     });
     until("all nodes are reached", || {
-        run(&cluster, 1, "store sync notes").1.contains("all replicas agree").then_some(())
+        cluster.run_at(1, "store sync notes").1.contains("all replicas agree").then_some(())
     });
-    until("a backup is taken", || run(&cluster, 1, "backup all.backup --all").0.then_some(()));
+    until("a backup is taken", || cluster.run_at(1, "backup all.backup --all").0.then_some(()));
 
     (0..3).for_each(|place| cluster.kill(place));
     cluster.begin(2);
-    check(
-        &cluster,
-        2,
-        &[("store get notes ada", true, "first"), ("store put notes ada second", true, "set ada")],
-    );
+    cluster
+        .check(2, &[("store get notes ada", true, "first"), ("store put notes ada second", true, "set ada")]);
     cluster.kill(2);
 
     NAMES.iter().for_each(|name| fs::remove_dir_all(cluster.root.path().join(name)).unwrap());
@@ -66,8 +49,7 @@ fn stores_are_written_without_a_majority_and_restored_from_a_backup() {
         cluster.run("restore all.backup --config node-1.toml --config node-2.toml --config node-3.toml");
     assert!(done, "{said}");
     (0..3).for_each(|place| cluster.begin(place));
-    check(
-        &cluster,
+    cluster.check(
         1,
         &[
             ("store get carts ada --json", true, "[\"dGVh\",\"bWlsaw==\"]"),

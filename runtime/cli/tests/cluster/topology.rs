@@ -7,7 +7,7 @@ use super::{Cluster, NAMES, until};
 #[test]
 fn the_topology_is_shown_with_all_nodes_and_by_the_last_one() {
     let mut cluster = Cluster::start("");
-    let command = format!("topology --addr 127.0.0.1:{} --timeout 120", cluster.http(0));
+    let command = format!("topology --addr {} --timeout 120", cluster.address(0));
     let shown = |cluster: &Cluster, form: &str, words: &str| {
         until(words, || Some(cluster.run(&format!("{command}{form}")).1).filter(|said| said.contains(words)))
     };

@@ -2,16 +2,14 @@
 
 use std::fs::File;
 use std::io::Write;
-use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use clap::Parser;
 use serde_json::Value;
 use synod::services::entities::WorkflowOptions;
 use synod_app::prelude::*;
-use synod_app::process::{NodeOptions, run_node};
+use synod_testkit::{Process, child_arguments, test_as_child};
 
-use super::{BINARY, Cluster, NAMES, synod as succeed, until};
+use super::{Cluster, NAMES, synod as succeed, until};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Order(u64);
@@ -28,27 +26,19 @@ impl Order {
     }
 }
 
-#[derive(Parser)]
-struct Arguments {
-    #[command(flatten)]
-    options: NodeOptions,
-}
-
 #[test]
 #[ignore = "another test runs it as a process"]
 fn host() {
-    let Ok(config) = std::env::var("TEST_NODE_FILE") else { return };
+    let Some(arguments) = child_arguments() else { return };
     let mut options = WorkflowOptions::default();
     options.retry = RetryPolicy::pause_after(2);
     let app = App::new("test").entity_options(EntityOptions { shards: 2, ..EntityOptions::default() });
-    let app = if config.ends_with("node-1.toml") {
+    let app = if arguments[0].ends_with("node-1.toml") {
         app.pool("orders").entity::<Order>().kinds(|kinds| kinds.with_workflow_options("order", options))
     } else {
         app.pool("drafts").kinds(|kinds| kinds.with::<Order, OrderApi>("draft"))
     };
-    assert!(
-        run_node(app, config.into(), Arguments::parse_from(["node", "--exit-with-stdin"]).options).is_ok()
-    );
+    crate::child_node::run(app, &arguments);
 }
 
 /// `node-1` is the only voter.
@@ -64,30 +54,19 @@ fn start() -> Cluster {
             NAMES[place]
         )
         .unwrap();
-        let mut host = Command::new(std::env::current_exe().unwrap());
-        host.args(["--exact", "cluster::workflows::host", "--ignored"]).env("TEST_NODE_FILE", config);
-        cluster.running[place] =
-            Some(host.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+        let mut host = test_as_child("cluster::workflows::host", &[config.to_str().unwrap()]);
+        cluster.running[place] = Some(Process::spawn(&mut host));
     }
-    let first = format!("127.0.0.1:{}", cluster.http(0));
+    let first = cluster.address(0).to_string();
     succeed(&["member", "set", "--voters", "node-1", "--addr", &first, "--timeout", "120"]);
     let pools = || cluster.request(2, "GET", "/shards/pools", "").map(|(_, body)| body);
     until("both pools start", || pools().filter(|body| body.contains("drafts") && body.contains("orders")));
     cluster
 }
 
-/// Whether the command succeeds at this node, and its output with single spaces.
-fn run(cluster: &Cluster, place: usize, line: &str) -> (bool, String) {
-    let address = format!("127.0.0.1:{}", cluster.http(place));
-    let output = Command::new(BINARY).args(line.split(' ')).args(["--addr", &address]).output().unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert!(!text.contains(|it: char| it.is_control() && it != '\n'), "{line}: {text:?}");
-    (output.status.success(), text.split_whitespace().collect::<Vec<_>>().join(" "))
-}
-
 fn check(cluster: &Cluster, script: &[(&str, bool, &str)]) {
     for (line, succeeds, words) in script {
-        let (succeeded, text) = run(cluster, 2, &format!("workflows {line} --timeout 120"));
+        let (succeeded, text) = cluster.run_at(2, &format!("workflows {line}"));
         assert!(succeeded == *succeeds && text.contains(words), "{line}: {text}");
     }
 }
@@ -104,9 +83,9 @@ fn an_operator_lists_shows_resumes_cancels_and_kills_workflows() {
         });
     }
     until("all pause", || {
-        run(&cluster, 0, "status").1.contains("pool orders: 4 workflows are paused").then_some(())
+        cluster.run_at(0, "status").1.contains("pool orders: 4 workflows are paused").then_some(())
     });
-    until("all shards have hosts", || run(&cluster, 2, "workflows").0.then_some(()));
+    until("all shards have hosts", || cluster.run_at(2, "workflows").0.then_some(()));
     let script = [
         ("list", true, "Pool drafts No workflow matches. Pool orders kind entity id"),
         ("list --state paused --kind order", true, r"order \u{1b}[2J c order.Pay paused"),
@@ -125,7 +104,7 @@ fn an_operator_lists_shows_resumes_cancels_and_kills_workflows() {
     ];
     check(&cluster, &script);
     let page = |more: &str| {
-        let (_, text) = run(&cluster, 2, &format!("workflows list --kind order --json {more}"));
+        let (_, text) = cluster.run_at(2, &format!("workflows list --kind order --json {more}"));
         serde_json::from_str::<Value>(&text).expect(&text)
     };
     let first = page("--limit 1");
@@ -148,7 +127,7 @@ fn an_operator_lists_shows_resumes_cancels_and_kills_workflows() {
         [("-5 a", "State failed, after a cancel"), ("x/y b", "Result 42"), ("4 d", "State killed")]
     {
         until(words, || {
-            run(&cluster, 2, &format!("workflows show order {workflow}")).1.contains(words).then_some(())
+            cluster.run_at(2, &format!("workflows show order {workflow}")).1.contains(words).then_some(())
         });
     }
     cluster.kill(1);

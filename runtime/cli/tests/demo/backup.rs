@@ -3,15 +3,13 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::thread;
 use std::time::Duration;
 
-use rustix::process::{Signal, kill_process};
 use serde_json::Value;
+use synod_testkit::{Signal, http, signal};
 
 use super::{BINARY, Demo, json, leader, pid};
 
@@ -29,7 +27,7 @@ fn refused(arguments: &[&str]) -> String {
 
 /// Every row, its value and the index of its last write.
 pub(crate) fn rows(demo: &Demo) -> BTreeMap<String, (String, u64)> {
-    by_key(&json(&demo.synod(&["kv", "range", "--limit", "100000", "--json", "--timeout", "60"])))
+    by_key(&json(&demo.synod(&["kv", "range", "--limit", "100000", "--json"])))
 }
 
 pub(crate) fn by_key(range: &Value) -> BTreeMap<String, (String, u64)> {
@@ -54,17 +52,13 @@ fn import(demo: &Demo, file: &str) -> thread::JoinHandle<Output> {
 }
 
 /// A put with an idempotency key; gives the head of the answer.
-fn put(port: u16, key: &str, value: &str, idempotency: &str) -> String {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+fn put(demo: &Demo, key: &str, value: &str, idempotency: &str) -> String {
     let request = format!(
-        "PUT /kv/{key} HTTP/1.1\r\nHost: node\r\nConnection: close\r\nIdempotency-Key: {idempotency}\r\n\
-         Content-Length: {}\r\n\r\n{value}",
+        "PUT /kv/{key}?timeout_ms=60000 HTTP/1.1\r\nHost: node\r\nConnection: close\r\n\
+         Idempotency-Key: {idempotency}\r\nContent-Length: {}\r\n\r\n{value}",
         value.len()
     );
-    stream.write_all(request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    std::io::read_to_string(http::send_raw(demo.ports.address(0), &request).unwrap()).unwrap()
 }
 
 pub(crate) fn configs(root: &Path) -> Vec<String> {
@@ -97,7 +91,7 @@ fn a_cluster_goes_on_in_another_one_from_a_backup_taken_while_its_leader_died() 
     let during = row_file(&directory.path().join("during.txt"), 500..30_000);
     let mut demo = Demo::start(&first);
     assert!(import(&demo, &before).join().unwrap().status.success());
-    assert!(put(demo.port, "once", "first", "request-1").starts_with("HTTP/1.1 201"));
+    assert!(put(&demo, "once", "first", "request-1").starts_with("HTTP/1.1 201"));
 
     let importing = import(&demo, &during);
     // The 500 rows before took two steps of the log, and these take a hundred.
@@ -113,10 +107,12 @@ fn a_cluster_goes_on_in_another_one_from_a_backup_taken_while_its_leader_died() 
     };
     // As long as it is not whole, its name is longer.
     let is_begun = |entry: fs::DirEntry| entry.file_name().to_string_lossy().starts_with("kv.backup");
-    while !fs::read_dir(directory.path()).unwrap().any(|entry| is_begun(entry.unwrap())) {
+    while !taking.is_finished()
+        && !fs::read_dir(directory.path()).unwrap().any(|entry| is_begun(entry.unwrap()))
+    {
         thread::sleep(Duration::from_millis(1));
     }
-    kill_process(pid(&victim), Signal::KILL).unwrap();
+    assert!(signal(pid(&victim), Signal::KILL));
     let taken = json(&taking.join().unwrap());
     let index = taken["index"].as_u64().unwrap();
     assert_eq!((&taken["service"], &taken["cluster"]), (&"kv".into(), &"demo".into()));
@@ -153,10 +149,10 @@ fn a_cluster_goes_on_in_another_one_from_a_backup_taken_while_its_leader_died() 
         original.into_iter().filter(|(_, (_, written))| *written <= index).collect();
     assert!(expected.len() > 500 && found == expected, "{} rows, expected {}", found.len(), expected.len());
     // A request that the backup contains is recognised; the cluster takes new ones.
-    let again = put(other.port, "once", "first", "request-1");
+    let again = put(&other, "once", "first", "request-1");
     assert!(again.starts_with("HTTP/1.1 201"), "the first answer again: {again}");
     assert_eq!(rows(&other)["once"], expected["once"]);
-    assert!(put(other.port, "new", "value", "request-2").starts_with("HTTP/1.1 201"));
+    assert!(put(&other, "new", "value", "request-2").starts_with("HTTP/1.1 201"));
     let verified = other.synod(&["kv", "verify", &before, "--settle", "60"]);
     assert!(verified.status.success(), "{}", String::from_utf8_lossy(&verified.stdout));
     let last = rows(&other);

@@ -2,7 +2,7 @@
 
 use std::process::Output;
 
-use rustix::process::{Signal, kill_process};
+use synod_testkit::{Signal, signal};
 
 use super::{Demo, json, leader, pid};
 
@@ -21,7 +21,7 @@ fn registers_answer_while_a_node_is_dead_and_after_a_second_start() {
     };
     assert_eq!(run(&demo, "put a/ä 1"), (true, "set a/ä, version 1".to_owned()));
     let standing = demo.rows(|rows| leader(rows).is_some());
-    kill_process(pid(leader(&standing).unwrap()), Signal::KILL).unwrap();
+    assert!(signal(pid(leader(&standing).unwrap()), Signal::KILL));
     assert_eq!(run(&demo, "cas a/ä 2 --version 1"), (true, "set a/ä, version 2".to_owned()));
     let (succeeded, told) = run(&demo, "cas a/ä 3 --version 1");
     assert!(!succeeded && told.ends_with("its version is 2"), "{told}");

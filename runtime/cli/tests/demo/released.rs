@@ -29,8 +29,6 @@ fn directories_and_backups_of_815b648_hold_what_they_held() {
         Command::new("tar").args(["-xJf", STORED_BY_815B648, "-C"]).arg(directory.path()).output().unwrap();
     assert!(unpacked.status.success(), "{}", String::from_utf8_lossy(&unpacked.stderr));
     let root = directory.path().join("d");
-    // It names ports, which may be taken here.
-    fs::remove_file(root.join("demo.toml")).unwrap();
     let dump: Value = serde_json::from_slice(&fs::read(directory.path().join("dump.json")).unwrap()).unwrap();
     let expected = by_key(&dump);
     assert_eq!(expected.len(), 309);

@@ -4,59 +4,41 @@ mod feature;
 mod workload;
 
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Write};
-use std::net::SocketAddr;
+use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
-use clap::Parser;
 use serde_json::Value;
 use synod_app::App;
-use synod_app::cli::processes::{Place, choose_quic, prepare};
-use synod_app::process::{NodeOptions, run_node};
+use synod_app::cli::processes::{Place, prepare};
+use synod_testkit::{Ports, Process, child_arguments, http, test_as_child};
 use synod_tools::Workloads;
 
 use self::feature::Visits;
 
-#[derive(Parser)]
-struct Arguments {
-    #[command(flatten)]
-    options: NodeOptions,
-}
-
 #[test]
 #[ignore = "another test runs it as a process"]
 fn node() {
-    let Some(config) = std::env::var_os("TEST_NODE_FILE") else { return };
-    let Arguments { options } = Arguments::parse_from(["node", "--exit-with-stdin"]);
-    assert!(run_node(App::new("test").feature::<Visits>(), config.into(), options).is_ok());
+    let Some(arguments) = child_arguments() else { return };
+    let app = App::new("test").feature::<Visits>();
+    crate::child_node::run(app, &arguments);
 }
 
 #[test]
 fn its_route_writes_its_row_by_its_setting_and_its_status_shows_that() {
-    let (root, any) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], 0)));
-    let places = Place::all(root.path(), &[any], &choose_quic(1).unwrap());
+    let (root, ports) = (tempfile::tempdir().unwrap(), Ports::reserve());
+    let address = ports.address(0);
+    let places = Place::all(root.path(), &[address], &[ports.port(1)]);
     prepare(root.path(), &places).unwrap();
     write!(File::options().append(true).open(places[0].config()).unwrap(), "[visits]\nweight = 3").unwrap();
-    let mut node = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "visits::node", "--ignored"])
-        .env("TEST_NODE_FILE", places[0].config())
-        .env("SYNOD_LOG", "info")
-        .stdin(Stdio::piped())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let mut log = BufReader::new(node.stderr.take().unwrap()).lines().map(Result::unwrap);
-    let address = log.find_map(|line| Some(line.split_once("serving HTTP address=")?.1.to_owned())).unwrap();
+    let mut command = test_as_child("visits::node", &[places[0].config().to_str().unwrap()]);
+    let mut node = Process::spawn(command.env("SYNOD_LOG", "info"));
+    node.stderr.line_with("serving HTTP");
 
-    let text = |mut answer: ureq::http::Response<ureq::Body>| answer.body_mut().read_to_string().unwrap();
-    let agent = ureq::Agent::from(ureq::Agent::config_builder().proxy(None).build());
-    let visit = || text(agent.post(format!("http://{address}/visits")).send_empty().unwrap());
-    assert_eq!([visit(), visit()], ["3", "6"]);
-    let status = text(agent.get(format!("http://{address}/status")).call().unwrap());
+    let visit = || http::request(address, "POST", "/visits?timeout_ms=60000", "").unwrap();
+    assert_eq!([visit(), visit()], [(200, "3".to_owned()), (200, "6".to_owned())]);
+    let status = http::get(address, "/status").unwrap();
     assert_eq!(serde_json::from_str::<Value>(&status).unwrap()["services"]["visits"]["total"], 6, "{status}");
-    assert!(node.wait().unwrap().success());
+    assert!(node.stop().success());
 }
 
 #[test]

@@ -2,18 +2,15 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use hickory_proto::op::{Message, Query};
 use hickory_proto::rr::{Name, Record};
 use synod_discovery::dns::DnsServer;
+use synod_testkit::soon;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, UdpSocket};
-use tokio::time::timeout;
 
 use crate::consul::served::Served;
-
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct DnsClient {
     pub(super) server: SocketAddr,
@@ -32,7 +29,7 @@ impl DnsClient {
 
     pub(super) async fn receive(&self) -> Vec<u8> {
         let mut bytes = vec![0; 65_536];
-        let size = timeout(TIMEOUT, self.socket.recv(&mut bytes)).await.unwrap().unwrap();
+        let size = soon(self.socket.recv(&mut bytes)).await.unwrap();
         bytes.truncate(size);
         bytes
     }
@@ -64,7 +61,7 @@ pub(super) async fn over_tcp(stream: &mut TcpStream, line: &str) -> io::Result<M
     let bytes = query(line).to_vec().unwrap();
     stream.write_u16(bytes.len().try_into().unwrap()).await?;
     stream.write_all(&bytes).await?;
-    let mut bytes = vec![0; timeout(TIMEOUT, stream.read_u16()).await.unwrap()?.into()];
+    let mut bytes = vec![0; soon(stream.read_u16()).await?.into()];
     stream.read_exact(&mut bytes).await?;
     Ok(Message::from_vec(&bytes).unwrap())
 }

@@ -116,7 +116,7 @@ impl Wire {
     }
 }
 
-/// Fails a test that would hang.
+/// Shorter than the test kit's wait, so that a default timeout of the gateway cannot stand in for the one under test.
 pub(super) async fn soon<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Duration::from_secs(45), future).await.expect("nothing happened in 45 s")
 }

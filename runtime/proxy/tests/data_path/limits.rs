@@ -3,6 +3,7 @@
 use std::pin::pin;
 
 use futures_util::FutureExt;
+use synod_testkit::eventually;
 use tokio::io::{AsyncWriteExt, BufReader};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -85,14 +86,8 @@ async fn at_the_limit_a_busy_connection_stays_and_an_idle_one_makes_room() {
     );
     instance.send(OK).await;
     first.until("\nok").await;
-    let is_refused = async || !rig.client("GET /.. HTTP/1.0\r\n\r\n").await.rest().await.contains("bad_path");
-    let mut pace = tokio::time::interval(std::time::Duration::from_millis(20));
-    soon(async {
-        while is_refused().await {
-            pace.tick().await;
-        }
-    })
-    .await;
+    let is_served = async || rig.client("GET /.. HTTP/1.0\r\n\r\n").await.rest().await.contains("bad_path");
+    soon(eventually("a client is served", is_served)).await;
     assert_eq!(first.rest().await, "");
 }
 
@@ -116,13 +111,8 @@ async fn one_address_has_its_limit_over_all_workers_unless_it_is_a_trusted_proxy
     }
 
     drop(first);
-    let mut pace = tokio::time::interval(std::time::Duration::from_millis(20));
-    soon(async {
-        while !rig.client(PROBE).await.rest().await.contains("bad_path") {
-            pace.tick().await;
-        }
-    })
-    .await;
+    let is_served = async || rig.client(PROBE).await.rest().await.contains("bad_path");
+    soon(eventually("a client is served", is_served)).await;
 
     let rig = Rig::start(&format!("{limit}\ntrusted_proxies = ['127.0.0.1']")).await;
     let _first = rig.warm().await;

@@ -1,19 +1,19 @@
 //! The feature in a node that is a process: its settings, its certificate and its shutdown. The test binary starts itself for that.
 
 use std::fs::{self, File};
-use std::io::{BufRead, BufReader, Lines, Write};
+use std::io::Write;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Child, ChildStderr, Command, Stdio};
 use std::sync::Arc;
 
 use clap::Parser;
 use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};
-use synod_app::cli::processes::{Place, choose_quic, prepare};
+use synod_app::cli::processes::{Place, prepare};
 use synod_app::process::{NodeOptions, run_node};
 use synod_app::{App, Feature};
 use synod_proxy::Proxy;
+use synod_testkit::{Ports, Process, child_arguments, test_as_child};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
@@ -27,38 +27,12 @@ struct Arguments {
     options: NodeOptions,
 }
 
-/// It ends when its standard input is closed.
-struct NodeProcess {
-    child: Child,
-    log: Lines<BufReader<ChildStderr>>,
-}
-
 #[test]
 #[ignore = "another test runs it as a process"]
 fn process() {
-    let Some(config) = std::env::var_os("TEST_NODE_FILE") else { return };
+    let Some(mut arguments) = child_arguments() else { return };
     let Arguments { options } = Arguments::parse_from(["node", "--exit-with-stdin"]);
-    assert!(run_node(App::new("test").feature::<Proxy>(), config.into(), options).is_ok());
-}
-
-impl NodeProcess {
-    fn start(config: &Path) -> Self {
-        let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "data_path::node::process", "--ignored"])
-            .env("TEST_NODE_FILE", config)
-            .env("SYNOD_LOG", "info")
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        Self { log: BufReader::new(child.stderr.take().unwrap()).lines(), child }
-    }
-
-    /// Waits for a line of the log, and returns what follows `text` in it.
-    fn logs(&mut self, text: &str) -> String {
-        self.log.find_map(|line| Some(line.unwrap().split_once(text)?.1.to_owned())).expect(text)
-    }
+    assert!(run_node(App::new("test").feature::<Proxy>(), arguments.remove(0).into(), options).is_ok());
 }
 
 fn write_certificate(folder: &Path) -> CertificateDer<'static> {
@@ -99,23 +73,28 @@ async fn operate(address: SocketAddr, request: &str, body: &str) -> String {
 #[tokio::test]
 async fn a_request_outlives_a_change_of_the_certificate_and_the_start_of_a_shutdown() {
     let (root, any) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], 0)));
-    let places = Place::all(root.path(), &[any], &choose_quic(1).unwrap());
+    let ports = Ports::reserve();
+    let places = Place::all(root.path(), &[any], &[ports.port(0)]);
     prepare(root.path(), &places).unwrap();
     let (config, instance) = (places[0].config(), TcpListener::bind(any).await.unwrap());
     let section = "[proxy]\nlisten = '127.0.0.1:0'\ncertificate = 'shop.pem'\nkey = 'shop-key.pem'\nshutdown_timeout_ms = 99000";
     write!(File::options().append(true).open(&config).unwrap(), "{section}").unwrap();
     let folder = config.parent().unwrap();
-    let (old, mut node) = (write_certificate(folder), NodeProcess::start(&config));
-    let address = node.logs("serving the API gateway address=").parse().unwrap();
-    let operator = node.logs("serving HTTP address=").parse().unwrap();
+    let mut command = test_as_child("data_path::node::process", &[config.to_str().unwrap()]);
+    let (old, mut node) = (write_certificate(folder), Process::spawn(command.env("SYNOD_LOG", "info")));
+    let address = node.stderr.after("serving the API gateway address=").parse().unwrap();
+    let operator = node.stderr.after("serving HTTP address=").parse().unwrap();
     let routes = format!(
         "[[route]]\nname = 'a'\npath = '/'\ntimeout = '9m'\nto = {{ addresses = ['{}'] }}",
         instance.local_addr().unwrap()
     );
-    assert_has(&operate(operator, "PUT /config/synod-proxy?format=toml", &routes).await, &[" 200 "]);
+    assert_has(
+        &operate(operator, "PUT /config/synod-proxy?format=toml&timeout_ms=40000", &routes).await,
+        &[" 200 "],
+    );
 
     fs::write(folder.join("shop.pem"), "no certificate").unwrap();
-    node.logs("keeps its old certificate");
+    node.stderr.after("keeps its old certificate");
     assert_has(&operate(operator, "GET /status", "").await, &["keeps its old certificate", "shop.pem"]);
     let mut client = connect(address, &old, "http/1.1").await;
     client.write_all(GET.as_bytes()).await.unwrap();
@@ -123,16 +102,16 @@ async fn a_request_outlives_a_change_of_the_certificate_and_the_start_of_a_shutd
     assert_has(&instance.head().await, &["x-forwarded-proto: https"]);
 
     let new = write_certificate(folder);
-    node.logs("uses a new certificate");
+    node.stderr.after("uses a new certificate");
     connect(address, &new, "h2").await;
 
-    drop(node.child.stdin.take());
-    node.logs("waiting for the open requests");
+    node.stdin = None;
+    node.stderr.after("waiting for the open requests");
     instance.send(OK).await;
     let mut answer = String::new();
     soon(client.read_to_string(&mut answer)).await.unwrap();
     assert_has(&answer, &["200 OK", "\r\n\r\nok"]);
-    assert!(node.child.wait().unwrap().success());
+    assert!(node.wait().success());
 }
 
 #[test]

@@ -3,9 +3,10 @@
 use std::cell::Cell;
 
 use futures_util::future::join_all;
+use synod_testkit::eventually;
 use tokio::io::AsyncWriteExt;
 
-use super::gateway::{run, run_with, until};
+use super::gateway::{run, run_with};
 use super::origin::{Answer, begin, request};
 
 fn route(name: &str, rules: &str) -> String {
@@ -39,13 +40,13 @@ fn no_repeatable_request_fails_while_an_instance_is_killed_and_routes_change() {
         let faults = async {
             for number in 1..=10 {
                 let before = done.get();
-                until(async || done.get() >= before + 60).await;
+                eventually("more requests are answered", async || done.get() >= before + 60).await;
                 if number == 4 {
                     // If it goes to this instance, it is inside when that dies.
                     let held = gateway.send("GET /a", &["x-one: hang"]);
                     let kill = async {
                         let before = one.requests();
-                        until(async || one.requests() > before + 8).await;
+                        eventually("the instance gets requests", async || one.requests() > before + 8).await;
                         one.kill();
                     };
                     assert_eq!(tokio::join!(held, kill).0.status, 200);
@@ -92,7 +93,10 @@ fn errors_say_what_happened_and_a_dead_canary_gets_no_request() {
     run(async |gateway| {
         let (origin, dead) = (gateway.origin("api", "one").await, gateway.origin("dead", "two").await);
         dead.kill();
-        until(async || tokio::net::TcpStream::connect(dead.address).await.is_err()).await;
+        eventually("the port is closed", async || {
+            tokio::net::TcpStream::connect(dead.address).await.is_err()
+        })
+        .await;
         let routes = [
             route("nobody", "to = { service = 'nobody' }"),
             route(
@@ -108,7 +112,7 @@ fn errors_say_what_happened_and_a_dead_canary_gets_no_request() {
         ];
         gateway.apply(&routes.concat()).await;
         let held = begin(gateway.address, "POST /full", &["x-one: hang"], 0).await;
-        until(async || origin.requests() == 1).await;
+        eventually("the request arrives", async || origin.requests() == 1).await;
         for (line, error) in [
             ("POST /full", "503 max_concurrent not_executed"),
             ("POST /nobody", "503 no_instance not_executed"),
@@ -121,7 +125,7 @@ fn errors_say_what_happened_and_a_dead_canary_gets_no_request() {
         }
         drop(held);
         let left = r#"synod_proxy_errors_total{route="full",cause="client_left"}"#;
-        until(async || gateway.metric(left) == Some(1)).await;
+        eventually("the error is counted", async || gateway.metric(left) == Some(1)).await;
         assert_eq!(gateway.send("POST /full", &[]).await.status, 200);
 
         gateway.apply(&format!("# changed\n{}", routes.concat())).await;
@@ -160,7 +164,7 @@ fn a_slow_or_broken_upload_counts_against_no_instance() {
             .await;
         let mut slow = begin(gateway.address, "POST /a", &[], 100_000).await;
         slow.write_all(b"x").await.unwrap();
-        until(async || origin.requests() == 1).await;
+        eventually("the upload arrives", async || origin.requests() == 1).await;
         assert_eq!(gateway.send("POST /clock", &["x-one: hang"]).await.status, 504);
         slow.write_all(&[b'x'; 99_999]).await.unwrap();
         assert_eq!(Answer::read(slow).await.json["length"], 100_000);
@@ -170,7 +174,7 @@ fn a_slow_or_broken_upload_counts_against_no_instance() {
             .write_all(b"POST /a HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n1\r\nx\r\n")
             .await
             .unwrap();
-        until(async || origin.requests() == 3).await;
+        eventually("the upload arrives", async || origin.requests() == 3).await;
         broken.write_all(b"no chunk\r\n").await.unwrap();
         assert_eq!(Answer::read(broken).await.status, 400);
         assert_eq!(gateway.send("POST /a", &[]).await.status, 200);

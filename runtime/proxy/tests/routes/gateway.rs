@@ -11,8 +11,8 @@ use synod_discovery::config::{ConfigCentre, Document, DocumentError, WriteOption
 use synod_discovery::registry::{Instance, Registry};
 use synod_gateway::token_hash;
 use synod_proxy::{Proxy, ROUTES_DOCUMENT};
+use synod_testkit::{eventually, soon};
 use tempfile::TempDir;
-use tokio::time::{sleep, timeout};
 
 use super::origin::{Answer, Origin, request};
 
@@ -32,15 +32,9 @@ pub(super) fn run(test: impl AsyncFnOnce(&Gateway)) {
 pub(super) fn run_with(settings: &str, founders: &[&str], test: impl AsyncFnOnce(&Gateway)) {
     actix_rt::System::new().block_on(async {
         let gateway = Gateway::start(settings, founders).await;
-        timeout(Duration::from_secs(120), test(&gateway)).await.expect("the test ends");
+        soon(test(&gateway)).await;
         gateway.node.shutdown(Duration::from_secs(5)).await;
     });
-}
-
-pub(super) async fn until(mut holds: impl AsyncFnMut() -> bool) {
-    while !holds().await {
-        sleep(Duration::from_millis(5)).await;
-    }
 }
 
 impl Gateway {
@@ -83,7 +77,10 @@ impl Gateway {
     /// Stores routes, and waits until they are in force.
     pub(super) async fn apply(&self, text: &str) {
         let version = self.store(text).await.unwrap();
-        until(async || self.node.statuses().await["proxy"]["version"] == version).await;
+        eventually("the routes are in force", async || {
+            self.node.statuses().await["proxy"]["version"] == version
+        })
+        .await;
     }
 
     /// Starts an origin, and registers it with its name as id and tag.

@@ -8,6 +8,7 @@ use synod::node::LogOptions;
 use synod::prelude::*;
 use synod::sim::{Boot, SimCluster, for_each_seed};
 use synod_proxy::limits::{ClientLimiter, Quota};
+use synod_testkit::poll_every;
 use tokio::time::{Instant, sleep};
 
 const NODES: [&str; 5] = ["a", "b", "c", "d", "e"];
@@ -25,12 +26,10 @@ async fn start(boot: Boot) -> Result<ClientLimiter, Box<dyn Error>> {
 }
 
 async fn all_in_reach(world: &World, names: &[&str]) {
-    let started = Instant::now();
+    let end = Instant::now() + 120 * SECOND;
     for name in names {
-        while world.node(name).await.status()["reached"] != names.len() {
-            assert!(started.elapsed() < 120 * SECOND, "{name}: {}", world.node(name).await.status());
-            sleep(SECOND / 10).await;
-        }
+        let reaches_all = async || world.node(name).await.status()["reached"] == names.len();
+        poll_every(SECOND / 10, end - Instant::now(), &format!("{name} reaches all"), reaches_all).await;
     }
     sleep(SECOND).await;
 }

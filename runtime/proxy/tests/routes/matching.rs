@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 
 use synod_discovery::config::ConfigCentre;
 use synod_proxy::{ROUTES_DOCUMENT, set_default_routes};
+use synod_testkit::eventually;
 
-use super::gateway::{run, run_with, until};
+use super::gateway::{run, run_with};
 
 /// A route to `api` that puts its name into the path.
 fn route(name: &str, conditions: &str) -> String {
@@ -58,7 +59,10 @@ fn default_routes_hold_until_a_document_exists_and_a_bad_one_changes_nothing() {
     run(async |gateway| {
         let _origin = gateway.origin("api", "one").await;
         let uri = async || gateway.send("GET /", &[]).await.json["uri"].clone();
-        until(async || gateway.send("GET /", &[]).await.error() == "404 no_route not_executed").await;
+        eventually("no route matches", async || {
+            gateway.send("GET /", &[]).await.error() == "404 no_route not_executed"
+        })
+        .await;
         set_default_routes(&gateway.node, &route("default", "path = '/'")).unwrap();
         assert_eq!(uri().await, "/default");
         gateway.apply(&route("stored", "path = '/'")).await;
@@ -67,7 +71,7 @@ fn default_routes_hold_until_a_document_exists_and_a_bad_one_changes_nothing() {
         assert!(gateway.store("{}").await.unwrap_err().to_string().contains("TOML"));
         assert_eq!(uri().await, "/stored");
         ConfigCentre::of(&gateway.node).unwrap().delete(ROUTES_DOCUMENT, None).await.unwrap();
-        until(async || uri().await == "/default").await;
+        eventually("the default route applies", async || uri().await == "/default").await;
     });
 }
 
@@ -81,11 +85,11 @@ fn default_routes_do_not_hold_while_a_document_may_exist_or_cannot_be_read() {
     run(async |gateway| {
         let _origin = gateway.origin("api", "one").await;
         set_default_routes(&gateway.node, &route("default", "path = '/'")).unwrap();
-        until(async || gateway.node.readiness().await.is_ok()).await;
+        eventually("the node is ready", async || gateway.node.readiness().await.is_ok()).await;
         // As a node of a later version would store it.
         ConfigCentre::of(&gateway.node).unwrap().check_writes(ROUTES_DOCUMENT, |_| Ok(()));
         gateway.store(&route("stored", "path = '/'\nauth = 'passkey'")).await.unwrap();
-        until(async || gateway.send("GET /", &[]).await.error() == REFUSAL).await;
+        eventually("the gateway refuses", async || gateway.send("GET /", &[]).await.error() == REFUSAL).await;
         assert!(format!("{:?}", gateway.node.readiness().await).contains("cannot read the routes"));
         gateway.apply(&route("stored", "path = '/'")).await;
         assert_eq!(gateway.send("GET /", &[]).await.json["uri"], "/stored");

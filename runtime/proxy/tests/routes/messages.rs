@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use serde_json::json;
 use synod::prelude::*;
+use synod_testkit::eventually;
 
-use super::gateway::{Gateway, run, until};
+use super::gateway::{Gateway, run};
 
 #[derive(Default, Serialize, Deserialize)]
 struct Cart(Vec<(String, u32)>);
@@ -84,7 +85,8 @@ fn entities_and_workflows_of_another_node_take_json_and_parts_of_the_path() {
         host.host_pool("carts", ["b"], Kinds::default().entity::<Cart>().entity::<Vault>(), options)
             .await
             .unwrap();
-        until(async || gateway.send("GET /carts/1", &[]).await.status == 200).await;
+        eventually("the entity answers", async || gateway.send("GET /carts/1", &[]).await.status == 200)
+            .await;
         messages_reach_entities(gateway).await;
         errors_name_their_cause(gateway).await;
         each_client_has_its_own_fields_and_keys(gateway).await;
@@ -163,21 +165,28 @@ fn actors_are_found_by_name_or_group_on_either_node_and_bad_json_opens_no_breake
         let routes = ["here", "there", "all", "nobody"].map(route).concat();
         gateway.apply(&format!("[defaults]\nbreaker.failures = 1\nbalancer = 'round_robin'\n{routes}")).await;
         let greet = async |path: &str| gateway.post(path, &[], r#"{"name": "Ann"}"#).await;
-        until(async || greet("/there/true").await.json == "there greets Ann!").await;
+        eventually("the actor answers", async || greet("/there/true").await.json == "there greets Ann!")
+            .await;
         for name in ["here", "there", "all", "all"] {
             let refused = gateway.post(&format!("/{name}/true"), &[], r#"{"name": 7}"#).await;
             assert_eq!(refused.error(), "400 bad_message not_executed", "{name}");
         }
         assert_eq!(greet("/here/false").await.json, "here greets Ann");
         for answer in ["here greets Ann", "there greets Ann"] {
-            until(async || greet("/all/false").await.json == answer).await;
+            eventually("the group answers", async || greet("/all/false").await.json == answer).await;
         }
         assert_eq!(greet("/nobody/true").await.error(), "503 unavailable not_executed");
 
         let old = other.lookup::<GreeterApi>("there").await.unwrap();
         assert!(other.system().stop(&old));
-        until(async || gateway.node.spawn("there", || Greeter("its successor")).await.is_ok()).await;
-        until(async || greet("/there/false").await.json == "its successor greets Ann").await;
+        eventually("the name is free", async || {
+            gateway.node.spawn("there", || Greeter("its successor")).await.is_ok()
+        })
+        .await;
+        eventually("the successor answers", async || {
+            greet("/there/false").await.json == "its successor greets Ann"
+        })
+        .await;
         other.shutdown(Duration::from_secs(5)).await;
     });
 }

@@ -9,8 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use synod_app::prelude::serde_json::{self, Value, json};
+use synod_testkit::until;
 
-use crate::site::{Site, until};
+use crate::site::Site;
 use crate::{Shop, in_parallel};
 
 const ORDERS: usize = 400;

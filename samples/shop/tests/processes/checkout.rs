@@ -4,11 +4,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use synod_app::prelude::serde_json::{Value, json};
+use synod_testkit::{TIMEOUT, until};
 
+use crate::Shop;
 use crate::mock_provider::Fault::{FailAfter, Reject, StallAfter, StallBefore};
 use crate::mock_provider::MockProvider;
-use crate::site::{Site, until};
-use crate::{Shop, TIMEOUT};
+use crate::site::Site;
 
 /// The credit of user 0, and the stock of item 0. Each piece costs 1, and item 1 is sold out.
 const PLENTY: u64 = 1000;

@@ -8,22 +8,20 @@ mod schedule;
 mod site;
 mod split;
 
-use std::fmt::Display;
-use std::io::{BufRead, BufReader, Lines};
-use std::net::TcpListener;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::ops::Range;
+use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
 
 use synod_app::prelude::serde_json::{self, Value, json};
-
-const TIMEOUT: Duration = Duration::from_secs(180);
+use synod_testkit::{Ports, Process, Signal, TIMEOUT, signal, until};
 
 /// The program as `cargo run` starts it. Dropping it stops its nodes.
 struct Shop {
-    program: Child,
-    events: Lines<BufReader<ChildStdout>>,
+    program: Process,
+    ports: Option<Ports>,
+    /// Counts requests, so that the nodes get them in turn.
+    turn: AtomicUsize,
     /// The event `started` of each node.
     nodes: Vec<Value>,
     agent: ureq::Agent,
@@ -39,53 +37,56 @@ impl Shop {
     }
 
     fn start_nodes(count: u16, arguments: &[&str]) -> Self {
-        let is_free =
-            |first: &u16| (*first..first + count).all(|it| TcpListener::bind(("127.0.0.1", it)).is_ok());
-        let port = std::iter::repeat_with(|| fastrand::u16(24_000..24_900)).find(is_free).unwrap();
-        let mut shop = Self::spawn(&[&["--json", "--port", &port.to_string()], arguments].concat());
+        let ports = Ports::reserve();
+        let mut shop = Self::spawn(&[&["--json", "--port", &ports.port(0).to_string()], arguments].concat());
+        shop.ports = Some(ports);
         shop.nodes = (0..count).map(|_| shop.wait_for("started")).collect();
         shop.wait_for("ready");
         shop
     }
 
     fn spawn(arguments: &[&str]) -> Self {
-        let mut program = Command::new(env!("CARGO_BIN_EXE_shop"))
-            .arg("--exit-with-stdin")
-            .args(arguments)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let events = BufReader::new(program.stdout.take().unwrap()).lines();
+        let program =
+            Process::spawn(Command::new(env!("CARGO_BIN_EXE_shop")).arg("--exit-with-stdin").args(arguments));
         let config = ureq::Agent::config_builder().http_status_as_error(false).proxy(None);
         let agent = config.timeout_global(Some(TIMEOUT)).build().into();
-        Self { program, events, nodes: Vec::new(), agent }
+        Self { program, ports: None, turn: AtomicUsize::new(0), nodes: Vec::new(), agent }
     }
 
     fn wait_for(&mut self, event: &str) -> Value {
-        let mut events =
-            self.events.by_ref().map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap());
-        events.find(|it| it["event"] == event).unwrap_or_else(|| panic!("the shop ended before {event}"))
+        self.program
+            .stdout
+            .wait_for(event, |line| Some(line.parse::<Value>().unwrap()).filter(|it| it["event"] == event))
+    }
+
+    fn next_node(&self) -> usize {
+        self.turn.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// One of these nodes. The variable `SHOP_SEED` chooses another one.
+    fn victim(&self, among: Range<usize>) -> Value {
+        let seed: usize = std::env::var("SHOP_SEED").map_or(0, |it| it.parse().unwrap());
+        let victim = self.nodes[among.start + seed % among.len()].clone();
+        println!("SHOP_SEED={seed} kills {}", victim["node"]);
+        victim
     }
 
     /// Sends a request to the `app` or `http` port of a node, and to the next nodes while the outcome is unknown.
     fn request(&self, port: &str, first: usize, line: &str) -> (u16, Value) {
-        let (begun, (method, path)) = (Instant::now(), line.split_once(' ').unwrap());
-        for node in self.nodes.iter().cycle().skip(first % 3) {
-            let url = format!("http://{}{path}", node[port].as_str().unwrap());
+        let (method, path) = line.split_once(' ').unwrap();
+        let mut nodes = self.nodes.iter().cycle().skip(first % 3);
+        until(line, || {
+            let url = format!("http://{}{path}", nodes.next()?[port].as_str().unwrap());
             let sent =
                 if method == "GET" { self.agent.get(url).call() } else { self.agent.post(url).send_empty() };
-            match sent.and_then(|mut it| Ok((it.status().as_u16(), it.body_mut().read_to_string()?))) {
-                Ok((status, body)) if status != 503 => return (status, serde_json::from_str(&body).unwrap()),
-                failed => assert!(begun.elapsed() < TIMEOUT, "{line}: {failed:?}"),
-            }
-            thread::sleep(Duration::from_millis(50));
-        }
-        unreachable!("the shop has nodes")
+            let mut answer = sent.ok()?;
+            let (status, body) = (answer.status().as_u16(), answer.body_mut().read_to_string().ok()?);
+            (status != 503).then(|| (status, serde_json::from_str(&body).unwrap()))
+        })
     }
 
     fn ok(&self, line: &str) -> Value {
-        let (status, body) = self.request("app", fastrand::usize(..3), line);
+        let (status, body) = self.request("app", self.next_node(), line);
         assert_eq!(status, 200, "{line}: {body}");
         body
     }
@@ -93,7 +94,7 @@ impl Shop {
     /// What the operator sees of an order.
     fn inspect(&self, order: &str) -> Value {
         let line = format!("GET /admin/entities/entity?kind=order&id={order}");
-        let (status, body) = self.request("http", fastrand::usize(..3), &line);
+        let (status, body) = self.request("http", self.next_node(), &line);
         assert_eq!(status, 200, "{line}: {body}");
         body
     }
@@ -101,7 +102,7 @@ impl Shop {
     /// Kills a node with signal 9, and waits until it is back.
     fn kill(&mut self, name: &Value) {
         let index = self.nodes.iter().position(|node| node["node"] == *name).unwrap();
-        signal("KILL", &self.nodes[index]["pid"]);
+        kill(&self.nodes[index]);
         self.nodes[index] = self.wait_for("started");
         assert_eq!(self.wait_for("back")["node"], *name);
     }
@@ -109,26 +110,27 @@ impl Shop {
     /// Waits until the list of a user is this one.
     fn lists(&self, user: &str, orders: &Value) {
         let line = format!("GET /orders/list/{user}");
-        site::until(&format!("{line} gives {orders}"), || {
-            (self.ok(&line)["orders"] == *orders).then_some(())
-        });
+        until(&format!("{line} gives {orders}"), || (self.ok(&line)["orders"] == *orders).then_some(()));
     }
 
     fn refuses(&self, line: &str, reason: &str) {
-        let (status, body) = self.request("app", fastrand::usize(..3), line);
+        let (status, body) = self.request("app", self.next_node(), line);
         assert!(status == 400 && body["error"].as_str().unwrap().contains(reason), "{line}: {status} {body}");
     }
 }
 
 impl Drop for Shop {
     fn drop(&mut self) {
-        // Closes its standard input first.
-        let _ = self.program.wait();
+        // After a failure the nodes are killed, and their logs stay.
+        if !thread::panicking() {
+            self.program.stop();
+        }
     }
 }
 
-fn signal(name: &str, pid: impl Display) {
-    assert!(Command::new("sh").args(["-c", &format!("kill -s {name} {pid}")]).status().unwrap().success());
+/// Sends signal 9 to the node of an event `started`.
+fn kill(node: &Value) {
+    assert!(signal(node["pid"].as_u64().unwrap().try_into().unwrap(), Signal::KILL));
 }
 
 /// Calls `work` with 0 to `n - 1` on many threads.
@@ -202,7 +204,7 @@ fn the_routes_answer_as_documented() {
         assert!(status == 200 && body.to_string().contains("node-3"), "{route}: {body}");
         assert_eq!(shop.request("app", 0, route).0, 404, "the operator's routes have their own port");
     }
-    let instances = site::until("the three nodes have registered themselves", || {
+    let instances = until("the three nodes have registered themselves", || {
         let (_, list) = shop.request("http", 0, "GET /services/shop?available=true");
         list["instances"].as_array().filter(|instances| instances.len() == 3).cloned()
     });
@@ -229,12 +231,12 @@ fn a_thousand_users_race_for_a_hundred_pieces_while_a_node_is_killed() {
         }
     });
     orders.sort();
-    let (answered, victim) = (AtomicUsize::new(0), shop.nodes[fastrand::usize(..3)].clone());
+    let (answered, victim) = (AtomicUsize::new(0), shop.victim(0..3));
     let answers = in_parallel(1000, |user| {
         let (status, body) = shop.request("app", user, &format!("POST /orders/checkout/{}", orders[user].1));
         assert!([200, 400].contains(&status), "{status} {body}");
         if answered.fetch_add(1, Ordering::Relaxed) == 20 {
-            signal("KILL", &victim["pid"]);
+            kill(&victim);
         }
         (user, status == 200)
     });

@@ -1,28 +1,28 @@
 //! The lists of orders in a PostgreSQL server of the test's own, which listens on a socket in a temporary folder.
 
-use std::fs::{self, File};
+use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use synod_app::prelude::serde_json::{Value, json};
+use synod_testkit::{Process, Signal, until};
 
-use crate::site::until;
-use crate::{Shop, in_parallel, signal};
+use crate::{Shop, in_parallel};
 
 const ORDERS: usize = 100;
 /// PostgreSQL does not run as root.
 const NOBODY: u32 = 65_534;
 
 /// Dropping it stops the server as a crash does.
-struct Server(Child);
+struct Server(Process);
 
 impl Server {
     fn start(folder: &Path) -> Self {
         let mut server = program("postgres", folder);
         server.args(["-D", "data", "-c", "listen_addresses=", "-p", "5432", "-k"]).arg(folder);
-        let server = Self(server.stderr(File::create(folder.join("log")).unwrap()).spawn().unwrap());
+        let server = Self(Process::spawn(&mut server));
         until("PostgreSQL is ready", || sql(folder, "SELECT 1"));
         server
     }
@@ -30,8 +30,8 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        signal("QUIT", self.0.id());
-        let _ = self.0.wait();
+        self.0.signal(Signal::QUIT);
+        self.0.wait();
     }
 }
 

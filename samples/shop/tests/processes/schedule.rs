@@ -2,8 +2,10 @@
 
 use std::fs;
 
+use synod_testkit::until;
+
 use crate::Shop;
-use crate::site::{Site, until};
+use crate::site::Site;
 
 const LAST: &str = "synod_backup_last_success_timestamp_seconds";
 

@@ -1,34 +1,29 @@
 //! Nodes of the shop with their own files, as in production, and the operator's commands.
 
 use std::fs;
-use std::net::{TcpListener, UdpSocket};
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
 
 use synod_app::prelude::serde_json::{self, Value, json};
 use synod_app::synod::transport::{Authority, PeerName, Role, Validity};
+use synod_testkit::{Ports, until};
 use tempfile::TempDir;
 
-use crate::{Shop, TIMEOUT};
+use crate::Shop;
 
 /// A folder with the files of the voter `east`, and of `west`, which joins it.
 pub struct Site {
     root: TempDir,
     addresses: Value,
+    _ports: Ports,
 }
 
 impl Site {
     pub fn new() -> Self {
         let (root, mut addresses) = (tempfile::tempdir().unwrap(), json!({}));
         let authority = Authority::create("shop", Validity::days(1)).unwrap();
-        // Below the ports that outgoing connections get.
-        let is_free = |port| {
-            TcpListener::bind(("127.0.0.1", port)).is_ok() && UdpSocket::bind(("127.0.0.1", port)).is_ok()
-        };
-        let mut ports = std::iter::repeat_with(|| fastrand::u16(25_000..29_000));
-        let first = ports.find(|first| (*first..first + 6).all(is_free)).unwrap();
+        let ports = Ports::reserve();
+        let first = ports.port(0);
         let joins = format!("join = '127.0.0.1:{first}'");
         for (name, first, entry) in [("east", first, ""), ("west", first + 3, &*joins)] {
             let credential = authority.issue(&PeerName::new(name).unwrap(), Role::Member, Validity::days(1));
@@ -43,7 +38,7 @@ impl Site {
             fs::write(root.path().join(format!("{name}.toml")), text).unwrap();
             addresses[name] = json!({ "http": http, "app": app });
         }
-        Self { root, addresses }
+        Self { root, addresses, _ports: ports }
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -104,16 +99,5 @@ impl Shop {
     pub fn text(&self, path: &str) -> Option<String> {
         let answer = self.agent.get(format!("http://{}{path}", self.nodes[0]["http"].as_str()?)).call();
         answer.ok().filter(|answer| answer.status() == 200)?.body_mut().read_to_string().ok()
-    }
-}
-
-pub fn until<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
-    let begun = Instant::now();
-    loop {
-        if let Some(found) = attempt() {
-            return found;
-        }
-        assert!(begun.elapsed() < TIMEOUT, "waited in vain until {what}");
-        thread::sleep(Duration::from_millis(100));
     }
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use synod_app::prelude::serde_json::Value;
+use synod_testkit::until;
 
-use crate::site::until;
-use crate::{Shop, in_parallel, signal};
+use crate::{Shop, in_parallel, kill};
 
 const BUYERS: usize = 200;
 const ROUTES: &str = include_str!("../../routes.toml");
@@ -60,8 +60,7 @@ fn the_race_for_a_hundred_pieces_holds_while_a_process_is_killed_and_routes_chan
     let change_routes =
         |n| shop.put("synod-proxy", &format!("defaults.response_headers.set.x-routes = '{n}'\n{ROUTES}"));
     // Any process but the only gateway.
-    let (answered, victim) = (AtomicUsize::new(0), shop.nodes[fastrand::usize(1..11)].clone());
-    println!("the victim is {}", victim["node"]);
+    let (answered, victim) = (AtomicUsize::new(0), shop.victim(1..11));
     let answers = in_parallel(BUYERS, |user| {
         let (paid, routes) = until("the checkout has ended", || {
             match shop.through_gateway(&format!("POST /orders/checkout/{}", orders[user].1)) {
@@ -73,7 +72,7 @@ fn the_race_for_a_hundred_pieces_holds_while_a_process_is_killed_and_routes_chan
             }
         });
         match answered.fetch_add(1, Ordering::Relaxed) {
-            20 => signal("KILL", &victim["pid"]),
+            20 => kill(&victim),
             n @ (0 | 25 | 50 | 100) => change_routes(n),
             _ => {}
         }

@@ -3,7 +3,6 @@
 mod channels;
 mod expiry;
 mod limits;
-#[cfg(feature = "scripts")]
 mod scripts;
 
 use std::path::Path;
@@ -15,6 +14,7 @@ use synod::services::kv::{Call, Consistency, Kv, KvLimits, Put};
 use synod::services::members::Cluster;
 use synod::transport::{Authority, Identity, PeerName, Role, Validity};
 use synod_gateway::{RedisError, RedisListener, token_hash};
+use synod_testkit::silent_address;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -49,7 +49,7 @@ impl Served {
         let builder: NodeBuilder = Node::builder("test", "only");
         let builder = builder.tls(Identity::from_credential(&credential).unwrap()).directory(directory);
         let others = members.iter().filter(|member| **member != "only");
-        let builder = others.fold(builder, |builder, other| builder.peer(other, "127.0.0.1:9").unwrap());
+        let builder = others.fold(builder, |builder, other| builder.peer(other, &silent_address()).unwrap());
         let node = builder.start().await.unwrap();
         Self::on(node, members, config).await
     }

@@ -11,7 +11,7 @@ use synod::node::Service;
 use synod::protocols::Outcome;
 use synod_gateway::{Config, HttpError, HttpResult, Right, Route, RouteRequest, token_hash};
 
-use crate::node::Served;
+use super::node::Served;
 
 const CLIENTS: [(&str, &str); 5] = [
     ("nothing", ""),

@@ -1,19 +1,15 @@
 //! Times to live, dates and `WATCH`.
 
 use synod::services::kv::{Operation, Range, Txn};
-use tokio::time::sleep;
+use synod_testkit::eventually;
 
 use super::*;
 
 /// Waits until the map has so many leases that are times to live.
 async fn await_markers(kv: &Kv, count: usize) {
     let range = || Range { prefix: "synod/names/expiry/".to_owned(), after: None, limit: 1_000 };
-    let wait = async {
-        while kv.range(range(), Consistency::Linearizable).await.unwrap().value.len() != count {
-            sleep(Duration::from_millis(50)).await;
-        }
-    };
-    timeout(PATIENCE, wait).await.expect("spent leases are revoked");
+    let markers = async || kv.range(range(), Consistency::Linearizable).await.unwrap().value.len();
+    eventually("spent leases are revoked", async || markers().await == count).await;
 }
 
 #[actix_web::test]

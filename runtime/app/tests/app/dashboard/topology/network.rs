@@ -9,7 +9,8 @@ use synod::services::members::{Cluster, Entry, MemberState};
 use synod::sim::{Boot, SimCluster};
 use synod::transport::PeerName;
 use synod_dashboard::topology;
-use tokio::time::{Instant, sleep};
+use synod_testkit::poll_every;
+use tokio::time::sleep;
 
 /// Runs `test` once all nodes are up and linked. Each letter is a node, and those of `older` lack the topology.
 pub(super) fn run(names: &str, older: &'static str, test: impl AsyncFnOnce(&SimCluster)) {
@@ -43,12 +44,8 @@ pub(super) async fn cut_links(cluster: &SimCluster, links: &str) {
     sleep(Duration::from_secs(5)).await;
 }
 
-pub(super) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let start = Instant::now();
-    while !holds().await {
-        assert!(start.elapsed() < Duration::from_secs(30), "not within 30 s: {what}");
-        sleep(Duration::from_millis(100)).await;
-    }
+pub(super) async fn until(what: &str, holds: impl AsyncFnMut() -> bool) {
+    poll_every(Duration::from_millis(100), Duration::from_secs(30), what, holds).await;
 }
 
 pub(super) fn peer(name: &str) -> PeerName {

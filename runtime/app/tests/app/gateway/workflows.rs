@@ -12,10 +12,11 @@ use serde_json::{Value, json};
 use synod::prelude::*;
 use synod::services::entities::WorkflowQuery;
 use synod_gateway::{Config, token_hash};
+use synod_testkit::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use crate::node::Served;
+use super::node::Served;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -106,14 +107,12 @@ async fn check(served: &Served, script: &[(&str, u16, &str)]) {
 /// Repeats the operator's `GET` until its body has these words.
 async fn until(served: &Served, path: &str, words: &str) -> String {
     let mut body = String::new();
-    for _ in 0..1_200 {
+    eventually(&format!("{path} has {words}"), async || {
         body = ask(served, &format!("root GET {path}")).await.1;
-        if body.contains(words) {
-            return body;
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    panic!("{path} lacks {words}: {body}");
+        body.contains(words)
+    })
+    .await;
+    body
 }
 
 #[actix_web::test]

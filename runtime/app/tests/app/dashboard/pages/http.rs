@@ -80,7 +80,6 @@ fn without_majority(own_routes: Vec<Route>, test: impl FnOnce(Client) + Send + '
         let routes = own_routes.into_iter().chain(synod_dashboard::routes()).collect();
         let gateway = Gateway::start_with(config, Arc::new(member), routes).await.unwrap();
         let client = Client(format!("http://{}", gateway.address()));
-        #[expect(clippy::disallowed_methods, reason = "a client's thread is none of the node's")]
         let outcome = tokio::task::spawn_blocking(move || test(client)).await;
         gateway.stop().await;
         node.shutdown(seconds(1)).await;
@@ -107,7 +106,7 @@ fn files(folder: &Path, path: &str) -> Vec<(String, String)> {
 #[test]
 fn the_files_need_no_token_and_forbid_foreign_content() {
     without_majority(Vec::new(), |client| {
-        let mut files = files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("ui"), "/ui");
+        let mut files = files(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../dashboard/ui"), "/ui");
         let (_, index) = files.iter().find(|(path, _)| path == "/ui/index.html").unwrap().clone();
         files.extend(["/ui", "/ui/"].map(|path| (path.to_owned(), index.clone())));
         for (path, text) in files {

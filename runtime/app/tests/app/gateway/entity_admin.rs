@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use synod::services::entities::{EntityKind, EntityOptions, Kinds, Live};
 
-use crate::node::Served;
+use super::node::Served;
 
 /// Not open to clients.
 #[derive(Default, Serialize, Deserialize)]

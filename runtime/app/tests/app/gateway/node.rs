@@ -17,6 +17,8 @@ use synod::transport::{Address, Authority, Identity, PeerName, Role, Validity};
 use synod_gateway::{
     Config, Gateway, Member, Members, Route, Shards, SnapshotTaken, Status, StepResult, Transacted,
 };
+use synod_testkit::eventually;
+use synod_testkit::silent_address;
 use tokio::time::Instant;
 use ureq::http::{Request, Response};
 use ureq::{Agent, Body};
@@ -29,7 +31,9 @@ pub(crate) struct Served {
 
 impl Served {
     pub(crate) async fn start(directory: &Path) -> Self {
-        Self::among(directory, &["only"]).await
+        let mut config = Config::loopback(0);
+        config.timeout = Duration::from_secs(25);
+        Self::with(directory, &["only"], config).await
     }
 
     /// One of these members; the others never come.
@@ -53,7 +57,7 @@ impl Served {
         let builder: NodeBuilder = Node::builder("test", "only");
         let builder = builder.tls(Identity::from_credential(&credential).unwrap()).directory(directory);
         let others = members.iter().filter(|member| **member != "only");
-        let builder = others.fold(builder, |builder, other| builder.peer(other, "127.0.0.1:9").unwrap());
+        let builder = others.fold(builder, |builder, other| builder.peer(other, &silent_address()).unwrap());
         let node = builder.start().await.unwrap();
         let kv = node.kv("kv", members).await.unwrap();
         let groups = Groups::start(&node, kv.clone(), [], KvLimits::default());
@@ -83,7 +87,6 @@ impl Served {
     }
 
     /// Asks on a thread of its own, as a client would, while this thread's actors go on.
-    #[expect(clippy::disallowed_methods, reason = "a client's thread is none of the node's")]
     pub(crate) async fn send(
         &self,
         method: &str,
@@ -121,12 +124,12 @@ fn index(answer: &Response<Body>) -> u64 {
 async fn a_retry_gets_the_first_answer_and_takes_no_effect_again() {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::start(directory.path()).await;
-    let created = served.ask("PUT", "/kv/a/b?timeout_ms=20000", Some("first"), "one").await;
+    let created = served.ask("PUT", "/kv/a/b", Some("first"), "one").await;
     assert_eq!(created.status(), 201);
     let replaced = served.ask("PUT", "/kv/a/b?expect=one", None, "two").await;
     assert_eq!(replaced.status(), 200);
     assert!(index(&replaced) > index(&created));
-    let retried = served.ask("PUT", "/kv/a/b?timeout_ms=20000", Some("first"), "one").await;
+    let retried = served.ask("PUT", "/kv/a/b", Some("first"), "one").await;
     assert_eq!((retried.status().as_u16(), index(&retried)), (201, index(&created)));
     let mut read = served.ask("GET", "/kv/a/b", None, "").await;
     assert_eq!(index(&read), index(&replaced));
@@ -147,7 +150,7 @@ async fn a_retry_of_a_conditional_write_gets_the_first_answer() {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::start(directory.path()).await;
     let tag = |answer: &Response<Body>| answer.headers()["ETag"].to_str().unwrap().to_owned();
-    let first = tag(&served.ask("PUT", "/kv/a?timeout_ms=20000", None, "one").await);
+    let first = tag(&served.ask("PUT", "/kv/a", None, "one").await);
     let mut present = tag(&served.ask("PUT", "/kv/a", None, "two").await);
     // Each holds now, and does not hold once it has been carried out.
     for (key, method, condition, tags, status) in [
@@ -186,7 +189,7 @@ async fn a_transaction_is_all_or_nothing_and_takes_effect_once() {
     let body = r#"{"compare":[{"key":"a","absent":true}],
         "then":[{"put":{"key":"a","value":"b25l"}},{"put":{"key":"b","value":"dHdv"}}]}"#;
     let txn = async |key| {
-        let mut answer = served.ask("POST", "/txn?timeout_ms=20000", Some(key), body).await;
+        let mut answer = served.ask("POST", "/txn", Some(key), body).await;
         let said = answer.body_mut().read_to_string().unwrap();
         serde_json::from_str::<Transacted>(&said).expect(&said)
     };
@@ -209,21 +212,16 @@ async fn values_and_keys_over_the_limits_are_refused_before_the_log() {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::start(directory.path()).await;
     // The leader's own entries come first: its first one, and the one that names its disk.
-    served.ask("PUT", "/kv/a?timeout_ms=20000", None, "zero").await;
+    served.ask("PUT", "/kv/a", None, "zero").await;
     // The second one is the leader's own affair: no request waits for it, so that one can only look.
-    let named = async {
-        loop {
-            let members = served.ask("GET", "/members", None, "").await.body_mut().read_to_string().unwrap();
-            // The node also records the founding of its registers.
-            let founded = served.ask("GET", "/kv/synod/names/founded/registers/only/default", None, "").await;
-            if serde_json::from_str::<Members>(&members).unwrap().index > 0 && founded.status() == 200 {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(20), named).await.expect("the leader names its disk");
-    let created = served.ask("PUT", "/kv/a?timeout_ms=20000", None, "one").await;
+    eventually("the leader names its disk", async || {
+        let members = served.ask("GET", "/members", None, "").await.body_mut().read_to_string().unwrap();
+        // The node also records the founding of its registers.
+        let founded = served.ask("GET", "/kv/synod/names/founded/registers/only/default", None, "").await;
+        serde_json::from_str::<Members>(&members).unwrap().index > 0 && founded.status() == 200
+    })
+    .await;
+    let created = served.ask("PUT", "/kv/a", None, "one").await;
     for (path, status) in [("/kv/", 400), ("/kv/a%00", 400), ("/kv/a?limit=1", 400), ("/kv", 405)] {
         assert_eq!(served.ask("PUT", path, None, "x").await.status(), status, "{path}");
     }
@@ -236,19 +234,14 @@ async fn values_and_keys_over_the_limits_are_refused_before_the_log() {
 async fn a_key_vanishes_when_its_time_is_over_and_no_retry_brings_it_back() {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::start(directory.path()).await;
-    let path = "/kv/a?ttl=0.1&timeout_ms=20000";
+    let path = "/kv/a?ttl=0.1";
     let created = served.ask("PUT", path, Some("once"), "one").await;
     assert_eq!(created.status(), 201);
-    let gone = async {
-        while served.ask("GET", "/kv/a", None, "").await.status() != 404 {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(20), gone).await.expect("it vanishes");
+    eventually("it vanishes", async || served.ask("GET", "/kv/a", None, "").await.status() == 404).await;
     let retried = served.ask("PUT", path, Some("once"), "one").await;
     assert_eq!((retried.status().as_u16(), index(&retried)), (201, index(&created)));
     assert_eq!(served.ask("GET", "/kv/a", None, "").await.status(), 404);
-    let taken = served.ask("PUT", "/snapshot?timeout_ms=20000", None, "").await.body_mut().read_to_string();
+    let taken = served.ask("PUT", "/snapshot", None, "").await.body_mut().read_to_string();
     let taken: SnapshotTaken = serde_json::from_str(&taken.unwrap()).unwrap();
     assert!(taken.index > index(&created), "it contains the end of the key");
     served.stop().await;
@@ -258,18 +251,18 @@ async fn a_key_vanishes_when_its_time_is_over_and_no_retry_brings_it_back() {
 async fn a_group_is_made_used_and_there_after_a_restart_until_it_is_removed() {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::start(directory.path()).await;
-    let made = served.ask("PUT", "/groups/orders?timeout_ms=20000", None, "").await;
+    let made = served.ask("PUT", "/groups/orders", None, "").await;
     assert_eq!(made.status(), 201);
     assert_eq!(served.ask("PUT", "/groups/orders/kv/a", None, "one").await.status(), 201);
     assert_eq!(served.ask("GET", "/kv/a", None, "").await.status(), 404);
     served.stop().await;
 
     let served = Served::start(directory.path()).await;
-    let mut read = served.ask("GET", "/groups/orders/kv/a?timeout_ms=20000", None, "").await;
+    let mut read = served.ask("GET", "/groups/orders/kv/a", None, "").await;
     assert_eq!(read.body_mut().read_to_string().unwrap(), "one");
-    assert_eq!(served.ask("DELETE", "/groups/orders?timeout_ms=20000", None, "").await.status(), 204);
+    assert_eq!(served.ask("DELETE", "/groups/orders", None, "").await.status(), 204);
     assert_eq!(served.ask("GET", "/groups/orders/kv/a", None, "").await.status(), 404);
-    let again = served.ask("PUT", "/groups/orders?timeout_ms=20000", None, "").await;
+    let again = served.ask("PUT", "/groups/orders", None, "").await;
     assert_eq!(again.status(), 201);
     assert_eq!(served.ask("GET", "/groups/orders/kv/a", None, "").await.status(), 404);
     served.stop().await;
@@ -280,11 +273,16 @@ async fn groups_are_refused_within_the_time_given_when_nobody_leads() {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::among(directory.path(), &["only", "absent"]).await;
     for method in ["PUT", "DELETE"] {
-        let begun = Instant::now();
-        let refused = served.ask(method, "/groups/orders?timeout_ms=100", None, "").await;
-        assert_eq!(refused.status(), 503, "{method}");
-        // Whoever looks into the list without a deadline of his own waits for five seconds.
-        assert!(begun.elapsed() < Duration::from_secs(4), "{method} took {:?}", begun.elapsed());
+        // A read of the list without the request's deadline takes five seconds, and would end second.
+        tokio::select! {
+            biased;
+            refused = served.ask(method, "/groups/orders?timeout_ms=100", None, "") => {
+                assert_eq!(refused.status(), 503, "{method}");
+            }
+            _ = served.ask("PUT", "/registers/default/a?timeout_ms=4000", None, "") => {
+                panic!("{method} ignores its timeout");
+            }
+        }
     }
     served.stop().await;
 }
@@ -338,11 +336,8 @@ fn metrics_in(text: &str) -> BTreeSet<&str> {
 async fn what_the_alerts_and_the_dashboard_read_is_served() {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::start(directory.path()).await;
-    served
-        .node
-        .system()
-        .connect(Address { endpoint: "127.0.0.1:9".to_owned(), name: PeerName::new("absent") });
-    assert_eq!(served.ask("PUT", "/kv/a?timeout_ms=20000", None, "one").await.status(), 201);
+    served.node.system().connect(Address { endpoint: silent_address(), name: PeerName::new("absent") });
+    assert_eq!(served.ask("PUT", "/kv/a", None, "one").await.status(), 201);
     let options = EntityOptions { shards: 1, ..EntityOptions::default() };
     let kinds = Kinds::default().entity::<Notes>().with_feed(Notes::KIND);
     served.node.host_entities(["only"], kinds, options).await.unwrap();
@@ -355,16 +350,11 @@ async fn what_the_alerts_and_the_dashboard_read_is_served() {
     ];
     // The node writes rows of its own, and lags while one of them is on its way to the disk.
     let mut text = String::new();
-    for _ in 0..100 {
+    eventually(&format!("the metrics have {lines:?}"), async || {
         text = served.ask("GET", "/metrics", None, "").await.body_mut().read_to_string().unwrap();
-        if lines.iter().all(|line| text.contains(line)) {
-            break;
-        }
-        actix_web::rt::time::sleep(Duration::from_millis(50)).await;
-    }
-    for line in lines {
-        assert!(text.contains(line), "{line} is missing in\n{text}");
-    }
+        lines.iter().all(|line| text.contains(line))
+    })
+    .await;
     let deploy = concat!(env!("CARGO_MANIFEST_DIR"), "/../../deploy");
     for file in ["prometheus/synod.rules.yml", "grafana/synod.json"] {
         let read = std::fs::read_to_string(format!("{deploy}/{file}")).unwrap();
@@ -438,7 +428,7 @@ async fn entities_are_reached_in_json_where_their_kind_is_open() {
     let options = EntityOptions { shards: 4, ..EntityOptions::default() };
     served.node.host_entities(["only"], kinds.open_to_clients("open"), options).await.unwrap();
     for (path, body, status, expected) in [
-        ("open/a/b/test.Add?timeout_ms=20000", r#"{"amount":5}"#, 200, "5"),
+        ("open/a/b/test.Add", r#"{"amount":5}"#, 200, "5"),
         ("open/a/b/test.Add", r#"{"amount":2}"#, 200, "7"),
         ("open/other/test.Add", r#"{"amount":1}"#, 200, "1"),
         ("notes/a/notes.AddNote", r#"{"text":"milk"}"#, 200, "null"),
@@ -484,8 +474,8 @@ async fn requests_reach_the_entities_and_shards_of_named_pools() {
         served.node.host_pool(pool, ["only"], kinds, options).await.unwrap();
     }
     for (method, path, status, expected) in [
-        ("POST", "/entities/one/a/test.Add?timeout_ms=20000", 200, "5"),
-        ("POST", "/entities/two/a/test.Add?timeout_ms=20000", 200, "5"),
+        ("POST", "/entities/one/a/test.Add", 200, "5"),
+        ("POST", "/entities/two/a/test.Add", 200, "5"),
         ("POST", "/entities/three/a/test.Add", 404, "unsupported"),
         ("GET", "/shards/pools", 200, r#""kinds":["two"]"#),
         ("GET", "/shards?pool=two", 200, r#""entities":1"#),

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use synod_gateway::{Config, Granted, token_hash};
 
-use crate::node::Served;
+use super::node::Served;
 
 const CLIENTS: [(&str, &str); 3] = [("shop", "shop/"), ("mail", "mail/"), ("root", "")];
 

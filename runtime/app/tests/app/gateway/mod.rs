@@ -1,0 +1,9 @@
+//! The HTTP API and the Redis port of real nodes.
+
+mod added_routes;
+mod entity_admin;
+mod feeds;
+mod node;
+mod owners;
+mod redis;
+mod workflows;
