@@ -3,9 +3,9 @@
 
 pub mod counter;
 mod local_cluster;
+mod mode;
 pub mod register;
 pub mod rolling;
-mod mode;
 
 pub use local_cluster::LocalCluster;
 pub use mode::{Mode, run};
