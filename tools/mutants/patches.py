@@ -15,7 +15,7 @@ class MutantError(Exception):
     """A mutant cannot be tried, or its result means nothing."""
 
 
-@dataclass(frozen=True, order=True)
+@dataclass(frozen=True)
 class Tests:
     """The tests of one binary whose names begin with `prefix`, and their environment as NAME=VALUE."""
 
@@ -69,10 +69,12 @@ class Mutant:
 def read_all(key: str) -> list[Mutant]:
     """The mutants that name tests in lines `key:`. Neighbours mostly share a test binary."""
     mutants = (read(patch, key) for folder in FOLDERS for patch in (ROOT / folder).glob("*.patch"))
-    return sorted(
-        (it for it in mutants if it.tests),
-        key=lambda it: (it.patch.parent, not is_package(it.tests[0].target), it.tests, it.name),
-    )
+    return sorted((it for it in mutants if it.tests), key=sort_key)
+
+
+def sort_key(mutant: Mutant) -> tuple[Path, bool, bool, str, str]:
+    first = mutant.tests[0]
+    return mutant.patch.parent, not first.is_long, not is_package(first.target), first.target, mutant.name
 
 
 def is_package(target: str) -> bool:

@@ -21,7 +21,7 @@ from pathlib import Path
 import patches
 import switches
 from build import TARGET, Binary, Build
-from patches import ROOT, Mutant, MutantError
+from patches import ROOT, Mutant, MutantError, Tests
 from trials import Catch, find_catch
 
 
@@ -35,13 +35,16 @@ def main() -> int:
             build.check()
             return 0
         tests = [test for it in mutants for test in it.tests]
-        if options.names or options.group is not None:
-            # For a few mutants, optimising takes longer than the tests do.
-            build.set_optimisation(1 if any(it.is_long for it in tests) else 0)
-        binaries = {target: build.binary(target) for target in sorted({it.target for it in tests})}
+        binaries = {}
+        for target in sorted({it.target for it in tests}):
+            if options.names or options.group is not None:
+                # For a few mutants, optimising pays only for sweeps and model checks.
+                build.set_optimisation(1 if any(it.is_long and it.target == target for it in tests) else 0)
+            binaries[target] = build.binary(target)
         caught = 0
+        slow: set[Tests] = set()
         for mutant in mutants:
-            catch = try_and_report(mutant, binaries)
+            catch = try_and_report(mutant, binaries, slow)
             caught += catch is not None
             if catch and options.record:
                 mutant.record(options.key, catch.test)
@@ -55,7 +58,7 @@ def parse_options() -> argparse.Namespace:
     choice.add_argument("names", nargs="*", default=[], metavar="NAME", help="Patches, without `.patch`. Default all.")
     choice.add_argument("--group", type=int, metavar="N", help="30 or more mutants. Consecutive N give all in turn.")
     parser.add_argument("--check", action="store_true", help="Only checks that the mutants compile.")
-    parser.add_argument("--record", action="store_true", help="Writes the catching test's full name into the patch.")
+    parser.add_argument("--record", action="store_true", help="Writes the catching test and seed into the patch.")
     model = "Runs the lines `model:`, which name model checks, instead of `by:`."
     parser.add_argument("--model", dest="key", action="store_const", const="model", default="by", help=model)
     return parser.parse_args()
@@ -73,10 +76,10 @@ def choose(options: argparse.Namespace) -> list[Mutant]:
     return [it for it in mutants if not options.names or it.name in options.names]
 
 
-def try_and_report(mutant: Mutant, binaries: dict[str, Binary]) -> Catch | None:
+def try_and_report(mutant: Mutant, binaries: dict[str, Binary], slow: set[Tests]) -> Catch | None:
     start = time.monotonic()
     try:
-        catch = find_catch(mutant, binaries)
+        catch = find_catch(mutant, binaries, slow)
         verdict = f"{catch.test.prefix} {catch.note}".strip() if catch else "SURVIVED"
     except MutantError as error:
         catch, verdict = None, f"ERROR: {error}"

@@ -13,13 +13,15 @@ from build import Binary
 from patches import Mutant, MutantError, Tests
 from switches import VARIABLE
 
+SEEDS = re.compile(r"SYNOD_SEEDS=(\d+)\.\.(\d+)")
+QUICK_SECONDS = 2
 TIMEOUT_SECONDS = 300
 LONG_TIMEOUT_SECONDS = 1800
 
 
 @dataclass(frozen=True)
 class Catch:
-    """The test that failed, and a note such as its seed."""
+    """The test that failed, and a note. The seeds of a sweep start with the one that failed."""
 
     test: Tests
     note: str
@@ -33,23 +35,53 @@ class Outcome:
     output: str
 
 
-def find_catch(mutant: Mutant, binaries: dict[str, Binary]) -> Catch | None:
-    """Stops at the first failure. Tests whose names share more words with the mutant run first."""
+def find_catch(mutant: Mutant, binaries: dict[str, Binary], slow: set[Tests]) -> Catch | None:
+    """Stops at the first failure. Quick tests run first, starting with those that share words with the mutant.
+
+    Adds the tests that turn out not to be quick to `slow`.
+    """
     subject = words(f"{mutant.name} {mutant.rule} {mutant.file}")
     tests = [test for it in mutant.tests for test in select(binaries[it.target], it)]
-    for test in sorted(tests, key=lambda it: (it.is_long, -len(subject & words(it.prefix)))):
-        binary = binaries[test.target]
-        seconds = LONG_TIMEOUT_SECONDS if test.is_long else TIMEOUT_SECONDS
-        outcome = run(binary, test, mutant.name, seconds)
-        if outcome.status is None:
-            # The margin tells a test that hangs from one that is slow.
-            require_pass(binary, test, seconds // 4)
-            return Catch(test, "out of time")
+    tests.sort(key=lambda it: (it.is_long, -len(subject & words(it.prefix))))
+    deferred = []
+    for test in tests:
+        if len(tests) > 1 and test not in slow:
+            outcome = run(binaries[test.target], test, mutant.name, QUICK_SECONDS)
+            if outcome.status == 0:
+                continue
+            if outcome.status is not None:
+                return confirm(binaries[test.target], test, outcome)
+            slow.add(test)
+        deferred.append(test)
+    for test in deferred:
+        outcome = run(binaries[test.target], test, mutant.name, timeout_seconds(test))
         if outcome.status != 0:
-            seed = re.findall(r"SYNOD_SEEDS=\d+\.\.\d+", outcome.output)[-1:] if test.is_long else []
-            require_pass(binary, replace(test, environment=(*test.environment, *seed)), seconds)
-            return Catch(test, "".join(seed))
+            return confirm(binaries[test.target], test, outcome)
     return None
+
+
+def confirm(binary: Binary, test: Tests, outcome: Outcome) -> Catch:
+    """Requires that a failed test passes without the mutant. Of a sweep, it repeats only the seed that failed."""
+    if outcome.status is None:
+        # The margin tells a test that hangs from one that is slow.
+        require_pass(binary, test, timeout_seconds(test) // 4)
+        return Catch(test, "out of time")
+    failed = SEEDS.findall(outcome.output)
+    swept = SEEDS.search(str(test))
+    if not failed or not swept:
+        require_pass(binary, test, timeout_seconds(test))
+        return Catch(test, "")
+    first, end = map(int, failed[-1])
+    require_pass(binary, with_seeds(test, first, end - first), timeout_seconds(test))
+    return Catch(with_seeds(test, first, int(swept[2]) - int(swept[1])), f"seed {first}")
+
+
+def with_seeds(test: Tests, first: int, count: int) -> Tests:
+    return Tests.parse(SEEDS.sub(f"SYNOD_SEEDS={first}..{first + count}", str(test)))
+
+
+def timeout_seconds(test: Tests) -> int:
+    return LONG_TIMEOUT_SECONDS if test.is_long else TIMEOUT_SECONDS
 
 
 def words(text: str) -> set[str]:
