@@ -43,7 +43,9 @@ fn a_liar_is_caught_its_evidence_is_verified_and_the_others_replace_its_key() {
         Place::all(root, &[0, 1, 2, 3].map(|it| ports.address(it)), &[4, 5, 6, 7].map(|it| ports.port(it)));
     prepare(root, &places).unwrap();
     let line = ["node", "--chaos-workload=byzantine", "--set=liar.lie=equivocate", "--config"];
-    let start = |place: &Place| Process::spawn(Command::new(BINARY).args(line).arg(place.config()));
+    let start = |place: &Place| {
+        Process::spawn(Command::new(BINARY).envs(crate::RAFT_TIMING).args(line).arg(place.config()))
+    };
     let _nodes: Vec<_> = places.iter().map(start).collect();
     let at = |node: usize, line: &str| run(&format!("bft {line} --addr {} --timeout 60", places[node].http));
     let status = || serde_json::from_slice::<Value>(&at(1, "status --json").stdout).unwrap()[0].take();

@@ -67,6 +67,10 @@ impl Cluster {
             fs::write(root.join(format!("{name}.toml")), text).unwrap();
         }
         (0..3).for_each(|place| cluster.begin(place));
+        // A write during the first election can end with an unknown outcome.
+        for place in 0..3 {
+            until("the node is ready", || http::get(cluster.address(place), "/readyz"));
+        }
         cluster
     }
 
@@ -74,7 +78,7 @@ impl Cluster {
         let file = self.root.path().join(format!("{}.toml", NAMES[place]));
         let mut command = Command::new(BINARY);
         command.args(["node", "--config"]).arg(file).args(self.flags);
-        self.running[place] = Some(Process::spawn(&mut command));
+        self.running[place] = Some(Process::spawn(command.envs(crate::RAFT_TIMING)));
     }
 
     fn kill(&mut self, place: usize) {
@@ -214,9 +218,9 @@ fn a_node_whose_log_was_damaged_sets_it_aside_and_has_no_vote_until_the_group_ta
     };
     until("the two are linked", || cluster.status(2).filter(linked));
     let watched = Instant::now();
-    while watched.elapsed() < Duration::from_secs(6) {
+    while watched.elapsed() < Duration::from_secs(15) {
         assert_eq!(cluster.leader(&[1, 2]), None, "a node without a past has voted");
-        thread::sleep(Duration::from_millis(100));
+        thread::sleep(Duration::from_millis(250));
     }
 
     cluster.begin(0);

@@ -28,7 +28,7 @@ impl Demo {
         std::fs::write(directory.join("demo.toml"), quic).unwrap();
         let mut command = Command::new(BINARY);
         command.args(["demo", "--json", "--port", &ports.port(0).to_string(), "--dir"]).arg(directory);
-        let mut demo = Self { process: Process::spawn(&mut command), ports };
+        let mut demo = Self { process: Process::spawn(command.envs(crate::RAFT_TIMING)), ports };
         demo.event("ready after");
         demo
     }
@@ -101,7 +101,8 @@ fn an_import_is_whole_although_leaders_are_killed() {
     let told = demo.event("is dead");
     assert!(told.starts_with(victim["node"].as_str().unwrap()), "{told}");
     let command = told.lines().nth(1).unwrap().trim().to_owned();
-    let mut revived = Process::spawn(Command::new("sh").args(["-c", &format!("exec {command}")]));
+    let mut revived =
+        Process::spawn(Command::new("sh").envs(crate::RAFT_TIMING).args(["-c", &format!("exec {command}")]));
     demo.event("is back");
 
     let report = json(&import.join().unwrap());

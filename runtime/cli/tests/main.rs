@@ -18,3 +18,7 @@ mod stored_cluster;
 mod topology;
 mod visits;
 mod workloads;
+
+/// On a busy machine a node can wait longer for a core than the default election timeout, and then no leader lasts.
+const RAFT_TIMING: [(&str, &str); 2] =
+    [("SYNOD_RAFT_ELECTION_TIMEOUT_MS", "1500"), ("SYNOD_RAFT_HEARTBEAT_MS", "250")];

@@ -86,7 +86,7 @@ impl Cluster {
             fs::write(&file, text).unwrap();
             let mut command = Command::new(BINARY);
             command.args(["node", "--chaos-entities", "--config"]).arg(file);
-            cluster.processes.push(Process::spawn(&mut command));
+            cluster.processes.push(Process::spawn(command.envs(crate::RAFT_TIMING)));
         }
         for node in 0..NODES {
             cluster.http(node, "GET", "/readyz", "").expect("the route exists");

@@ -247,7 +247,7 @@ fn begin_program(cluster: &mut Cluster) {
     let mut command = test_as_child("cluster::services::program", &[config.to_str().unwrap(), &port]);
     // Earlier releases left such variables to scripts.
     command.env("SYNOD_REGISTRY_URL", "images.example");
-    cluster.running[2] = Some(Process::spawn(&mut command));
+    cluster.running[2] = Some(Process::spawn(command.envs(crate::RAFT_TIMING)));
     until("the program serves", || cluster.request(3, "GET", "/", "").filter(|(_, body)| body == "hello"));
 }
 

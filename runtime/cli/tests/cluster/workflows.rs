@@ -55,7 +55,7 @@ fn start() -> Cluster {
         )
         .unwrap();
         let mut host = test_as_child("cluster::workflows::host", &[config.to_str().unwrap()]);
-        cluster.running[place] = Some(Process::spawn(&mut host));
+        cluster.running[place] = Some(Process::spawn(host.envs(crate::RAFT_TIMING)));
     }
     let first = cluster.address(0).to_string();
     succeed(&["member", "set", "--voters", "node-1", "--addr", &first, "--timeout", "120"]);

@@ -16,6 +16,10 @@ use std::thread;
 use synod_app::prelude::serde_json::{self, Value, json};
 use synod_testkit::{Ports, Process, Signal, TIMEOUT, signal, until};
 
+/// On a busy machine a node can wait longer for a core than the default election timeout, and then no leader lasts.
+const RAFT_TIMING: [(&str, &str); 2] =
+    [("SYNOD_RAFT_ELECTION_TIMEOUT_MS", "1500"), ("SYNOD_RAFT_HEARTBEAT_MS", "250")];
+
 /// The program as `cargo run` starts it. Dropping it stops its nodes.
 struct Shop {
     program: Process,
@@ -46,8 +50,8 @@ impl Shop {
     }
 
     fn spawn(arguments: &[&str]) -> Self {
-        let program =
-            Process::spawn(Command::new(env!("CARGO_BIN_EXE_shop")).arg("--exit-with-stdin").args(arguments));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_shop"));
+        let program = Process::spawn(command.envs(RAFT_TIMING).arg("--exit-with-stdin").args(arguments));
         let config = ureq::Agent::config_builder().http_status_as_error(false).proxy(None);
         let agent = config.timeout_global(Some(TIMEOUT)).build().into();
         Self { program, ports: None, turn: AtomicUsize::new(0), nodes: Vec::new(), agent }
