@@ -6,6 +6,7 @@ use synod::node::{Founders, Node, NodeBuilder};
 use synod::services::members::Entry;
 use synod::sim::Boot;
 use synod::transport::PeerName;
+use synod_macros::boxed;
 
 use crate::app::App;
 use crate::settings::{SECTION, Source};
@@ -28,6 +29,7 @@ impl App {
 
     /// The same for a simulated node that enters its cluster as `entry` says.
     #[doc(hidden)]
+    #[boxed]
     pub async fn start_built(
         mut self,
         builder: NodeBuilder,

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use synod::Node;
 use synod::services::ServiceError;
 use synod_gateway::Route;
+use synod_macros::boxed;
 
 use crate::recording::recorder::Recorder;
 use crate::reports::server::serve;
@@ -15,6 +16,7 @@ use crate::{files, pages, topology};
 ///
 /// # Errors
 /// [`ServiceError`] if the node has not entered a cluster, or runs the dashboard already.
+#[boxed]
 pub async fn start(node: &Node) -> Result<(), ServiceError> {
     let cluster = node.cluster()?;
     topology::start(node).await?;

@@ -4,6 +4,7 @@
 
 mod attributes;
 mod block;
+mod boxed;
 mod interface;
 mod remote;
 mod root;
@@ -65,4 +66,13 @@ pub fn entity(options: TokenStream, item: TokenStream) -> TokenStream {
 #[proc_macro_attribute]
 pub fn actor(options: TokenStream, item: TokenStream) -> TokenStream {
     block::expand(block::Target::Actor, options.into(), item.into()).into()
+}
+
+/// For synod's own crates: compiles a cold `async fn` where it is defined, for one allocation a call.
+///
+/// The future has to be `Send`, or the attribute says `#[boxed(local)]`.
+#[doc(hidden)]
+#[proc_macro_attribute]
+pub fn boxed(options: TokenStream, item: TokenStream) -> TokenStream {
+    boxed::expand(&options.into(), item.into()).unwrap_or_else(syn::Error::into_compile_error).into()
 }

@@ -15,6 +15,7 @@ use synod::node::{Problem, Service};
 use synod::telemetry::Certificates;
 use synod_app::Feature;
 use synod_gateway::Route;
+use synod_macros::boxed;
 
 use crate::routing::admin;
 use crate::routing::handler::RouteHandler;
@@ -65,27 +66,33 @@ impl Feature for Proxy {
         Ok(())
     }
 
-    async fn start(node: Node, ProxySection { settings, port }: ProxySection) -> Result<(), Box<dyn Error>> {
-        check_writes(&node).await?;
-        let Some(port) = port else { return Ok(()) };
-        let routing = Routing::start(&node, settings.tokens.clone()).await?;
-        let (own, workers) = (node.clone(), AtomicU64::new(0));
-        let handler = move |upstream| {
-            RouteHandler::new(own.clone(), routing.clone(), upstream, workers.fetch_add(1, Ordering::Relaxed))
-        };
-        let metrics = ServerMetrics::register(node.metrics());
-        let server = port.serve(settings, &metrics, handler)?;
-        tracing::info!(address = %server.address(), "serving the API gateway");
-        if let Some(tls) = &server.tls {
-            actix_rt::spawn(reload(Arc::downgrade(tls), node.metrics().certificates().cloned()));
-        }
-        node.add_service(Arc::new(Self { server, metrics }));
-        Ok(())
+    async fn start(node: Node, section: ProxySection) -> Result<(), Box<dyn Error>> {
+        start(node, section).await
     }
 
     fn routes() -> Vec<Route> {
         admin::routes()
     }
+}
+
+#[boxed(local)]
+async fn start(node: Node, section: ProxySection) -> Result<(), Box<dyn Error>> {
+    let ProxySection { settings, port } = section;
+    check_writes(&node).await?;
+    let Some(port) = port else { return Ok(()) };
+    let routing = Routing::start(&node, settings.tokens.clone()).await?;
+    let (own, workers) = (node.clone(), AtomicU64::new(0));
+    let handler = move |upstream| {
+        RouteHandler::new(own.clone(), routing.clone(), upstream, workers.fetch_add(1, Ordering::Relaxed))
+    };
+    let metrics = ServerMetrics::register(node.metrics());
+    let server = port.serve(settings, &metrics, handler)?;
+    tracing::info!(address = %server.address(), "serving the API gateway");
+    if let Some(tls) = &server.tls {
+        actix_rt::spawn(reload(Arc::downgrade(tls), node.metrics().certificates().cloned()));
+    }
+    node.add_service(Arc::new(Proxy { server, metrics }));
+    Ok(())
 }
 
 impl Service for Proxy {

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use synod_macros::boxed;
 use synod_transport::{Address, CloseReason, PeerName, Role, Transport};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
@@ -216,6 +217,7 @@ impl ActorSystem {
 
     /// Stops all actors, sends what is still to be sent, messages on their way back among it, and closes all links; taking at most `grace` for each
     /// of the three.
+    #[boxed]
     pub async fn shutdown(&self, grace: Duration) {
         let mailboxes = self.core.registry.mailboxes();
         let children: BTreeSet<u64> =

@@ -153,6 +153,8 @@ impl Drivers {
         self.pairs.get_or_init(begin).clone()
     }
 
+    /// Never inlined, so that other crates link the drivers that this one has compiled, also in a release.
+    #[inline(never)]
     fn start<P: Protocol>(&self, system: &ActorSystem, vigil: Option<Arc<NodeLiveness>>) -> DriverHandle<P> {
         let id = ProtocolId::of(P::NAME);
         let mut running = self.running.lock();

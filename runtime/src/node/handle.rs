@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
+use synod_macros::boxed;
 use synod_protocols::{NodeId, Timestamp};
 use synod_transport::PeerName;
 use tokio::sync::OnceCell;
@@ -199,16 +200,19 @@ impl Node {
     ///
     /// # Errors
     /// The problem of the first one that is not.
+    #[boxed]
     pub async fn readiness(&self) -> Result<(), Problem> {
         self.inner.services.readiness().await
     }
 
     /// What is wrong with the services of this node now, in the order in which they were added.
+    #[boxed]
     pub async fn problems(&self) -> Vec<Problem> {
         self.inner.services.problems().await
     }
 
     /// The [`Service::status`] of each service that has one and answers in time, by name.
+    #[boxed]
     pub async fn statuses(&self) -> BTreeMap<String, serde_json::Value> {
         self.inner.services.statuses().await
     }
@@ -300,6 +304,7 @@ impl Node {
     /// directory back, closes the links. Each phase takes at most `grace`. What is asked of the node meanwhile is refused.
     ///
     /// Before these phases, it waits for [`Service::stop_serving`] of every service.
+    #[boxed]
     pub async fn shutdown(&self, grace: Duration) {
         join_all(self.inner.services.all().iter().map(|service| service.stop_serving())).await;
         tracing::info!(node = %self.name(), "shutting down: handing over to other nodes");

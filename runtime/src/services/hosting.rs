@@ -3,6 +3,7 @@
 use std::any::TypeId;
 use std::collections::BTreeMap;
 
+use synod_macros::boxed;
 use synod_protocols::protocol::NoRecord;
 use synod_protocols::{NodeId, Protocol, StoreId};
 use synod_transport::PeerName;
@@ -71,6 +72,7 @@ impl Node {
 
     /// The records by key that all machines of this node share.
     #[doc(hidden)]
+    #[boxed]
     pub async fn keys(&self) -> Result<&Keys, ServiceError> {
         let drivers = self.drivers().ok_or(ServiceError::NoDirectory)?;
         Ok(drivers.keys(self.system()).await?)

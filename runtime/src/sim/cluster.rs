@@ -80,6 +80,16 @@ impl<T: Clone + 'static> SimCluster<T> {
     {
         let start: StartFunction<T> =
             Rc::new(move |boot| start(boot).map(|it| it.map_err(|error| error.to_string())).boxed_local());
+        Self::run_boxed(seed, names, start, Box::new(|cluster| async { test(cluster).await }.boxed_local()))
+    }
+
+    /// Compiled once for all tests that have the same types of node and result.
+    fn run_boxed<'a, R>(
+        seed: u64,
+        names: &[&str],
+        start: StartFunction<T>,
+        test: Box<dyn FnOnce(Self) -> LocalBoxFuture<'a, R> + 'a>,
+    ) -> Outcome<R> {
         simulate(seed, names, |simulation| async move {
             let state = State { started: BTreeMap::new(), paused: BTreeSet::new(), failure: None };
             let (state, rng) = (watch::Sender::new(state), RefCell::new(Prng::fork(seed, 3)));

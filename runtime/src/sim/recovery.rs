@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::path::Path;
 
+use synod_macros::boxed;
 use synod_transport::PeerName;
 use tokio::sync::oneshot;
 
@@ -18,6 +19,7 @@ use crate::telemetry::Metrics;
 ///
 /// # Errors
 /// As the command.
+#[boxed]
 pub async fn recover(env: &Env, node: &PeerName, registers: &str) -> Result<Remains, Box<dyn Error>> {
     let (disk, worker) = (env.disk.clone().ok_or("the node has no disk")?, env.spawner.worker("recover")?);
     let (damaged, seed) = (DamagedLog::Refuse, env.seed);
@@ -59,6 +61,7 @@ pub async fn recover(env: &Env, node: &PeerName, registers: &str) -> Result<Rema
 ///
 /// # Errors
 /// As the command.
+#[boxed(local)]
 pub async fn restore(
     env: &Env,
     (node, voters): (&PeerName, &[PeerName]),

@@ -193,6 +193,10 @@ impl Simulation {
     where
         F: Future<Output = ()> + 'static,
     {
+        self.start_boxed(name, Box::new(|env| main(env).boxed_local()));
+    }
+
+    fn start_boxed(&self, name: &PeerName, main: Box<dyn FnOnce(Env) -> LocalBoxFuture<'static, ()> + '_>) {
         let mut state = self.inner.state.borrow_mut();
         assert!(!state.processes.contains_key(name), "{name} is running");
         let starts = state.starts.entry(name.clone()).or_default();

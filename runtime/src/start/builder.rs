@@ -9,6 +9,7 @@ use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use synod_macros::boxed;
 use synod_protocols::Incarnation;
 use synod_transport::{Address, Identity, PeerName, Role, check_endpoint};
 
@@ -67,6 +68,7 @@ impl Node {
     ///
     /// # Errors
     /// [`StartError`]; nothing runs then.
+    #[boxed]
     pub async fn start(config: &NodeConfig) -> Result<Self, StartError> {
         NodeBuilder::from_config(config)?.start().await
     }
@@ -247,6 +249,7 @@ impl NodeBuilder {
     ///
     /// # Errors
     /// [`StartError`] says what was missing or refused; nothing runs then.
+    #[boxed]
     pub async fn start(mut self) -> Result<Node, StartError> {
         let name = PeerName::new(&self.name).ok_or_else(|| StartError::Name(self.name.clone()))?;
         if PeerName::new(&self.cluster).is_none() {

@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 
+use synod_macros::boxed;
 use synod_protocols::NodeId;
 use synod_transport::PeerName;
 
@@ -88,6 +89,7 @@ impl NodeConfig {
     ///
     /// # Errors
     /// [`RestingFault`]; the node's data is as it was.
+    #[boxed]
     pub async fn service_of_group(&self, name: &str) -> Result<Option<String>, RestingFault> {
         let store = self.resting_store().await?;
         let answer = query_at_rest(&store, KV, Map::default(), Query::Get(Listed::key(name))).await;
@@ -134,6 +136,7 @@ impl NodeConfig {
     ///
     /// # Errors
     /// [`RestingFault`]; nothing is left.
+    #[boxed(local)]
     pub async fn restore_cluster(
         &self,
         backup: &mut dyn Read,

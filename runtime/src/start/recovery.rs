@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use synod_macros::boxed;
 use synod_transport::PeerName;
 use tokio::sync::oneshot;
 
@@ -23,6 +24,7 @@ impl NodeConfig {
     ///
     /// # Errors
     /// [`RestingFault`]; the node's data is as it was.
+    #[boxed]
     pub async fn remains(&self, lost: &BTreeSet<PeerName>) -> Result<Remains, RestingFault> {
         let store = self.resting_store().await?;
         let told = self.peers.keys().chain(&self.founders.voters).chain(&self.founders.witnesses).cloned();
@@ -38,6 +40,7 @@ impl NodeConfig {
     ///
     /// # Errors
     /// [`RestingFault`]; call it again to go on.
+    #[boxed]
     pub async fn recover(&self, remains: &Remains) -> Result<(), RestingFault> {
         let store = self.resting_store().await?;
         let recovered = async {
@@ -63,6 +66,7 @@ impl NodeConfig {
     ///
     /// # Errors
     /// [`RestingFault`]; call it again to go on.
+    #[boxed]
     pub async fn recover_registers(&self, name: &str) -> Result<(), RestingFault> {
         // The open log holds the lock of the directory.
         let store = self.resting_store().await?;

@@ -14,6 +14,7 @@ use synod::protocols::prng::Prng;
 use synod::retry::{Backoff, Pauses};
 use synod::services::members::MemberState;
 use synod::services::{Drain, Service, ServiceError};
+use synod_macros::boxed;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -51,6 +52,7 @@ impl Stores {
     ///
     /// # Errors
     /// [`ServiceError`] on a node without a cluster, or one whose disk cannot be read.
+    #[boxed]
     pub async fn start(node: &Node) -> Result<Self, ServiceError> {
         if let Some(stores) = Self::of(node) {
             return Ok(stores);
@@ -82,6 +84,7 @@ impl Stores {
     /// # Errors
     /// The name or the definition is not valid, the store exists with another definition, the cluster has fewer than N members or 64 stores,
     /// or the first map does not answer.
+    #[boxed]
     pub async fn create(&self, name: &str, definition: StoreDefinition) -> Result<bool, StoreError> {
         let definition = definition.completed()?;
         if self.0.entry(name).is_some_and(|entry| entry.row.definition == definition) {
@@ -100,6 +103,7 @@ impl Stores {
     ///
     /// # Errors
     /// There is no such store, or the first map does not answer.
+    #[boxed]
     pub async fn drop_store(&self, name: &str) -> Result<(), StoreError> {
         check_name(name)?;
         let absent = || StoreError::from(StoreCause::NotFound(name.to_owned()));
@@ -119,6 +123,7 @@ impl Stores {
     ///
     /// # Errors
     /// There is no such store, or this node cannot find that out.
+    #[boxed]
     pub async fn report(&self, name: &str) -> Result<StoreReport, StoreError> {
         let entry = self.find(name, Instant::now() + FIND_TIMEOUT).await?;
         report(&self.0, name, &entry).await
@@ -130,6 +135,7 @@ impl Stores {
     ///
     /// # Errors
     /// No node that answers has such a problem, or the first map does not answer.
+    #[boxed]
     pub async fn accept_loss(&self, name: &str) -> Result<(), StoreError> {
         let StoreEntry { row, .. } = self.find(name, Instant::now() + FIND_TIMEOUT).await?;
         let statuses =

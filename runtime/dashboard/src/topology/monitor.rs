@@ -12,6 +12,7 @@ use synod::services::{Service, ServiceError};
 use synod::storage::Worker;
 use synod::telemetry::{Counter, Gauge};
 use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
+use synod_macros::boxed;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, sleep};
 
@@ -43,6 +44,7 @@ impl Service for TopologyMonitor {}
 ///
 /// # Errors
 /// The node has no cluster, or this was called before.
+#[boxed]
 pub async fn start(node: &Node) -> Result<(), ServiceError> {
     let cluster = node.cluster()?;
     let warnings = serve(node, cluster.clone()).await?;
@@ -72,6 +74,7 @@ pub fn articulation_points(node: &Node) -> Vec<String> {
 ///
 /// # Errors
 /// The cluster has more than [`NODES_MAX`] members, or [`start`] was not called.
+#[boxed]
 pub async fn observe(node: &Node) -> HttpResult<Topology> {
     let monitor = node.service::<TopologyMonitor>().ok_or_else(|| unavailable("it was not started"))?;
     monitor.survey(node, SplitWarning::default(), |topology| topology).await

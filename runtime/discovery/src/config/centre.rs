@@ -14,6 +14,7 @@ use synod::actor::ActorSystem;
 use synod::node::Problem;
 use synod::services::members::Cluster;
 use synod::services::{Service, ServiceError};
+use synod_macros::boxed;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -53,6 +54,7 @@ impl ConfigCentre {
     ///
     /// # Errors
     /// [`ServiceError`] on a node without a cluster, or one that shuts down.
+    #[boxed]
     pub async fn start(node: &Node) -> Result<Self, ServiceError> {
         if let Some(centre) = Self::of(node) {
             return Ok(centre);
@@ -129,6 +131,7 @@ impl ConfigCentre {
     ///
     /// # Errors
     /// [`DocumentError::Unavailable`] if the node has not reached a majority since its start.
+    #[boxed]
     pub async fn list(&self) -> Result<BTreeMap<String, Arc<DocumentState>>, DocumentError> {
         self.synced().await?;
         Ok(self.mirror.borrow().documents().map(|(name, state)| (name.clone(), state.clone())).collect())
@@ -138,6 +141,7 @@ impl ConfigCentre {
     ///
     /// # Errors
     /// The name is not valid, or [`DocumentError::Unavailable`].
+    #[boxed]
     pub async fn state(&self, name: &str) -> Result<DocumentState, DocumentError> {
         self.store.state(name).await
     }
@@ -146,6 +150,7 @@ impl ConfigCentre {
     ///
     /// # Errors
     /// [`DocumentError::NotFound`], and as [`ConfigCentre::state`].
+    #[boxed]
     pub async fn version(&self, name: &str, number: Option<u64>) -> Result<DocumentVersion, DocumentError> {
         let state = self.state(name).await?;
         let newest = state.newest().ok_or_else(|| DocumentError::absent(name))?.info.number;
@@ -161,6 +166,7 @@ impl ConfigCentre {
     ///
     /// # Errors
     /// [`DocumentError::NotFound`] if there is no such document and no program reads it, and as [`ConfigCentre::state`].
+    #[boxed]
     pub async fn status(&self, name: &str) -> Result<DocumentStatus, DocumentError> {
         let (state, view) = (self.state(name).await?, self.cluster.view());
         let answers = survey(&self.system, &view, name).await;

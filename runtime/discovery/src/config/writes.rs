@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use synod::error::Outcome;
+use synod_macros::boxed;
 use tokio::time::timeout;
 
 use crate::config::centre::ConfigCentre;
@@ -80,6 +81,7 @@ impl ConfigCentre {
     ///
     /// # Errors
     /// [`DocumentError`]. A release to all nodes is refused while a partial one is under way.
+    #[boxed]
     pub async fn put(
         &self,
         name: &str,
@@ -109,6 +111,7 @@ impl ConfigCentre {
     ///
     /// # Errors
     /// As [`ConfigCentre::put`]. [`DocumentError::Conflict`] also if another writer changes the document meanwhile.
+    #[boxed]
     pub async fn rollback(
         &self,
         name: &str,
@@ -132,6 +135,7 @@ impl ConfigCentre {
     ///
     /// # Errors
     /// [`DocumentError`], also without a partial release, and for a smaller share than it has.
+    #[boxed]
     pub async fn widen(
         &self,
         name: &str,
@@ -146,6 +150,7 @@ impl ConfigCentre {
     ///
     /// # Errors
     /// [`DocumentError`], also without a partial release.
+    #[boxed]
     pub async fn complete(&self, name: &str, if_version: Option<u64>) -> Result<WriteReceipt, DocumentError> {
         self.write(name, if_version, |state| existing(name, state)?.complete()).await
     }
@@ -154,6 +159,7 @@ impl ConfigCentre {
     ///
     /// # Errors
     /// [`DocumentError`], also without a partial release.
+    #[boxed]
     pub async fn abort(&self, name: &str, if_version: Option<u64>) -> Result<WriteReceipt, DocumentError> {
         self.write(name, if_version, |state| existing(name, state)?.abort()).await
     }
@@ -162,6 +168,7 @@ impl ConfigCentre {
     ///
     /// # Errors
     /// [`DocumentError`].
+    #[boxed]
     pub async fn delete(&self, name: &str, if_version: Option<u64>) -> Result<WriteReceipt, DocumentError> {
         self.write(name, if_version, |state| {
             state.delete();

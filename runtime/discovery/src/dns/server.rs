@@ -9,6 +9,7 @@ use std::time::Duration;
 use hickory_proto::rr::Name;
 use synod::Node;
 use synod::services::ServiceError;
+use synod_macros::boxed;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::{AbortHandle, JoinSet, yield_now};
@@ -88,6 +89,7 @@ impl DnsServer {
     ///
     /// # Errors
     /// [`DnsError::Service`] and [`DnsError::Bind`].
+    #[boxed]
     pub async fn start(self, node: &Node) -> Result<(), DnsError> {
         let Self { address, domain, udp, tcp } = self;
         let (cluster, registry) = (node.cluster()?, Registry::start(node).await?);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use synod::Node;
 use synod::services::ServiceError;
+use synod_macros::boxed;
 use tokio::time::timeout;
 
 use crate::registry::check::Health;
@@ -51,6 +52,7 @@ impl Registry {
     ///
     /// # Errors
     /// [`ServiceError`] on a node without a cluster, or one that is shutting down.
+    #[boxed]
     pub async fn start(node: &Node) -> Result<Self, ServiceError> {
         if let Some(registry) = Self::of(node) {
             return Ok(registry);
@@ -83,6 +85,7 @@ impl Registry {
     ///
     /// # Errors
     /// [`RegistryError`]. Repeating the call is safe.
+    #[boxed]
     pub async fn register(&self, instance: Instance) -> Result<(), RegistryError> {
         let instance = validation::checked(instance, self.local.system.name().as_str())?;
         if !self.may_change(&instance.service) {
@@ -95,6 +98,7 @@ impl Registry {
     ///
     /// # Errors
     /// [`RegistryError`]. Repeating the call is safe.
+    #[boxed]
     pub async fn deregister(&self, id: &str) -> Result<bool, RegistryError> {
         validation::registered_id(id)?;
         registration::deregister(&self.local, id, self.only.as_deref()).await
@@ -106,6 +110,7 @@ impl Registry {
     ///
     /// # Errors
     /// [`RegistryError::NoCheck`] if the instance has to register again, and [`RegistryError::Invalid`] for an active check.
+    #[boxed]
     pub async fn heartbeat(&self, check_id: &str, health: Health, output: &str) -> Result<(), RegistryError> {
         self.local.await_sync().await?;
         let instance = self.find_by_check(check_id).await.filter(|it| self.may_change(&it.service));
@@ -117,6 +122,7 @@ impl Registry {
     ///
     /// # Errors
     /// [`RegistryError`]. Repeating the call is safe.
+    #[boxed]
     pub async fn set_maintenance(&self, id: &str, reason: Option<&str>) -> Result<(), RegistryError> {
         validation::registered_id(id)?;
         let reason = reason.map(validation::one_line);
@@ -154,11 +160,13 @@ impl Registry {
     }
 
     /// Like [`instance`](Self::instance), but waits up to 250 ms for one that was just registered at another node.
+    #[boxed]
     pub async fn find(&self, id: &str) -> Option<Arc<RegisteredInstance>> {
         self.find_by(|mirror| mirror.instance(id).cloned()).await
     }
 
     /// Like [`instance_by_check`](Self::instance_by_check), but waits as [`find`](Self::find) does.
+    #[boxed]
     pub async fn find_by_check(&self, check_id: &str) -> Option<Arc<RegisteredInstance>> {
         self.find_by(|mirror| mirror.instance_by_check(check_id).cloned()).await
     }

@@ -16,6 +16,7 @@ use synod::services::ServiceError;
 use synod::services::caches::CacheOptions;
 use synod::services::kv::Kv;
 use synod::transport::Certificate;
+use synod_macros::boxed;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -121,6 +122,7 @@ impl RedisListener {
     ///
     /// # Errors
     /// [`RedisError`]; nothing listens then.
+    #[boxed]
     pub async fn start_with(
         config: &RedisConfig,
         options: &RedisOptions,
@@ -184,6 +186,7 @@ impl RedisListener {
     }
 
     /// Takes no new clients, lets those that are there have their last answers within a time, and frees the address.
+    #[boxed]
     pub async fn stop(self) {
         self.accepting.abort();
         self.stop.begin();

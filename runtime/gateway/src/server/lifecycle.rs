@@ -19,6 +19,7 @@ use actix_web::web::Data;
 use actix_web::{App, rt};
 use rustls::ServerConfig;
 use synod::telemetry::Purpose;
+use synod_macros::boxed;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
@@ -103,6 +104,7 @@ impl Gateway {
     ///
     /// # Errors
     /// Also [`GatewayError::Serve`] for a route that breaks a rule of [`Route`].
+    #[boxed]
     pub async fn start_with(
         mut config: Config,
         service: Arc<dyn Service>,
@@ -175,6 +177,7 @@ impl Gateway {
     }
 
     /// Takes no new connections, ends every watch, lets requests come to their end within the grace, and frees the address.
+    #[boxed]
     pub async fn stop(self) {
         self.stop.begin();
         let Some(server) = self.server else { return };

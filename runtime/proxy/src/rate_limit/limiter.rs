@@ -17,6 +17,7 @@ use synod::services::members::{Cluster, MemberState};
 use synod::telemetry::{Counter, Gauge};
 use synod::transport::PeerName;
 use synod_discovery::registry::{Instance, Registry};
+use synod_macros::boxed;
 use tokio::time::sleep;
 
 use crate::rate_limit::buckets::{ClientKey, DueTimes, Quota};
@@ -43,6 +44,7 @@ impl ClientLimiter {
     ///
     /// # Errors
     /// The node has no cluster, shuts down, or has a limiter already.
+    #[boxed]
     pub async fn start(node: &Node) -> Result<Self, Box<dyn Error>> {
         let (cluster, registry, name) = (node.cluster()?, Registry::start(node).await?, node.name().clone());
         let state = LimiterState {

@@ -3,6 +3,7 @@
 //! No frames of its own: each node holds the half of its own actor, and asks the other node's binder to hold the other one.
 
 use actix::Recipient;
+use synod_macros::boxed;
 use synod_transport::PeerName;
 
 use super::half::{half_of, hold, is_over, is_within, other_of};
@@ -46,6 +47,7 @@ impl ActorSystem {
     ///
     /// # Errors
     /// [`SpawnError`]; others bind nobody then.
+    #[boxed]
     pub async fn open_bonds(&self) -> Result<(), SpawnError> {
         self.spawn(name_on(self.name()), BondServer::new).await.map(|_| ())
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use synod_macros::boxed;
 use synod_transport::{Peer, PeerName, Refusal};
 use tokio::time::sleep;
 
@@ -128,6 +129,7 @@ impl ActorSystem {
     }
 }
 
+#[boxed]
 async fn ask_peers(
     core: &Arc<Core>,
     home: Option<&PeerName>,
@@ -185,6 +187,7 @@ async fn ask_peers(
     }
 }
 
+#[boxed]
 async fn ask_peer(core: &Core, session: Arc<Session>, body: Bytes) -> (Option<LookupReply>, Arc<Session>) {
     let deadline = core.deadline(core.settings.limits.ask_timeout);
     let answer = request(core, &session, Head::Lookup, body, deadline).await.ok();

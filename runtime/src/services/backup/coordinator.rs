@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::BoxStream;
+use synod_macros::boxed;
 use tokio::time::{Instant, sleep};
 
 use crate::error::Cause;
@@ -58,6 +59,7 @@ impl Node {
     ///
     /// # Errors
     /// [`BackupError`] if the node is no member of a cluster, or the first map or all members of a service do not answer.
+    #[boxed]
     pub async fn backup_all(&self, options: ClusterBackupOptions) -> Result<ClusterBackup, BackupError> {
         let cluster = self.cluster().map_err(BackupError::of)?;
         let header = ArchiveHeader {
@@ -86,6 +88,7 @@ impl ClusterBackup {
     ///
     /// # Errors
     /// [`BackupError`] names the part that no node gave in time, or whose node failed. The bytes so far are no backup, so take another.
+    #[boxed]
     pub async fn next(&mut self) -> Result<Option<Bytes>, BackupError> {
         if let Some(first) = self.first.take() {
             return Ok(Some(first));

@@ -1,5 +1,7 @@
 //! Gives a service that starts in a restored cluster its part of the backup.
 
+use synod_macros::boxed;
+
 use crate::node::{BackupError, Node};
 use crate::services::backup::pending::{PendingPart, pending_part};
 use crate::storage::RestoredPart;
@@ -16,6 +18,7 @@ impl Node {
     ///
     /// # Errors
     /// [`BackupError`] if the part is damaged, or this node's directory was not restored from that backup. Do not begin empty then.
+    #[boxed]
     pub async fn restored_part(&self, name: &str) -> Result<Option<RestoredPart>, BackupError> {
         let pending = match self.cluster().ok() {
             Some(cluster) => match pending_part(cluster.map(), name).await.map_err(BackupError::of)? {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
+use synod_macros::boxed;
 use synod_protocols::NodeId;
 use synod_protocols::coherence::{
     Hit, KEY_BYTES_MAX, Lookup, Mutation, Precondition, Request, Response, RosterEpoch, Route, removal_prefix,
@@ -92,6 +93,7 @@ impl ByteCache {
     ///
     /// # Errors
     /// [`CacheError::Unknown`]: some nodes may still have their entries.
+    #[boxed]
     pub async fn clear(&self) -> Result<(), CacheError> {
         self.ask_all(Request::Clear).await.map(drop).map_err(|_| CacheError::Unknown)
     }
@@ -100,6 +102,7 @@ impl ByteCache {
     ///
     /// # Errors
     /// [`CacheError`].
+    #[boxed]
     pub async fn count(&self) -> Result<u64, CacheError> {
         let count = |response| if let Response::Count(count) = response { count } else { 0 };
         Ok(self.ask_all(Request::Count).await?.into_iter().map(count).fold(0, u64::saturating_add))
@@ -109,6 +112,7 @@ impl ByteCache {
     ///
     /// # Errors
     /// [`CacheError`].
+    #[boxed]
     pub async fn count_expiring(&self) -> Result<Option<u64>, CacheError> {
         let count = |response| if let Response::Count(count) = response { Some(count) } else { None };
         Ok(self.ask_all(Request::COUNT_EXPIRING).await?.into_iter().map(count).sum())
@@ -126,6 +130,7 @@ impl ByteCache {
     ///
     /// # Errors
     /// [`CacheError`].
+    #[boxed]
     pub async fn scan(
         &self,
         from: KeyCursor,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{join, join3};
+use synod_macros::boxed;
 use synod_protocols::shard::{Placement, ShardHost};
 use synod_transport::PeerName;
 use tokio::time::timeout;
@@ -82,6 +83,18 @@ impl Node {
         &self,
         name: &str,
         founders: impl IntoIterator<Item = impl AsRef<str>>,
+        kinds: Kinds,
+        options: EntityOptions,
+    ) -> Result<(), ServiceError> {
+        let founders = founders.into_iter().map(|founder| founder.as_ref().to_owned()).collect();
+        self.start_pool(name, founders, kinds, options).await
+    }
+
+    #[boxed]
+    async fn start_pool(
+        &self,
+        name: &str,
+        founders: Vec<String>,
         kinds: Kinds,
         options: EntityOptions,
     ) -> Result<(), ServiceError> {

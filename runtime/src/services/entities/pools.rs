@@ -9,6 +9,7 @@ use futures_util::StreamExt;
 use futures_util::future::{AbortHandle, BoxFuture, abortable, join_all, ready};
 use futures_util::stream::FuturesUnordered;
 use parking_lot::{Mutex, RwLock};
+use synod_macros::boxed;
 use synod_protocols::LogIndex;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -76,6 +77,7 @@ impl Node {
 
 impl Pools {
     /// The pools that have started, with `default` first. While the first map does not answer, those that this node knew before.
+    #[boxed]
     pub async fn all(&self) -> Vec<Arc<Entities>> {
         self.refresh().await;
         let pools: Vec<_> = self.routes.read().pools.values().cloned().collect();
@@ -301,6 +303,7 @@ impl Service for Pools {
 
 impl Entities {
     /// All pools of the cluster, as [`Pools::all`] gives them.
+    #[boxed]
     pub async fn pools(&self) -> Vec<Arc<Self>> {
         let Some(pools) = Pools::of(self.system()) else { return Vec::new() };
         pools.all().await

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_macros::boxed;
 use synod_protocols::raft::{Config, Duty};
 use synod_protocols::{LogIndex, NodeId};
 use synod_transport::PeerName;
@@ -63,6 +64,7 @@ impl Groups {
     ///
     /// # Errors
     /// [`GroupError`]. The group may be there, or come to be, when the outcome is unknown.
+    #[boxed]
     pub async fn add(
         &self,
         name: &str,
@@ -101,6 +103,7 @@ impl Groups {
     ///
     /// # Errors
     /// [`GroupError`].
+    #[boxed]
     pub async fn remove(
         &self,
         name: &str,
@@ -146,6 +149,7 @@ impl Groups {
     ///
     /// # Errors
     /// [`GroupError::List`].
+    #[boxed]
     pub async fn list(&self) -> Result<Vec<Listed>, GroupError> {
         Ok(self.directory.groups().await?)
     }

@@ -3,6 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use futures_util::{StreamExt, stream};
+use synod_macros::boxed;
 
 use crate::services::kv::command::Query;
 use crate::services::kv::error::{KvCause, KvError};
@@ -21,6 +22,7 @@ impl Kv {
     ///
     /// # Errors
     /// [`KvError`]; a read changes nothing.
+    #[boxed]
     pub async fn count_expiring(&self, deadline: Duration) -> Result<Option<u64>, KvError> {
         self.inspect_current(deadline, |map| map.leases.expiring() as u64).await
     }
@@ -31,6 +33,7 @@ impl Kv {
     ///
     /// # Errors
     /// [`KvError`]; some may have been revoked.
+    #[boxed]
     pub async fn revoke_spent(&self, now: SystemTime) -> Result<usize, KvError> {
         let now_ms = now.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64);
         let spent = |map: &Map| -> Vec<LeaseId> {

@@ -1,5 +1,7 @@
 //! The key-value maps of a node, as its programs start and reach them.
 
+use synod_macros::boxed;
+
 use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::kv::handle::Kv;
@@ -24,6 +26,7 @@ impl Node {
     ///
     /// # Errors
     /// As [`Node::replicated`].
+    #[boxed]
     pub async fn kv_by(&self, name: &str, group: &Group) -> Result<Kv, ServiceError> {
         Ok(Kv::new(self.replicated_by(name, group, Map::default()).await?, KvLimits::default()))
     }

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::ops::Deref;
 
+use synod_macros::boxed;
+
 use crate::node::Node;
 use crate::services::locks::claim::Claim;
 use crate::services::locks::error::LockError;
@@ -25,6 +27,7 @@ impl Node {
     ///
     /// # Errors
     /// [`LockError`]. While the cluster has no majority, the call waits.
+    #[boxed]
     pub async fn lock(&self, name: &str) -> Result<Lock, LockError> {
         let claim = Leaseholder::of(self)?.claim_when_free(&format!("{LOCKS}{name}"), "").await?;
         Ok(Lock { claim })
@@ -34,6 +37,7 @@ impl Node {
     ///
     /// # Errors
     /// [`LockError`].
+    #[boxed]
     pub async fn try_lock(&self, name: &str) -> Result<Option<Lock>, LockError> {
         let claim = Leaseholder::of(self)?.claim(&format!("{LOCKS}{name}"), "").await?;
         Ok(claim.map(|claim| Lock { claim }))
@@ -42,6 +46,7 @@ impl Node {
 
 impl Lock {
     /// Releases the lock. Completes when another node can own it.
+    #[boxed]
     pub async fn release(self) {
         self.claim.release().await;
     }

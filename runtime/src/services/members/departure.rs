@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use synod_macros::boxed;
 use synod_transport::PeerName;
 use tokio::time::{Instant, sleep};
 
@@ -40,6 +41,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`DepartureError`].
+    #[boxed]
     pub async fn drain(&self, name: &str) -> Result<ClusterMember, DepartureError> {
         let view = self.settled_view().await?;
         let alone = |name: &PeerName| {
@@ -65,6 +67,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`DepartureError`].
+    #[boxed]
     pub async fn cancel_drain(&self, name: &str) -> Result<ClusterMember, DepartureError> {
         self.change(name, |_, state| Ok((state == MemberState::Leaving).then_some(MemberState::Up))).await
     }
@@ -73,6 +76,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`DepartureError`].
+    #[boxed]
     pub async fn remove(&self, name: &str) -> Result<ClusterMember, DepartureError> {
         // Of two members neither takes the other down, so there the operator's word decides.
         let is_unreached = |name: &PeerName| {

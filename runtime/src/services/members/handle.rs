@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
+use synod_macros::boxed;
 use synod_protocols::LogIndex;
 use tokio::sync::watch;
 
@@ -55,6 +56,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ServiceError`]; the node is no member then.
+    #[boxed]
     pub async fn start(node: &Node, map: Kv) -> Result<Self, ServiceError> {
         prepare_for(node.system(), &map).await;
         Self::begin(node, map, Founders::default(), Profile::default()).await
@@ -141,6 +143,7 @@ impl Cluster {
 
     /// The members with every change that was made before this call.
     #[doc(hidden)]
+    #[boxed]
     pub async fn read_view(&self) -> Result<View, KvError> {
         rows::read(self.map(), Consistency::Linearizable).await
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use synod_macros::boxed;
 use synod_transport::PeerName;
 use tokio::time::{Instant, sleep};
 
@@ -77,6 +78,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`ServiceError`]; the node is no member then.
+    #[boxed]
     pub async fn enter(node: &Node, entry: Entry) -> Result<Self, ServiceError> {
         let Entry { founders, others, limits, profile } = entry;
         profile.check().map_err(ServiceError::Settings)?;

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use synod_macros::boxed;
 use synod_transport::PeerName;
 
 use crate::services::members::handle::Cluster;
@@ -26,6 +27,7 @@ pub struct ClusterStatus {
 
 impl Cluster {
     /// How the cluster stands. A node without the first map's data asks one that has it.
+    #[boxed]
     pub async fn status(&self) -> ClusterStatus {
         let local = &self.local;
         let mut best = None;

@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use synod_macros::boxed;
 use synod_protocols::Protocol;
 use synod_protocols::delivery::{Config, Delivery};
 
@@ -93,6 +94,7 @@ impl Node {
     }
 
     /// This node's end of a queue.
+    #[boxed]
     async fn queue(&self, name: &str) -> Result<Arc<QueueEnd>, ServiceError> {
         let queues = self.service::<Queues>().expect("every node starts with this service");
         let (log, driver) = (self.log()?, self.driver()?);

@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_macros::boxed;
 use synod_protocols::paxos::registers::{
     Change, Command, Condition, Refusal, Register, Registers as Machines, Reply, Status,
 };
@@ -177,6 +178,7 @@ impl Registers {
     ///
     /// # Errors
     /// [`RegisterError`].
+    #[boxed]
     pub async fn status(&self) -> Result<StoreStatus, RegisterError> {
         let status = self.stand().await?;
         let nodes = status.members.nodes().filter(|node| *node != LOST_FOUNDER);

@@ -1,10 +1,11 @@
 //! The stores of registers of a node, as its programs start and reach them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_macros::boxed;
 use synod_protocols::paxos::registers::{Config, Event, Registers as Machines};
 use synod_protocols::raft::Restoration;
 use synod_protocols::{LogIndex, NodeId};
@@ -103,6 +104,15 @@ impl Node {
         members: impl IntoIterator<Item = impl AsRef<str>>,
     ) -> Result<Registers, ServiceError> {
         let named = members_by_id(members)?;
+        self.start_registers(name, named).await
+    }
+
+    #[boxed]
+    async fn start_registers(
+        &self,
+        name: &str,
+        named: BTreeMap<NodeId, PeerName>,
+    ) -> Result<Registers, ServiceError> {
         let members: BTreeSet<NodeId> = named.keys().copied().collect();
         let records = StoreRecords::new(self.keys().await?, name);
         let is_founder = members.contains(&self.id());

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use synod_macros::boxed;
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::{Config, Raft};
 use synod_protocols::session::SessionLimits;
@@ -214,6 +215,7 @@ impl Node {
     ///
     /// # Errors
     /// [`ServiceError::NotRemoved`]: the replica has ended, and may be there again when the node starts anew.
+    #[boxed]
     pub async fn remove_replicated(&self, name: &str) -> Result<bool, ServiceError> {
         let driver = self.driver::<Raft>()?;
         // No longer than an election takes: the others can do without this node's blessing.

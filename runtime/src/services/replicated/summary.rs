@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use synod_macros::boxed;
 use synod_protocols::NodeId;
 use synod_transport::PeerName;
 
@@ -65,6 +66,7 @@ impl Node {
 
     /// Asks this node's replica of a service. `None` if it has none that runs.
     #[doc(hidden)]
+    #[boxed]
     pub async fn replica_progress(&self, service: &str) -> Option<ReplicaProgress> {
         let asked = self.service::<Replicas>()?.replica(service)?.status();
         let status = asked.await.ok()?;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use actix::MessageResult;
 use futures_util::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
+use synod_macros::boxed;
 use synod_protocols::Outcome;
 use tokio::time::{Instant, sleep};
 
@@ -38,6 +39,7 @@ pub struct FailedSends {
 
 impl Entities {
     /// The sends and reminders that their receivers could not handle. Only members of the cluster get answers.
+    #[boxed]
     pub async fn failed_sends(&self) -> FailedSends {
         let of_shard = |shard| async move {
             let status = self.shard(shard).await;
@@ -62,6 +64,7 @@ impl Entities {
     ///
     /// # Errors
     /// `Timeout` if the shard has no host within `limit`, or the send has not failed. `Unsupported` if the host runs an earlier release.
+    #[boxed]
     pub async fn drop_send(&self, shard: u32, number: u64, limit: Duration) -> Result<bool, AskError> {
         if shard >= self.placements().shards {
             return Ok(false);

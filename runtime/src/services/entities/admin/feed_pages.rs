@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use serde_json::{Value, json};
+use synod_macros::boxed;
 use tokio::time::Instant;
 
 use crate::actor::ActorRef;
@@ -41,6 +42,7 @@ impl Entities {
     ///
     /// # Errors
     /// [`InspectError`].
+    #[boxed]
     pub async fn read_feed(
         &self,
         kind: &str,

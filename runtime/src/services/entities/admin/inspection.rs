@@ -6,6 +6,7 @@ use std::time::Duration;
 use actix::Message;
 use futures_util::future::{join, join_all};
 use serde_json::Value;
+use synod_macros::boxed;
 use synod_protocols::shard::shard_of;
 use synod_transport::Role;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -39,6 +40,7 @@ impl Entities {
     ///
     /// # Errors
     /// [`InspectError`] if no shard answers.
+    #[boxed]
     pub async fn kinds(&self, limit: Duration) -> Result<KindList, InspectError> {
         let until = self.deadline_of_member(limit)?;
         let asks = (0..self.placements().shards).map(|shard| self.ask_host(shard, AskKinds, until));
@@ -70,6 +72,7 @@ impl Entities {
     ///
     /// # Errors
     /// [`InspectError`]. A page never skips a shard that does not answer within `limit`.
+    #[boxed]
     pub async fn ids(
         &self,
         kind: &str,
@@ -117,6 +120,7 @@ impl Entities {
     ///
     /// # Errors
     /// [`InspectError`] if the entity's shard does not answer within `limit`. An entity that cannot wake has an [`EntityReport::error`].
+    #[boxed]
     pub async fn inspect(&self, kind: &str, id: &str, limit: Duration) -> Result<EntityReport, InspectError> {
         let until = self.deadline_of_member(limit)?;
         let name = checked_name(kind, id).map_err(InspectError::Invalid)?;
@@ -160,6 +164,7 @@ impl Entities {
     ///
     /// # Errors
     /// [`InspectError`] if there is no result within `limit`. The send stays, and is repeated as before.
+    #[boxed]
     pub async fn retry_send(
         &self,
         shard: u32,

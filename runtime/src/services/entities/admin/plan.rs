@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
+use synod_macros::boxed;
 use synod_protocols::NodeId;
 use synod_protocols::shard::{Move, MoveReason, Placement, ShardHost};
 use synod_transport::PeerName;
@@ -57,6 +58,7 @@ impl Entities {
     ///
     /// # Errors
     /// [`PlacementError`].
+    #[boxed]
     pub async fn plan(&self, add: &[&str], drain: &[&str]) -> Result<ShardPlan, PlacementError> {
         let (mut up, mut placement) =
             (self.placements().reachable()?, (*self.placements().read().await?).clone());
@@ -74,6 +76,7 @@ impl Entities {
     ///
     /// # Errors
     /// [`PlacementError`].
+    #[boxed]
     pub async fn drain(&self, node: &str) -> Result<ShardPlan, PlacementError> {
         let placement = self.placements().amend(|placement| mark_drained(placement, node)).await?;
         Ok(ShardPlan::of(&placement, &self.placements().reachable()?))
@@ -83,6 +86,7 @@ impl Entities {
     ///
     /// # Errors
     /// [`PlacementError`].
+    #[boxed]
     pub async fn undrain(&self, node: &str) -> Result<ShardPlan, PlacementError> {
         let undrain = |placement: &mut Placement| host(placement, node).map(|host| host.is_drained = false);
         let placement = self.placements().amend(undrain).await?;

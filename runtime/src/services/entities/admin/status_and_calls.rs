@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use synod_macros::boxed;
 use synod_protocols::LogIndex;
 use synod_protocols::shard::Placement;
 use tokio::sync::oneshot;
@@ -24,6 +25,7 @@ pub(crate) const CONCURRENT_MAX: usize = 64;
 
 impl Entities {
     /// How each shard stands on the node that hosts it. A shard without a host is told as one of the nodes that keep it sees it.
+    #[boxed]
     pub async fn shards(&self) -> Vec<ShardStatus> {
         let shards = 0..self.placements().shards;
         stream::iter(shards).map(|shard| self.shard(shard)).buffered(CONCURRENT_MAX).collect().await
@@ -31,6 +33,7 @@ impl Entities {
 
     /// The status of this node's replica of a shard.
     #[doc(hidden)]
+    #[boxed]
     pub async fn local_shard(&self, shard: u32) -> Option<ShardStatus> {
         status_on(self.system(), &self.placements().pool, self.system().name().as_str(), shard).await
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use synod_macros::boxed;
 use synod_protocols::shard::shard_of;
 use tokio::time::Instant;
 
@@ -46,6 +47,7 @@ impl Entities {
     ///
     /// # Errors
     /// [`InspectError`] for a query that is not valid, or an unknown kind.
+    #[boxed]
     pub async fn workflows(
         &self,
         query: &WorkflowQuery,
@@ -101,6 +103,7 @@ impl Entities {
     ///
     /// # Errors
     /// As [`Entities::workflows`]. Nothing was resumed.
+    #[boxed]
     pub async fn resume_workflows(
         &self,
         query: &WorkflowQuery,
@@ -132,6 +135,7 @@ impl Entities {
     ///
     /// # Errors
     /// [`InspectError`] if its shard does not answer within `limit`.
+    #[boxed]
     pub async fn inspect_workflow(
         &self,
         kind: &str,

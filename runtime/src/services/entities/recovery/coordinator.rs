@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
+use synod_macros::boxed;
 use synod_protocols::NodeId;
 use synod_protocols::shard::Placement;
 use synod_transport::PeerName;
@@ -60,6 +61,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`PlacementError`].
+    #[boxed]
     pub async fn lost_shards(&self, lost: &[&str]) -> Result<Vec<LostShard>, PlacementError> {
         let (pools, _) = self.survey_shards(lost).await?;
         Ok(pools.into_iter().flat_map(|pool| pool.shards).map(|(shard, _)| shard).collect())
@@ -72,6 +74,7 @@ impl Cluster {
     ///
     /// # Errors
     /// [`PlacementError`]; some shards may be recovering. Call it again to go on.
+    #[boxed]
     pub async fn recover_shards(
         &self,
         lost: &[&str],

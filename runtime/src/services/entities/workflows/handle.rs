@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use synod_macros::boxed;
 use synod_protocols::shard::shard_of;
 use tokio::time::{Instant, sleep};
 
@@ -84,6 +85,7 @@ impl RawWorkflow {
     ///
     /// # Errors
     /// [`WorkflowError::Conflict`], or an ask that fails with `Unsupported` for an unknown workflow and `Decode` for wrong arguments.
+    #[boxed]
     pub async fn start(&self, workflow: &str, input: Bytes) -> Result<(), WorkflowError> {
         if !is_label(workflow) {
             return Err(AskError::not_executed(Cause::Unsupported).into());
@@ -95,6 +97,7 @@ impl RawWorkflow {
     ///
     /// # Errors
     /// [`WorkflowError::TooLate`] after the step's deadline or the workflow's end, and [`WorkflowError::SignalPending`].
+    #[boxed]
     pub async fn signal(&self, name: &str, value: Bytes) -> Result<(), WorkflowError> {
         if !is_label(name) {
             return Err(WorkflowError::Name);
@@ -106,6 +109,7 @@ impl RawWorkflow {
     ///
     /// # Errors
     /// [`WorkflowError::TooLate`] if it has ended without a cancel.
+    #[boxed]
     pub async fn cancel(&self) -> Result<(), WorkflowError> {
         self.request(WorkflowOperation::Cancel).await
     }
@@ -114,6 +118,7 @@ impl RawWorkflow {
     ///
     /// # Errors
     /// [`WorkflowError::TooLate`] if it has ended.
+    #[boxed]
     pub async fn resume(&self) -> Result<(), WorkflowError> {
         self.request(WorkflowOperation::Resume).await
     }
@@ -122,6 +127,7 @@ impl RawWorkflow {
     ///
     /// # Errors
     /// [`WorkflowError::TooLate`] if it has ended otherwise.
+    #[boxed]
     pub async fn kill(&self) -> Result<(), WorkflowError> {
         self.request(WorkflowOperation::Kill).await
     }
@@ -130,6 +136,7 @@ impl RawWorkflow {
     ///
     /// # Errors
     /// [`WorkflowError::NotFound`], or a timeout if the shard has no host for the wait and the deadline.
+    #[boxed]
     pub async fn status(&self, wait: Duration) -> Result<WorkflowStatus<Bytes>, WorkflowError> {
         let (entity, deadline) = self.target()?;
         // Far enough for any program, and near enough for the clock.
