@@ -4,7 +4,7 @@ use actix::Message;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::wire::{Wire, WireId};
+use crate::wire::{Encodable, Wire, WireId};
 
 /// A message that can go to actors of other nodes: an actix message with a wire id, whose answer can travel too. Nobody
 /// implements it by hand.
@@ -22,3 +22,14 @@ impl<M> RemoteMessage for M where
 pub trait RemoteValue: Serialize + DeserializeOwned + Wire + Send + 'static {}
 
 impl<T> RemoteValue for T where T: Serialize + DeserializeOwned + Wire + Send + 'static {}
+
+/// A [`RemoteMessage`] without its type, so that all messages share the code that sends them.
+pub(crate) trait ErasedMessage: Encodable + Send {
+    fn message_id(&self) -> &'static str;
+}
+
+impl<M: RemoteMessage> ErasedMessage for M {
+    fn message_id(&self) -> &'static str {
+        M::ID
+    }
+}

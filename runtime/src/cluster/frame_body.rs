@@ -1,17 +1,16 @@
 //! Writes the body of a frame, and rejects one that is too large.
 
 use bytes::Bytes;
-use serde::Serialize;
 use synod_transport::FrameWriter;
 
-use crate::wire::{FIELD_BYTES_MIN, Form, Gathered, Unwritten, encode_framed};
+use crate::wire::{Encodable, FIELD_BYTES_MIN, Form, Gathered, Unwritten, encode_framed};
 
 /// What takes more bytes than this is sent as a large message, whatever the transport would take as a frame; writing it stops here.
 const BODY_MAX: usize = 1 << 20;
 
 /// Appends a value to a frame, in which stands without a copy what `find` finds, if it is not too large for one.
-pub(crate) fn put_value<T: Serialize + ?Sized>(
-    value: &T,
+pub(crate) fn put_value(
+    value: &dyn Encodable,
     form: Form,
     out: &mut FrameWriter,
     find: fn(&[u8]) -> Option<Bytes>,

@@ -8,17 +8,17 @@ use synod_protocols::Protocol;
 /// Lets the application of a machine do something on the driver's thread. `None` when it panics: its state is not to be relied on then, and
 /// the machine cannot go on.
 pub(crate) fn guard<P: Protocol, T>(machine: &str, call: impl FnOnce() -> T) -> Option<T> {
-    let panic = match catch_unwind(AssertUnwindSafe(call)) {
-        Ok(answer) => return Some(answer),
-        Err(panic) => panic,
-    };
+    catch_unwind(AssertUnwindSafe(call)).map_err(|panic| log(P::NAME, machine, &*panic)).ok()
+}
+
+#[cold]
+fn log(protocol: &str, machine: &str, panic: &(dyn Any + Send)) {
     tracing::error!(
-        protocol = P::NAME,
+        protocol,
         machine,
-        reason = reason(&*panic),
+        reason = reason(panic),
         "an application panicked: its machine stops, the others go on"
     );
-    None
 }
 
 fn reason(panic: &(dyn Any + Send)) -> &str {

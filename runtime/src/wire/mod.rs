@@ -15,8 +15,10 @@ mod manifest;
 pub mod slice;
 mod tokens;
 
+pub(crate) use encoding::codec::{
+    Encodable, encode_body, encode_erased, encode_framed, encode_within, gather,
+};
 pub use encoding::codec::{decode, encode};
-pub(crate) use encoding::codec::{encode_body, encode_framed, encode_within, gather};
 pub(crate) use encoding::codec_error::Unwritten;
 pub use encoding::codec_error::{DecodeError, EncodeError};
 pub(crate) use encoding::decoder::Decoder;

@@ -13,7 +13,7 @@ use futures_util::future::LocalBoxFuture;
 use crate::routing::http_error::HttpResult;
 use crate::routing::long_poll::LongPoll;
 use crate::routing::right::Right;
-use crate::routing::route_request::RouteRequest;
+use crate::routing::route_request::{AddedHandler, RouteRequest};
 use crate::state::gateway_state::GatewayState;
 
 /// A route on the operator's port. [`Gateway::start_with`](crate::Gateway::start_with) takes those of features.
@@ -155,14 +155,20 @@ impl Route {
         F: Future<Output = HttpResult<R>> + 'static,
         R: Responder + 'static,
     {
-        Self::new(
-            method,
-            path,
-            right,
-            move |http: HttpRequest, payload: web::Payload, state: Data<GatewayState>| {
-                RouteRequest::serve(http, payload, state, handler)
-            },
-        )
+        let handler: Arc<AddedHandler> = Arc::new(move |request| {
+            let (http, answer) = (request.http().clone(), handler(request));
+            Box::pin(async move { Ok(answer.await?.respond_to(&http).map_into_boxed_body()) })
+        });
+        Self::added_erased(method, path, right, handler)
+    }
+
+    /// Not generic, so that all added routes share the code that reads a request and waits for its answer.
+    #[inline(never)]
+    fn added_erased(method: Method, path: &'static str, right: Right, handler: Arc<AddedHandler>) -> Self {
+        let serve = move |http: HttpRequest, payload: web::Payload, state: Data<GatewayState>| {
+            RouteRequest::serve(http, payload, state, handler.clone())
+        };
+        Self::new(method, path, right, serve)
     }
 }
 

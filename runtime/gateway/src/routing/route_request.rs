@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::web::{Data, Payload};
-use actix_web::{HttpMessage, HttpRequest};
+use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use bytes::Bytes;
+use futures_util::future::LocalBoxFuture;
 use serde::de::DeserializeOwned;
 use synod::node::{Node, Service};
 
@@ -22,6 +23,10 @@ use crate::routing::right::Right;
 use crate::state::gateway_state::GatewayState;
 
 const NO_SERVICE: Fault = Fault::Elsewhere("this node does not run the service of this route");
+
+/// The handler of an added route, without its type.
+pub(super) type AddedHandler =
+    dyn Fn(RouteRequest) -> LocalBoxFuture<'static, HttpResult<HttpResponse>> + Send + Sync;
 
 /// A request to a [`Route`](crate::Route).
 pub struct RouteRequest {
@@ -126,12 +131,12 @@ impl RouteRequest {
     }
 
     /// Reads a request, and runs a handler until the deadline.
-    pub(super) async fn serve<F: Future<Output = HttpResult<R>>, R>(
+    pub(super) async fn serve(
         http: HttpRequest,
         payload: Payload,
         state: Data<GatewayState>,
-        handler: fn(Self) -> F,
-    ) -> Result<HttpResult<R>, Fault> {
+        handler: Arc<AddedHandler>,
+    ) -> Result<HttpResult<HttpResponse>, Fault> {
         let mut request = Self::read(http, payload, state.clone()).await?;
         let long_poll = request.http.extensions().get::<LongPoll>().copied();
         if let Some(LongPoll(most)) = long_poll {

@@ -178,37 +178,20 @@ impl ActorSystem {
         A: Remote,
         S: 'static,
     {
-        let core = &self.core;
         let kind = self.kind::<A>()?;
-        let mailbox = core.registry.enter(name.as_deref(), &kind.offer);
-        let mailbox = mailbox.ok_or_else(|| SpawnError::NameTaken(name.unwrap_or_default()))?;
-        if let Some(parent) = parent
-            && !core.registry.find(parent).is_ok_and(|parent| parent.signals.adopt(mailbox.actor))
-        {
-            core.terminate(mailbox.actor, Reason::Stopped);
-            // Somebody may have found its name meanwhile.
-            core.close(&mailbox, []);
-            return Err(SpawnError::NoParent);
-        }
-        let scope = Scope { system: self.clone(), mailbox };
+        let scope = self.enter(name, &kind.offer, parent)?;
         let (born, birth) = oneshot::channel();
         let pending = PendingSpawn::new(scope.clone(), parent);
         // In this order, so that nothing is left of the actor when whoever spawns hears that its place is gone.
         let start = (pending, born);
         location.start(
-            &*core.settings.env.spawner,
+            &*self.core.settings.env.spawner,
             Box::new(move || {
                 let (pending, born) = start;
                 match born.send(pending.launch(kind, factory)) {
                     // Whoever spawned has given up waiting; the actor lives all the same.
                     Ok(()) | Err(Ok(_)) => {}
-                    Err(Err(panic)) => {
-                        tracing::error!(
-                            kind = type_name::<A>(),
-                            panic,
-                            "making an actor panicked, and nobody waits for it"
-                        )
-                    }
+                    Err(Err(panic)) => log_unawaited(type_name::<A>(), &panic),
                 }
             }),
         );
@@ -217,6 +200,27 @@ impl ActorSystem {
             Ok(Err(panic)) => Err(SpawnError::Panicked(panic)),
             Err(_) => Err(SpawnError::NoPlace),
         }
+    }
+
+    /// Enters a new actor into the registry, and among the children of its parent.
+    fn enter(
+        &self,
+        name: Option<String>,
+        offer: &Arc<Offer>,
+        parent: Option<u64>,
+    ) -> Result<Scope, SpawnError> {
+        let core = &self.core;
+        let mailbox = core.registry.enter(name.as_deref(), offer);
+        let mailbox = mailbox.ok_or_else(|| SpawnError::NameTaken(name.unwrap_or_default()))?;
+        if let Some(parent) = parent
+            && !core.registry.find(parent).is_ok_and(|parent| parent.signals.adopt(mailbox.actor))
+        {
+            core.terminate(mailbox.actor, Reason::Stopped);
+            // A sender may have found its name meanwhile.
+            core.close(&mailbox, []);
+            return Err(SpawnError::NoParent);
+        }
+        Ok(Scope { system: self.clone(), mailbox })
     }
 
     /// What all actors of a type share: made with the first of them, whose interfaces are served from here on.
@@ -327,4 +331,8 @@ impl SpawnPlace {
 fn text_of(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no text".to_owned())
+}
+
+fn log_unawaited(kind: &str, panic: &str) {
+    tracing::error!(kind, panic, "making an actor panicked, and nobody waits for it");
 }

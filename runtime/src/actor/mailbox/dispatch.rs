@@ -29,7 +29,7 @@ use crate::cluster::{LinkSendError, Session, put_value};
 use crate::error::{AskError, Cause};
 use crate::telemetry::{TraceContext, TraceSampler, TraceSpan};
 use crate::wire::slice::slice_of_field;
-use crate::wire::{Call, Decoder, Form, Head, SharedSlice, gather};
+use crate::wire::{Call, Decoder, Encodable, Form, Head, SharedSlice, gather};
 
 /// What a panic leaves behind.
 pub(crate) type Panic = Box<dyn Any + Send>;
@@ -93,15 +93,7 @@ where
     let mut call = known::<M>(call);
     let Some(ask) = ask else {
         let (message, parent) = call.take_message();
-        return tell(actor, ctx, message, parent).map(|()| None).inspect_err(|_| {
-            around.core.dead_letter(DeadLetter {
-                node: around.core.name().clone(),
-                actor: around.mailbox.actor,
-                message: M::ID.to_owned(),
-                error: AskError::unknown(Cause::Panicked),
-                body: None,
-            });
-        });
+        return tell(actor, ctx, message, parent).map(|()| None).inspect_err(|_| around.panicked(M::ID));
     };
     if !around.mailbox.is_awaited(ask) {
         // The asker has given up; as in actix, what was not begun is not done.
@@ -137,52 +129,74 @@ where
     M: RemoteMessage,
     M::Result: Serialize + Send,
 {
-    let RemoteDelivery { session, head, body } = arrival;
     let core = around.core;
     let limit = core.settings.limits.message_bytes_max;
     // A `Deserialize` that panics is the message's fault, not the actor's.
-    let decoded = catch_unwind(AssertUnwindSafe(|| decoder.decode::<M>(body, limit)));
-    let Ok(Ok(message)) = decoded else {
-        core.refuse(session, &head, &body.keep(), AskError::not_executed(Cause::Decode));
+    let Ok(message) = decoder.decode_guarded::<M>(arrival.body, limit) else {
+        arrival.refuse(core, AskError::not_executed(Cause::Decode));
         return Ok(());
     };
-    if !is_genuine(&message, session.peer()) {
-        core.refuse(session, &head, &body.keep(), AskError::not_executed(Cause::Denied));
-        return Ok(());
-    }
-    let parent = match &head {
-        Head::Tell(call) | Head::Ask(_, call) if call.reserved.is_some() => parent_of(core, session, call),
-        _ => None,
-    };
-    let (correlation, call) = match &head {
-        Head::Ask(correlation, call) => (*correlation, call),
-        _ => {
-            return tell(actor, ctx, message, parent).inspect_err(|_| {
-                core.refuse(session, &head, &body.keep(), AskError::unknown(Cause::Panicked))
-            });
-        }
-    };
-    if session.shares.asks.is_full(core.settings.limits.peer_asks_max) {
-        core.limit_reached("asks");
-        core.refuse(session, &head, &body.keep(), AskError::not_executed(Cause::LinkFull));
+    if !is_genuine(&message, arrival.session.peer()) {
+        arrival.refuse(core, AskError::not_executed(Cause::Denied));
         return Ok(());
     }
-    let form = if call.named { Form::Named } else { Form::Compact };
-    let answering = ReplyPath {
-        session: session.clone(),
-        correlation,
-        lane: Lane::for_target(call.target),
-        form,
-        within_turn: true,
+    let parent = arrival.parent(core);
+    let panicked = |_: &Panic| arrival.refuse(core, AskError::unknown(Cause::Panicked));
+    let Head::Ask(correlation, call) = &arrival.head else {
+        return tell(actor, ctx, message, parent).inspect_err(panicked);
     };
-    let response = ask(actor, ctx, message, parent)
-        .inspect_err(|_| core.refuse(session, &head, &body.keep(), AskError::unknown(Cause::Panicked)))?;
+    let Some(answering) = arrival.admit(core, *correlation, call) else { return Ok(()) };
+    let response = ask(actor, ctx, message, parent).inspect_err(panicked)?;
     match response {
         Response::Ready(result) => answering.give(core, &result),
         Response::Never => answering.fail(core, AskError::unknown(Cause::Cancelled)),
         Response::Later(receiver) => answering.give_later(core.clone(), receiver),
     }
     Ok(())
+}
+
+impl DispatchContext<'_> {
+    /// Reports a local tell whose handler panicked.
+    #[cold]
+    fn panicked(&self, message: &str) {
+        self.core.dead_letter(DeadLetter {
+            node: self.core.name().clone(),
+            actor: self.mailbox.actor,
+            message: message.to_owned(),
+            error: AskError::unknown(Cause::Panicked),
+            body: None,
+        });
+    }
+}
+
+impl RemoteDelivery<'_> {
+    #[cold]
+    fn refuse(&self, core: &Arc<Core>, error: AskError) {
+        core.refuse(self.session, &self.head, &self.body.keep(), error);
+    }
+
+    #[inline]
+    fn parent(&self, core: &Core) -> Option<TraceContext> {
+        match &self.head {
+            Head::Tell(call) | Head::Ask(_, call) if call.reserved.is_some() => {
+                parent_of(core, self.session, call)
+            }
+            _ => None,
+        }
+    }
+
+    /// The way back for an ask. Refuses the ask if its peer has too many open ones.
+    #[inline]
+    fn admit(&self, core: &Arc<Core>, correlation: u64, call: &Call) -> Option<ReplyPath> {
+        if self.session.shares.asks.is_full(core.settings.limits.peer_asks_max) {
+            core.limit_reached("asks");
+            self.refuse(core, AskError::not_executed(Cause::LinkFull));
+            return None;
+        }
+        let form = if call.named { Form::Named } else { Form::Compact };
+        let lane = Lane::for_target(call.target);
+        Some(ReplyPath { session: self.session.clone(), correlation, lane, form, within_turn: true })
+    }
 }
 
 /// The span from which a message was sent. A client is outside the cluster, so it cannot force sampling.
@@ -287,7 +301,7 @@ struct ReplyPath {
 }
 
 impl ReplyPath {
-    fn give<R: Serialize>(self, core: &Core, result: &R) {
+    fn give(self, core: &Core, result: &dyn Encodable) {
         let correlation = self.correlation;
         let head = Head::Reply { correlation, stream: false };
         // A `Serialize` that panics spoils this answer and nothing else: the actor has done its work.

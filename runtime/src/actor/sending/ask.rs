@@ -69,12 +69,12 @@ impl<M: RemoteMessage> Ask<M> {
         outgoing: Outgoing<M>,
         task: &mut Context<'_>,
     ) -> Poll<Result<M::Result, AskError>> {
-        let failed = |error| logged::<M>(&to, error);
+        let failed = logged(&to, M::ID);
         let core = to.core().map_err(failed)?;
         let limit = self.deadline.unwrap_or(core.settings.limits.ask_timeout);
         let Some(local) = to.local(outgoing.key).map_err(failed)? else {
             self.stage = AskStage::Elsewhere(Box::pin(async move {
-                outgoing.ask(&to, limit).await.map_err(|error| logged::<M>(&to, error))
+                outgoing.ask(&to, limit).await.map_err(logged(&to, M::ID))
             }));
             return self.go_on(task);
         };
@@ -156,7 +156,7 @@ impl<M: RemoteMessage> Future for PendingLocalAsk<M> {
             }
         };
         *ask = None;
-        Poll::Ready(answered.map_err(|error| logged::<M>(to, error)))
+        Poll::Ready(answered.map_err(logged(to, M::ID)))
     }
 }
 
@@ -176,24 +176,33 @@ pub(super) async fn ask_or_wait<M: RemoteMessage>(
     item: LocalItem,
     limit: Duration,
 ) -> Result<M::Result, AskError> {
+    let ask = enter_or_wait(&to, item, limit).await?;
+    PendingLocalAsk::<M>::new(to, ask).await
+}
+
+async fn enter_or_wait(to: &Destination, item: LocalItem, limit: Duration) -> Result<AskId, AskError> {
     let (core, local) = (to.core()?, to.settled().ok_or(AskError::not_executed(Cause::NoSuchActor))?);
+    let id = item.call.id();
     let entering = local.mailbox.push_ask_or_wait(item, core.deadline(limit));
     let entered = match timeout(limit, entering).await {
         Ok(entered) => entered.map_err(|(_, cause)| cause),
         Err(_) => Err(Cause::MailboxFull),
     };
-    let entered = entered.map_err(|cause| logged::<M>(&to, AskError::not_executed(cause)))?;
+    let entered = entered.map_err(|cause| logged(to, id)(AskError::not_executed(cause)))?;
     core.expect(&local.mailbox, &entered);
-    PendingLocalAsk::<M>::new(to, entered.ask).await
+    Ok(entered.ask)
 }
 
-/// Logs the actor and the message, for which the error has no room.
+/// Logs the actor and the message, for which an error has no room. Asks of all types share this closure.
+#[inline]
+fn logged(to: &Destination, id: &'static str) -> impl Fn(AskError) -> AskError + Copy {
+    move |error| {
+        log_failure(to, id, error);
+        error
+    }
+}
+
 #[cold]
-fn logged<M: RemoteMessage>(to: &Destination, error: AskError) -> AskError {
-    log_failure(to, M::ID, error);
-    error
-}
-
 fn log_failure(to: &Destination, id: &str, error: AskError) {
     tracing::debug!(actor = %to, id, error = format_args!("{error:#}"), "an ask has failed");
 }

@@ -10,10 +10,10 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::entity_router::{EntityEnvelope, EntityReplySender, EntityRouter, TRANSIENT, number_of};
 use crate::actor::core::Core;
-use crate::actor::remote_message::{RemoteMessage, RemoteValue};
+use crate::actor::remote_message::{ErasedMessage, RemoteMessage, RemoteValue};
 use crate::error::{AskError, Cause};
 use crate::telemetry::TraceContext;
-use crate::wire::{Decoder, Form, encode};
+use crate::wire::{Decoder, Form, encode_erased};
 
 /// How long a sender waits before it looks for room again.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -52,13 +52,31 @@ impl EntityTarget {
         message: M,
         limit: Duration,
     ) -> Result<M::Result, AskError> {
-        let (core, until) = (self.core()?, Instant::now() + limit);
-        let (sender, answer) = oneshot::channel();
-        let envelope = self.envelope(&message, until, Some(sender))?;
+        let asking = self.ask_erased(&message, limit);
         drop(message);
-        self.submit(envelope).await?;
-        let answer = timeout_at(until, answer).await.map_err(|_late| AskError::unknown(Cause::Timeout))?;
-        answered(core, &answer.unwrap_or(Err(AskError::unknown(Cause::Cancelled)))?)
+        self.decoded(asking.await)
+    }
+
+    /// Encodes the message at once, so that the caller can drop it before it waits.
+    fn ask_erased<'a>(
+        &'a self,
+        message: &dyn ErasedMessage,
+        limit: Duration,
+    ) -> impl Future<Output = Result<Bytes, AskError>> + use<'a> {
+        let (until, (sender, answer)) = (Instant::now() + limit, oneshot::channel());
+        let envelope = self.core().and_then(|_| self.envelope(message, until, Some(sender)));
+        async move {
+            self.submit(envelope?).await?;
+            let answer =
+                timeout_at(until, answer).await.map_err(|_late| AskError::unknown(Cause::Timeout))?;
+            answer.unwrap_or(Err(AskError::unknown(Cause::Cancelled)))
+        }
+    }
+
+    fn decoded<R: RemoteValue>(&self, answer: Result<Bytes, AskError>) -> Result<R, AskError> {
+        let core = self.core()?;
+        let decoded = Decoder::new(core.clone()).decode(&answer?, core.settings.limits.message_bytes_max);
+        decoded.map_err(|_| AskError::unknown(Cause::Decode))
     }
 
     /// Sends a message that wants no answer, as soon as there is room.
@@ -69,7 +87,7 @@ impl EntityTarget {
     }
 
     /// The same without waiting.
-    pub(crate) fn tell_now<M: RemoteMessage>(&self, message: &M) -> Result<(), AskError> {
+    pub(crate) fn tell_now(&self, message: &dyn ErasedMessage) -> Result<(), AskError> {
         let limit = self.core()?.settings.limits.ask_timeout;
         let envelope = self.envelope(message, Instant::now() + limit, None)?;
         self.router()?.accept(envelope).map_err(|_| AskError::not_executed(Cause::MailboxFull))
@@ -94,26 +112,21 @@ impl EntityTarget {
         router.ok_or(AskError::not_executed(Cause::Unreachable))
     }
 
-    fn envelope<M: RemoteMessage>(
+    fn envelope(
         &self,
-        message: &M,
+        message: &dyn ErasedMessage,
         until: Instant,
         answer: Option<EntityReplySender>,
     ) -> Result<EntityEnvelope, AskError> {
         let mut body = BytesMut::new();
-        encode(message, Form::Named, &mut body).map_err(|_| AskError::not_executed(Cause::Encode))?;
+        encode_erased(message, Form::Named, &mut body).map_err(|_| AskError::not_executed(Cause::Encode))?;
         if body.len() > self.core()?.settings.limits.message_bytes_max / 2 || self.name.len() > NAME_BYTES_MAX
         {
             return Err(AskError::not_executed(Cause::TooLarge));
         }
-        let entity = Arc::clone(&self.name);
-        let (message, body) = (number_of(M::ID), body.freeze());
+        let (entity, id) = (Arc::clone(&self.name), message.message_id());
+        let (message, body) = (number_of(id), body.freeze());
         let (is_foreign, trace) = (self.is_foreign, TraceContext::current().map(Box::new));
-        Ok(EntityEnvelope { entity, message, id: M::ID, body, until, is_foreign, answer, trace })
+        Ok(EntityEnvelope { entity, message, id, body, until, is_foreign, answer, trace })
     }
-}
-
-fn answered<R: RemoteValue>(core: &Arc<Core>, answer: &Bytes) -> Result<R, AskError> {
-    let decoded = Decoder::new(core.clone()).decode(answer, core.settings.limits.message_bytes_max);
-    decoded.map_err(|_| AskError::unknown(Cause::Decode))
 }

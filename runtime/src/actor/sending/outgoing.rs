@@ -7,17 +7,18 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_macros::boxed;
 use synod_protocols::Timestamp;
 use tokio::time::timeout;
 
 use super::remote_send::{LOST, RemoteSend};
-use super::route::{ActorRoute, Destination, Local};
+use super::route::{ActorRoute, Destination, Linked, Local};
 use crate::actor::catalogue::InterfaceKey;
 use crate::actor::core::Core;
 use crate::actor::mailbox::item::LocalItem;
 use crate::actor::mailbox::local_message::LocalCall;
 use crate::actor::mailbox::queue::Mailbox;
-use crate::actor::remote_message::{RemoteMessage, RemoteValue};
+use crate::actor::remote_message::{ErasedMessage, RemoteMessage, RemoteValue};
 use crate::cluster::{Agreement, Flow, ReplyBody, ReplyResult, Session};
 use crate::error::{AskError, Cause};
 use crate::wire::Decoder;
@@ -26,11 +27,11 @@ use crate::wire::Decoder;
 pub(crate) type DeferredSend<'a> = Pin<Box<dyn Future<Output = Result<(), AskError>> + Send + 'a>>;
 
 /// A message to an actor, with all that does not depend on the way.
-pub(crate) struct Outgoing<M> {
-    pub(crate) message: M,
+pub(crate) struct Outgoing<M: ?Sized> {
     pub(crate) key: fn() -> InterfaceKey,
     /// The message's position in the interface.
     pub(crate) position: u16,
+    pub(crate) message: M,
 }
 
 impl<M: RemoteMessage> Outgoing<M> {
@@ -40,16 +41,9 @@ impl<M: RemoteMessage> Outgoing<M> {
             return entity.tell_now(&self.message);
         }
         let core = to.core()?;
-        if let Some(local) = to.local(self.key)? {
-            return self.deliver(local);
-        }
-        match to.route_now(self.key)? {
-            None => Err(AskError::not_executed(Cause::Unreachable)),
-            Some(ActorRoute::Local(local)) => self.deliver(&local),
-            Some(ActorRoute::Remote(session, agreement, flow)) => {
-                let mut passage = self.passage(core, to, &session, &agreement, &flow)?;
-                passage.tell_now().inspect_err(|error| forget_lost(to, *error))
-            }
+        match to.local(self.key)? {
+            Some(local) => self.deliver(local),
+            None => self.erased().tell_remote_now(core, to),
         }
     }
 
@@ -58,7 +52,7 @@ impl<M: RemoteMessage> Outgoing<M> {
         let core = to.core()?;
         let limit = core.settings.limits.ask_timeout;
         if let Some(entity) = to.entity() {
-            return Ok(Some(Box::pin(async move { entity.tell(self.message, limit).await })));
+            return Ok(Some(Box::pin(entity.tell(self.message, limit))));
         }
         if let Some(local) = to.local(self.key)? {
             return match local.mailbox.push(self.item(local.interface)) {
@@ -69,89 +63,17 @@ impl<M: RemoteMessage> Outgoing<M> {
                 Err((_, cause)) => Err(AskError::not_executed(cause)),
             };
         }
-        if let Some((session, agreement, flow)) = to.linked().as_deref().and_then(Option::as_ref) {
-            let mut passage = self.passage(core, to, session, agreement, flow)?;
-            let head = passage.tell_head();
-            if passage.try_send(&head).is_ok() {
-                return Ok(None);
-            }
+        if self.erased().try_tell(core, to)? {
+            return Ok(None);
         }
-        Ok(Some(Box::pin(self.tell_or_wait(core, to, limit))))
+        Ok(Some(Box::pin(async move { self.erased().tell_or_wait(core, to, limit).await })))
     }
 
-    async fn tell_or_wait(
-        mut self,
-        core: &Arc<Core>,
-        to: &Destination,
-        limit: Duration,
-    ) -> Result<(), AskError> {
-        let mut again = true;
-        loop {
-            match to.route(self.key, limit).await? {
-                ActorRoute::Local(Local { mailbox, interface }) => {
-                    return push_or_wait(&mailbox, self.item(interface), limit).await;
-                }
-                ActorRoute::Remote(session, agreement, flow) => {
-                    let mut passage = self.passage(core, to, &session, &agreement, &flow)?;
-                    let head = passage.tell_head();
-                    match passage.send(head, limit).await {
-                        // The way was known and the link is gone: there may be another.
-                        Err(error) if error == LOST && again => to.forget(),
-                        sent => return sent,
-                    }
-                }
-            }
-            again = false;
-        }
-    }
-
-    /// Sends a message to an actor of another node and waits for its answer.
+    /// Sends a message to an entity or to an actor of another node, and waits for its answer.
     pub(crate) async fn ask(mut self, to: &Destination, limit: Duration) -> Result<M::Result, AskError> {
-        if let Some(entity) = to.entity() {
-            return entity.ask(self.message, limit).await;
-        }
-        let core = to.core()?;
-        let deadline = core.deadline(limit);
-        let asking = match to.linked().as_deref().and_then(Option::as_ref) {
-            Some((session, agreement, flow)) => {
-                self.passage(core, to, session, agreement, flow)?.ask_now(deadline, limit)
-            }
-            None => None,
-        };
-        if let Some(asking) = asking {
-            match asking.await {
-                Err(LOST) => to.forget(),
-                answer => return result(core, answer),
-            }
-        }
-        // In a box, for the sake of those that need not wait.
-        Box::pin(self.ask_or_wait(core, to, deadline)).await
-    }
-
-    async fn ask_or_wait(
-        mut self,
-        core: &Arc<Core>,
-        to: &Destination,
-        deadline: Timestamp,
-    ) -> Result<M::Result, AskError> {
-        let mut again = true;
-        loop {
-            let left = deadline.since(core.now());
-            match to.route(self.key, left).await? {
-                ActorRoute::Local(_) => unreachable!("an actor of this node is asked without a link"),
-                ActorRoute::Remote(session, agreement, flow) => {
-                    let mut passage = self.passage(core, to, &session, &agreement, &flow)?;
-                    match passage.ask(deadline).await {
-                        Err(error) if error == LOST && again => to.forget(),
-                        Err(error) => return Err(error),
-                        Ok(asking) => match asking.await {
-                            Err(error) if error == LOST && again => to.forget(),
-                            answer => return result(core, answer),
-                        },
-                    }
-                }
-            }
-            again = false;
+        match to.entity() {
+            Some(entity) => entity.ask(self.message, limit).await,
+            None => result(to, self.erased().ask_remote(to, limit).await),
         }
     }
 
@@ -171,6 +93,85 @@ impl<M: RemoteMessage> Outgoing<M> {
         }
     }
 
+    fn erased(&mut self) -> &mut Outgoing<dyn ErasedMessage> {
+        self
+    }
+}
+
+/// The way over a link, which is compiled once for all types of message.
+impl Outgoing<dyn ErasedMessage> {
+    fn tell_remote_now(&mut self, core: &Arc<Core>, to: &Destination) -> Result<(), AskError> {
+        let route = to.route_now(self.key)?.ok_or(AskError::not_executed(Cause::Unreachable))?;
+        let (session, agreement, flow) = linked(route);
+        let mut passage = self.passage(core, to, &session, &agreement, &flow)?;
+        passage.tell_now().inspect_err(|error| forget_lost(to, *error))
+    }
+
+    /// Sends if the link is known and has room. Gives whether it did.
+    fn try_tell(&mut self, core: &Arc<Core>, to: &Destination) -> Result<bool, AskError> {
+        let known = to.linked();
+        let Some(Some((session, agreement, flow))) = known.as_deref() else { return Ok(false) };
+        let mut passage = self.passage(core, to, session, agreement, flow)?;
+        let head = passage.tell_head();
+        Ok(passage.try_send(&head).is_ok())
+    }
+
+    async fn tell_or_wait(
+        &mut self,
+        core: &Arc<Core>,
+        to: &Destination,
+        limit: Duration,
+    ) -> Result<(), AskError> {
+        let mut again = true;
+        loop {
+            let (session, agreement, flow) = linked(to.route(self.key, limit).await?);
+            let mut passage = self.passage(core, to, &session, &agreement, &flow)?;
+            let head = passage.tell_head();
+            match passage.send(head, limit).await {
+                // The way was known and the link is gone: there may be another.
+                Err(LOST) if again => to.forget(),
+                sent => return sent,
+            }
+            again = false;
+        }
+    }
+
+    async fn ask_remote(&mut self, to: &Destination, limit: Duration) -> ReplyResult {
+        let core = to.core()?;
+        let deadline = core.deadline(limit);
+        let asking = match to.linked().as_deref().and_then(Option::as_ref) {
+            Some((session, agreement, flow)) => {
+                self.passage(core, to, session, agreement, flow)?.ask_now(deadline, limit)
+            }
+            None => None,
+        };
+        if let Some(asking) = asking {
+            match asking.await {
+                Err(LOST) => to.forget(),
+                answer => return answer,
+            }
+        }
+        self.ask_or_wait(core, to, deadline).await
+    }
+
+    #[boxed]
+    async fn ask_or_wait(&mut self, core: &Arc<Core>, to: &Destination, deadline: Timestamp) -> ReplyResult {
+        let mut again = true;
+        loop {
+            let left = deadline.since(core.now());
+            let (session, agreement, flow) = linked(to.route(self.key, left).await?);
+            let answer = match self.passage(core, to, &session, &agreement, &flow)?.ask(deadline).await {
+                Ok(asking) => asking.await,
+                Err(error) => Err(error),
+            };
+            match answer {
+                Err(LOST) if again => to.forget(),
+                answer => return answer,
+            }
+            again = false;
+        }
+    }
+
     fn passage<'a>(
         &'a mut self,
         core: &'a Arc<Core>,
@@ -178,15 +179,23 @@ impl<M: RemoteMessage> Outgoing<M> {
         session: &'a Arc<Session>,
         agreement: &Agreement,
         flow: &'a Arc<Flow>,
-    ) -> Result<RemoteSend<'a, M>, AskError> {
+    ) -> Result<RemoteSend<'a>, AskError> {
         let agreed = agreement.messages.get(usize::from(self.position)).copied().flatten();
         let agreed = agreed.ok_or(AskError::not_executed(Cause::Unsupported))?;
         Ok(RemoteSend { core, to, session, flow, agreed, message: &mut self.message })
     }
 }
 
+fn linked(route: ActorRoute) -> Linked {
+    match route {
+        ActorRoute::Local(_) => unreachable!("a message to an actor of this node needs no link"),
+        ActorRoute::Remote(session, agreement, flow) => (session, agreement, flow),
+    }
+}
+
 /// The value in an answer.
-fn result<R: RemoteValue>(core: &Arc<Core>, answer: ReplyResult) -> Result<R, AskError> {
+fn result<R: RemoteValue>(to: &Destination, answer: ReplyResult) -> Result<R, AskError> {
+    let core = to.core()?;
     let limit = core.settings.limits.message_bytes_max;
     let mut decoder = Decoder::new(core.clone());
     let decoded = match answer? {

@@ -17,7 +17,7 @@ use super::route::Destination;
 use super::window_charge::{WindowCharge, large as charge_of};
 use crate::actor::core::Core;
 use crate::actor::dead_letter::DeadLetter;
-use crate::actor::remote_message::RemoteMessage;
+use crate::actor::remote_message::ErasedMessage;
 use crate::cluster::{Flow, LinkSendError, Parcel, ReplyFuture, Session, put_value};
 use crate::error::{AskError, Cause};
 use crate::telemetry::TraceContext;
@@ -25,20 +25,20 @@ use crate::wire::slice::slice_of_field;
 use crate::wire::{Agreed, Call, Form, Gathered, Head, Reserved, gather};
 
 /// A message on its way over one link.
-pub(crate) struct RemoteSend<'a, M> {
+pub(crate) struct RemoteSend<'a> {
     pub(crate) core: &'a Arc<Core>,
     pub(crate) to: &'a Destination,
     pub(crate) session: &'a Arc<Session>,
     pub(crate) flow: &'a Arc<Flow>,
     pub(crate) agreed: Agreed,
     /// Not shared, so that a message need not be `Sync`.
-    pub(crate) message: &'a mut M,
+    pub(crate) message: &'a mut dyn ErasedMessage,
 }
 
 /// What is said of a link that is gone.
 pub(crate) const LOST: AskError = AskError::not_executed(Cause::LinkLost);
 
-impl<M: RemoteMessage> RemoteSend<'_, M> {
+impl RemoteSend<'_> {
     fn call(&self) -> Call {
         Call {
             message: self.agreed.number,
@@ -199,7 +199,7 @@ impl<M: RemoteMessage> RemoteSend<'_, M> {
         charged: WindowCharge,
     ) -> oneshot::Receiver<()> {
         let (core, session) = (self.core.clone(), self.session.clone());
-        let (target, head) = (self.to.target(), head.clone());
+        let (target, head, id) = (self.to.target(), head.clone(), self.message.message_id());
         let (done, told) = oneshot::channel();
         self.core.run(0, async move {
             let carried = session.carry(parcel, body.clone()).await;
@@ -213,7 +213,7 @@ impl<M: RemoteMessage> RemoteSend<'_, M> {
                 core.dead_letter(DeadLetter {
                     node: target.node,
                     actor: target.actor,
-                    message: M::ID.to_owned(),
+                    message: id.to_owned(),
                     error,
                     body: Some(body.join()),
                 });

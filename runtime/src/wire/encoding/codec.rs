@@ -3,8 +3,6 @@
 //! Nothing else in this crate may decode (`clippy.toml` says so). Byte fields of type `Bytes` are copied by their own serde
 //! implementation; [`crate::wire::slice`] makes them slices of the frame where that pays.
 
-use std::io::Write;
-
 use bytes::{Bytes, BytesMut};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -12,7 +10,7 @@ use synod_transport::FrameWriter;
 
 use super::codec_error::{DecodeError, EncodeError, Unwritten};
 use super::exact::{Exact, LEFT_OUT};
-use super::gather::{Bounded, Framed, Gathered, Gatherer};
+use super::gather::{Gathered, Gatherer, ValueSink, ValueWriter};
 use super::scan::check;
 use crate::wire::deserializer::ValueReader;
 use crate::wire::form::Form;
@@ -42,16 +40,32 @@ pub(crate) fn decode_frugally<T: DeserializeOwned>(bytes: &[u8], limit: usize) -
 }
 
 /// Reads a value of at most `limit` bytes whose parts take at most `budget` bytes of memory.
+///
+/// Never inlined, so that other crates link the visitors that this one has compiled, also in a release.
+#[inline(never)]
 fn decode_within<T: DeserializeOwned>(bytes: &[u8], limit: usize, budget: usize) -> Result<T, DecodeError> {
-    if bytes.len() > limit {
-        return Err(DecodeError::TooLong { size: bytes.len(), limit });
-    }
-    check(bytes)?;
+    check_within(bytes, limit)?;
     let mut reader = ValueReader::new(bytes, budget);
     match T::deserialize(&mut reader) {
         Ok(value) => Ok(value),
-        Err(_) if reader.is_over_budget() => Err(DecodeError::TooLarge { limit: budget }),
-        Err(error) => Err(DecodeError::Mismatch(error.to_string())),
+        Err(error) => Err(failure(&reader, budget, error)),
+    }
+}
+
+#[inline]
+fn check_within(bytes: &[u8], limit: usize) -> Result<(), DecodeError> {
+    if bytes.len() > limit {
+        return Err(DecodeError::TooLong { size: bytes.len(), limit });
+    }
+    check(bytes).map(|_| ())
+}
+
+#[cold]
+fn failure(reader: &ValueReader<'_>, budget: usize, error: serde::de::value::Error) -> DecodeError {
+    if reader.is_over_budget() {
+        DecodeError::TooLarge { limit: budget }
+    } else {
+        DecodeError::Mismatch(error.to_string())
     }
 }
 
@@ -60,27 +74,28 @@ fn decode_within<T: DeserializeOwned>(bytes: &[u8], limit: usize, budget: usize)
 /// # Errors
 /// [`EncodeError`] when the value's `Serialize` refuses; `out` is as before then.
 pub fn encode<T: Serialize + ?Sized>(value: &T, form: Form, out: &mut BytesMut) -> Result<(), EncodeError> {
-    encode_within(value, form, out, usize::MAX).map_err(|unwritten| match unwritten {
-        Unwritten::Refused(error) => error,
-        Unwritten::TooLarge => unreachable!("it may take as many bytes as there are"),
-    })
+    encode_erased(&value, form, out)
+}
+
+/// As [`encode`], for a value whose type the caller does not know.
+pub(crate) fn encode_erased(
+    value: &dyn Encodable,
+    form: Form,
+    out: &mut BytesMut,
+) -> Result<(), EncodeError> {
+    encode_within(value, form, out, usize::MAX).map_err(refusal)
 }
 
 /// As [`encode`], unless that takes more than `limit` bytes.
-pub(crate) fn encode_within<T: Serialize + ?Sized>(
-    value: &T,
+pub(crate) fn encode_within(
+    value: &dyn Encodable,
     form: Form,
     out: &mut BytesMut,
     limit: usize,
 ) -> Result<(), Unwritten> {
     let start = out.len();
     let mut attempt = |form| {
-        let mut writer = Bounded { most: start.saturating_add(limit), out, exceeded: false };
-        write(value, form, &mut writer).map_err(|error| {
-            let exceeded = writer.exceeded;
-            writer.out.truncate(start);
-            if exceeded { Unwritten::TooLarge } else { Unwritten::Refused(error) }
-        })
+        write(value, form, ValueSink::Buffer(out), limit, |_| None).inspect_err(|_| out.truncate(start))
     };
     match attempt(form) {
         // Every reader of arrays reads names as well.
@@ -90,49 +105,74 @@ pub(crate) fn encode_within<T: Serialize + ?Sized>(
 }
 
 /// Writes the body of a frame, in which stands without a copy what `find` finds; unless it takes more than `limit` bytes.
-pub(crate) fn encode_framed<T: Serialize + ?Sized>(
-    value: &T,
+pub(crate) fn encode_framed(
+    value: &dyn Encodable,
     form: Form,
     out: &mut FrameWriter,
     limit: usize,
     find: fn(&[u8]) -> Option<Bytes>,
 ) -> Result<(), Unwritten> {
-    let most = out.buffer().len().saturating_add(limit);
-    let mut writer = Framed { most, out, find, exceeded: false };
-    write(value, form, &mut writer)
-        .map_err(|error| if writer.exceeded { Unwritten::TooLarge } else { Unwritten::Refused(error) })
+    write(value, form, ValueSink::Frame(out), limit, find)
 }
 
 /// The value in the same bytes as [`encode`] writes, in which stands without a copy what `find` finds.
 ///
 /// # Errors
 /// [`EncodeError`].
-pub(crate) fn gather<T: Serialize + ?Sized>(
-    value: &T,
+pub(crate) fn gather(
+    value: &dyn Encodable,
     form: Form,
     find: fn(&[u8]) -> Option<Bytes>,
 ) -> Result<Gathered, EncodeError> {
-    let mut gatherer = Gatherer::new(find);
-    write(value, form, &mut gatherer)?;
+    let mut gatherer = Gatherer::default();
+    write(value, form, ValueSink::Pieces(&mut gatherer), usize::MAX, find).map_err(refusal)?;
     Ok(gatherer.finish())
 }
 
-#[inline]
-fn write<T: Serialize + ?Sized>(value: &T, form: Form, writer: &mut impl Write) -> Result<(), EncodeError> {
-    let written = match form {
-        Form::Compact => value.serialize(Exact::new(&mut rmp_serde::Serializer::new(writer), form)),
-        Form::Named => {
-            value.serialize(Exact::new(&mut rmp_serde::Serializer::new(writer).with_struct_map(), form))
+/// `Serialize` as a trait object, so that the code that sends values is compiled once for all their types.
+pub(crate) trait Encodable {
+    fn write_value(&self, form: Form, writer: &mut ValueWriter<'_>) -> Result<(), rmp_serde::encode::Error>;
+}
+
+impl<T: Serialize> Encodable for T {
+    fn write_value(&self, form: Form, writer: &mut ValueWriter<'_>) -> Result<(), rmp_serde::encode::Error> {
+        let mut serializer = rmp_serde::Serializer::new(writer);
+        match form {
+            Form::Compact => self.serialize(Exact::new(&mut serializer, form)),
+            Form::Named => self.serialize(Exact::new(&mut serializer.with_struct_map(), form)),
         }
-    };
-    written.map_err(|error| EncodeError(error.to_string()))
+    }
+}
+
+#[inline]
+fn write(
+    value: &dyn Encodable,
+    form: Form,
+    sink: ValueSink<'_>,
+    room: usize,
+    find: fn(&[u8]) -> Option<Bytes>,
+) -> Result<(), Unwritten> {
+    let mut writer = ValueWriter { sink, room, find, exceeded: false };
+    match value.write_value(form, &mut writer) {
+        Ok(()) => Ok(()),
+        Err(_) if writer.exceeded => Err(Unwritten::TooLarge),
+        Err(error) => Err(Unwritten::Refused(EncodeError(error.to_string()))),
+    }
+}
+
+/// The error of a write without a limit.
+fn refusal(unwritten: Unwritten) -> EncodeError {
+    match unwritten {
+        Unwritten::Refused(error) => error,
+        Unwritten::TooLarge => unreachable!("it may take as many bytes as there are"),
+    }
 }
 
 /// The compact form of one of our own words, whose `Serialize` is derived and cannot refuse.
 #[must_use]
 pub(crate) fn encode_body<T: Serialize>(value: &T) -> Bytes {
     let mut out = BytesMut::new();
-    encode(value, Form::Compact, &mut out).expect("a derived Serialize of plain data does not refuse");
+    encode_erased(value, Form::Compact, &mut out).expect("a derived Serialize of plain data does not refuse");
     out.freeze()
 }
 

@@ -18,29 +18,28 @@ pub(crate) struct Gathered {
 }
 
 /// Gathers what is written.
-pub(crate) struct Gatherer {
-    gathered: Gathered,
+#[derive(Default)]
+pub(super) struct Gatherer {
+    pieces: Vec<Bytes>,
     open: BytesMut,
-    /// Finds what is written as a part of something that can be kept without a copy; `None` when it has to be copied.
-    find: fn(&[u8]) -> Option<Bytes>,
 }
 
-/// Writes to the end of `out` until that has `most` bytes.
-pub(crate) struct Bounded<'a> {
-    pub(crate) out: &'a mut BytesMut,
-    pub(crate) most: usize,
-    /// Whether there was more to write.
-    pub(crate) exceeded: bool,
+/// Where a value is written.
+pub(super) enum ValueSink<'a> {
+    Buffer(&'a mut BytesMut),
+    Frame(&'a mut FrameWriter),
+    Pieces(&'a mut Gatherer),
 }
 
-/// Writes the body of a frame until its buffer has `most` bytes; a large field that is not copied counts as if it stood there.
-pub(crate) struct Framed<'a> {
-    pub(crate) out: &'a mut FrameWriter,
-    pub(crate) most: usize,
-    /// Finds what is written, as the gatherer's.
-    pub(crate) find: fn(&[u8]) -> Option<Bytes>,
+/// Writes a value up to a bound. It is one type for all sinks, because each `Serialize` is compiled for each type of writer.
+pub(crate) struct ValueWriter<'a> {
+    pub(super) sink: ValueSink<'a>,
+    /// The bytes that the value may still take.
+    pub(super) room: usize,
+    /// Finds a large field as a part of something that can be kept without a copy; `None` when it has to be copied.
+    pub(super) find: fn(&[u8]) -> Option<Bytes>,
     /// Whether there was more to write.
-    pub(crate) exceeded: bool,
+    pub(super) exceeded: bool,
 }
 
 impl Gathered {
@@ -81,81 +80,61 @@ impl From<Bytes> for Gathered {
 }
 
 impl Gatherer {
-    pub(crate) fn new(find: fn(&[u8]) -> Option<Bytes>) -> Self {
-        Self { gathered: Gathered::default(), open: BytesMut::new(), find }
-    }
-
-    pub(crate) fn finish(mut self) -> Gathered {
+    pub(super) fn finish(mut self) -> Gathered {
         self.seal();
-        self.gathered
+        Gathered { size: self.pieces.iter().map(Bytes::len).sum(), pieces: self.pieces }
     }
 
     fn seal(&mut self) {
         if !self.open.is_empty() {
-            self.gathered.pieces.push(self.open.split().freeze());
+            self.pieces.push(self.open.split().freeze());
         }
     }
 }
 
-impl Write for Gatherer {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.gathered.size += bytes.len();
-        if let Some(field) = (self.find)(bytes) {
-            self.seal();
-            self.gathered.pieces.push(field);
-        } else {
-            self.open.extend_from_slice(bytes);
+impl ValueSink<'_> {
+    #[inline]
+    fn buffer(&mut self) -> &mut BytesMut {
+        match self {
+            Self::Buffer(buffer) => buffer,
+            Self::Frame(frame) => frame.buffer(),
+            Self::Pieces(gatherer) => &mut gatherer.open,
         }
-        Ok(bytes.len())
     }
 
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
+    fn append(&mut self, field: Bytes) {
+        match self {
+            Self::Buffer(buffer) => buffer.extend_from_slice(&field),
+            Self::Frame(frame) => frame.append(field),
+            Self::Pieces(gatherer) => {
+                gatherer.seal();
+                gatherer.pieces.push(field);
+            }
+        }
     }
 }
 
-impl Write for Bounded<'_> {
+impl Write for ValueWriter<'_> {
     #[inline]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.out.len() + bytes.len() > self.most {
-            self.exceeded = true;
-            return Err(ErrorKind::FileTooLarge.into());
-        }
-        self.out.extend_from_slice(bytes);
-        Ok(bytes.len())
+        self.write_all(bytes).map(|()| bytes.len())
     }
 
     #[inline]
     fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.write(bytes).map(|_| ())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
-    }
-}
-
-impl Write for Framed<'_> {
-    #[inline]
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        if self.out.buffer().len() + bytes.len() > self.most {
+        if bytes.len() > self.room {
             self.exceeded = true;
             return Err(ErrorKind::FileTooLarge.into());
         }
+        self.room -= bytes.len();
         if bytes.len() >= FIELD_BYTES_MIN
             && let Some(field) = (self.find)(bytes)
         {
-            self.most -= field.len();
-            self.out.append(field);
+            self.sink.append(field);
         } else {
-            self.out.extend_from_slice(bytes);
+            self.sink.buffer().extend_from_slice(bytes);
         }
-        Ok(bytes.len())
-    }
-
-    #[inline]
-    fn write_all(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.write(bytes).map(|_| ())
+        Ok(())
     }
 
     fn flush(&mut self) -> io::Result<()> {
