@@ -1,8 +1,10 @@
 //! A short table in the order of its keys, in one piece of memory and with no room to spare.
 //!
 //! For tables of a handful of members, of which a node with thousands of groups holds thousands: a tree takes room for eleven
-//! of each. Not for long tables: a row is found by halves, but comes and goes by moving all that follow.
+//! of each. Also for other tables by node, pool or kind, because each type of tree costs some 40 KB of debug code.
+//! Not for long tables: a row is found by halves, but comes and goes by moving all that follow.
 
+use std::borrow::Borrow;
 use std::iter::Map;
 use std::slice;
 
@@ -18,7 +20,7 @@ pub struct VecMap<K, V> {
 
 impl<K, V> Default for VecMap<K, V> {
     fn default() -> Self {
-        Self { rows: Vec::new() }
+        Self::new()
     }
 }
 
@@ -50,6 +52,14 @@ impl<K: Ord, V> VecMap<K, V> {
 
     /// Takes the value under a key out.
     pub fn remove(&mut self, key: &K) -> Option<V> {
+        self.take(key)
+    }
+
+    /// As [`remove`](Self::remove), by a borrowed form of the key.
+    pub fn take<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<V>
+    where
+        K: Borrow<Q>,
+    {
         let at = self.find(key).ok()?;
         Some(self.rows.remove(at).1)
     }
@@ -62,12 +72,30 @@ impl<K: Ord, V> VecMap<K, V> {
     /// The value under a key.
     #[must_use]
     pub fn get(&self, key: &K) -> Option<&V> {
-        self.find(key).ok().map(|at| &self.rows[at].1)
+        self.lookup(key)
+    }
+
+    /// As [`get`](Self::get), by a borrowed form of the key.
+    #[must_use]
+    pub fn lookup<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
+    where
+        K: Borrow<Q>,
+    {
+        Some(&self.rows[self.find(key).ok()?].1)
     }
 
     /// The value under a key, to be changed.
     pub fn get_mut(&mut self, key: &K) -> Option<&mut V> {
-        self.find(key).ok().map(|at| &mut self.rows[at].1)
+        self.lookup_mut(key)
+    }
+
+    /// As [`get_mut`](Self::get_mut), by a borrowed form of the key.
+    pub fn lookup_mut<Q: Ord + ?Sized>(&mut self, key: &Q) -> Option<&mut V>
+    where
+        K: Borrow<Q>,
+    {
+        let at = self.find(key).ok()?;
+        Some(&mut self.rows[at].1)
     }
 
     /// Whether there is a value under a key.
@@ -76,12 +104,26 @@ impl<K: Ord, V> VecMap<K, V> {
         self.find(key).is_ok()
     }
 
-    fn find(&self, key: &K) -> Result<usize, usize> {
-        self.rows.binary_search_by(|(at, _)| at.cmp(key))
+    fn find<Q: Ord + ?Sized>(&self, key: &Q) -> Result<usize, usize>
+    where
+        K: Borrow<Q>,
+    {
+        self.rows.binary_search_by(|(at, _)| at.borrow().cmp(key))
     }
 }
 
 impl<K, V> VecMap<K, V> {
+    /// An empty table.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self { rows: Vec::new() }
+    }
+
+    /// Removes all rows.
+    pub fn clear(&mut self) {
+        *self = Self::new();
+    }
+
     /// All rows.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&K, &V)> + Clone {
         self.rows.iter().map(|(key, value)| (key, value))
@@ -100,6 +142,11 @@ impl<K, V> VecMap<K, V> {
     /// All values.
     pub fn values(&self) -> impl ExactSizeIterator<Item = &V> + Clone {
         self.rows.iter().map(|(_, value)| value)
+    }
+
+    /// All values, to be changed.
+    pub fn values_mut(&mut self) -> impl ExactSizeIterator<Item = &mut V> {
+        self.rows.iter_mut().map(|(_, value)| value)
     }
 
     /// How many rows there are.

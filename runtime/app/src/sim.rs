@@ -29,7 +29,7 @@ impl App {
 
     /// The same for a simulated node that enters its cluster as `entry` says.
     #[doc(hidden)]
-    #[boxed]
+    #[boxed(local)]
     pub async fn start_built(
         mut self,
         builder: NodeBuilder,

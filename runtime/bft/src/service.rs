@@ -1,6 +1,5 @@
 //! The groups of a node as one service: readiness, problems, status, metrics, drain and backup.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -12,6 +11,7 @@ use synod::address::node_id;
 use synod::node::{BackupError, BackupPart, Drain, Problem, Service};
 use synod::prelude::{ActorSystem, Node};
 use synod::protocols::prng::Prng;
+use synod::protocols::vec_map::VecMap;
 use synod::telemetry::{CounterFamily, GaugeFamily};
 use tokio::time::Instant;
 
@@ -50,7 +50,7 @@ pub(crate) struct BftService {
     system: ActorSystem,
     /// From the section `[bft]`.
     pub(crate) configured: OnceLock<Participant>,
-    members: Mutex<BTreeMap<String, Arc<LocalMember>>>,
+    members: Mutex<VecMap<String, Arc<LocalMember>>>,
     /// Registered with the first handle.
     metrics: OnceLock<(CounterFamily, Vec<GaugeFamily>)>,
     handles: AtomicU64,
@@ -94,7 +94,7 @@ impl BftService {
     }
 
     pub(crate) fn member(&self, group: &str) -> Option<Arc<LocalMember>> {
-        self.members.lock().get(group).cloned()
+        self.members.lock().lookup(group).cloned()
     }
 
     pub(crate) async fn statuses(&self) -> Vec<GroupStatus> {

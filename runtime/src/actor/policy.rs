@@ -2,8 +2,9 @@
 //!
 //! It narrows and never widens: an interface that an actor has not opened to clients stays closed to them. Names are those in certificates.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use synod_protocols::vec_map::VecMap;
 use synod_transport::{Peer, Role};
 
 /// Which peers may call an interface.
@@ -23,7 +24,7 @@ enum AllowedNames {
 /// The interfaces that not everybody may call, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
-    rules: BTreeMap<String, Callers>,
+    rules: VecMap<String, Callers>,
 }
 
 impl Callers {
@@ -90,6 +91,6 @@ impl Policy {
 
     /// Who may call an interface; `None` when the node says nothing of it.
     pub(crate) fn of(&self, interface: &str) -> Option<Callers> {
-        self.rules.get(interface).cloned()
+        self.rules.lookup(interface).cloned()
     }
 }

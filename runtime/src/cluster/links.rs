@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{NodeId, SessionId};
 use synod_transport::{Address, CloseReason, Peer, PeerName, Refusal, Role, Transport, TransportError};
 use tokio::sync::Notify;
@@ -40,7 +41,7 @@ pub(crate) struct Links {
 pub(super) struct State {
     pub(super) sessions: BTreeMap<PeerName, Arc<Session>>,
     pub(super) nodes: BTreeMap<NodeId, PeerName>,
-    pub(super) heard: BTreeMap<ProtocolId, ProtocolReceiver>,
+    pub(super) heard: VecMap<ProtocolId, ProtocolReceiver>,
     /// The latest incarnation of each peer that was ever linked, but for clients that left long ago.
     incarnations: BTreeMap<PeerName, u64>,
     /// Those that said goodbye, by their incarnation.

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{SessionId, Timestamp};
 use synod_transport::{
     Address, BulkReceiver, CloseReason, Frames, Lane, Link, Peer, PeerName, Receiver, Refusal, Role,
@@ -45,7 +46,7 @@ struct LinkWarnings {
     /// By the address that a stranger came from.
     strangers: LogThrottle,
     /// Until when no other stranger is told of who is refused for the same kind of reason.
-    kinds: BTreeMap<&'static str, Timestamp>,
+    kinds: VecMap<&'static str, Timestamp>,
 }
 
 /// How long one refusal stands for all others of its kind: strangers must not fill the disk with the log of a node.
@@ -215,7 +216,7 @@ impl Receiver for Demultiplexer {
 impl LinkWarnings {
     /// Whether an operator should hear that somebody was refused who came by himself. That a stranger has gone is no fault of anybody.
     fn is_strange(&mut self, endpoint: &str, error: &TransportError, now: Timestamp) -> bool {
-        let until = self.kinds.entry(error.kind()).or_default();
+        let until = self.kinds.entry(error.kind(), Default::default);
         let is_news = !matches!(error, TransportError::Unreachable(_) | TransportError::Myself)
             && *until <= now
             && self.strangers.is_new(endpoint, error.kind(), now);

@@ -1,7 +1,6 @@
 //! The drivers of a node, one for each protocol it runs, begun when the first machine of the protocol is hosted.
 
 use std::any::Any;
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -10,6 +9,7 @@ use parking_lot::Mutex;
 use synod_protocols::Protocol;
 use synod_protocols::liveness::{Config, Liveness};
 use synod_protocols::raft::Raft;
+use synod_protocols::vec_map::VecMap;
 
 use crate::actor::ActorSystem;
 use crate::address::{ProtocolId, node_id};
@@ -39,7 +39,7 @@ pub(crate) struct Drivers {
     /// How many drivers share the groups of Raft.
     raft_drivers: usize,
     pairs: OnceLock<Arc<NodeLiveness>>,
-    running: Mutex<BTreeMap<ProtocolId, Arc<dyn AnyDriver>>>,
+    running: Mutex<VecMap<ProtocolId, Arc<dyn AnyDriver>>>,
 }
 
 /// A node's disk, with the store that was opened on it.
@@ -158,7 +158,7 @@ impl Drivers {
     fn start<P: Protocol>(&self, system: &ActorSystem, vigil: Option<Arc<NodeLiveness>>) -> DriverHandle<P> {
         let id = ProtocolId::of(P::NAME);
         let mut running = self.running.lock();
-        let driver = running.entry(id).or_insert_with(|| {
+        let driver = running.entry(id, || {
             let env = system.env();
             let context = Context {
                 seed: env.seed,

@@ -11,6 +11,7 @@ use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
 use synod_protocols::prng::Prng;
 use synod_protocols::sim::NetworkConfig;
+use synod_protocols::vec_map::VecMap;
 use synod_transport::PeerName;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -55,7 +56,7 @@ struct SimClusterInner<T> {
 
 struct State<T> {
     /// The nodes whose start function has returned.
-    started: BTreeMap<String, T>,
+    started: VecMap<String, T>,
     paused: BTreeSet<String>,
     /// The first start that failed.
     failure: Option<String>,
@@ -91,7 +92,7 @@ impl<T: Clone + 'static> SimCluster<T> {
         test: Box<dyn FnOnce(Self) -> LocalBoxFuture<'a, R> + 'a>,
     ) -> Outcome<R> {
         simulate(seed, names, |simulation| async move {
-            let state = State { started: BTreeMap::new(), paused: BTreeSet::new(), failure: None };
+            let state = State { started: VecMap::new(), paused: BTreeSet::new(), failure: None };
             let (state, rng) = (watch::Sender::new(state), RefCell::new(Prng::fork(seed, 3)));
             let cluster = Self { simulation, shared: Rc::new(SimClusterInner { start, state, rng }) };
             names.iter().for_each(|name| cluster.restart(name));
@@ -106,7 +107,7 @@ impl<T: Clone + 'static> SimCluster<T> {
     /// The result of a node's start function. Waits until the node runs and that function has returned.
     pub async fn node(&self, name: &str) -> T {
         let name = self.peer(name);
-        self.until(|state| state.started.get(name.as_str()).cloned()).await
+        self.until(|state| state.started.lookup(name.as_str()).cloned()).await
     }
 
     /// The same for a seeded choice among the started nodes that are not paused.
@@ -122,7 +123,7 @@ impl<T: Clone + 'static> SimCluster<T> {
     pub fn kill(&self, name: &str) {
         self.simulation.kill(&self.peer(name));
         self.shared.state.send_modify(|state| {
-            state.started.remove(name);
+            state.started.take(name);
             state.paused.remove(name);
         });
     }

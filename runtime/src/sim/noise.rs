@@ -2,7 +2,6 @@
 //!
 //! Whoever says it has a certificate of the cluster's authority, and is in no group: no lie of a voter is among it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
@@ -13,6 +12,7 @@ use synod_protocols::liveness::{self, Liveness};
 use synod_protocols::log::Position;
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::{Message, Raft};
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{LogIndex, Protocol, Term};
 use synod_transport::{
     BulkReceiver, CloseReason, Frames, Lane, Link, Peer, PeerName, Receiver, Refusal, Undelivered,
@@ -29,7 +29,7 @@ use crate::wire::{Call, Form, Grant, Head, Load, encode};
 /// Keeps the links that it is given, and hears nothing.
 #[derive(Default)]
 pub struct Deaf {
-    links: Mutex<BTreeMap<PeerName, Arc<dyn Link>>>,
+    links: Mutex<VecMap<PeerName, Arc<dyn Link>>>,
 }
 
 impl Deaf {

@@ -4,7 +4,6 @@
 //! faults strike when, is the caller's program.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -14,6 +13,7 @@ use futures_util::future::{FutureExt, LocalBoxFuture};
 use synod_protocols::NodeId;
 use synod_protocols::prng::Prng;
 use synod_protocols::sim::{FaultKind, NetworkConfig, Tally};
+use synod_protocols::vec_map::VecMap;
 use synod_transport::PeerName;
 use tokio::time::{Instant, sleep};
 
@@ -58,10 +58,10 @@ struct SimulationInner {
 
 #[derive(Default)]
 struct State {
-    processes: BTreeMap<PeerName, Process>,
-    disks: BTreeMap<PeerName, SimDisk>,
-    clocks: BTreeMap<PeerName, MachineClock>,
-    starts: BTreeMap<PeerName, u64>,
+    processes: VecMap<PeerName, Process>,
+    disks: VecMap<PeerName, SimDisk>,
+    clocks: VecMap<PeerName, MachineClock>,
+    starts: VecMap<PeerName, u64>,
     faults: Tally,
 }
 
@@ -199,12 +199,12 @@ impl Simulation {
     fn start_boxed(&self, name: &PeerName, main: Box<dyn FnOnce(Env) -> LocalBoxFuture<'static, ()> + '_>) {
         let mut state = self.inner.state.borrow_mut();
         assert!(!state.processes.contains_key(name), "{name} is running");
-        let starts = state.starts.entry(name.clone()).or_default();
+        let starts = state.starts.entry(name.clone(), Default::default);
         *starts += 1;
         let label = stable_hash(name.as_str().as_bytes()) ^ *starts;
         let seed = Prng::fork(self.inner.seed, label).next_u64();
         self.inner.trace.record("start", &format!("{name} {starts}"));
-        let disk = state.disks.entry(name.clone()).or_default().clone();
+        let disk = state.disks.entry(name.clone(), Default::default).clone();
         let (entrance, door) = SpawnSender::new();
         let clock = Arc::new(SimClock::new(state.clock(name, self.inner.beginning)));
         let watch = clock.clone();
@@ -386,7 +386,7 @@ impl Simulation {
 
 impl State {
     fn clock(&mut self, name: &PeerName, beginning: Instant) -> MachineClock {
-        self.clocks.entry(name.clone()).or_insert_with(|| MachineClock::new(beginning)).clone()
+        self.clocks.entry(name.clone(), || MachineClock::new(beginning)).clone()
     }
 }
 

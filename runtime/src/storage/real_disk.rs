@@ -1,6 +1,5 @@
 //! A directory of the operating system's file system. What is made there is for its owner only: it holds everything that is replicated.
 
-use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
@@ -12,6 +11,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use rustix::fs::{FallocateFlags, IFlags, fallocate, ioctl_getflags, ioctl_setflags, statfs, syncfs};
 use rustix::io::{Errno, retry_on_intr};
+use synod_protocols::vec_map::VecMap;
 
 use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::log::LogOptions;
@@ -45,7 +45,7 @@ pub struct RealDisk {
     root: PathBuf,
     claim: Mutex<Option<File>>,
     /// Those that were synced stay open, so that the log goes on in a process that has too many files.
-    directories: Mutex<BTreeMap<PathBuf, Arc<File>>>,
+    directories: Mutex<VecMap<PathBuf, Arc<File>>>,
 }
 
 impl RealDisk {
@@ -60,7 +60,7 @@ impl RealDisk {
     }
 
     fn directory(&self, path: &Path) -> io::Result<Arc<File>> {
-        if let Some(open) = self.directories.lock().get(path) {
+        if let Some(open) = self.directories.lock().lookup(path) {
             return Ok(Arc::clone(open));
         }
         let opened = Arc::new(patiently(&FILES, path, || File::open(path))?);

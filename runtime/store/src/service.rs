@@ -194,7 +194,7 @@ impl Stores {
         name: &str,
         timeout: &mut Duration,
     ) -> Result<Arc<HostedStore>, StoreError> {
-        if let Some(Ok(store)) = self.0.entries.read().get(name).map(serving) {
+        if let Some(Ok(store)) = self.0.entries.read().lookup(name).map(serving) {
             return Ok(store);
         }
         let (until, mut pauses) = (Instant::now() + *timeout, self.pauses());

@@ -2,7 +2,7 @@
 //!
 //! An actor is looked up on its member's node, so no other node can take its name.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use synod::prelude::*;
 use synod::protocols::prng::Prng;
+use synod::protocols::vec_map::VecMap;
 use synod::telemetry::Counter;
 use synod::wire::Form;
 use tokio::time::{sleep, timeout};
@@ -37,7 +38,7 @@ pub(crate) struct Peers {
     pub(crate) key: SecretKey,
     pub(crate) wrong_replies: Counter,
     committee: Mutex<Arc<Committee>>,
-    servers: Mutex<BTreeMap<String, ActorRef<MemberApi>>>,
+    servers: Mutex<VecMap<String, ActorRef<MemberApi>>>,
     /// Draws the low bits of sessions, and the last session.
     sessions: Mutex<(Prng, u64)>,
 }
@@ -136,7 +137,7 @@ impl Peers {
 
     /// One attempt. `None` without an answer that can be read.
     pub(crate) async fn ask(&self, node: &str, body: &Bytes, limit: Duration) -> Option<MemberResponse> {
-        let known = self.servers.lock().get(node).cloned();
+        let known = self.servers.lock().lookup(node).cloned();
         let server = match known {
             Some(server) => server,
             None => {
@@ -147,7 +148,7 @@ impl Peers {
             }
         };
         let answer = server.ask(MemberCall(body.clone())).deadline(limit).await;
-        unpack(&answer.inspect_err(|_| drop(self.servers.lock().remove(node))).ok()?)
+        unpack(&answer.inspect_err(|_| drop(self.servers.lock().take(node))).ok()?)
     }
 
     /// One round. It does not end if the answers decide nothing.

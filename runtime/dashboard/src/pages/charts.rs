@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use synod::protocols::vec_map::VecMap;
 use synod_gateway::{HttpError, HttpResult};
 
 use super::request::PageRequest;
@@ -21,10 +22,10 @@ pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
     // Other nodes may not have sampled the last second yet.
     let until = (wall_ms(request.node) / 1000).saturating_sub(1) / seconds * seconds;
     let steps = Steps { from: until.saturating_sub(seconds * count), seconds, count };
-    let reports: BTreeMap<String, SampleReport> = request.ask(Question::Samples(steps)).await;
-    let mut sums = BTreeMap::<Subject, BTreeMap<u64, Point>>::new();
+    let reports: VecMap<String, SampleReport> = request.ask(Question::Samples(steps)).await;
+    let mut sums = VecMap::<Subject, BTreeMap<u64, Point>>::new();
     for (subject, points) in reports.values().flat_map(|report| &report.series) {
-        let sum = sums.entry(*subject).or_default();
+        let sum = sums.entry(*subject, Default::default);
         points.iter().for_each(|(step, point)| sum.entry(*step).or_default().add(point));
     }
     let first = reports.values().filter_map(|report| report.first).min().unwrap_or(until);

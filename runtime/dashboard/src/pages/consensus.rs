@@ -7,6 +7,7 @@ use futures_util::future::join3;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use synod::node::KV;
+use synod::protocols::vec_map::VecMap;
 use synod_gateway::HttpResult;
 
 use super::request::{NodeStatuses, PageRequest};
@@ -51,13 +52,13 @@ pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
     let (reports, statuses, pools) =
         join3(request.ask::<Vec<GroupReport>>(Question::Groups), request.statuses(), request.pools()).await;
     let status = request.cluster.known_status();
-    let placements: BTreeMap<_, _> = pools.iter().map(|pool| (pool.name(), pool.known_placement())).collect();
+    let placements: VecMap<_, _> = pools.iter().map(|pool| (pool.name(), pool.known_placement())).collect();
     let intended = |report: &GroupReport| -> Vec<&str> {
         if report.name == KV {
             return status.voters.iter().chain(&status.witnesses).map(|it| it.as_str()).collect();
         }
         let of_shard = report.shard.as_ref().and_then(|(pool, shard)| {
-            let placement = placements.get(pool.as_str())?;
+            let placement = placements.lookup(pool.as_str())?;
             let replicas = &placement.shards.get(*shard as usize)?.replicas;
             Some(replicas.iter().map(|replica| placement.name_of(replica.node)).collect())
         });
@@ -67,7 +68,7 @@ pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
     for (node, groups) in &reports {
         groups.iter().for_each(|group| replicas.entry(&group.name).or_default().push((node, group)));
     }
-    let answers = |node: &str| reports.contains_key(node);
+    let answers = |node: &str| reports.lookup(node).is_some();
     let mut groups: Vec<_> =
         replicas.values().filter_map(|replicas| group(replicas, &intended, &answers)).collect();
     let mut leaders = BTreeMap::<&str, usize>::new();
@@ -125,17 +126,17 @@ fn group<'a>(
 
 /// The figures are each member's own claim. A member that lies can show any.
 fn byzantine(statuses: &NodeStatuses) -> Value {
-    let mut groups = BTreeMap::<String, BTreeMap<&String, ByzantineStatus>>::new();
+    let mut groups = VecMap::<String, VecMap<&String, ByzantineStatus>>::new();
     for (node, services) in statuses {
         let own = services.get("bft").and_then(|status| Vec::<ByzantineStatus>::deserialize(status).ok());
         for status in own.into_iter().flatten() {
-            groups.entry(status.name.clone()).or_default().insert(node, status);
+            groups.entry(status.name.clone(), Default::default).insert(node, status);
         }
     }
-    let row = |members: &BTreeMap<&String, ByzantineStatus>| {
+    let row = |members: &VecMap<&String, ByzantineStatus>| {
         let best = members.values().max_by_key(|it| (it.epoch, it.executed, it.view))?;
         let member = |node: &String| {
-            let executed = members.get(node).map(|status| status.executed);
+            let executed = members.lookup(node).map(|status| status.executed);
             json!({ "node": node, "executed": executed, "lag": executed.map(|it| best.executed.saturating_sub(it)) })
         };
         let ByzantineStatus { name, leader, epoch, view, faults, .. } = best;

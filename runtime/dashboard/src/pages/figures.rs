@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use synod::protocols::vec_map::VecMap;
 
 use super::request::PageRequest;
 use crate::recording::counts::NamedFigures;
@@ -17,7 +18,7 @@ const REPORTED_ROWS: (usize, usize) = (8_000, 40);
 
 pub(super) struct ClusterFigures<'a> {
     request: &'a PageRequest<'a>,
-    reports: BTreeMap<String, FigureReport>,
+    reports: VecMap<String, FigureReport>,
     /// The rows that were left out for lack of a right, and for the limit.
     pub(super) hidden: usize,
     pub(super) omitted: usize,

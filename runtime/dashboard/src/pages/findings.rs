@@ -1,9 +1,10 @@
 //! Puts into words what is wrong with the cluster, since when, and what an operator can do.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use serde::Serialize;
+use synod::protocols::vec_map::VecMap;
 
 use super::tolerance::{ClusterHealth, Tolerance};
 use crate::recording::events::Severity::{self, Critical, Warning};
@@ -136,10 +137,10 @@ fn of_silence(health: &ClusterHealth, voters: &Tolerance, silence: Silence, node
 
 /// Members that answer this node, and not the probes of others.
 fn of_links(health: &ClusterHealth) -> impl Iterator<Item = Finding> {
-    let mut observers = BTreeMap::<&String, Vec<&String>>::new();
+    let mut observers = VecMap::<&String, Vec<&String>>::new();
     for (observer, report) in &health.reports {
         for subject in report.unreachable.keys().filter(|name| health.reports.contains_key(*name)) {
-            observers.entry(subject).or_default().push(observer);
+            observers.entry(subject, Default::default).push(observer);
         }
     }
     observers.into_iter().map(|(subject, observers)| {
@@ -153,17 +154,17 @@ fn of_links(health: &ClusterHealth) -> impl Iterator<Item = Finding> {
 
 /// The problems of services. One that several nodes report appears once.
 fn of_problems(health: &ClusterHealth, now_ms: u64) -> impl Iterator<Item = Finding> {
-    let mut merged = BTreeMap::<String, (&OpenProblem, Vec<String>)>::new();
+    let mut merged = VecMap::<String, (&OpenProblem, Vec<String>)>::new();
     for (node, report) in &health.reports {
         for problem in &report.problems {
-            let (oldest, nodes) = merged.entry(problem.identity()).or_insert((problem, Vec::new()));
+            let (oldest, nodes) = merged.entry(problem.identity(), || (problem, Vec::new()));
             nodes.push(node.clone());
             if problem.since_ms < oldest.since_ms {
                 *oldest = problem;
             }
         }
     }
-    merged.into_values().map(move |(OpenProblem { service, text, since_ms }, nodes)| {
+    merged.into_iter().map(move |(_, (OpenProblem { service, text, since_ms }, nodes))| {
         let has_lasted = now_ms.saturating_sub(*since_ms) >= CRITICAL_AFTER_MS;
         let level =
             if has_lasted && CRITICAL_SERVICES.contains(&service.as_str()) { Critical } else { Warning };

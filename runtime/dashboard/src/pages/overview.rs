@@ -63,7 +63,7 @@ fn member(health: &ClusterHealth, leader: Option<&str>, name: &str) -> Value {
         ("voter", status.voters.iter().any(|it| it.as_str() == name)),
         ("witness", status.witnesses.iter().any(|it| it.as_str() == name)),
     ];
-    let report = health.reports.get(name);
+    let report = health.reports.lookup(name);
     json!({
         "name": name,
         "state": member.map_or("unknown", |it| it.state.as_str()),

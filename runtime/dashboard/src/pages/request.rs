@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use synod::Node;
+use synod::protocols::vec_map::VecMap;
 use synod::services::entities::{Entities, Pools};
 use synod::services::members::Cluster;
 use tokio::time::timeout;
@@ -31,7 +32,7 @@ pub(super) struct PageRequest<'a> {
 }
 
 /// The status of each service, by node and then by service.
-pub(super) type NodeStatuses = BTreeMap<String, BTreeMap<String, Value>>;
+pub(super) type NodeStatuses = VecMap<String, BTreeMap<String, Value>>;
 
 impl PageRequest<'_> {
     pub(super) fn parameter(&self, name: &str) -> Option<&str> {
@@ -44,7 +45,7 @@ impl PageRequest<'_> {
     }
 
     /// The reports by node. With the parameter `node`, only that one's.
-    pub(super) async fn ask<T: DeserializeOwned>(&self, question: Question) -> BTreeMap<String, T> {
+    pub(super) async fn ask<T: DeserializeOwned>(&self, question: Question) -> VecMap<String, T> {
         let MemberReports { mut answers, silent } =
             self.surveys.ask(self.node, &self.cluster, question).await;
         self.silent.borrow_mut().extend(silent);

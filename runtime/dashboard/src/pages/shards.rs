@@ -1,11 +1,10 @@
 //! The page `shards`: where the shards of a pool are, and which of them move.
 
-use std::collections::BTreeMap;
-
 use actix_web::http::StatusCode;
 use serde::Serialize;
 use serde_json::{Value, json};
 use synod::protocols::shard::{Placement, ShardPlace, ShardReplica};
+use synod::protocols::vec_map::VecMap;
 use synod_gateway::{HttpError, HttpResult};
 
 use super::request::PageRequest;
@@ -29,22 +28,22 @@ pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
     }
     let name = pool.map(|pool| pool.name());
     let question = Question::Shards { pool: name.unwrap_or_default().to_owned() };
-    let reports: BTreeMap<String, Vec<GroupReport>> = request.ask(question).await;
+    let reports: VecMap<String, Vec<GroupReport>> = request.ask(question).await;
     let mut page = tables(&pool.map(|pool| pool.known_placement()).unwrap_or_default(), &reports);
     (page["pool"], page["pools"]) = (name.into(), names.into());
     Ok(page)
 }
 
-fn tables(placement: &Placement, reports: &BTreeMap<String, Vec<GroupReport>>) -> Value {
-    let mut best = BTreeMap::<u32, &GroupReport>::new();
+fn tables(placement: &Placement, reports: &VecMap<String, Vec<GroupReport>>) -> Value {
+    let mut best = VecMap::<u32, &GroupReport>::new();
     for report in reports.values().flatten() {
         let Some((_, shard)) = &report.shard else { continue };
-        let known = best.entry(*shard).or_insert(report);
+        let known = best.entry(*shard, || report);
         if report.rank() > known.rank() {
             *known = report;
         }
     }
-    let mut hosts = BTreeMap::<&str, HostRow<'_>>::new();
+    let mut hosts = VecMap::<&str, HostRow<'_>>::new();
     for host in placement.hosts.values().filter(|host| host.left.is_none()) {
         hosts
             .insert(&host.name, HostRow { node: &host.name, drained: host.is_drained, ..HostRow::default() });
@@ -55,7 +54,7 @@ fn tables(placement: &Placement, reports: &BTreeMap<String, Vec<GroupReport>>) -
         let (host, load) = (report.and_then(|it| it.leader.as_deref()), report.and_then(|it| it.load));
         let nodes = names(placement, place, |_| true);
         for &node in &nodes {
-            let row = hosts.entry(node).or_insert(HostRow { node, drained: true, ..HostRow::default() });
+            let row = hosts.entry(node, || HostRow { node, drained: true, ..HostRow::default() });
             row.keeps += 1;
             if host == Some(node) {
                 row.hosts += 1;
@@ -77,7 +76,7 @@ fn tables(placement: &Placement, reports: &BTreeMap<String, Vec<GroupReport>>) -
             moves.push(json!({ "shard": shard, "reason": reason, "from": from, "to": to }));
         }
     }
-    let hosts: Vec<_> = hosts.into_values().collect();
+    let hosts: Vec<_> = hosts.values().collect();
     json!({ "hosts": hosts, "shards": shards, "moves": moves, "without_host": without_host })
 }
 

@@ -11,7 +11,6 @@ use futures_util::future::LocalBoxFuture;
 use serde_json::Value;
 use synod::Node;
 use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
-use synod_macros::boxed;
 
 use super::request::PageRequest;
 use super::{charts, consensus, entities, overview, services, shards, timeline};
@@ -41,7 +40,6 @@ pub(crate) fn route() -> Route {
 /// # Errors
 /// Status 404 for an unknown page, node or pool, 400 for a wrong parameter, and 503 if the dashboard has not started.
 #[doc(hidden)]
-#[boxed]
 pub async fn page(
     node: &Node,
     name: &str,

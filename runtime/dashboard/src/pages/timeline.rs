@@ -1,9 +1,8 @@
 //! The page `events`: the events of all members in one list. An event that several of them observed appears once.
 
-use std::collections::BTreeMap;
-
 use serde::Deserialize;
 use serde_json::{Value, json};
+use synod::protocols::vec_map::VecMap;
 use synod_gateway::{HttpError, HttpResult};
 
 use super::request::PageRequest;
@@ -22,7 +21,7 @@ const SAME_EVENT_MS: u64 = 10_000;
 pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
     let kind = request.parameter("kind").map(|kind| EventKind::deserialize(Value::from(kind))).transpose();
     let kind = kind.map_err(|error| HttpError::bad_request(format!("kind: {error}")))?;
-    let reports: BTreeMap<String, Vec<ObservedEvent>> =
+    let reports: VecMap<String, Vec<ObservedEvent>> =
         request.ask(Question::Events { kind, count: request.share(REPORTED_EVENTS) }).await;
     let (events, hidden): (Vec<_>, Vec<_>) =
         merged(&reports).into_iter().partition(|(event, _)| request.may_see(event.right.as_deref()));
@@ -40,17 +39,17 @@ pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
 }
 
 /// The events with their observers, in the order of their first observation.
-fn merged(reports: &BTreeMap<String, Vec<ObservedEvent>>) -> Vec<(&ObservedEvent, Vec<&str>)> {
+fn merged(reports: &VecMap<String, Vec<ObservedEvent>>) -> Vec<(&ObservedEvent, Vec<&str>)> {
     let mut observed: Vec<(&str, usize, &ObservedEvent)> = Vec::new();
     for (node, events) in reports {
         observed.extend(events.iter().enumerate().map(|(number, event)| (node.as_str(), number, event)));
     }
     // Of the events of one moment, a node with a longer memory has the complete order.
     observed.sort_by_key(|(node, number, event)| {
-        (event.at_ms, usize::MAX - reports[*node].len(), *node, *number)
+        (event.at_ms, usize::MAX - reports.lookup(*node).map_or(0, Vec::len), *node, *number)
     });
     let mut merged: Vec<(&ObservedEvent, Vec<&str>)> = Vec::new();
-    let mut positions = BTreeMap::<(EventKind, &str), usize>::new();
+    let mut positions = VecMap::<(EventKind, &str), usize>::new();
     for (node, _, event) in observed {
         let key = (event.kind, event.id.as_deref().unwrap_or(&event.text));
         let is_same = |(first, observers): &&mut (&ObservedEvent, Vec<&str>)| {

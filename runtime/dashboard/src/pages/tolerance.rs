@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use synod::protocols::shard::ShardPlace;
+use synod::protocols::vec_map::VecMap;
 use synod::services::entities::Entities;
 use synod::services::members::ClusterStatus;
 
@@ -13,7 +14,7 @@ use crate::reports::survey::Silence;
 /// The state of the cluster that the overview judges.
 pub(super) struct ClusterHealth {
     pub(super) status: ClusterStatus,
-    pub(super) reports: BTreeMap<String, HealthReport>,
+    pub(super) reports: VecMap<String, HealthReport>,
     pub(super) silent: BTreeMap<String, Silence>,
 }
 
@@ -72,7 +73,7 @@ impl ClusterHealth {
     }
 
     fn runs(&self, name: &str) -> bool {
-        self.reports.contains_key(name) || self.silent.get(name) == Some(&Silence::NoDashboard)
+        self.reports.lookup(name).is_some() || self.silent.get(name) == Some(&Silence::NoDashboard)
     }
 }
 

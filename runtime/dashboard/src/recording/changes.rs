@@ -6,6 +6,7 @@ use std::sync::Arc;
 use synod::Node;
 use synod::node::KV;
 use synod::protocols::shard::{Placement, ShardPlace, ShardReplica};
+use synod::protocols::vec_map::VecMap;
 use synod::services::entities::Pools;
 use synod::services::members::{ClusterStatus, MemberState, View};
 use synod::services::replicated::ReplicaSummary;
@@ -30,7 +31,7 @@ pub(crate) struct ChangeDetector {
     pub(crate) leaderless: Option<(u64, bool)>,
     /// The last term with a leader in each group.
     terms: BTreeMap<Arc<str>, u64>,
-    placements: BTreeMap<String, Arc<Placement>>,
+    placements: VecMap<String, Arc<Placement>>,
     calls: NamedGauges,
     settings: NamedGauges,
 }
@@ -114,7 +115,7 @@ impl ChangeDetector {
     /// Every replica reports the election of a group. Shards are many, so only their new host reports them, in one event.
     fn compare_leaders(&mut self, own: &PeerName, replicas: &[ReplicaSummary]) {
         let event = |text| ObservedEvent::new(self.now_ms, EventKind::Election, Info, text);
-        let mut hosted = BTreeMap::<&str, Vec<u32>>::new();
+        let mut hosted = VecMap::<&str, Vec<u32>>::new();
         let mut terms = Vec::with_capacity(replicas.len());
         for replica in replicas {
             let ReplicaSummary { service, term, .. } = replica;
@@ -125,7 +126,7 @@ impl ChangeDetector {
             };
             terms.push((service.clone(), *term));
             match replica.shard() {
-                Some((pool, shard)) if leader == own => hosted.entry(pool).or_default().push(shard),
+                Some((pool, shard)) if leader == own => hosted.entry(pool, Default::default).push(shard),
                 Some(_) => {}
                 None => {
                     let group = if &**service == KV { "the first map" } else { service };

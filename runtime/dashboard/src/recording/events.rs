@@ -1,8 +1,9 @@
 //! The events that one node has observed. Each kind has a ring of its own, so that many moves of shards displace no failure.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
+use synod::protocols::vec_map::VecMap;
 
 /// Maximum number of events of each kind.
 const EVENTS_MAX: usize = 200;
@@ -43,7 +44,7 @@ pub(crate) struct ObservedEvent {
 }
 
 #[derive(Default)]
-pub(crate) struct EventRings(BTreeMap<EventKind, VecDeque<(u64, ObservedEvent)>>, u64);
+pub(crate) struct EventRings(VecMap<EventKind, VecDeque<(u64, ObservedEvent)>>, u64);
 
 impl ObservedEvent {
     pub(super) fn new(at_ms: u64, kind: EventKind, level: Severity, text: String) -> Self {
@@ -62,7 +63,7 @@ impl ObservedEvent {
 impl EventRings {
     pub(super) fn push(&mut self, event: ObservedEvent) {
         let Self(rings, pushed) = self;
-        let ring = rings.entry(event.kind).or_default();
+        let ring = rings.entry(event.kind, Default::default);
         if ring.len() == EVENTS_MAX {
             ring.pop_front();
         }

@@ -10,6 +10,7 @@ use serde::de::DeserializeOwned;
 use synod::Node;
 use synod::error::{AskError, Cause};
 use synod::node::Service;
+use synod::protocols::vec_map::VecMap;
 use synod::services::members::{Cluster, MemberState};
 use tokio::sync::OnceCell;
 use tokio::time::sleep;
@@ -34,13 +35,13 @@ pub(crate) enum Silence {
 }
 
 pub(crate) struct MemberReports<T> {
-    pub(crate) answers: BTreeMap<String, T>,
+    pub(crate) answers: VecMap<String, T>,
     pub(crate) silent: BTreeMap<String, Silence>,
 }
 
 /// The surveys that are under way or recent.
 #[derive(Default)]
-pub(crate) struct RecentSurveys(Mutex<BTreeMap<Question, Arc<OnceCell<MemberReports<String>>>>>);
+pub(crate) struct RecentSurveys(Mutex<VecMap<Question, Arc<OnceCell<MemberReports<String>>>>>);
 
 impl Service for RecentSurveys {}
 
@@ -53,7 +54,7 @@ impl RecentSurveys {
     ) -> MemberReports<T> {
         let cell = self.cell(cluster, &question);
         let texts = cell.get_or_init(|| ask_members(node, cluster, &question)).await;
-        let mut reports = MemberReports { answers: BTreeMap::new(), silent: texts.silent.clone() };
+        let mut reports = MemberReports { answers: VecMap::new(), silent: texts.silent.clone() };
         for (name, text) in &texts.answers {
             if let Ok(report) = serde_json::from_str(text) {
                 reports.answers.insert(name.clone(), report);
@@ -74,7 +75,7 @@ impl RecentSurveys {
         if let Some(cell) = recent.get(question) {
             return cell.clone();
         }
-        let cell = recent.entry(question.clone()).or_default().clone();
+        let cell = recent.entry(question.clone(), Default::default).clone();
         drop(recent);
         let reuse = REUSE.0.max(REUSE.1 * cluster.view().members.len() as u32);
         let (surveys, question, running) = (self.clone(), question.clone(), cell.clone());
@@ -96,7 +97,7 @@ async fn ask_members(node: &Node, cluster: &Cluster, question: &Question) -> Mem
     let is_down = |wanted: &str| {
         view.members.iter().any(|(name, member)| member.state == MemberState::Down && name.as_str() == wanted)
     };
-    let mut reports = MemberReports { answers: BTreeMap::new(), silent: BTreeMap::new() };
+    let mut reports = MemberReports { answers: VecMap::new(), silent: BTreeMap::new() };
     for (name, answer) in answers {
         let silence = match answer {
             Ok(Some(text)) => {

@@ -3,7 +3,7 @@
 //! A message goes to every listener, and `PUBLISH` waits for their counts. So a confirmed subscription needs no announcement, and a publisher is no
 //! faster than the links. Nodes without a listener that answers get the message through the channel's topic, without these promises.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use synod::actor;
 use synod::address::node_id;
 use synod::node::{Node, Service};
 use synod::protocols::NodeId;
+use synod::protocols::vec_map::VecMap;
 use synod::transport::PeerName;
 use tokio::time::{sleep, timeout};
 
@@ -37,7 +38,7 @@ pub(crate) struct Broker {
     node: Node,
     own: Mutex<Option<ListenerRef>>,
     /// The linked members that were asked for their listener.
-    peers: Mutex<BTreeMap<PeerName, Option<ListenerRef>>>,
+    peers: Mutex<VecMap<PeerName, Option<ListenerRef>>>,
 }
 
 /// Lets a second listener of the node find the broker.
@@ -208,7 +209,7 @@ impl Broker {
         let found = join_all(members.iter().map(|member| timeout(TIMEOUT, meet(member)))).await;
         let mut peers = self.peers.lock();
         for (member, listener) in members.iter().zip(found) {
-            let known = peers.entry(member.clone()).or_default();
+            let known = peers.entry(member.clone(), Default::default);
             *known = listener.ok().flatten().or(known.take());
         }
     }

@@ -1,10 +1,10 @@
 //! Chooses the node that counts a client, by rendezvous hashing among the nodes in reach, and finds the shares that it holds.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use synod::protocols::Timestamp;
 use synod::protocols::prng::Prng;
+use synod::protocols::vec_map::VecMap;
 
 use crate::rate_limit::buckets::{ClientKey, Share};
 
@@ -20,12 +20,12 @@ pub(super) struct Shares {
     /// The nodes that this one may ask, with itself, in ascending order.
     reached: Vec<u64>,
     /// The same of each other node, and when that expires.
-    reports: BTreeMap<u64, (Vec<u64>, Timestamp)>,
+    reports: VecMap<u64, (Vec<u64>, Timestamp)>,
 }
 
 impl Shares {
     pub(super) fn new(own: u64) -> Self {
-        Self { own, total: 1, reached: vec![own], reports: BTreeMap::new() }
+        Self { own, total: 1, reached: vec![own], reports: VecMap::new() }
     }
 
     pub(super) fn reached(&self) -> &[u64] {

@@ -12,7 +12,7 @@ use synod_protocols::Timestamp;
 use tokio::time::timeout;
 
 use super::remote_send::{LOST, RemoteSend};
-use super::route::{ActorRoute, Destination, Linked, Local};
+use super::route::{Destination, Local};
 use crate::actor::catalogue::InterfaceKey;
 use crate::actor::core::Core;
 use crate::actor::mailbox::item::LocalItem;
@@ -102,7 +102,7 @@ impl<M: RemoteMessage> Outgoing<M> {
 impl Outgoing<dyn ErasedMessage> {
     fn tell_remote_now(&mut self, core: &Arc<Core>, to: &Destination) -> Result<(), AskError> {
         let route = to.route_now(self.key)?.ok_or(AskError::not_executed(Cause::Unreachable))?;
-        let (session, agreement, flow) = linked(route);
+        let (session, agreement, flow) = route;
         let mut passage = self.passage(core, to, &session, &agreement, &flow)?;
         passage.tell_now().inspect_err(|error| forget_lost(to, *error))
     }
@@ -124,7 +124,7 @@ impl Outgoing<dyn ErasedMessage> {
     ) -> Result<(), AskError> {
         let mut again = true;
         loop {
-            let (session, agreement, flow) = linked(to.route(self.key, limit).await?);
+            let (session, agreement, flow) = to.route(self.key, limit).await?;
             let mut passage = self.passage(core, to, &session, &agreement, &flow)?;
             let head = passage.tell_head();
             match passage.send(head, limit).await {
@@ -159,7 +159,7 @@ impl Outgoing<dyn ErasedMessage> {
         let mut again = true;
         loop {
             let left = deadline.since(core.now());
-            let (session, agreement, flow) = linked(to.route(self.key, left).await?);
+            let (session, agreement, flow) = to.route(self.key, left).await?;
             let answer = match self.passage(core, to, &session, &agreement, &flow)?.ask(deadline).await {
                 Ok(asking) => asking.await,
                 Err(error) => Err(error),
@@ -183,13 +183,6 @@ impl Outgoing<dyn ErasedMessage> {
         let agreed = agreement.messages.get(usize::from(self.position)).copied().flatten();
         let agreed = agreed.ok_or(AskError::not_executed(Cause::Unsupported))?;
         Ok(RemoteSend { core, to, session, flow, agreed, message: &mut self.message })
-    }
-}
-
-fn linked(route: ActorRoute) -> Linked {
-    match route {
-        ActorRoute::Local(_) => unreachable!("a message to an actor of this node needs no link"),
-        ActorRoute::Remote(session, agreement, flow) => (session, agreement, flow),
     }
 }
 

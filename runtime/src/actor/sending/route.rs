@@ -21,15 +21,6 @@ use crate::cluster::{Agreement, Flow, Quarantine, Reachability, ReplyBody, Reply
 use crate::error::{AskError, Cause};
 use crate::wire::{Head, MANIFEST_BYTES_MAX, Manifest, decode, encode_body};
 
-/// The way to an actor.
-#[derive(Clone)]
-pub(crate) enum ActorRoute {
-    /// On this node.
-    Local(Local),
-    /// Over a link.
-    Remote(Arc<Session>, Arc<Agreement>, Arc<Flow>),
-}
-
 /// The way to an actor of this node.
 #[derive(Clone)]
 pub(crate) struct Local {
@@ -185,13 +176,10 @@ impl Destination {
         Ok(Some(known.get_or_init(|| Local { mailbox, interface })))
     }
 
-    /// The way, if it is known without waiting.
-    pub(crate) fn route_now(&self, key: fn() -> InterfaceKey) -> Result<Option<ActorRoute>, AskError> {
-        if let Some(local) = self.local(key)? {
-            return Ok(Some(ActorRoute::Local(local.clone())));
-        }
-        if let Some((session, agreement, flow)) = self.linked().and_then(|linked| linked.clone()) {
-            return Ok(Some(ActorRoute::Remote(session, agreement, flow)));
+    /// The way to an actor of another node, if it is known without waiting.
+    pub(crate) fn route_now(&self, key: fn() -> InterfaceKey) -> Result<Option<Linked>, AskError> {
+        if let Some(known) = self.linked().and_then(|linked| linked.clone()) {
+            return Ok(Some(known));
         }
         let core = self.core()?;
         let ((node, incarnation, _), key) = (self.names(), key());
@@ -206,12 +194,8 @@ impl Destination {
         }
     }
 
-    /// The way, waiting for a link and for the peer's manifest.
-    pub(crate) async fn route(
-        &self,
-        key: fn() -> InterfaceKey,
-        limit: Duration,
-    ) -> Result<ActorRoute, AskError> {
+    /// The same, waiting for a link and for the peer's manifest.
+    pub(crate) async fn route(&self, key: fn() -> InterfaceKey, limit: Duration) -> Result<Linked, AskError> {
         if let Some(route) = self.route_now(key)? {
             return Ok(route);
         }
@@ -231,10 +215,10 @@ impl Destination {
         self.keep(None);
     }
 
-    fn over(&self, session: Arc<Session>, agreed: Arc<Agreement>, key: InterfaceKey) -> ActorRoute {
+    fn over(&self, session: Arc<Session>, agreed: Arc<Agreement>, key: InterfaceKey) -> Linked {
         let flow = session.flows.open(self.actor(), agreed.window, key.quarantine);
         self.keep(Some((session.clone(), agreed.clone(), flow.clone())));
-        ActorRoute::Remote(session, agreed, flow)
+        (session, agreed, flow)
     }
 
     fn keep(&self, way: Option<Linked>) {

@@ -2,9 +2,10 @@
 //!
 //! A value without I/O. Both ends of a link check the same two greetings, and refuse or admit alike.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{LogIndex, NodeId};
 use synod_transport::{Peer, PeerName};
 
@@ -52,7 +53,7 @@ pub(crate) struct Admission {
     /// The voters and witnesses of the first map, once a member has named them.
     pub(crate) core: Option<BTreeSet<NodeId>>,
     /// The latest greeting of each member that was admitted, with its incarnation. Earlier versions send none.
-    greetings: BTreeMap<PeerName, (u64, Greeting)>,
+    greetings: VecMap<PeerName, (u64, Greeting)>,
     eviction: Option<Eviction>,
 }
 
@@ -69,7 +70,7 @@ impl Admission {
             is_only_voter: false,
             has_leader: false,
             core: None,
-            greetings: BTreeMap::new(),
+            greetings: VecMap::new(),
             eviction: None,
         }
     }

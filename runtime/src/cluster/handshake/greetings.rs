@@ -1,6 +1,5 @@
 //! The [`Admission`] of a node, shared by its links, its drivers and its cluster, and the members that it refused lately.
 
-use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -8,6 +7,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use parking_lot::Mutex;
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{NodeId, Timestamp};
 use synod_transport::{Peer, PeerName, Role};
 use tokio::sync::watch;
@@ -23,7 +23,7 @@ const REFUSALS_LAST: Duration = Duration::from_secs(10);
 /// Greets members and checks their greetings.
 pub(crate) struct Greetings {
     admission: Mutex<Admission>,
-    refused: Mutex<BTreeMap<PeerName, (Timestamp, String)>>,
+    refused: Mutex<VecMap<PeerName, (Timestamp, String)>>,
     /// Told when the greeting changes, and when the node has to stop.
     changed: watch::Sender<()>,
     /// The machine of the first map.

@@ -4,12 +4,13 @@
 //! limit travels as a stream of its own.
 
 use std::any::TypeId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_protocols::protocol::DATAGRAM_BYTES;
 use synod_protocols::protocol::NoRecord;
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{NodeId, Protocol, SessionId};
 use synod_transport::LinkError;
 
@@ -35,10 +36,10 @@ pub(crate) struct DriverLinks<P: Protocol> {
     protocol: ProtocolId,
     courier: Arc<dyn Courier>,
     meters: ProtocolMeters,
-    up: BTreeMap<NodeId, SessionId>,
+    up: VecMap<NodeId, SessionId>,
     /// The peers whose messages were not understood, of which an operator has been told.
     complained: BTreeSet<NodeId>,
-    outgoing: BTreeMap<NodeId, Vec<(MachineId, P::Message)>>,
+    outgoing: VecMap<NodeId, Vec<(MachineId, P::Message)>>,
 }
 
 impl<P: Protocol> DriverLinks<P> {
@@ -48,9 +49,9 @@ impl<P: Protocol> DriverLinks<P> {
             protocol,
             courier,
             meters,
-            up: BTreeMap::new(),
+            up: VecMap::new(),
             complained: BTreeSet::new(),
-            outgoing: BTreeMap::new(),
+            outgoing: VecMap::new(),
         }
     }
 
@@ -66,7 +67,7 @@ impl<P: Protocol> DriverLinks<P> {
 
     /// Lets a message go with this turn's frame.
     pub(crate) fn send(&mut self, to: NodeId, machine: MachineId, message: P::Message) {
-        self.outgoing.entry(to).or_default().push((machine, message));
+        self.outgoing.entry(to, Default::default).push((machine, message));
     }
 
     /// Sends a message at once in a datagram, which may be lost.

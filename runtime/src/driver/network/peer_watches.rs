@@ -2,10 +2,11 @@
 //!
 //! Watches nobody itself: whoever does is a [`Vigil`], shared by all drivers of a node.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use synod_protocols::NodeId;
+use synod_protocols::vec_map::VecMap;
 
 use crate::address::MachineId;
 
@@ -24,13 +25,13 @@ pub trait Vigil: Send + Sync + 'static {
 /// The watches of one driver's machines; a peer is watched while one of them wants to know.
 pub(crate) struct Watches {
     vigil: Option<Arc<dyn Vigil>>,
-    machines: BTreeMap<NodeId, BTreeSet<MachineId>>,
+    machines: VecMap<NodeId, BTreeSet<MachineId>>,
 }
 
 impl Watches {
     /// No watches yet. Where there is no vigil, every peer is taken for silent: nobody relies on what nobody watches.
     pub(crate) fn new(vigil: Option<Arc<dyn Vigil>>) -> Self {
-        Self { vigil, machines: BTreeMap::new() }
+        Self { vigil, machines: VecMap::new() }
     }
 
     /// Lets a machine watch these peers and no others. Gives those of whom nobody would say that they are silent.
@@ -43,7 +44,7 @@ impl Watches {
             !machines.is_empty()
         });
         for &peer in &peers {
-            let machines = self.machines.entry(peer).or_default();
+            let machines = self.machines.entry(peer, Default::default);
             if machines.is_empty() {
                 vigil.inspect(|vigil| vigil.watch(peer));
             }

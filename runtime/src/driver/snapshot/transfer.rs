@@ -5,12 +5,12 @@
 //! snapshot is said by the snapshot's own checksums.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use synod_protocols::log::SnapshotMeta;
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{LogIndex, NodeId};
 use synod_transport::{BulkReceiver, BulkSender, LinkError};
 use tokio::task::JoinHandle;
@@ -32,11 +32,11 @@ pub(crate) struct SnapshotPosition {
 /// The snapshots of one machine on their way, at most one to and one from each peer.
 #[derive(Default)]
 pub(crate) struct Transfers {
-    tasks: BTreeMap<(Direction, NodeId), JoinHandle<()>>,
+    tasks: VecMap<(Direction, NodeId), JoinHandle<()>>,
     /// Whether the snapshot that comes from a peer is whole, and the machine has not decided about it.
-    whole: BTreeMap<NodeId, Rc<Cell<bool>>>,
+    whole: VecMap<NodeId, Rc<Cell<bool>>>,
     /// What a peer says it holds of the snapshot that is sent to it.
-    held: BTreeMap<NodeId, Rc<Cell<Option<SnapshotPosition>>>>,
+    held: VecMap<NodeId, Rc<Cell<Option<SnapshotPosition>>>>,
     left: PartialSnapshot,
 }
 

@@ -2,7 +2,7 @@
 //!
 //! An export has a lease, so it is dropped if its reader dies.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -13,6 +13,7 @@ use futures_util::StreamExt;
 use parking_lot::Mutex;
 use synod_macros::Remote;
 use synod_protocols::prng::Prng;
+use synod_protocols::vec_map::VecMap;
 use tokio::time::Instant;
 
 use crate::actor::{ActorSystem, SpawnError};
@@ -29,12 +30,12 @@ const PIECE_BYTES_MAX: usize = 256 << 10;
 type SharedExport = Arc<tokio::sync::Mutex<Export>>;
 
 /// The exports of one id by their slots, and the end of their lease.
-type LeasedExports = (Instant, BTreeMap<u64, SharedExport>);
+type LeasedExports = (Instant, VecMap<u64, SharedExport>);
 
 /// The exports of a node.
 #[derive(Default)]
 pub(crate) struct Exports {
-    by_id: Mutex<BTreeMap<u64, LeasedExports>>,
+    by_id: Mutex<VecMap<u64, LeasedExports>>,
     /// How many ids this node has drawn.
     drawn: AtomicU64,
 }
@@ -80,7 +81,7 @@ impl Exports {
     pub(crate) fn insert(&self, id: u64, slot: u64, parts: Vec<BackupPart>) {
         let export = Export { parts: parts.into(), rest: None, last: (0, Ok(ExportPiece::End)) };
         let (mut exports, until) = (self.by_id.lock(), Instant::now() + LEASE);
-        let (lease, slots) = exports.entry(id).or_insert_with(|| (until, BTreeMap::new()));
+        let (lease, slots) = exports.entry(id, || (until, VecMap::new()));
         *lease = until;
         slots.insert(slot, Arc::new(export.into()));
     }

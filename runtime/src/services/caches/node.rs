@@ -1,6 +1,5 @@
 //! The caches of a node: how a program opens them, how frames find them, and how they end.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::{Buf, Bytes};
@@ -9,6 +8,7 @@ use parking_lot::RwLock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod_protocols::coherence::Message;
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{NodeId, SessionId};
 use synod_transport::{BulkReceiver, PeerName};
 use tokio::time::timeout;
@@ -34,7 +34,7 @@ const CACHES_MAX: usize = 256;
 #[derive(Default)]
 struct Caches {
     families: OnceLock<CacheFamilies>,
-    open: RwLock<BTreeMap<u64, ByteCache>>,
+    open: RwLock<VecMap<u64, ByteCache>>,
 }
 
 /// One cache as a service of its node.

@@ -2,11 +2,12 @@
 //!
 //! A frame of the protocol `caches` is the cache's number, little-endian, and one message.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::BufMut;
 use synod_protocols::coherence::Message;
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{NodeId, Timestamp};
 use synod_transport::{Config, LinkError};
 use tokio::task::yield_now;
@@ -25,7 +26,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(1);
 /// Messages that wait for room on their links, each until a deadline.
 #[derive(Default)]
 struct SendBacklog {
-    queues: BTreeMap<NodeId, VecDeque<(Timestamp, Message)>>,
+    queues: VecMap<NodeId, VecDeque<(Timestamp, Message)>>,
     bytes: usize,
 }
 
@@ -55,7 +56,7 @@ impl SendBacklog {
         for (to, message) in messages {
             if self.bytes < QUEUE_BYTES_MAX {
                 self.bytes += message.bytes();
-                self.queues.entry(to).or_default().push_back((until, message));
+                self.queues.entry(to, Default::default).push_back((until, message));
             } else {
                 give_back(engine, to, &message);
             }

@@ -1,12 +1,13 @@
 //! The kinds of entities that a program has, each with its type and the messages that it receives.
 
 use std::any::Any;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use synod_protocols::vec_map::VecMap;
 
 use crate::actor::{Interface, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
@@ -62,11 +63,11 @@ fn receive<E: Receive<M>, M: RemoteMessage>(
 /// The kinds of entities that a program has, by name.
 #[derive(Clone, Default)]
 pub struct Kinds {
-    kinds: BTreeMap<String, Arc<dyn ErasedKind>>,
+    kinds: VecMap<String, Arc<dyn ErasedKind>>,
     /// Those that clients outside the cluster may call.
     open: BTreeSet<String>,
     pub(crate) settings: EntitySettings,
-    workflows: BTreeMap<String, KindWorkflows>,
+    workflows: VecMap<String, KindWorkflows>,
     keys_kept: Option<Duration>,
     /// Names that are none, or are given twice.
     pub(crate) mistake: Option<String>,
@@ -81,7 +82,7 @@ impl Kinds {
         }
         let receivers = I::receivers();
         let messages = receivers.iter().map(|it| it.id).collect();
-        let by_number: BTreeMap<_, _> =
+        let by_number: VecMap<_, _> =
             receivers.into_iter().map(|it| (number_of(it.id), it.receive)).collect();
         let known =
             self.kinds.insert(kind.to_owned(), Arc::new(TypedKind::<E>(Arc::new(by_number), messages)));
@@ -94,7 +95,7 @@ impl Kinds {
     /// Lets clients outside the cluster send messages to the entities of a kind, over QUIC and HTTP.
     #[must_use]
     pub fn open_to_clients(mut self, kind: &str) -> Self {
-        if !self.kinds.contains_key(kind) {
+        if self.kinds.lookup(kind).is_none() {
             self.mistake.get_or_insert(format!("no kind of entities is called {kind:?}"));
         }
         self.open.insert(kind.to_owned());
@@ -111,13 +112,13 @@ impl Kinds {
     /// With these limits for the workflows of a kind that was added before.
     #[must_use]
     pub fn with_workflow_options(mut self, kind: &str, options: WorkflowOptions) -> Self {
-        if !self.kinds.contains_key(kind) {
+        if self.kinds.lookup(kind).is_none() {
             self.mistake.get_or_insert(format!("no kind of entities is called {kind:?}"));
         }
         if let Some(rule) = options.mistake() {
             self.mistake.get_or_insert(format!("the kind {kind:?}: WorkflowOptions::{rule}"));
         }
-        self.workflows.entry(kind.to_owned()).or_default().options = options;
+        self.workflows.entry(kind.to_owned(), Default::default).options = options;
         self
     }
 
@@ -131,12 +132,12 @@ impl Kinds {
     }
 
     pub(crate) fn with_workflows(mut self, kind: &str, definitions: Vec<WorkflowDefinition>) -> Self {
-        self.workflows.entry(kind.to_owned()).or_default().add(definitions);
+        self.workflows.entry(kind.to_owned(), Default::default).add(definitions);
         self
     }
 
     pub(crate) fn workflows(&self, kind: &str) -> &KindWorkflows {
-        self.workflows.get(kind).unwrap_or(KindWorkflows::NONE)
+        self.workflows.lookup(kind).unwrap_or(KindWorkflows::NONE)
     }
 
     pub(crate) fn keys_kept(&self) -> Duration {
@@ -153,7 +154,7 @@ impl Kinds {
     }
 
     pub(crate) fn find(&self, kind: &str) -> Option<&dyn ErasedKind> {
-        self.kinds.get(kind).map(|kind| &**kind)
+        self.kinds.lookup(kind).map(|kind| &**kind)
     }
 }
 
@@ -226,8 +227,7 @@ impl Failed {
     }
 }
 
-type ByNumber<E> =
-    BTreeMap<u32, fn(&mut Live<'_, E>, &mut Decoder, &Bytes, usize) -> Result<Bytes, AskError>>;
+type ByNumber<E> = VecMap<u32, fn(&mut Live<'_, E>, &mut Decoder, &Bytes, usize) -> Result<Bytes, AskError>>;
 
 struct TypedKind<E>(Arc<ByNumber<E>>, Vec<&'static str>);
 

@@ -1,6 +1,6 @@
 //! The stores of registers of a node, so that a node that leaves the cluster can give its part in them to others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +8,7 @@ use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use synod_protocols::NodeId;
 use synod_protocols::paxos::registers::Standing;
+use synod_protocols::vec_map::VecMap;
 use tokio::time::timeout;
 
 use crate::cluster::{Greetings, Links};
@@ -27,9 +28,9 @@ pub(crate) struct Stores {
     node: NodeId,
     links: Arc<Links>,
     greetings: Arc<Greetings>,
-    stores: Mutex<BTreeMap<String, Registers>>,
+    stores: Mutex<VecMap<String, Registers>>,
     /// The stores that this node has begun to restore, each with the reason why it does not run yet.
-    restores: Mutex<BTreeMap<String, Option<String>>>,
+    restores: Mutex<VecMap<String, Option<String>>>,
     /// Marks of deleted keys, by store.
     pub(super) marks: GaugeFamily,
 }
@@ -61,7 +62,7 @@ impl Service for Stores {
         };
         // The cluster reports founders that wait for each other. The registers wait with them.
         let is_unfounded = self.greetings.with(|it| it.may_hold_back() && it.origin().identity.is_none());
-        let stores = if is_unfounded { BTreeMap::new() } else { self.stores.lock().clone() };
+        let stores = if is_unfounded { VecMap::new() } else { self.stores.lock().clone() };
         let waits = |(name, reason): (String, Option<String>)| {
             Some(Problem::new(
                 "registers",
@@ -109,7 +110,7 @@ impl Stores {
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Registers> {
-        self.stores.lock().get(name).cloned()
+        self.stores.lock().lookup(name).cloned()
     }
 
     pub(super) fn names(&self) -> Vec<String> {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::{RwLock, RwLockReadGuard};
 use serde::de::DeserializeOwned;
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{NodeId, SessionId};
 use tokio::sync::Notify;
 
@@ -35,7 +36,7 @@ pub(crate) struct TopicRegistry {
 }
 
 /// The nodes with subscribers to one topic, by what they call it.
-pub(super) struct Routes(RwLock<BTreeMap<NodeId, TopicNumber>>);
+pub(super) struct Routes(RwLock<VecMap<NodeId, TopicNumber>>);
 
 #[derive(Default)]
 struct State {
@@ -43,7 +44,7 @@ struct State {
     open: BTreeMap<String, OpenTopic>,
     /// The topics with subscribers here.
     numbers: BTreeMap<TopicNumber, Arc<dyn ErasedFanout>>,
-    peers: BTreeMap<NodeId, Peer>,
+    peers: VecMap<NodeId, Peer>,
     has_ended: bool,
 }
 
@@ -268,7 +269,7 @@ impl TopicRegistry {
 
 impl State {
     /// The peers with subscribers to a topic.
-    fn routes(&self, topic: &str) -> BTreeMap<NodeId, TopicNumber> {
+    fn routes(&self, topic: &str) -> VecMap<NodeId, TopicNumber> {
         let peers = self.peers.iter();
         peers.filter_map(|(&node, peer)| Some((node, peer.theirs.number(topic)?))).collect()
     }
@@ -290,7 +291,7 @@ impl State {
 
 impl Routes {
     /// The nodes with subscribers.
-    pub(super) fn nodes(&self) -> RwLockReadGuard<'_, BTreeMap<NodeId, TopicNumber>> {
+    pub(super) fn nodes(&self) -> RwLockReadGuard<'_, VecMap<NodeId, TopicNumber>> {
         self.0.read()
     }
 }

@@ -13,6 +13,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, poll_fn, ready};
 use parking_lot::Mutex;
+use synod_protocols::vec_map::VecMap;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
@@ -52,7 +53,7 @@ pub(super) struct TransientKind<I> {
     pub(super) system: ActorSystem,
     pub(super) options: TransientOptions,
     pub(super) hosts: Mutex<Hosts>,
-    pub(super) relays: BTreeMap<u32, Relay<I>>,
+    pub(super) relays: VecMap<u32, Relay<I>>,
     /// Starts the actor with an id.
     pub(super) spawn: Box<dyn Fn(String) -> Spawning<I> + Send + Sync>,
 }

@@ -1,6 +1,5 @@
 //! Takes this node's messages to transient entities, in order for each kind.
 
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::task::Poll;
@@ -8,6 +7,7 @@ use std::task::Poll;
 use futures_util::FutureExt;
 use futures_util::future::poll_fn;
 use parking_lot::Mutex;
+use synod_protocols::vec_map::VecMap;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::{Instant, timeout_at};
 
@@ -32,7 +32,7 @@ const BACKOFF: Backoff = Backoff::between(RING_LIFETIME, RING_LIFETIME).jitter(0
 /// The ways to all kinds.
 pub(crate) struct TransientRouter {
     system: ActorSystem,
-    routes: Mutex<BTreeMap<String, KindRoute>>,
+    routes: Mutex<VecMap<String, KindRoute>>,
 }
 
 struct KindRoute {
@@ -75,10 +75,10 @@ impl Service for TransientRouter {
 impl EntityRouter for TransientRouter {
     fn accept(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
         let (kind, mut routes) = (parts(&envelope).0, self.routes.lock());
-        if !routes.contains_key(kind) && routes.len() < KINDS_MAX {
+        if routes.lookup(kind).is_none() && routes.len() < KINDS_MAX {
             routes.insert(kind.to_owned(), self.open(kind));
         }
-        let Some(route) = routes.get(kind) else { return Err(envelope) };
+        let Some(route) = routes.lookup(kind) else { return Err(envelope) };
         let bytes = WAITING_BYTES_MAX.min(ENVELOPE_BYTES + envelope.body.len());
         let Ok(room) = route.room.clone().try_acquire_many_owned(bytes as u32) else { return Err(envelope) };
         route.envelopes.send((envelope, room)).map_err(|refused| refused.0.0)

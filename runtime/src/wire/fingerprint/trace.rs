@@ -4,7 +4,7 @@
 //! other; nothing real is decoded. What a type leaves out while it is *written* (`skip_serializing_if`) cannot be seen here, and has no
 //! place in a message of a protocol.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::de::value::StrDeserializer;
@@ -12,6 +12,7 @@ use serde::de::{
     DeserializeOwned, DeserializeSeed, Deserializer, EnumAccess, IntoDeserializer, MapAccess, SeqAccess,
     VariantAccess, Visitor,
 };
+use synod_protocols::vec_map::VecMap;
 
 use super::schema::{Schema, Shape};
 
@@ -42,7 +43,7 @@ struct ShapeTrace {
     /// Each place in the structure and what stands there, in the order of the places.
     lines: BTreeSet<String>,
     /// For the enumeration at a place: how many of its variants are done, and how many there are.
-    variants: BTreeMap<String, (usize, usize)>,
+    variants: VecMap<String, (usize, usize)>,
     /// The enumerations that this pass went through, outer ones first, each with the place of what it held.
     taken: Vec<(String, String)>,
     place: String,
@@ -87,7 +88,7 @@ impl ShapeTrace {
 
     /// The variant to try of the enumeration at this place.
     fn choose(&mut self, variants: &'static [&'static str]) -> Option<&'static str> {
-        let (done, _) = *self.variants.entry(self.place.clone()).or_insert((0, variants.len()));
+        let (done, _) = *self.variants.entry(self.place.clone(), || (0, variants.len()));
         // One that is done is gone through again because something beside it is not.
         let chosen = variants.get(done).or_else(|| variants.first())?;
         self.taken.push((self.place.clone(), format!("{}/{chosen}/", self.place)));

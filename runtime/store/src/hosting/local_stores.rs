@@ -9,6 +9,7 @@ use synod::Node;
 use synod::actor::ActorSystem;
 use synod::address::node_id;
 use synod::protocols::NodeId;
+use synod::protocols::vec_map::VecMap;
 use synod::services::ServiceError;
 use synod::services::members::Cluster;
 use synod::transport::PeerName;
@@ -23,7 +24,7 @@ pub(crate) struct LocalStores {
     pub(crate) system: ActorSystem,
     pub(crate) cluster: Cluster,
     pub(crate) catalogue: Catalogue,
-    pub(crate) entries: RwLock<BTreeMap<String, StoreEntry>>,
+    pub(crate) entries: RwLock<VecMap<String, StoreEntry>>,
     /// The announcements, from the time when the node first needs them.
     pub(crate) disks: RwLock<BTreeMap<String, DiskRow>>,
     /// Whether `entries` has followed the catalogue since the node started.
@@ -83,7 +84,7 @@ impl LocalStores {
     }
 
     pub(crate) fn entry(&self, name: &str) -> Option<StoreEntry> {
-        self.entries.read().get(name).cloned()
+        self.entries.read().lookup(name).cloned()
     }
 
     pub(crate) fn rows(&self) -> Vec<(String, StoreRow)> {
@@ -91,7 +92,7 @@ impl LocalStores {
     }
 
     pub(crate) fn set_restore_failure(&self, name: &str, failure: Option<String>) {
-        if let Some(entry) = self.entries.write().get_mut(name) {
+        if let Some(entry) = self.entries.write().lookup_mut(name) {
             entry.restore_failure = failure;
         }
     }

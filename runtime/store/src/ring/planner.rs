@@ -1,9 +1,9 @@
 //! Takes the steps from one ring to the next. It runs on the leader of the first map, and each step is a compare-and-set of a row.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod::protocols::vec_map::VecMap;
 use tokio::time::{Instant, sleep};
 
 use crate::backup::part_of;
@@ -23,13 +23,13 @@ const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct Planner<'a> {
     local: &'a LocalStores,
     /// Since when each store has waited for its first ring.
-    starting: BTreeMap<String, Instant>,
+    starting: VecMap<String, Instant>,
 }
 
 impl<'a> Planner<'a> {
     /// Runs until it is dropped.
     pub(crate) async fn run(local: &'a LocalStores) {
-        let mut planner = Self { local, starting: BTreeMap::new() };
+        let mut planner = Self { local, starting: VecMap::new() };
         loop {
             if let Err(error) = planner.plan().await {
                 tracing::debug!(node = %local.system.name(), %error, "the rings stay as they are");
@@ -83,7 +83,7 @@ impl<'a> Planner<'a> {
             return Some(with(newest.clone()));
         }
         if row.is_starting() {
-            let since = self.starting.entry(name.to_owned()).or_insert_with(Instant::now);
+            let since = self.starting.entry(name.to_owned(), Instant::now);
             let is_due = candidates.are_complete() || since.elapsed() >= ANNOUNCE_TIMEOUT;
             return candidates.first_layout().filter(|_| is_due).map(with);
         }

@@ -2,7 +2,6 @@
 //!
 //! It asks about one shard each second, and again about those that had no host. So a large cluster pays one message for each node.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +9,7 @@ use futures_util::future::{BoxFuture, join_all, ready};
 use parking_lot::Mutex;
 use synod_protocols::LogIndex;
 use synod_protocols::shard::ShardPlace;
+use synod_protocols::vec_map::VecMap;
 use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
@@ -32,7 +32,7 @@ struct Findings {
     /// When this node last kept a shard, or found the host of one.
     served: Option<Instant>,
     /// The shards without a host, and since when.
-    hostless: BTreeMap<u32, Instant>,
+    hostless: VecMap<u32, Instant>,
 }
 
 impl Service for HostProbe {
@@ -92,7 +92,7 @@ pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl 
             let mut is_served = others.len() < placement.shards.len();
             if index != LogIndex::ZERO && !others.is_empty() {
                 turn = (turn + 1) % others.len();
-                hostless.entry(others[turn]).or_insert_with(Instant::now);
+                hostless.entry(others[turn], Instant::now);
                 let probes = hostless.keys().map(|&shard| has_host(&system, &placements, shard));
                 let found = join_all(probes).await;
                 is_served |= found.contains(&true);

@@ -1,6 +1,5 @@
 //! Starts and erases this node's replicas of shards.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use futures_util::{StreamExt, stream};
@@ -9,6 +8,7 @@ use synod_protocols::StoreId;
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::Config;
 use synod_protocols::shard::{Placement, ShardPlace};
+use synod_protocols::vec_map::VecMap;
 
 use crate::actor::ActorRef;
 use crate::node::{Group, Node};
@@ -36,7 +36,7 @@ pub(crate) struct LocalReplicas {
     pub(crate) pending: OnceLock<PendingPart>,
     regions: RegionSpawner,
     /// `None` for a shard that did not start. It is not tried again before it was erased.
-    shards: Mutex<BTreeMap<u32, Option<LocalReplica>>>,
+    shards: Mutex<VecMap<u32, Option<LocalReplica>>>,
 }
 
 struct LocalReplica {

@@ -1,7 +1,8 @@
 //! The kinds that have a feed, and the limits of each.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use synod_protocols::vec_map::VecMap;
 
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::kinds::Kinds;
@@ -11,7 +12,7 @@ const DEFAULT_BYTES: u64 = 256 << 20;
 
 /// The feeds by kind. They are among the host's settings, which every turn of an entity has.
 #[derive(Clone, Default)]
-struct DeclaredFeeds(BTreeMap<String, FeedOptions>);
+struct DeclaredFeeds(VecMap<String, FeedOptions>);
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FeedOptions {
@@ -51,12 +52,12 @@ impl Kinds {
         }
         let mut feeds = self.settings.peek::<DeclaredFeeds>().cloned().unwrap_or_default();
         let default = FeedOptions { bytes: DEFAULT_BYTES, is_open: false };
-        change(feeds.0.entry(kind.to_owned()).or_insert(default));
+        change(feeds.0.entry(kind.to_owned(), || default));
         self.with_settings(Arc::new(feeds))
     }
 }
 
 /// Whether the kind of an entity has a feed.
 pub(crate) fn has_feed(settings: &EntitySettings, entity: &str) -> bool {
-    settings.peek::<DeclaredFeeds>().is_some_and(|feeds| feeds.0.contains_key(kind_of(entity)))
+    settings.peek::<DeclaredFeeds>().is_some_and(|feeds| feeds.0.lookup(kind_of(entity)).is_some())
 }

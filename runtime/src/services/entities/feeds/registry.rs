@@ -7,6 +7,7 @@ use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 use serde::Serialize;
 use serde_json::{Value, json};
+use synod_protocols::vec_map::VecMap;
 
 use crate::actor::ActorSystem;
 use crate::node::{Node, Problem, Service};
@@ -37,7 +38,7 @@ pub(crate) struct AddedProjection {
     pub(crate) name: String,
     pub(crate) kind: String,
     pub(crate) sink: Box<dyn ErasedProjection>,
-    pub(crate) shards: Mutex<BTreeMap<u32, Weak<Mutex<ShardProgress>>>>,
+    pub(crate) shards: Mutex<VecMap<u32, Weak<Mutex<ShardProgress>>>>,
     pub(crate) items: Counter,
     pub(crate) failures: Counter,
     pub(crate) resets: CounterFamily,

@@ -1,7 +1,8 @@
 //! The feeds of a shard and their running projections, during one tenure. `feeding` connects them with the region.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
+
+use synod_protocols::vec_map::VecMap;
 
 use crate::services::entities::feeds::reader::FeedReader;
 use crate::services::entities::feeds::records::kind_of_segment;
@@ -13,7 +14,7 @@ use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 /// Empty without a tenure, and in a program without feeds.
 #[derive(Default)]
 pub(crate) struct OwnedFeeds {
-    pub(crate) by_kind: BTreeMap<String, OwnedFeed>,
+    pub(crate) by_kind: VecMap<String, OwnedFeed>,
     /// The node's projections, and how many of them were looked at.
     pub(crate) registry: Option<(Arc<Projections>, usize)>,
     pub(crate) running: Vec<RunningProjection>,
@@ -31,7 +32,7 @@ impl OwnedFeeds {
     /// Gives the entry of a feed its segment. Other changes stay as they are.
     pub(crate) fn place(&mut self, mut change: ShardChange, round: u64) -> ShardChange {
         if let ShardChange::Entity { name, deed: EntityAction::Event(entry) } = &mut change
-            && let Some(feed) = kind_of_segment(name).and_then(|kind| self.by_kind.get_mut(kind))
+            && let Some(feed) = kind_of_segment(name).and_then(|kind| self.by_kind.lookup_mut(kind))
         {
             *name = feed.tail.append(entry);
             feed.unannounced = Some(round);

@@ -1,10 +1,10 @@
 //! Finds the node that owns a shard, among those that keep it.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use synod_protocols::vec_map::VecMap;
 use synod_transport::Role;
 use tokio::time::{sleep, timeout};
 
@@ -36,7 +36,7 @@ pub(crate) struct ShardLocator {
 }
 
 /// The node that last answered for each shard, and its region. For callers that have no queue with a locator.
-pub(crate) type KnownOwners = Mutex<BTreeMap<u32, (String, RegionRef)>>;
+pub(crate) type KnownOwners = Mutex<VecMap<u32, (String, RegionRef)>>;
 
 /// A region, by the interface that this node may call.
 #[derive(Clone)]

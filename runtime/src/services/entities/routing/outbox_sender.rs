@@ -7,12 +7,12 @@
 //! of another pool therefore has queues of its own. A kind whose pool is not known goes to the own pool, which refuses it. When its pool
 //! turns up, the region replaces this sender and posts its whole outbox again, as a new owner does.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use synod_protocols::shard::{MessageId, shard_of};
+use synod_protocols::vec_map::VecMap;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
@@ -41,14 +41,14 @@ pub(crate) struct OutboxSender {
     /// The last message that was taken.
     last: u64,
     /// The other pool of each kind that was sent to, as it was known at the first message.
-    pools: BTreeMap<String, Option<Arc<PlacementStore>>>,
+    pools: VecMap<String, Option<Arc<PlacementStore>>>,
     /// By the receiver's shard, and for other pools by its kind.
-    queues: BTreeMap<(u32, Option<String>), Arc<ShardQueue>>,
+    queues: VecMap<(u32, Option<String>), Arc<ShardQueue>>,
 }
 
 impl OutboxSender {
     pub(crate) const fn new(system: ActorSystem, shard: u32, placements: Arc<PlacementStore>) -> Self {
-        Self { system, shard, placements, last: 0, pools: BTreeMap::new(), queues: BTreeMap::new() }
+        Self { system, shard, placements, last: 0, pools: VecMap::new(), queues: VecMap::new() }
     }
 
     /// The number after which messages were not taken yet.
@@ -86,14 +86,13 @@ impl OutboxSender {
             trace: trace.map(Box::new),
         };
         let kind = kind_of(&envelope.entity);
-        if !self.pools.contains_key(kind) {
+        if self.pools.lookup(kind).is_none() {
             self.pools.insert(kind.to_owned(), self.other_pool(kind));
         }
-        let other = self.pools[kind].as_ref();
+        let other = self.pools.lookup(kind).and_then(Option::as_ref);
         let (placements, kind) = (other.unwrap_or(&self.placements), other.map(|_| kind.to_owned()));
         let to = shard_of(envelope.entity.as_bytes(), placements.shards);
-        let queue =
-            self.queues.entry((to, kind.clone())).or_insert_with(|| Arc::new(ShardQueue::durable())).clone();
+        let queue = self.queues.entry((to, kind.clone()), || Arc::new(ShardQueue::durable())).clone();
         if queue.push_numbered(envelope, number) {
             let (own, from) = (&self.placements.pool, self.shard);
             let sender = kind.map_or_else(

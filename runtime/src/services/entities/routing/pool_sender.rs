@@ -3,7 +3,6 @@
 //! That is only a shortcut to owners that answer. A shard whose bundle meets any obstacle goes back to [its own task](ShardQueue::run), which finds
 //! the owner and repeats the messages.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -12,6 +11,7 @@ use parking_lot::Mutex;
 use synod_protocols::Outcome;
 use synod_protocols::prng::Prng;
 use synod_protocols::shard::{MessageId, RECEIPTS_KEPT, shard_of};
+use synod_protocols::vec_map::VecMap;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -40,7 +40,7 @@ pub(crate) struct PoolSender {
     placements: Arc<PlacementStore>,
     shards: Box<[ShardSender]>,
     /// By host and number.
-    threads: Mutex<BTreeMap<(String, u32), Weak<HostThread>>>,
+    threads: Mutex<VecMap<(String, u32), Weak<HostThread>>>,
 }
 
 struct ShardSender {

@@ -1,14 +1,14 @@
 //! The limits on the calls that workflows run at once on one host.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use synod_protocols::vec_map::VecMap;
 use tokio::sync::Semaphore;
 
 use crate::services::entities::kinds::Kinds;
 
 pub(crate) struct CallPermits {
-    by_kind: BTreeMap<String, Arc<Semaphore>>,
+    by_kind: VecMap<String, Arc<Semaphore>>,
     /// For a kind that the program does not have, and whose workflows therefore pause.
     none: Arc<Semaphore>,
 }
@@ -21,6 +21,6 @@ impl CallPermits {
     }
 
     pub(crate) fn of(&self, kind: &str) -> &Arc<Semaphore> {
-        self.by_kind.get(kind).unwrap_or(&self.none)
+        self.by_kind.lookup(kind).unwrap_or(&self.none)
     }
 }

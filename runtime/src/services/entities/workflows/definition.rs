@@ -1,11 +1,11 @@
 //! The workflows that a program has for a kind, without their types.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::LocalBoxFuture;
+use synod_protocols::vec_map::VecMap;
 
 use crate::actor::RemoteMessage;
 use crate::services::entities::entity::{Entity, stored};
@@ -56,14 +56,14 @@ impl WorkflowDefinition {
 #[derive(Clone, Default)]
 pub(crate) struct KindWorkflows {
     /// By the id of the message that starts them.
-    pub(crate) definitions: BTreeMap<&'static str, WorkflowDefinition>,
+    pub(crate) definitions: VecMap<&'static str, WorkflowDefinition>,
     pub(crate) options: WorkflowOptions,
 }
 
 impl KindWorkflows {
     /// Those of a kind that has none.
     pub(crate) const NONE: &'static Self =
-        &Self { definitions: BTreeMap::new(), options: WorkflowOptions::DEFAULT };
+        &Self { definitions: VecMap::new(), options: WorkflowOptions::DEFAULT };
 
     pub(crate) fn add(&mut self, definitions: Vec<WorkflowDefinition>) {
         self.definitions.extend(definitions.into_iter().map(|definition| (definition.id, definition)));

@@ -126,7 +126,7 @@ impl Region {
         if self.workflows.by_name.len() >= EXECUTIONS_MAX {
             return Err(Cause::MailboxFull);
         }
-        let is_known = env.workflows.definitions.contains_key(workflow.as_str());
+        let is_known = env.workflows.definitions.lookup(workflow.as_str()).is_some();
         let history = WorkflowHistory {
             fingerprint: fingerprint(&input),
             nonce: self.names.next_u64(),

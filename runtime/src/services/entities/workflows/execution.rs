@@ -205,7 +205,7 @@ impl Execution {
 
     pub(super) fn spawn(&mut self, doubtful_before: u64, env: &ExecutionEnv<'_>) -> Result<(), String> {
         let WorkflowHistory { workflow, input, .. } = &self.history;
-        let definition = env.workflows.definitions.get(workflow.as_str());
+        let definition = env.workflows.definitions.lookup(workflow.as_str());
         let definition = definition.ok_or_else(|| format!("this program has no workflow {workflow:?}"))?;
         let scope = Rc::new(TaskScope {
             name: self.name.clone(),

@@ -3,7 +3,6 @@
 //! A snapshot holds both: the length of the session table, the table, and whatever the state machine writes. What the table
 //! remembers of a request is the mark of its command, then its result, or that it was too long.
 
-use std::collections::BTreeMap;
 use std::io::{self, Read};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -12,6 +11,7 @@ use bytes::{Bytes, BytesMut};
 use synod_protocols::log::{Body, Entries, Entry};
 use synod_protocols::raft::{Event, Raft, Rejection};
 use synod_protocols::session::{FrozenSessions, SessionLimits, Sessions, Verdict};
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{LogIndex, NodeId, Timestamp};
 
 use crate::driver::{Effected, Frozen, Host, Thaw, Thawed};
@@ -43,7 +43,7 @@ pub(crate) struct ReplicaHost<S: StateMachine> {
 
 /// Why messages of each peer were rejected last, and how many in a row.
 #[derive(Default)]
-struct Rejections(BTreeMap<NodeId, (Rejection, u64)>);
+struct Rejections(VecMap<NodeId, (Rejection, u64)>);
 
 impl<S: StateMachine> ReplicaHost<S> {
     pub(crate) fn new(shared: Arc<SharedReplica<S>>, names: Arc<Names>) -> Self {
@@ -163,8 +163,7 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
                 self.shared.stand(LeaderStatus { role: *role, term: *term, leader: *leader, has_stopped });
             }
             Event::Rejected { from, reason } => {
-                let (last, count) =
-                    self.rejected.get_or_insert_default().0.entry(*from).or_insert((*reason, 0));
+                let (last, count) = self.rejected.get_or_insert_default().0.entry(*from, || (*reason, 0));
                 *count = if last == reason { *count + 1 } else { 1 };
                 *last = *reason;
                 // A leader that was left behind is rejected with each heartbeat.

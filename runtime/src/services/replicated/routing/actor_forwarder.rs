@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use synod_macros::{Wire, interface};
+use synod_protocols::vec_map::VecMap;
 use synod_protocols::{LogIndex, NodeId, Outcome};
 use synod_transport::{PeerName, Role};
 
@@ -90,7 +91,7 @@ pub struct ActorForwarder {
 
 /// References to the actors of other nodes that worked, until one does not; clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct ServerRefs(Arc<Mutex<BTreeMap<String, ActorRef<ReplicaApi>>>>);
+pub(crate) struct ServerRefs(Arc<Mutex<VecMap<String, ActorRef<ReplicaApi>>>>);
 
 impl ServerRefs {}
 
