@@ -75,7 +75,7 @@ impl Feature for Proxy {
     }
 }
 
-#[boxed(local)]
+#[boxed]
 async fn start(node: Node, section: ProxySection) -> Result<(), Box<dyn Error>> {
     let ProxySection { settings, port } = section;
     check_writes(&node).await?;

@@ -2,9 +2,8 @@
 //!
 //! It narrows and never widens: an interface that an actor has not opened to clients stays closed to them. Names are those in certificates.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use synod_protocols::vec_map::VecMap;
 use synod_transport::{Peer, Role};
 
 /// Which peers may call an interface.
@@ -24,7 +23,7 @@ enum AllowedNames {
 /// The interfaces that not everybody may call, by name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
-    rules: VecMap<String, Callers>,
+    rules: BTreeMap<String, Callers>,
 }
 
 impl Callers {
@@ -91,6 +90,6 @@ impl Policy {
 
     /// Who may call an interface; `None` when the node says nothing of it.
     pub(crate) fn of(&self, interface: &str) -> Option<Callers> {
-        self.rules.lookup(interface).cloned()
+        self.rules.get(interface).cloned()
     }
 }

@@ -1,8 +1,7 @@
 //! The incarnations of peers of which a watcher was ever told that they are down, as far as there is room to remember them.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-use synod_protocols::vec_map::VecMap;
 use synod_transport::PeerName;
 
 /// How many names are remembered: peers bring references that name whom they like.
@@ -13,7 +12,7 @@ const INCARNATIONS_MAX: usize = 8;
 /// The last incarnations of each name.
 #[derive(Default)]
 pub(crate) struct DeadIncarnations {
-    incarnations: VecMap<PeerName, VecDeque<u64>>,
+    incarnations: BTreeMap<PeerName, VecDeque<u64>>,
     /// Their names, first those that were inserted first.
     order: VecDeque<PeerName>,
 }
@@ -26,7 +25,7 @@ impl DeadIncarnations {
 
     /// Remembers an incarnation, longest the one that came last.
     pub(crate) fn insert(&mut self, name: &PeerName, incarnation: u64) {
-        let incarnations = self.incarnations.entry(name.clone(), Default::default);
+        let incarnations = self.incarnations.entry(name.clone()).or_default();
         if incarnations.contains(&incarnation) {
             return;
         }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use synod_protocols::vec_map::VecMap;
 
 use crate::address::ProtocolId;
 use crate::wire::{Agreed, Form, Manifest, MessageShape, Shape, message_number, split_number};
@@ -32,7 +31,7 @@ struct PeerManifests {
     manifests: BTreeMap<String, Manifest>,
     /// What they take, about.
     bytes: usize,
-    protocols: VecMap<ProtocolId, Shape>,
+    protocols: BTreeMap<ProtocolId, Shape>,
     /// Whether its version reads options that hold nothing, and takes datagrams. `None` until it announces a protocol.
     reads_hollow: Option<bool>,
     /// By our type of the interface: two types may claim one name in different versions.

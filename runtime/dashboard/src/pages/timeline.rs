@@ -1,5 +1,7 @@
 //! The page `events`: the events of all members in one list. An event that several of them observed appears once.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde_json::{Value, json};
 use synod::protocols::vec_map::VecMap;
@@ -49,7 +51,7 @@ fn merged(reports: &VecMap<String, Vec<ObservedEvent>>) -> Vec<(&ObservedEvent, 
         (event.at_ms, usize::MAX - reports.lookup(*node).map_or(0, Vec::len), *node, *number)
     });
     let mut merged: Vec<(&ObservedEvent, Vec<&str>)> = Vec::new();
-    let mut positions = VecMap::<(EventKind, &str), usize>::new();
+    let mut positions = BTreeMap::<(EventKind, &str), usize>::new();
     for (node, _, event) in observed {
         let key = (event.kind, event.id.as_deref().unwrap_or(&event.text));
         let is_same = |(first, observers): &&mut (&ObservedEvent, Vec<&str>)| {

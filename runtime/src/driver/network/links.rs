@@ -4,13 +4,12 @@
 //! limit travels as a stream of its own.
 
 use std::any::TypeId;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use synod_protocols::protocol::DATAGRAM_BYTES;
 use synod_protocols::protocol::NoRecord;
-use synod_protocols::vec_map::VecMap;
 use synod_protocols::{NodeId, Protocol, SessionId};
 use synod_transport::LinkError;
 
@@ -36,10 +35,10 @@ pub(crate) struct DriverLinks<P: Protocol> {
     protocol: ProtocolId,
     courier: Arc<dyn Courier>,
     meters: ProtocolMeters,
-    up: VecMap<NodeId, SessionId>,
+    up: BTreeMap<NodeId, SessionId>,
     /// The peers whose messages were not understood, of which an operator has been told.
     complained: BTreeSet<NodeId>,
-    outgoing: VecMap<NodeId, Vec<(MachineId, P::Message)>>,
+    outgoing: BTreeMap<NodeId, Vec<(MachineId, P::Message)>>,
 }
 
 impl<P: Protocol> DriverLinks<P> {
@@ -49,9 +48,9 @@ impl<P: Protocol> DriverLinks<P> {
             protocol,
             courier,
             meters,
-            up: VecMap::new(),
+            up: BTreeMap::new(),
             complained: BTreeSet::new(),
-            outgoing: VecMap::new(),
+            outgoing: BTreeMap::new(),
         }
     }
 
@@ -67,7 +66,7 @@ impl<P: Protocol> DriverLinks<P> {
 
     /// Lets a message go with this turn's frame.
     pub(crate) fn send(&mut self, to: NodeId, machine: MachineId, message: P::Message) {
-        self.outgoing.entry(to, Default::default).push((machine, message));
+        self.outgoing.entry(to).or_default().push((machine, message));
     }
 
     /// Sends a message at once in a datagram, which may be lost.

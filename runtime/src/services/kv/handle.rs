@@ -170,7 +170,6 @@ impl Kv {
     ///
     /// # Errors
     /// [`KvError`] says what was wrong and whether a lease may have been granted.
-    #[boxed]
     pub async fn grant(&self, ttl: Duration, call: Call) -> Result<LeaseId, KvError> {
         match self.execute(&Command::Grant { ttl }, call).await? {
             Reply::Granted(lease) => Ok(lease),
