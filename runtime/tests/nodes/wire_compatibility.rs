@@ -228,7 +228,7 @@ fn check<T: Serialize + DeserializeOwned + PartialEq + Debug>(
     first: T,
     next: impl Fn(&T) -> Option<T>,
 ) {
-    let file = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("tests/nodes/words/{protocol}.txt"));
+    let file = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("nodes/words/{protocol}.txt"));
     let mut kept = fs::read_to_string(&file).unwrap_or_default();
     for (number, word) in std::iter::successors(Some(first), next).enumerate() {
         let mut out = BytesMut::new();

@@ -93,25 +93,25 @@ pub(crate) const CRATES: &[CrateRules] = &[
     CrateRules {
         package: "synod-gateway",
         layer: 2,
-        internal: &["synod"],
+        internal: &["synod", "synod-macros"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-discovery",
         layer: 3,
-        internal: &["synod", "synod-gateway"],
+        internal: &["synod", "synod-macros", "synod-gateway"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-dashboard",
         layer: 4,
-        internal: &["synod", "synod-gateway"],
+        internal: &["synod", "synod-macros", "synod-gateway"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-app",
         layer: 5,
-        internal: &["synod", "synod-gateway", "synod-discovery", "synod-dashboard", "synod-traces"],
+        internal: &["synod", "synod-macros", "synod-gateway", "synod-discovery", "synod-dashboard", "synod-traces"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
@@ -123,13 +123,13 @@ pub(crate) const CRATES: &[CrateRules] = &[
     CrateRules {
         package: "synod-proxy",
         layer: 6,
-        internal: &["synod", "synod-gateway", "synod-app", "synod-discovery"],
+        internal: &["synod", "synod-macros", "synod-gateway", "synod-app", "synod-discovery"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-store",
         layer: 6,
-        internal: &["synod", "synod-gateway", "synod-app"],
+        internal: &["synod", "synod-macros", "synod-gateway", "synod-app"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
@@ -190,6 +190,7 @@ pub(crate) const CRATES: &[CrateRules] = &[
         internal: &["synod"],
         external: External::Except(OF_LOWER_LAYERS),
     },
+    CrateRules { package: "synod-tests", layer: 9, internal: &[], external: External::Only(&[]) },
     CrateRules { package: "synod-allocations", layer: 9, internal: &[], external: External::Only(&[]) },
     CrateRules { package: "synod-compatible-app", layer: 9, internal: &[], external: External::Only(&[]) },
 ];
