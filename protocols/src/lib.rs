@@ -1,8 +1,21 @@
 //! Distributed protocols as values without I/O, and the simulator that drives them.
 //!
-//! Nothing here reads a clock, opens a socket or a file, starts a thread or draws unseeded randomness: a machine gets inputs
-//! and answers with effects ([`Protocol`]). Who carries the effects out is the simulator in `sim` or the driver of the
-//! crate `synod`. A column (`raft`, …) never imports another column; what two of them share is a word of its own below.
+//! A fault that depends on timing is hard to repeat. So nothing here reads a clock, opens a socket or a file, starts a thread or draws
+//! unseeded randomness. A [`Protocol`] gets inputs and returns effects. The simulator in `sim` carries them out in tests, and the driver of the
+//! crate `synod` does in production.
+//!
+//! ```
+//! use synod_protocols::{Input, Outbox, Protocol};
+//!
+//! /// Skips to a machine's next timer. The outbox gets its messages and writes.
+//! fn fire_timer<P: Protocol>(machine: &mut P, outbox: &mut Outbox<P>) {
+//!     if let Some(deadline) = machine.next_deadline() {
+//!         machine.handle(deadline, Input::Timeout, outbox);
+//!     }
+//! }
+//! ```
+//!
+//! No protocol imports another one. Shared code has its own module, such as [`quorum`]. `docs/guide/own-protocol.md` shows a whole protocol.
 //!
 //! `default-features = false` leaves out the feature `sim`: the simulator, the checkers and the experiments.
 

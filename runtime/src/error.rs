@@ -48,6 +48,17 @@ pub enum Cause {
 /// A message that was not delivered or not answered.
 ///
 /// `{}` prints cause and outcome, such as `timeout, unknown`. `{:#}` also explains them. The log names actor and message at the level `debug`.
+///
+/// ```
+/// use synod::prelude::*;
+///
+/// fn advice(error: AskError) -> &'static str {
+///     match error.outcome {
+///         Outcome::NotExecuted => "nothing happened, so you can send it again",
+///         Outcome::Unknown => "it may have taken effect, so repeat it only if it is idempotent",
+///     }
+/// }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct AskError {
     /// Why.

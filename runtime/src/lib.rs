@@ -1,35 +1,63 @@
-//! synod is a framework for distributed services built of actix actors, which call each other across machines with typed messages.
-//! It also has replicated state machines, a key-value map, queues and locks, and simulates whole clusters.
-//! A whole application begins with the crate `synod-app`, which starts the node and re-exports this crate.
+//! A framework for distributed services built of actix actors, which call each other across machines with typed messages.
+//!
+//! State in one process dies with it, and a separate database costs a round trip for each read. synod keeps state beside the code that
+//! changes it, and replicates each change by Raft. An application begins with the crate `synod-app`, which starts the node and re-exports
+//! this crate.
+//!
+//! An *entity* is a state with an id that survives its node. Any node can call it:
 //!
 //! ```
 //! use synod::prelude::*;
 //!
-//! #[derive(Message, Wire, Serialize, Deserialize)] // an actix message that can travel
-//! #[rtype(result = "u64")]
-//! #[wire(id = "counter.Add")]
-//! struct Add { amount: u64 }
+//! #[derive(Default, Serialize, Deserialize)]
+//! struct Counter {
+//!     total: u64,
+//! }
 //!
-//! interface!(Counting = "counter" { Add }); // all that a caller needs
+//! #[entity("counter")]
+//! impl Counter {
+//!     fn apply(&mut self, added: u64) {
+//!         self.total = self.total.saturating_add(added);
+//!     }
 //!
-//! #[derive(Default, Remote)] // opens the actor to other nodes
-//! #[remote(Counting)]
-//! struct Counter { sum: u64 }
-//! impl Actor for Counter { type Context = Context<Self>; }
-//! impl Handler<Add> for Counter {
-//!     type Result = u64;
-//!     fn handle(&mut self, add: Add, _: &mut Context<Self>) -> u64 { self.sum += add.amount; self.sum }
+//!     pub fn add(counter: &mut Live<Self>, n: u64) -> u64 {
+//!         counter.persist(n); // on the disks of a majority before the answer leaves
+//!         counter.total
+//!     }
+//! }
+//!
+//! async fn count_visit(node: &Node) -> Result<u64, Box<dyn std::error::Error>> {
+//!     Ok(node.entities_of::<Counter>()?.get("visits").add(1).await?)
+//! }
+//! ```
+//!
+//! An *actor* keeps its state only in memory. This one runs on a node that the program starts by hand:
+//!
+//! ```
+//! use synod::prelude::*;
+//!
+//! #[derive(Default)]
+//! struct Tally {
+//!     sum: u64,
+//! }
+//!
+//! #[actor("tally")]
+//! impl Tally {
+//!     pub fn add(&mut self, amount: u64) -> u64 {
+//!         self.sum += amount;
+//!         self.sum
+//!     }
 //! }
 //!
 //! #[actix::main]
 //! async fn main() -> Result<(), Box<dyn std::error::Error>> {
 //!     let authority = Authority::create("town", Validity::days(1))?;
 //!     let node = Node::builder("town", "host").tls(Identity::brief(&authority, "host")?).start().await?;
-//!     node.spawn("counter", Counter::default).await?;
+//!     node.spawn("tally", Tally::default).await?;
 //!
 //!     // The same on every node of the cluster.
-//!     let counter: ActorRef<Counting> = node.lookup("counter").await?;
-//!     assert_eq!(counter.ask(Add { amount: 2 }).await?, 2);
+//!     let tally = TallyRef::from(node.lookup("tally").await?);
+//!     assert_eq!(tally.add(2).await?, 2);
 //!     Ok(())
 //! }
 //! ```
@@ -41,7 +69,7 @@
 //! | [`prelude`] | what most programs import |
 //! | [`node`] | start, configure and stop a node |
 //! | [`actor`](mod@actor) | spawn, find, call and supervise actors |
-//! | [`services`] | replicated state machines, the map, queues, topics, locks, registers and members |
+//! | [`services`] | entities, workflows, replicated state machines, the map, queues, topics, locks, registers and members |
 //! | [`error`] | why a call failed, and whether it may have had an effect |
 //! | [`cache`] | a cache in memory, which needs no node |
 #![cfg_attr(feature = "sim", doc = "| [`sim`] | whole nodes in virtual time, with faults |")]
@@ -65,12 +93,12 @@
 //!
 //! | page | |
 //! |---|---|
-//! | [guide](../../../docs/guide/guide.md) | build an application, step by step |
+//! | [tutorial](../../../docs/start/first-entity.md) | build an application, step by step |
 //! | [guarantees](../../../docs/reference/guarantees.md) | what each part promises, and its limits |
 //! | [errors](../../../docs/reference/errors.md) | what an error means, and what to do |
 //! | [entities](../../../docs/guide/entities.md) | many small states that survive their nodes |
 //! | [workflows](../../../docs/guide/workflows.md) | steps that call the outside world, wait, and survive their host |
-//! | [attributes](../../../docs/guide/attributes.md) | make an `impl` block remote |
+//! | [actors](../../../docs/guide/actors.md) | state in memory that other nodes call |
 //! | [testing-applications](../../../docs/guide/testing-applications.md) | test one entity, or a cluster with faults |
 //! | [registers](../../../docs/guide/registers.md), [cache](../../../docs/guide/cache.md) | values without a leader, values in memory |
 //! | [own-protocol](../../../docs/guide/own-protocol.md) | write and simulate a protocol |

@@ -1,4 +1,12 @@
 //! The development tools of the command `synod`: simulation, chaos, checks, experiments and benchmarks.
+//!
+//! Production needs none of them, so they have their own crate. A program adds them to its command line, and gives the matches to [`run`]:
+//!
+//! ```
+//! fn command_line() -> clap::Command {
+//!     synod_tools::add_commands(clap::Command::new("synod"))
+//! }
+//! ```
 
 mod bench;
 mod cache;

@@ -1,7 +1,22 @@
 //! Carries bytes between the nodes of a cluster: mutual TLS over QUIC, lanes, frames, bulk streams.
 //!
-//! Knows nothing of actors and protocols: what a frame means is its receiver's business. [`contract`] is what users see;
-//! `quic` and `memory` are its two implementations, held to one conformance suite; `simulated` is QUIC on a network in memory.
+//! On one TCP connection, a snapshot delays every heartbeat behind it. A [`Link`] therefore has independent lanes and streams. It also outlasts
+//! a broken connection. It does not interpret frames.
+//!
+//! [`contract`] is the interface. [`quic`] and [`memory`] implement it and pass one conformance suite. [`simulated`] is QUIC on a network in memory.
+//! An application needs this crate only for certificates:
+//!
+//! ```
+//! use synod_transport::{Authority, PeerName, Role, Validity};
+//!
+//! fn issue(folder: &std::path::Path) -> Result<(), Box<dyn std::error::Error>> {
+//!     let authority = Authority::create("shop", Validity::days(3_650))?;
+//!     authority.save(folder)?;
+//!     let name = PeerName::new("node-1").ok_or("not a valid name")?;
+//!     authority.issue(&name, Role::Member, Validity::days(365))?.save(folder)?;
+//!     Ok(())
+//! }
+//! ```
 
 mod backoff;
 mod config;

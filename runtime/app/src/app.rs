@@ -30,6 +30,26 @@ use crate::startup::{Program, Step};
 /// [`run`](App::run) reads the command line and the node's file, enters the cluster, and serves the operator's routes. Each node
 /// starts the built-in features first, then the entities, the program's features, the other parts in the order of these calls,
 /// and its HTTP.
+///
+/// ```
+/// use synod_app::prelude::*;
+///
+/// /// The section `[app]` of the node's file.
+/// #[derive(Default, Deserialize)]
+/// #[serde(default, deny_unknown_fields)]
+/// struct Settings {
+///     greeting: String,
+/// }
+///
+/// async fn greet(node: Data<Node>, settings: Data<Settings>) -> String {
+///     format!("{} from {}", settings.greeting, node.name())
+/// }
+///
+/// /// `main` returns `app().run()`.
+/// fn app() -> App {
+///     App::new("greeter").settings::<Settings>().get("/greet", greet)
+/// }
+/// ```
 #[must_use = "call run"]
 pub struct App {
     pub(crate) name: &'static str,

@@ -13,6 +13,27 @@ use crate::startup::Step;
 /// A part of a node that brings its own settings and operator's routes. [`App::feature`](crate::App::feature) adds it.
 ///
 /// Its health, status and drain are those of the [`Service`](synod::node::Service) that it gives to the node in `start`.
+///
+/// ```
+/// use synod_app::prelude::*;
+/// use synod_app::{Feature, tracing};
+///
+/// #[derive(Default, Deserialize)]
+/// #[serde(default, deny_unknown_fields)]
+/// struct Banner {
+///     text: String,
+/// }
+///
+/// impl Feature for Banner {
+///     const NAME: &'static str = "banner"; // --set banner.text=hello
+///     type Settings = Self;
+///
+///     async fn start(node: Node, banner: Self) -> Result<(), Box<dyn std::error::Error>> {
+///         tracing::info!("{}: {}", node.name(), banner.text);
+///         Ok(())
+///     }
+/// }
+/// ```
 pub trait Feature: 'static {
     /// The name of its section in the node's file, of a-z and 0-9. `--set NAME.KEY=VALUE` and `SYNOD_NAME_KEY` override its keys.
     const NAME: &'static str;

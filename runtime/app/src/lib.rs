@@ -1,6 +1,42 @@
 //! Runs a program as a whole synod node. [`App`] is the place to start.
 //!
-//! The page `docs/guide/app.md` of the repository describes the options, settings and commands of such a program.
+//! Every node needs certificates, a configuration file, a way into its cluster, probes, backups and an orderly end. This crate has them,
+//! so a program adds only its entities, actors and routes.
+//!
+//! ```
+//! # mod program {
+//! use synod_app::prelude::*;
+//!
+//! #[derive(Default, Serialize, Deserialize)]
+//! struct Counter {
+//!     total: u64,
+//! }
+//!
+//! #[entity("counter")]
+//! impl Counter {
+//!     fn apply(&mut self, added: u64) {
+//!         self.total = self.total.saturating_add(added);
+//!     }
+//!
+//!     pub fn add(counter: &mut Live<Self>, n: u64) -> u64 {
+//!         counter.persist(n); // on the disks of a majority before the answer leaves
+//!         counter.total
+//!     }
+//! }
+//!
+//! async fn add(node: Data<Node>, path: Path<(String, u64)>) -> HttpResult<Json<u64>> {
+//!     let (name, n) = path.into_inner();
+//!     Ok(Json(node.entities_of::<Counter>()?.get(&name).add(n).await?))
+//! }
+//!
+//! fn main() -> std::process::ExitCode {
+//!     App::new("counters").entity::<Counter>().post("/add/{name}/{n}", add).run()
+//! }
+//! # }
+//! ```
+//!
+//! The program depends on `synod-app`, and on `serde` with the feature `derive`. `cargo run` starts three nodes on the ports 8000 to 8002.
+//! With `--config FILE` it runs one node, for production. The manual's page is `docs/guide/app.md`.
 
 mod app;
 mod backup_schedule;

@@ -13,6 +13,14 @@ const APP_LISTEN_KEY: &str = "listen.app";
 /// An [`App`] that [`App::run_with_services`] adds to a program. `--config FILE --service NAME` runs one node of it.
 ///
 /// The methods describe only what `--split` starts for development. In production, each node's file says that.
+///
+/// ```
+/// use synod_app::{App, Microservice};
+///
+/// fn run(whole_shop: App, orders: App, mail: App) -> std::process::ExitCode {
+///     whole_shop.run_with_services(vec![Microservice::new(orders), Microservice::new(mail).nodes(1)])
+/// }
+/// ```
 #[must_use = "pass it to App::run_with_services"]
 pub struct Microservice {
     pub(crate) app: App,

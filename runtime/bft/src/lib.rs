@@ -1,8 +1,19 @@
 //! Replicated state machines that tolerate f lying members among 3f + 1.
 //!
-//! [`ByzantineNode::byzantine`] starts a member for any [`StateMachine`](synod::services::StateMachine). A [`Roster`] lists the keys of
-//! the members and clients. A [`BftClient`] accepts an answer that f + 1 members have signed. The manual's page is
-//! `docs/guide/byzantine.md`.
+//! Raft trusts every member, which does not suit a ledger that several organisations share. Here members sign their votes, and a
+//! [`BftClient`] accepts only an answer that f + 1 members have signed. A [`Roster`] lists the keys of members and clients.
+//!
+//! ```
+//! use synod::prelude::*;
+//! use synod_bft::{Byzantine, ByzantineNode, Roster, SecretKey};
+//!
+//! async fn join<S: StateMachine>(node: &Node, state: S) -> Result<Byzantine<S>, Box<dyn std::error::Error>> {
+//!     let member = Roster::load("roster.toml")?.with_key(SecretKey::load("acme.key")?);
+//!     Ok(node.byzantine("ledger", member, state).await?)
+//! }
+//! ```
+//!
+//! The manual's page is `docs/guide/byzantine.md`.
 
 mod client;
 mod error;

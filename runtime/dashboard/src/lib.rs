@@ -1,6 +1,18 @@
 //! The dashboard at `/ui` of every node, and the topology of the cluster's network.
 //!
-//! Every `App` has both. Another program calls [`start()`] on each member, and gives [`routes`] to its gateway.
+//! An operator needs an overview most when the cluster fails. So the dashboard needs no majority and no other server, and writes nothing.
+//!
+//! Every `App` has it. Another program calls [`start()`] on each member, and adds [`routes`] to its HTTP API:
+//!
+//! ```
+//! use synod::prelude::*;
+//! use synod_gateway::Route;
+//!
+//! async fn add_dashboard(node: &Node, routes: &mut Vec<Route>) -> Result<(), ServiceError> {
+//!     routes.extend(synod_dashboard::routes());
+//!     synod_dashboard::start(node).await
+//! }
+//! ```
 
 mod files;
 mod pages;

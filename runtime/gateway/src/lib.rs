@@ -1,7 +1,21 @@
-//! Everything outsiders speak to: the HTTP gateway of a synod node.
+//! The HTTP API and the Redis port of a synod node. The API gateway is another crate, `synod-proxy`.
 //!
-//! The gateway's own handlers read a request, call the node's [`Service`], and write the answer. A feature adds [`Route`]s, whose
-//! handlers get the node. `docs/reference/http.md` lists routes, status codes and headers.
+//! Operators and programs in other languages cannot join a cluster's links. This crate serves them, with one check of tokens and rights for
+//! all routes. Its own handlers call the node's [`Service`]. A feature adds [`Route`]s, whose handlers get the node:
+//!
+//! ```
+//! use synod_gateway::{HttpResult, Right, Route, RouteRequest};
+//!
+//! async fn name(request: RouteRequest) -> HttpResult<String> {
+//!     Ok(request.node().name().to_string())
+//! }
+//!
+//! fn routes() -> Vec<Route> {
+//!     vec![Route::get("/name", Right::client(), name)]
+//! }
+//! ```
+//!
+//! `docs/reference/http.md` describes routes, status codes and headers.
 
 mod auth;
 mod backend;

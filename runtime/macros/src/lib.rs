@@ -1,6 +1,9 @@
-//! Derives and attributes for messages, interfaces, actors and entities: data and dispatch tables only, no control flow.
+//! The attributes and derives of synod. Import them from `synod::prelude`, and do not depend on this crate.
 //!
-//! The generated code names the crate `synod`, which defines its meaning.
+//! A remote call needs a message type, a stable id, a dispatch table and a client. [`macro@entity`] and [`macro@actor`] write all four from
+//! one `impl` block, so they cannot disagree. They generate data and tables, and no control flow.
+//!
+//! The generated code compiles only with the crate `synod`, whose first page has an example of each attribute.
 
 mod attributes;
 mod block;

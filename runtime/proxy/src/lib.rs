@@ -1,4 +1,24 @@
 //! The API gateway of a synod cluster: routes to HTTP services, actors, entities and workflows.
+//!
+//! Clients need one address for many services. The gateway is a member of the cluster, so it follows the registry and new routes without
+//! a restart. It serves the port `proxy.listen`. The manual's page is `docs/guide/proxy.md`.
+//!
+//! ```
+//! use synod_app::App;
+//! use synod_proxy::{Proxy, set_default_routes};
+//!
+//! /// In force until `synod proxy apply` stores other routes.
+//! const ROUTES: &str = r#"
+//!     [[route]]
+//!     name = "stock"
+//!     path = "/stock/{*rest}"
+//!     to = { service = "stock" }
+//! "#;
+//!
+//! fn gateway() -> App {
+//!     App::new("gateway").feature::<Proxy>().on_start(async |node| Ok(set_default_routes(&node, ROUTES)?))
+//! }
+//! ```
 
 mod auth;
 mod document;

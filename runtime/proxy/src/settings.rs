@@ -14,7 +14,7 @@ const TIMEOUTS_MS: RangeInclusive<u64> = 10..=7 * 24 * 3_600_000;
 /// The key at fault and the reason.
 pub(crate) type SettingFault = (&'static str, String);
 
-/// The keys, which `docs/reference/configuration.md` describes.
+/// The keys, which `docs/reference/configuration-features.md` describes.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ProxySettings {

@@ -10,6 +10,21 @@ use super::sending::ask::Ask;
 use crate::error::AskError;
 
 /// A message with its receiver. Await it for the answer, [`tell`](Self::tell) it, or [`send`](Self::send) it from an entity.
+///
+/// ```
+/// use std::time::Duration;
+/// use synod::prelude::*;
+///
+/// #[entity("counter")]
+/// trait Counter {
+///     fn add(counter: &mut Live<Self>, n: u64) -> u64;
+/// }
+///
+/// async fn add(counter: CounterRef) -> Result<u64, AskError> {
+///     counter.add(1).tell().await?; // does not wait for the answer
+///     counter.add(2).deadline(Duration::from_secs(30)).await
+/// }
+/// ```
 #[must_use = "nothing is sent until you await, `tell`, `send` or `remind`"]
 pub struct Invocation<I, M> {
     pub(crate) to: ActorRef<I>,

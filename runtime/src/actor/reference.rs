@@ -28,6 +28,20 @@ use crate::wire::{Schema, Wire};
 /// A reference to an actor that serves interface `I`, on this node or another.
 ///
 /// Equal references name the same actor of the same process of the same node.
+///
+/// ```
+/// use synod::prelude::*;
+///
+/// #[actor("greeter")]
+/// trait Greeter {
+///     fn greet(&self, name: String) -> String;
+/// }
+///
+/// async fn greet(node: &Node) -> Result<String, Box<dyn std::error::Error>> {
+///     let greeter: ActorRef<GreeterApi> = node.lookup("greeter").await?;
+///     Ok(GreeterRef::from(greeter).greet("Ada").await?)
+/// }
+/// ```
 pub struct ActorRef<I> {
     destination: Arc<Destination>,
     interface: PhantomData<fn() -> I>,

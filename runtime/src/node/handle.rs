@@ -31,6 +31,18 @@ use crate::node::service::{Service, Services};
 use crate::telemetry::Metrics;
 
 /// One node of the cluster. Clones are the same node.
+///
+/// ```
+/// use synod::prelude::*;
+///
+/// /// Only for a program without `App`, which starts the node and gives it to handlers and hooks.
+/// async fn start(identity: Identity) -> Result<Node, Box<dyn std::error::Error>> {
+///     let builder = Node::builder("shop", "node-2").tls(identity).directory("data");
+///     let node = builder.bind("0.0.0.0:7400".parse()?).join(["node-1.example:7400"]).start().await?;
+///     Cluster::join(&node).await?;
+///     Ok(node)
+/// }
+/// ```
 #[derive(Clone)]
 pub struct Node {
     inner: Arc<NodeInner>,

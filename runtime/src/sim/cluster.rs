@@ -33,6 +33,28 @@ const CALM_MAX: Duration = Duration::from_secs(2);
 /// Nodes in virtual time that each run the same start function, again after each restart. Clones are the same cluster.
 ///
 /// `T` is what the start function returns. Methods that take a name panic if no node has it.
+///
+/// ```
+/// use synod::prelude::*;
+/// use synod::services::kv::{Call, Put};
+/// use synod::sim::{Boot, SimCluster};
+///
+/// /// A program with an `App` calls `app.start_simulated(boot, "")` instead.
+/// async fn start(boot: Boot) -> Result<Node, Box<dyn std::error::Error>> {
+///     let node = boot.builder().start().await?;
+///     Cluster::found(&node, boot.names()).await?;
+///     Ok(node)
+/// }
+///
+/// fn two_of_three_nodes_take_writes(seed: u64) {
+///     SimCluster::run(seed, &["n1", "n2", "n3"], start, async |cluster| {
+///         let map = cluster.node("n1").await.cluster().unwrap().map().clone();
+///         map.put(Put::new("key", "before"), Call::default()).await.unwrap();
+///         cluster.kill("n2");
+///         map.put(Put::new("key", "after"), Call::default()).await.unwrap();
+///     });
+/// }
+/// ```
 pub struct SimCluster<T = Node> {
     simulation: Simulation,
     shared: Rc<SimClusterInner<T>>,

@@ -1,7 +1,28 @@
 //! Replicated stores of a synod cluster with a choice of consistency: strong, quorum, causal and eventual.
 //!
-//! Add the feature with `App::new("shop").feature::<Stores>()`, create a store with [`Stores::create`] or `synod store create`, and use it
-//! through [`NodeStores::store`]. The page `docs/guide/stores.md` of the repository describes the levels.
+//! Consensus stops on the smaller side of a partition. A weaker [`Level`] can go on there. The price is that a read may return several
+//! concurrent values, which the program merges:
+//!
+//! ```
+//! use synod_app::prelude::*;
+//! use synod_store::{NodeStores, Stores};
+//!
+//! fn app() -> App {
+//!     App::new("shop").feature::<Stores>()
+//! }
+//!
+//! async fn add_tea(node: &Node) -> Result<(), Box<dyn std::error::Error>> {
+//!     let carts = node.store::<Vec<String>>("carts")?;
+//!     let cart = carts.read("ada").await?;
+//!     let mut items = cart.values.concat();
+//!     items.push("tea".to_owned());
+//!     // The context names the values that this write replaces.
+//!     carts.write("ada", &items).context(&cart.context).await?;
+//!     Ok(())
+//! }
+//! ```
+//!
+//! Create the store first, with [`Stores::create`] or `synod store create`. The manual's page is `docs/guide/stores.md`.
 
 mod backup;
 mod catalogue;

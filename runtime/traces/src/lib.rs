@@ -1,5 +1,8 @@
 //! Exports the traces of a node to an OpenTelemetry collector, by OTLP over HTTP.
 //!
+//! One request passes several nodes, so no single log explains its latency. The export is a crate of its own, so that other programs do not
+//! compile OpenTelemetry.
+//!
 //! An `App` with the cargo feature `otlp` does this from its section `[traces]`. A program that installs its own subscriber does it so:
 //!
 //! ```no_run

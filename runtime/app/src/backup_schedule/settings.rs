@@ -7,7 +7,7 @@ use serde::Deserialize;
 
 pub(crate) const SECTION: &str = "backup";
 
-/// The keys, which `docs/reference/configuration.md` describes.
+/// The keys, which `docs/reference/configuration-features.md` describes.
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ScheduleSettings {

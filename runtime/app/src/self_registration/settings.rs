@@ -11,7 +11,7 @@ use crate::settings::Source;
 pub(crate) const SECTION: &str = "registry";
 const KEYS: [&str; 5] = ["register", "address", "port", "tags", "weight"];
 
-/// The keys, which `docs/reference/configuration.md` describes. The node keeps them as a service until its listeners start.
+/// The keys, which `docs/reference/configuration-features.md` describes. The node keeps them as a service until its listeners start.
 #[derive(Debug, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct RegistrySettings {

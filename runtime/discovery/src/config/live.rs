@@ -16,6 +16,20 @@ use tokio::sync::watch;
 /// The value of a document on this node: the last version that the program could read, or the default. Clones are cheap.
 ///
 /// [`ConfigCentre::subscribe`](super::ConfigCentre::subscribe) creates it. A handler of an `App` takes it as an argument.
+///
+/// ```
+/// use synod_discovery::config::LiveConfig; // also in the prelude of synod-app
+///
+/// #[derive(Default, serde::Deserialize)]
+/// struct Prices {
+///     discount: u8,
+/// }
+///
+/// // For `App::new("shop").config::<Prices>("prices").get("/offer", offer)`.
+/// async fn offer(prices: LiveConfig<Prices>) -> String {
+///     format!("{} % off", prices.get().discount)
+/// }
+/// ```
 pub struct LiveConfig<T>(pub(super) watch::Receiver<ValueInForce<T>>);
 
 pub(super) struct ValueInForce<T> {

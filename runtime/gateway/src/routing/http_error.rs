@@ -18,6 +18,19 @@ pub type HttpResult<T> = Result<T, HttpError>;
 /// A request that failed. Its body is `{"error": "…", "outcome": "not_executed"}`, or `"unknown"` if it may have had an effect.
 ///
 /// An error type of your own gives its status and outcome by `impl From<YourError> for HttpError`.
+///
+/// ```
+/// use synod_gateway::HttpError; // also in the prelude of synod-app
+///
+/// struct SoldOut;
+///
+/// // Lets a handler use `?` on a `Result<_, SoldOut>`.
+/// impl From<SoldOut> for HttpError {
+///     fn from(_: SoldOut) -> Self {
+///         Self::bad_request("the item is sold out")
+///     }
+/// }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpError {
     status: StatusCode,

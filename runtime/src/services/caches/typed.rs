@@ -18,6 +18,17 @@ use crate::wire::{Form, decode, encode};
 /// A cache that the nodes of a cluster share. [`Node::cache`](crate::Node::cache) opens it. Clones are the same.
 ///
 /// Equal keys have to serialize alike, also in their borrowed forms.
+///
+/// ```
+/// use synod::prelude::*;
+///
+/// async fn price(node: &Node, item: &str) -> Result<u32, Box<dyn std::error::Error>> {
+///     let prices = node.cache::<String, u32>("prices", CacheOptions::default())?;
+///     prices.ready().await?;
+///     let query = async { std::io::Result::Ok(40) }; // your database, asked only after a miss
+///     Ok(prices.get_with(item, query).await?)
+/// }
+/// ```
 pub struct ClusterCache<K, V> {
     bytes: ByteCache,
     types: PhantomData<fn(K) -> V>,

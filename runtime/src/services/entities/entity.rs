@@ -27,6 +27,27 @@ pub(crate) const ID_BYTES_MAX: usize = 1024;
 ///
 /// It is what its events made of `Default`. Events and snapshots of the state stand on disks, so later versions of the program have to read them:
 /// give new fields `#[serde(default)]`, and leave the variants of events that were persisted.
+///
+/// ```
+/// use synod::prelude::*;
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Cart {
+///     items: Vec<String>,
+/// }
+///
+/// #[entity("cart")]
+/// impl Cart {
+///     // The attribute implements `Entity` from this method, with `Event = String`.
+///     fn apply(&mut self, added: String) {
+///         self.items.push(added);
+///     }
+///
+///     pub fn add(cart: &mut Live<Self>, item: String) {
+///         cart.persist(item);
+///     }
+/// }
+/// ```
 pub trait Entity: Default + Serialize + DeserializeOwned + Send + 'static {
     /// What can happen to it.
     type Event: Serialize + DeserializeOwned + Send + 'static;
@@ -53,6 +74,37 @@ pub trait Receive<M: RemoteMessage>: Entity {
 }
 
 /// An entity that is awake, while it handles a message. Its state can be read, and changes by [`Live::persist`].
+///
+/// ```
+/// use std::time::Duration;
+/// use synod::prelude::*;
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Seat {
+///     holder: Option<String>,
+/// }
+///
+/// #[entity("seat")]
+/// impl Seat {
+///     fn apply(&mut self, holder: Option<String>) {
+///         self.holder = holder;
+///     }
+///
+///     pub fn hold(seat: &mut Live<Self>, user: String) -> bool {
+///         if seat.holder.is_some() {
+///             return false;
+///         }
+///         // The event and the reminder are stored together, or neither is.
+///         seat.persist(Some(user));
+///         seat.this().release().remind(seat, Duration::from_secs(600));
+///         true
+///     }
+///
+///     pub fn release(seat: &mut Live<Self>) {
+///         seat.persist(None);
+///     }
+/// }
+/// ```
 pub struct Live<'a, E> {
     pub(crate) state: &'a mut E,
     pub(crate) turn: &'a mut EntityTurn,

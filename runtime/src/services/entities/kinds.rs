@@ -61,6 +61,16 @@ fn receive<E: Receive<M>, M: RemoteMessage>(
 }
 
 /// The kinds of entities that a program has, by name.
+///
+/// ```
+/// use std::time::Duration;
+/// use synod::prelude::*;
+///
+/// /// For `App::kinds`, after `App::entity` has added the kind `order`.
+/// fn configure(kinds: Kinds) -> Kinds {
+///     kinds.with_feed("order").with_keys_kept(Duration::from_secs(3_600))
+/// }
+/// ```
 #[derive(Clone, Default)]
 pub struct Kinds {
     kinds: VecMap<String, Arc<dyn ErasedKind>>,

@@ -3,6 +3,15 @@
 use std::time::Duration;
 
 /// How a cluster's entities are spread over nodes, and how many of them are in memory.
+///
+/// ```
+/// use synod::prelude::*;
+///
+/// /// For `App::entity_options`.
+/// fn small_cluster() -> EntityOptions {
+///     EntityOptions { shards: 12, ..EntityOptions::default() }
+/// }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EntityOptions {
     /// Number of shards. The same on all nodes, and fixed once there are entities. Default 256.

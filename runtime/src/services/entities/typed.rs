@@ -49,6 +49,21 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
 }
 
 /// The entities of one kind, as a node reaches them.
+///
+/// ```
+/// use synod::prelude::*;
+///
+/// #[entity("counter")]
+/// trait Counter {
+///     fn add(counter: &mut Live<Self>, n: u64) -> u64;
+/// }
+///
+/// async fn count_visit(node: &Node, page: &str) -> Result<u64, Box<dyn std::error::Error>> {
+///     let counters = node.entities_of::<CounterApi>()?;
+///     // An entity needs no creation: it begins as its `Default`.
+///     Ok(counters.get(page).add(1).await?)
+/// }
+/// ```
 pub struct EntitiesOf<K> {
     system: ActorSystem,
     kind: PhantomData<fn() -> K>,

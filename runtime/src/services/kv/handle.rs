@@ -25,7 +25,7 @@ use crate::services::replicated::{
     Backup, CATCH_UP_TIMEOUT, DEADLINE, Overview, Proof, Remote, Replicated, idempotency_tag,
 };
 
-/// A replicated ordered map from text to bytes. Any member answers, and any client of a cluster that opened it to clients.
+/// A replicated ordered map from text to bytes. Any member answers, and any client of a cluster that opened it to clients. [`Cluster`](crate::prelude::Cluster) has an example.
 #[derive(Clone, Debug)]
 pub struct Kv {
     service: MapLocation,

@@ -32,6 +32,17 @@ use crate::services::members::view::View;
 use crate::services::replicated::Replicas;
 
 /// The cluster of a node. Clones are the same.
+///
+/// ```
+/// use synod::prelude::*;
+/// use synod::services::kv::{Call, Consistency, Put};
+///
+/// async fn use_first_map(node: &Node) -> Result<Option<Bytes>, Box<dyn std::error::Error>> {
+///     let map: Kv = node.cluster()?.map().clone();
+///     map.put(Put::new("greeting", "hello"), Call::default()).await?;
+///     Ok(map.get("greeting", Consistency::Linearizable).await?.value.map(|row| row.value))
+/// }
+/// ```
 #[derive(Clone)]
 pub struct Cluster {
     pub(crate) local: Arc<LocalView>,

@@ -18,6 +18,17 @@ use crate::services::queues::options::SenderOptions;
 use crate::wire::{DecodeError, Form, check_nesting, decode, encode};
 
 /// Sends messages of one type to a queue. Clones are the same sender; its messages are delivered also when no clone is left.
+///
+/// ```
+/// use synod::prelude::*;
+///
+/// async fn order_tea(node: &Node) -> Result<(), Box<dyn std::error::Error>> {
+///     let orders = node.reliable_sender::<String>("orders", SenderOptions::in_order().durable()).await?;
+///     let sequence = orders.send("tea".to_owned()).await?; // on this node's disk
+///     orders.confirmed(sequence).await?; // a receiver has handled it
+///     Ok(())
+/// }
+/// ```
 pub struct ReliableSender<M> {
     end: Arc<QueueEnd>,
     options: SenderOptions,

@@ -33,6 +33,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 ///
 /// Every read and every change is linearizable for each key by itself. Any member that reaches a majority serves requests, so the death
 /// of a member delays nobody who asks another one.
+///
+/// ```
+/// use synod::services::registers::{Condition, Registers, Written};
+///
+/// /// Only the first caller gets the name.
+/// async fn claim(names: &Registers, name: &str, user: String) -> Result<bool, Box<dyn std::error::Error>> {
+///     let written = names.compare_and_set(name, Condition::Absent, user).await?;
+///     Ok(matches!(written, Written::Changed { .. }))
+/// }
+/// ```
 #[derive(Clone)]
 pub struct Registers {
     location: StoreLocation,

@@ -6,6 +6,18 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// The times at which a job is due, by the wall clock of the node that runs it.
+///
+/// ```
+/// use synod::prelude::*;
+/// use synod::services::singletons::Schedule;
+///
+/// /// `App::schedule` does this on every node.
+/// fn report_at_three(node: &Node) -> Result<(), ServiceError> {
+///     node.schedule("report", Schedule::daily(3, 0), |run| async move {
+///         tracing::info!("the report for {:?}", run.due());
+///     })
+/// }
+/// ```
 #[derive(Clone)]
 pub struct Schedule {
     next: Arc<dyn Fn(SystemTime) -> Option<SystemTime> + Send + Sync>,

@@ -23,6 +23,18 @@ use crate::services::topics::subscription::{Subscription, UnsubscribeGuard};
 use crate::wire::{Form, encode};
 
 /// A topic as one node holds it. Clones are the same topic.
+///
+/// ```
+/// use std::num::NonZeroUsize;
+/// use synod::prelude::*;
+///
+/// async fn echo(node: &Node) -> Result<Option<String>, Box<dyn std::error::Error>> {
+///     let sold = node.topic::<String>("sold")?;
+///     let mut listener = sold.listen(NonZeroUsize::MIN);
+///     sold.publish("tea".to_owned())?;
+///     Ok(listener.next().await)
+/// }
+/// ```
 pub struct Topic<M> {
     inner: Arc<TopicInner<M>>,
 }

@@ -1,7 +1,7 @@
 //! Feeds: the latest events of a kind in each shard, and the projections that read them. A feed is no archive.
 //!
 //! It adds no format to logs or snapshots: `records` are ordinary changes to names that no entity can have. The shard's owner appends to them
-//! (`tail`), and `reader` takes only what the log has applied. The page `docs/guide/feeds.md` says what readers may rely on.
+//! (`tail`), and `reader` takes only what the log has applied. The page `docs/reference/guarantees.md` says what readers may rely on.
 
 pub(crate) mod batch;
 pub(crate) mod declaration;

@@ -13,6 +13,30 @@ use crate::services::entities::feeds::reader::{EncodedBatch, FeedReader};
 ///
 /// Each shard's owner calls it with one batch at a time, on the shard's thread, so it must not block. After an error, a panic or 60 s, the owner
 /// waits, calls [`offset`](Projection::offset), and goes on from there. A call is dropped when its node loses the shard.
+///
+/// ```
+/// use synod::prelude::*;
+/// use synod::services::entities::{FeedBatch, FeedChange, Projection};
+/// # #[derive(Default, Serialize, Deserialize)]
+/// # struct Counter;
+/// # impl Entity for Counter { type Event = u64; fn apply(&mut self, _: u64) {} }
+///
+/// /// For `App::projection("audit", async |_node| Ok(Audit))`.
+/// struct Audit;
+///
+/// impl Projection for Audit {
+///     type Entity = Counter; // an entity whose events are numbers
+///
+///     async fn apply(&self, batch: FeedBatch<Counter>) -> Result<(), Box<dyn std::error::Error>> {
+///         for item in batch.items {
+///             if let FeedChange::Event(added) = item.change {
+///                 tracing::info!("event {} of {} added {added}", item.number, item.id);
+///             }
+///         }
+///         Ok(())
+///     }
+/// }
+/// ```
 pub trait Projection: Send + Sync + 'static {
     /// The type of the kind's entities.
     type Entity: Entity;

@@ -31,6 +31,34 @@ const START: Duration = Duration::from_secs(1_767_225_600);
 const REMINDERS_AT_ONCE_MAX: u32 = 10_000;
 
 /// One entity without a node, with a clock that the test advances.
+///
+/// ```
+/// use synod::prelude::*;
+/// use synod::services::entities::TestEntity;
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Counter {
+///     total: u64,
+/// }
+///
+/// #[entity("counter")]
+/// impl Counter {
+///     fn apply(&mut self, added: u64) {
+///         self.total = self.total.saturating_add(added);
+///     }
+///
+///     pub fn add(counter: &mut Live<Self>, n: u64) -> u64 {
+///         counter.persist(n);
+///         counter.total
+///     }
+/// }
+///
+/// let mut counter = TestEntity::<Counter>::new("visits");
+/// assert_eq!(counter.call(|it| it.add(2)).unwrap(), 2);
+/// assert_eq!(counter.take_events(), [2]);
+/// counter.restart().unwrap();
+/// assert_eq!(counter.state().total, 2);
+/// ```
 pub struct TestEntity<E: Entity> {
     pub(super) name: EntityName,
     pub(super) kinds: Kinds,

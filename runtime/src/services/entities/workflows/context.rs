@@ -34,6 +34,33 @@ use crate::wire::{DecodeError, Decoder, decode};
 ///
 /// After a failover or a long wait the function runs again from its start, and finished steps give their stored results in their original order.
 /// So code between steps may depend only on arguments and results. Join and select steps with any combinator.
+///
+/// ```
+/// use std::time::Duration;
+/// use synod::prelude::*;
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Order {
+///     is_approved: bool,
+/// }
+///
+/// #[entity("order")]
+/// impl Order {
+///     fn apply(&mut self, is_approved: bool) {
+///         self.is_approved = is_approved;
+///     }
+///
+///     pub async fn review(flow: Workflow<Self>) -> Result<(), StepError> {
+///         let verdict = flow.signal("verdict", Duration::from_secs(86_400)).await?;
+///         flow.change("record", move |order| order.persist(verdict == Some(true))).await
+///     }
+/// }
+///
+/// async fn approve(order: OrderRef) -> Result<(), Box<dyn std::error::Error>> {
+///     order.review().start("first").await?;
+///     Ok(order.workflow::<OrderReview>("first").signal("verdict", true).await?)
+/// }
+/// ```
 pub struct Workflow<E> {
     scope: SharedScope,
     policy: StepPolicy,

@@ -13,6 +13,16 @@ use crate::services::entities::persistence::side_records::LABEL_RULE;
 const REASON_BYTES_MAX: usize = 512;
 
 /// A step failed for good, or received the workflow's cancel. It is stored, so a replay gets the same error.
+///
+/// ```
+/// use std::time::Duration;
+/// use synod::prelude::*;
+///
+/// async fn wait_for_code<E: Entity>(flow: &Workflow<E>) -> Result<String, StepError> {
+///     let code = flow.signal("code", Duration::from_secs(600)).await?;
+///     code.ok_or_else(|| StepError::new("the user entered no code"))
+/// }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
 pub struct StepError {
     step: String,
@@ -72,6 +82,18 @@ impl Display for StepError {
 impl std::error::Error for StepError {}
 
 /// One attempt of a call failed. `?` turns any error into one that is retried.
+///
+/// ```
+/// use synod::prelude::*;
+///
+/// fn check(http_status: u16) -> Result<(), CallError> {
+///     match http_status {
+///         200..300 => Ok(()),
+///         402 => Err(CallError::permanent("the card was declined")),
+///         other => Err(CallError::retry(format!("the provider answered {other}"))),
+///     }
+/// }
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CallError {
     pub(crate) reason: String,

@@ -48,6 +48,18 @@ impl Default for WorkflowOptions {
 }
 
 /// How often a step is attempted. By default the workflow pauses after 70 attempts, with waits that double from 50 ms to 60 s.
+///
+/// ```
+/// use synod::prelude::*;
+///
+/// async fn ping<E: Entity>(flow: &Workflow<E>) -> Result<(), StepError> {
+///     let attempt = async |_key| {
+///         tokio::net::TcpStream::connect("mail.example:25").await?;
+///         Ok(())
+///     };
+///     flow.with_retry(RetryPolicy::fail_after(3)).call("ping", attempt).await
+/// }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetryPolicy {
     pub(crate) attempts: u32,
