@@ -2,10 +2,8 @@
 //!
 //! A run that fails is repeated with its last events in words; equal seeds make that the same run.
 
-use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,8 +18,8 @@ use crate::raft::simulation::required_disks::least_core;
 use crate::raft::simulation::settings::settings;
 use crate::raft::simulation::workload::Workload;
 use crate::sim::{
-    Commands, Demand, History, Invariant, Lists, Node, Schedule, Step, Tally, TraceLine, Violation, World,
-    WorldConfig,
+    Commands, Demand, History, Invariant, Lists, Node, Schedule, SeedRunner, Step, Tally, TraceLine,
+    Violation, World, WorldConfig,
 };
 use crate::types::{LogIndex, NodeId, Term, Timestamp};
 
@@ -125,9 +123,7 @@ impl<'a> RaftRun<'a> {
     }
 
     fn finish(mut self) -> Outcome {
-        let played = catch_unwind(AssertUnwindSafe(|| self.play()));
-        let result = played.unwrap_or_else(|panic| Err(self.panicked(panic.as_ref())));
-        let failure = result.err().map(|violation| Failure {
+        let failure = self.catch_panic(Self::play).err().map(|violation| Failure {
             seed: self.seed,
             violation,
             tail: self.world.trace().tail().cloned().collect(),
@@ -161,7 +157,7 @@ impl<'a> RaftRun<'a> {
         self.advance(well.after(self.recovery()).min(self.options.end()))?;
         self.require_progress(well)?;
         while self.world.now() < self.options.end() || self.workload.asked() < self.options.commands_owed() {
-            self.advance(self.world.now().after(Duration::from_millis(500)))?;
+            self.advance_by(Duration::from_millis(500))?;
         }
         self.workload.stop();
         self.operator.stop();
@@ -197,7 +193,7 @@ impl<'a> RaftRun<'a> {
                     demand.from.0
                 ),
             };
-            return Err(Violation { invariant: LIVENESS, at: self.world.now(), node: None, details });
+            return Err(self.world.violation(LIVENESS, details));
         }
         self.advance(demand.until)
     }
@@ -219,30 +215,6 @@ impl<'a> RaftRun<'a> {
         RECOVERY.max(self.election_timeout * 8)
     }
 
-    fn panicked(&self, panic: &(dyn Any + Send)) -> Violation {
-        let words = panic.downcast_ref::<String>().map(String::as_str);
-        let words =
-            words.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic without words");
-        Violation { invariant: "assertions", at: self.world.now(), node: None, details: words.to_owned() }
-    }
-
-    /// Lets everything happen up to an instant.
-    fn advance(&mut self, until: Timestamp) -> Result<(), Violation> {
-        while self.world.next_time().is_some_and(|next| next <= until) {
-            match self.world.step()? {
-                Some(Step::Node(node)) => {
-                    self.suite.check(&self.world.scene(node))?;
-                    self.workload.hear(&mut self.world)?;
-                }
-                Some(Step::Alarm(OPERATOR)) => self.operator.act(&mut self.world),
-                Some(Step::Alarm(alarm)) => self.workload.alarm(&mut self.world, alarm),
-                Some(Step::World) | None => {}
-            }
-        }
-        self.world.wait(until);
-        Ok(())
-    }
-
     /// Waits until a command takes effect. A backlog of earlier ones, which comes first, may take long, standing still not.
     fn require_progress(&mut self, well: Timestamp) -> Result<(), Violation> {
         let last = well.after(self.recovery() * 15);
@@ -261,9 +233,9 @@ impl<'a> RaftRun<'a> {
                     self.core,
                     self.told()
                 );
-                return Err(Violation { invariant: LIVENESS, at: self.world.now(), node: None, details });
+                return Err(self.world.violation(LIVENESS, details));
             }
-            self.advance(self.world.now().after(Duration::from_millis(500)))?;
+            self.advance_by(Duration::from_millis(500))?;
         }
         Ok(())
     }
@@ -274,7 +246,7 @@ impl<'a> RaftRun<'a> {
         let mut limit = self.world.now().after(self.recovery());
         let mut slowest = LogIndex::ZERO;
         loop {
-            self.advance(self.world.now().after(Duration::from_millis(500)))?;
+            self.advance_by(Duration::from_millis(500))?;
             let ends = self.core_ends();
             let applied = ends.first().map_or(LogIndex::ZERO, |end| end.0);
             if applied > slowest {
@@ -284,14 +256,14 @@ impl<'a> RaftRun<'a> {
             let level = ends.len() == 1 && ends.iter().all(|end| end.0 == end.1 && end.1 == end.2);
             if level && self.workload.is_idle() && self.operator.is_done(&self.world) {
                 // Answers that are owed are on their way at most for a moment more.
-                return self.advance(self.world.now().after(self.recovery() / 4));
+                return self.advance_by(self.recovery() / 4);
             }
             if self.world.now() >= limit {
                 let details = format!(
                     "the core did not come to rest: (applied, commit, last) {ends:?}: {}",
                     self.told()
                 );
-                return Err(Violation { invariant: LIVENESS, at: self.world.now(), node: None, details });
+                return Err(self.world.violation(LIVENESS, details));
             }
         }
     }
@@ -314,6 +286,25 @@ impl<'a> RaftRun<'a> {
         core.filter_map(|node| node.machine().map(Raft::status))
             .map(|status| (status.applied, status.commit, status.last_index))
             .collect()
+    }
+}
+
+impl SeedRunner<Raft, Lists> for RaftRun<'_> {
+    fn world(&mut self) -> &mut World<Raft, Lists> {
+        &mut self.world
+    }
+
+    fn step(&mut self) -> Result<(), Violation> {
+        match self.world.step()? {
+            Some(Step::Node(node)) => {
+                self.suite.check(&self.world.scene(node))?;
+                self.workload.hear(&mut self.world)?;
+            }
+            Some(Step::Alarm(OPERATOR)) => self.operator.act(&mut self.world),
+            Some(Step::Alarm(alarm)) => self.workload.alarm(&mut self.world, alarm),
+            Some(Step::World) | None => {}
+        }
+        Ok(())
     }
 }
 

@@ -231,6 +231,11 @@ impl<P: Subject, A: Application> World<P, A> {
         self.queue.next_time()
     }
 
+    /// A violation at the present time that belongs to no single node.
+    pub(crate) fn violation(&self, invariant: &'static str, details: String) -> Violation {
+        Violation { invariant, at: self.now, node: None, details }
+    }
+
     /// Every node, by position.
     #[must_use]
     pub fn nodes(&self) -> &[Node<P, A>] {

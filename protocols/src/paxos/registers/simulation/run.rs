@@ -2,10 +2,8 @@
 //!
 //! A run that fails is repeated with its last events in words; equal seeds make that the same run.
 
-use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use crate::paxos::registers::simulation::clients::RegisterClients;
@@ -14,7 +12,9 @@ use crate::paxos::registers::simulation::key_history;
 use crate::paxos::registers::simulation::options::Options;
 use crate::paxos::registers::{Config, Registers};
 use crate::prng::Prng;
-use crate::sim::{Commands, Profile, Schedule, Step, Tally, TraceLine, Violation, World, WorldConfig};
+use crate::sim::{
+    Commands, Profile, Schedule, SeedRunner, Step, Tally, TraceLine, Violation, World, WorldConfig,
+};
 use crate::types::{NodeId, StoreId, Timestamp};
 
 /// How long nodes that were made well may take until they answer. A write that a slow disk had begun may take most of it.
@@ -99,9 +99,7 @@ impl<'a> RegisterRun<'a> {
     }
 
     fn finish(mut self) -> Outcome {
-        let played = catch_unwind(AssertUnwindSafe(|| self.play()));
-        let played = played.unwrap_or_else(|panic| Err(self.broken("assertions", words(panic.as_ref()))));
-        let judged = played.and_then(|()| self.judge());
+        let judged = self.catch_panic(Self::play).and_then(|()| self.judge());
         let failure = judged.err().map(|violation| Failure {
             seed: self.seed,
             violation,
@@ -121,9 +119,9 @@ impl<'a> RegisterRun<'a> {
 
     fn judge(&self) -> Result<(), Violation> {
         for (key, entries) in self.clients.histories() {
-            let checked = key_history::check(entries);
-            checked
-                .map_err(|details| self.broken("linearizable registers", format!("key-{key}: {details}")))?;
+            if let Err(details) = key_history::check(entries) {
+                return Err(self.world.violation("linearizable registers", format!("key-{key}: {details}")));
+            }
         }
         Ok(())
     }
@@ -136,13 +134,13 @@ impl<'a> RegisterRun<'a> {
         while self.clients.last_ok() <= well {
             if self.world.now() >= well.after(RECOVERY) {
                 let details = format!("nothing was answered within {RECOVERY:?} of {core:?} being well");
-                return Err(self.broken("liveness", details));
+                return Err(self.world.violation("liveness", details));
             }
-            self.advance(self.world.now().after(Duration::from_millis(100)))?;
+            self.advance_by(Duration::from_millis(100))?;
         }
-        self.advance(self.world.now().after(Duration::from_secs(1)))?;
+        self.advance_by(Duration::from_secs(1))?;
         self.clients.stop();
-        self.advance(self.world.now().after(Duration::from_secs(6)))
+        self.advance_by(Duration::from_secs(6))
     }
 
     /// The nodes that are made well: all, or as few as make a quorum of each epoch that a node may be in.
@@ -159,24 +157,22 @@ impl<'a> RegisterRun<'a> {
         }
         if core.is_empty() { order.collect() } else { core }
     }
+}
 
-    fn broken(&self, invariant: &'static str, details: String) -> Violation {
-        Violation { invariant, at: self.world.now(), node: None, details }
+impl SeedRunner<Registers, ()> for RegisterRun<'_> {
+    fn world(&mut self) -> &mut World<Registers, ()> {
+        &mut self.world
     }
 
-    /// Lets everything happen up to an instant.
-    fn advance(&mut self, until: Timestamp) -> Result<(), Violation> {
-        while self.world.next_time().is_some_and(|next| next <= until) {
-            match self.world.step()? {
-                Some(Step::Node(node)) => {
-                    self.rules.check(&self.world.scene(node))?;
-                    self.clients.hear(&self.world);
-                }
-                Some(Step::Alarm(alarm)) => self.clients.alarm(alarm, &mut self.world),
-                Some(Step::World) | None => {}
+    fn step(&mut self) -> Result<(), Violation> {
+        match self.world.step()? {
+            Some(Step::Node(node)) => {
+                self.rules.check(&self.world.scene(node))?;
+                self.clients.hear(&self.world);
             }
+            Some(Step::Alarm(alarm)) => self.clients.alarm(alarm, &mut self.world),
+            Some(Step::World) | None => {}
         }
-        self.world.wait(until);
         Ok(())
     }
 }
@@ -199,9 +195,4 @@ fn settings(seed: u64, nodes: u64, founders: &BTreeSet<NodeId>, options: &Option
         ..Config::lan(NodeId(1), founders.clone(), StoreId(1))
     };
     (1..=nodes).map(NodeId).map(|id| Config { id, ..shared.clone() }).collect()
-}
-
-fn words(panic: &(dyn Any + Send)) -> String {
-    let words = panic.downcast_ref::<String>().cloned();
-    words.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned())).unwrap_or_default()
 }

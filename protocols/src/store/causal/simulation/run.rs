@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::prng::Prng;
-use crate::sim::{Commands, Ending, Profile, Schedule, Step, Tally, Violation, World};
+use crate::sim::{Commands, Ending, Profile, Schedule, SeedRunner, Step, Tally, Violation, World};
 use crate::store::causal::command::{CausalCommand, CausalReply};
 use crate::store::causal::config::Config;
 use crate::store::causal::execution::has_tombstone;
@@ -141,7 +141,7 @@ impl CausalRun {
     fn play(&mut self, longest_delay: Duration) -> Result<(), Violation> {
         self.advance(self.until)?;
         self.world.make_well(&self.nodes, &BTreeMap::new());
-        self.advance(self.world.now().after(Duration::from_millis(1)))?;
+        self.advance_by(Duration::from_millis(1))?;
         for node in self.nodes.clone() {
             self.ask(node, CausalCommand::SetMembers { epoch: u64::MAX, nodes: self.nodes.clone() })?;
         }
@@ -181,13 +181,13 @@ impl CausalRun {
             self.synchronise()?;
             if let Some(behind) = self.replicas().find(|it| !it.durable.includes(&stored)) {
                 let details = format!("node {} has {:?} of {stored:?}", behind.config.id, behind.durable);
-                return Err(self.broken("a sync spreads all stored writes", details));
+                return Err(self.world.violation("a sync spreads all stored writes", details));
             }
             if self.replicas().all(|it| stored.includes(&it.admitted)) {
                 return Ok(());
             }
         }
-        Err(self.broken("liveness", format!("syncs still bring new writes after {RECOVERY:?}")))
+        Err(self.world.violation("liveness", format!("syncs still bring new writes after {RECOVERY:?}")))
     }
 
     fn replicas(&self) -> impl Iterator<Item = &Causal> {
@@ -200,9 +200,10 @@ impl CausalRun {
         let command = CausalCommand::Sync { timeout: Duration::from_secs(10) };
         while self.ask(node, command.clone())? != (CausalReply::Synced { unreachable: Vec::new() }) {
             if self.world.now() > deadline {
-                return Err(self.broken("liveness", format!("no sync succeeded within {RECOVERY:?}")));
+                let details = format!("no sync succeeded within {RECOVERY:?}");
+                return Err(self.world.violation("liveness", details));
             }
-            self.advance(self.world.now().after(Duration::from_millis(100)))?;
+            self.advance_by(Duration::from_millis(100))?;
         }
         Ok(())
     }
@@ -217,7 +218,7 @@ impl CausalRun {
             CausalReply::Found(found) => {
                 self.sessions.history.succeed(self.world.now(), read, numbers(&found.values))
             }
-            other => return Err(self.broken("liveness", format!("a final read got {other:?}"))),
+            other => return Err(self.world.violation("liveness", format!("a final read got {other:?}"))),
         }
         Ok(())
     }
@@ -228,9 +229,8 @@ impl CausalRun {
             let records = node.disk().durable().all_keyed();
             let stored = records.filter(|it| matches!(it.1, CausalRecord::Values(_))).count() as u64;
             if machine.status.keys != stored {
-                return Err(
-                    self.broken("status", format!("{} keys of {stored} are counted", machine.status.keys))
-                );
+                let details = format!("{} keys of {stored} are counted", machine.status.keys);
+                return Err(self.world.violation("status", details));
             }
         }
         check(Guarantee::Causal, resolution, &self.sessions.history)
@@ -239,7 +239,7 @@ impl CausalRun {
                     if it.rule == Rule::WriteOrder && self.has_removed_early { Ok(()) } else { Err(it) }
                 },
             )
-            .map_err(|anomaly| self.broken("causal consistency", anomaly.to_string()))?;
+            .map_err(|anomaly| self.world.violation("causal consistency", anomaly.to_string()))?;
         // A write may be missing only if as many disks were lost as had confirmed it. It then counts as unknown.
         let mut surviving = StoreHistory::default();
         for (position, operation) in self.sessions.history.operations().iter().enumerate() {
@@ -256,7 +256,7 @@ impl CausalRun {
             }
         }
         check(Guarantee::Eventual, resolution, &surviving)
-            .map_err(|anomaly| self.broken("eventual consistency", anomaly.to_string()))
+            .map_err(|anomaly| self.world.violation("eventual consistency", anomaly.to_string()))
     }
 
     /// Gives most nodes some members. A node that restarts has all nodes as members again.
@@ -279,26 +279,29 @@ impl CausalRun {
                 return Ok(answer.reply.clone());
             }
         }
-        Err(self.broken("liveness", format!("node {node} did not answer after the faults had ended")))
+        let details = format!("node {node} did not answer after the faults had ended");
+        Err(self.world.violation("liveness", details))
     }
 
     fn wait_for(&mut self, what: &str, holds: impl Fn(&World<Causal, ()>) -> bool) -> Result<(), Violation> {
         let deadline = self.world.now().after(RECOVERY);
         while !holds(&self.world) {
             if self.world.now() > deadline {
-                return Err(self.broken("liveness", format!("not within {RECOVERY:?}: {what}")));
+                return Err(self.world.violation("liveness", format!("not within {RECOVERY:?}: {what}")));
             }
-            self.advance(self.world.now().after(Duration::from_millis(100)))?;
+            self.advance_by(Duration::from_millis(100))?;
         }
         Ok(())
     }
 
-    fn advance(&mut self, until: Timestamp) -> Result<(), Violation> {
-        while self.world.next_time().is_some_and(|next| next <= until) {
-            self.step()?;
-        }
-        self.world.wait(until);
-        Ok(())
+    fn removed_tombstones(&self) -> u64 {
+        self.world.reached().get(REMOVED_TOMBSTONE).copied().unwrap_or(0)
+    }
+}
+
+impl SeedRunner<Causal, ()> for CausalRun {
+    fn world(&mut self) -> &mut World<Causal, ()> {
+        &mut self.world
     }
 
     fn step(&mut self) -> Result<(), Violation> {
@@ -325,14 +328,6 @@ impl CausalRun {
             Some(Step::World) | None => {}
         }
         Ok(())
-    }
-
-    fn removed_tombstones(&self) -> u64 {
-        self.world.reached().get(REMOVED_TOMBSTONE).copied().unwrap_or(0)
-    }
-
-    fn broken(&self, invariant: &'static str, details: String) -> Violation {
-        Violation { invariant, at: self.world.now(), node: None, details }
     }
 }
 

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::prng::Prng;
-use crate::sim::{Commands, Ending, Fault, Profile, Schedule, Step, Tally, Violation, World};
+use crate::sim::{Commands, Ending, Fault, Profile, Schedule, SeedRunner, Step, Tally, Violation, World};
 use crate::store::invariants::{Guarantee, Resolution, StoreAccess, StoreHistory, check};
 use crate::store::quorum::command::{QuorumCommand, QuorumReply};
 use crate::store::quorum::config::{Config, QuorumLevel, Replication};
 use crate::store::quorum::simulation::clients::{CLIENTS, QuorumClients};
 use crate::store::quorum::simulation::controller::SimulatedController;
 use crate::store::quorum::simulation::subject::QuorumWorld;
+use crate::store::quorum::state::QuorumStore;
 use crate::store::quorum::status::StoreStatus;
 use crate::store::version::Conflicts;
 use crate::types::{ClientId, NodeId, StoreId, Timestamp};
@@ -158,7 +159,7 @@ impl QuorumPlay {
         let regular = (options.level == QuorumLevel::Quorum).then_some((Guarantee::Regular, "regular"));
         for (guarantee, name) in regular.into_iter().chain([(Guarantee::Eventual, "eventual")]) {
             check(guarantee, resolution, &self.clients.history)
-                .map_err(|it| self.broken(name, it.to_string()))?;
+                .map_err(|it| self.world.violation(name, it.to_string()))?;
         }
         self.settle("deleted keys and their tombstones go", |it| it.keys + it.tombstones + it.hints == 0)
     }
@@ -188,32 +189,11 @@ impl QuorumPlay {
         while !is_met(self) {
             if self.world.now() > deadline {
                 let last = self.clients.history.operations().last();
-                return Err(
-                    self.broken(rule, format!("not after {RECOVERY:?}: {last:?}, {:?}", self.statuses))
-                );
+                let details = format!("not after {RECOVERY:?}: {last:?}, {:?}", self.statuses);
+                return Err(self.world.violation(rule, details));
             }
-            self.advance(self.world.now().after(Duration::from_millis(2)))?;
+            self.advance_by(Duration::from_millis(2))?;
         }
-        Ok(())
-    }
-
-    fn advance(&mut self, until: Timestamp) -> Result<(), Violation> {
-        while self.world.next_time().is_some_and(|next| next <= until) {
-            if let Some(Step::Alarm(alarm)) = self.world.step()? {
-                self.on_alarm(alarm);
-            }
-            for answer in self.world.answers() {
-                match &answer.reply {
-                    QuorumReply::Status(status) => {
-                        self.controller.hear(answer.node, status);
-                        self.statuses.insert(answer.node, (**status).clone());
-                    }
-                    QuorumReply::Synced { missed } => self.is_synced = missed.is_empty(),
-                    reply => self.clients.hear(self.world.now(), answer.token, reply),
-                }
-            }
-        }
-        self.world.wait(until);
         Ok(())
     }
 
@@ -236,9 +216,28 @@ impl QuorumPlay {
         let pause = self.rng.duration(Duration::from_millis(1), Duration::from_millis(longest_ms));
         self.world.alarm(self.world.now().after(pause), alarm);
     }
+}
 
-    fn broken(&self, invariant: &'static str, details: String) -> Violation {
-        Violation { invariant, at: self.world.now(), node: None, details }
+impl SeedRunner<QuorumStore, ()> for QuorumPlay {
+    fn world(&mut self) -> &mut QuorumWorld {
+        &mut self.world
+    }
+
+    fn step(&mut self) -> Result<(), Violation> {
+        if let Some(Step::Alarm(alarm)) = self.world.step()? {
+            self.on_alarm(alarm);
+        }
+        for answer in self.world.answers() {
+            match &answer.reply {
+                QuorumReply::Status(status) => {
+                    self.controller.hear(answer.node, status);
+                    self.statuses.insert(answer.node, (**status).clone());
+                }
+                QuorumReply::Synced { missed } => self.is_synced = missed.is_empty(),
+                reply => self.clients.hear(self.world.now(), answer.token, reply),
+            }
+        }
+        Ok(())
     }
 }
 
