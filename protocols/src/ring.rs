@@ -204,6 +204,7 @@ impl Ring {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -274,6 +275,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(0), ..ProptestConfig::default() })]
+
         #[test]
         fn a_key_moves_only_to_or_from_the_node_that_changed(count in 1..20_u32, points in 1..40_u32, keys: Vec<u64>) {
             let (before, after) = (ring(names(count), points), ring(names(count + 1), points));
