@@ -18,8 +18,8 @@ use crate::state::gateway_state::GatewayState;
 
 /// A route on the operator's port. [`Gateway::start_with`](crate::Gateway::start_with) takes those of features.
 ///
-/// The path is a pattern of actix-web, such as `/tickets/{queue}`. Its first segment is literal, and none that the gateway uses itself.
-/// No parameter is called `group`. The gateway checks the right, reads the body, and drops the handler at the request's deadline.
+/// The path is a pattern of actix-web, such as `/tickets/{queue}`. Its first segment is literal, and none that the HTTP API uses itself.
+/// No parameter is called `group`. The HTTP API checks the right, reads the body, and drops the handler at the request's deadline.
 /// It answers `HEAD`, `OPTIONS` and wrong methods itself.
 #[derive(Clone)]
 pub struct Route {
@@ -75,7 +75,7 @@ impl Route {
 
     /// Lets the handler of a `GET` route wait for a change for `most`. The default deadline is that much later, and `timeout_ms` can shorten it.
     ///
-    /// A request that waits counts as a watch. It gets status 503 if `http.connections_max` allows no further watch, when the gateway
+    /// A request that waits counts as a watch. It gets status 503 if `http.connections_max` allows no further watch, when the HTTP API
     /// shuts down, and when its client's rights change. A client that disconnects keeps its place until the handler ends, so keep `most` short.
     ///
     /// # Panics
@@ -100,7 +100,7 @@ impl Route {
         Self { is_optional: true, ..self }
     }
 
-    /// A route of the gateway itself, whose handler minds the limits of the body and the deadline.
+    /// A route of the HTTP API itself, whose handler minds the limits of the body and the deadline.
     pub(crate) fn new<H, Args>(method: Method, path: &'static str, right: Right, handler: H) -> Self
     where
         H: Handler<Args, Output: Responder> + Send + Sync,

@@ -33,7 +33,7 @@ use crate::wire::{DecodeError, Decoder, decode};
 /// A running workflow of an entity of type `E`. Each step has a name of its own, and its result is stored under that name.
 ///
 /// After a failover or a long wait the function runs again from its start, and finished steps give their stored results in their original order.
-/// So code between steps may depend only on arguments and results. Join and select steps with any combinator.
+/// So code between steps may depend only on arguments and results. Read `docs/guide/workflows.md` before you join or select steps.
 ///
 /// ```
 /// use std::time::Duration;
