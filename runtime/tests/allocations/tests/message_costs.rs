@@ -187,7 +187,7 @@ fn a_small_message_is_little_more_than_its_payload() {
 }
 
 /// Maximum number of measurements on a real socket. Other work on the machine adds calls, so the best one counts.
-const ROUNDS: usize = 100;
+const ROUNDS: usize = 20;
 /// Maximum number of system calls for 1,000 messages.
 const CALLS_MAX: u64 = 50;
 

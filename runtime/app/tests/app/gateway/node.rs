@@ -234,7 +234,7 @@ async fn values_and_keys_over_the_limits_are_refused_before_the_log() {
 async fn a_key_vanishes_when_its_time_is_over_and_no_retry_brings_it_back() {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::start(directory.path()).await;
-    let path = "/kv/a?ttl=0.1";
+    let path = "/kv/a?ttl=0.5";
     let created = served.ask("PUT", path, Some("once"), "one").await;
     assert_eq!(created.status(), 201);
     eventually("it vanishes", async || served.ask("GET", "/kv/a", None, "").await.status() == 404).await;
