@@ -111,7 +111,14 @@ pub(crate) const CRATES: &[CrateRules] = &[
     CrateRules {
         package: "synod-app",
         layer: 5,
-        internal: &["synod", "synod-macros", "synod-gateway", "synod-discovery", "synod-dashboard", "synod-traces"],
+        internal: &[
+            "synod",
+            "synod-macros",
+            "synod-gateway",
+            "synod-discovery",
+            "synod-dashboard",
+            "synod-traces",
+        ],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {

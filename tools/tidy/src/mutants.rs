@@ -73,7 +73,7 @@ fn folder_of(tree: &Tree, member: &Member, target: &str) -> Option<String> {
     let mut tests = member.manifest.get("test").and_then(Value::as_array).into_iter().flatten();
     let is_discovered = tree.files.contains_key(&format!("{}/tests/{target}/main.rs", member.folder));
     if is_discovered || tests.any(|it| it.get("name").and_then(Value::as_str) == Some(target)) {
-        return Some(format!("{}/tests/", member.folder));
+        return Some(format!("{}/tests/", member.folder.trim_end_matches("/tests")));
     }
     (member.name == target).then(|| format!("{}/src/", member.folder))
 }

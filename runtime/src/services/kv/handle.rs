@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use synod_macros::boxed;
 use synod_protocols::raft::Status;
 use synod_protocols::{LogIndex, NodeId};
 use tokio::time::Instant;
@@ -192,7 +191,6 @@ impl Kv {
     ///
     /// # Errors
     /// [`KvError`]; its cause is `LeaseUnknown` when the lease has run out.
-    #[boxed]
     pub async fn revoke(&self, lease: LeaseId, call: Call) -> Result<(), KvError> {
         match self.execute(&Command::Revoke(lease), call).await? {
             Reply::Done => Ok(()),
@@ -213,7 +211,6 @@ impl Kv {
     ///
     /// # Errors
     /// [`KvError`]: a member in a minority, or one that does not catch up in time, gives none, and neither does a client or a witness.
-    #[boxed]
     pub async fn backup(&self, cluster: &str, deadline: Duration) -> Result<Backup, KvError> {
         let (until, replicated) = (Instant::now() + deadline, self.member_here().await?);
         // An empty page: what counts is the index that the answer reflects.
@@ -228,7 +225,6 @@ impl Kv {
     ///
     /// # Errors
     /// [`KvError`]; its cause is `NoReplica` at a client, a witness, or a node that is no member.
-    #[boxed]
     pub async fn snapshot(&self) -> Result<LogIndex, KvError> {
         Ok(self.member_here().await?.snapshot().await?)
     }
@@ -237,7 +233,6 @@ impl Kv {
     ///
     /// # Errors
     /// [`KvError`] with the cause `Stopped` or `Busy`, and `NoReplica` at a client.
-    #[boxed]
     pub async fn status(&self) -> Result<Status, KvError> {
         Ok(self.here()?.status().await?)
     }
@@ -246,7 +241,6 @@ impl Kv {
     ///
     /// # Errors
     /// As [`Kv::status`].
-    #[boxed]
     pub async fn overview(&self) -> Result<Overview, KvError> {
         Ok(self.here()?.overview().await?)
     }

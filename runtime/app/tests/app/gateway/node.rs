@@ -57,7 +57,7 @@ impl Served {
         let builder: NodeBuilder = Node::builder("test", "only");
         let builder = builder.tls(Identity::from_credential(&credential).unwrap()).directory(directory);
         let others = members.iter().filter(|member| **member != "only");
-        let builder = others.fold(builder, |builder, other| builder.peer(other, &silent_address()).unwrap());
+        let builder = others.fold(builder, |builder, other| builder.peer(other, silent_address()).unwrap());
         let node = builder.start().await.unwrap();
         let kv = node.kv("kv", members).await.unwrap();
         let groups = Groups::start(&node, kv.clone(), [], KvLimits::default());
