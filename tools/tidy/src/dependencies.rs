@@ -339,7 +339,9 @@ mod tests {
         for package in ["synod-gateway", "synod-cli", "synod-samples"] {
             for leaf in ["synod-protocols", "synod-transport", "synod-macros", "quinn", "rmp-serde"] {
                 let found = lines(package, &format!("[dependencies]\n{leaf} = \"1\""));
-                assert_eq!(found.len(), 1, "{package} with {leaf}: {found:?}");
+                // Libraries take `#[boxed]` directly, so that it is no part of the runtime's API.
+                let is_allowed = (package, leaf) == ("synod-gateway", "synod-macros");
+                assert_eq!(found.len(), usize::from(!is_allowed), "{package} with {leaf}: {found:?}");
             }
         }
         assert!(lines("synod-samples", "[dependencies]\nsynod = \"1\"\nsynod-gateway = \"1\"").is_empty());

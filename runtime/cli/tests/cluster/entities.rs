@@ -31,8 +31,10 @@ fn an_operator_lists_and_shows_entities_whose_ids_stay_text() {
         let (succeeded, text) = run(arguments);
         assert!(succeeded == succeeds && text.contains(words), "{arguments:?}: {text}");
     }
-    let page =
-        |more: &[&str]| serde_json::from_str::<Value>(&run(&[&["ids", "cell", "--json"], more].concat()).1);
+    let page = |more: &[&str]| {
+        let line = format!("entities ids cell --json --timeout 120 --addr {}", cluster.address(2));
+        serde_json::from_str::<Value>(&cluster.run(&[&[line.as_str()], more].concat().join(" ")).1)
+    };
     let all = page(&[]).unwrap()["ids"].as_array().unwrap().clone();
     let rest = page(&["--after", all[0].as_str().unwrap()]).unwrap();
     assert_eq!((all.len(), &rest["ids"].as_array().unwrap()[..]), (3, &all[1..]));
