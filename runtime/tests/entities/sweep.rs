@@ -26,6 +26,8 @@ const TROUBLES: u32 = 8;
 struct Told {
     /// The answer to each note: its place.
     places: BTreeMap<(&'static str, Note), u32>,
+    /// The greatest of these places for each ledger.
+    last_places: BTreeMap<&'static str, u32>,
     refused: Vec<(&'static str, Note)>,
     in_doubt: u32,
     breaches: Vec<String>,
@@ -61,8 +63,7 @@ async fn write(
         }
         let begun = Instant::now();
         if chance.chance(0.3) {
-            let least =
-                told.borrow().places.iter().filter(|((at, _), _)| *at == id).map(|(_, place)| *place).max();
+            let least = told.borrow().last_places.get(id).copied();
             if let Ok(count) = ledger.ask(Count).deadline(TIMEOUT).await {
                 let mut told = told.borrow_mut();
                 told.reads += 1;
@@ -76,7 +77,10 @@ async fn write(
         let mut told = told.borrow_mut();
         told.longest = told.longest.max(begun.elapsed());
         match answer {
-            Ok(place) => drop(told.places.insert((id, note), place)),
+            Ok(place) => {
+                told.places.insert((id, note), place);
+                told.last_places.entry(id).and_modify(|last| *last = place.max(*last)).or_insert(place);
+            }
             Err(AskError { outcome: Outcome::NotExecuted, .. }) => told.refused.push((id, note)),
             Err(AskError { outcome: Outcome::Unknown, .. }) => told.in_doubt += 1,
         }
