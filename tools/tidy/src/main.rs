@@ -7,6 +7,7 @@ mod banned_names;
 mod dependencies;
 mod file_contents;
 mod file_cycles;
+mod hosting_imports;
 mod imports;
 mod links;
 mod minimum_versions;
@@ -49,6 +50,7 @@ fn violations(tree: &Tree) -> Vec<Violation> {
         untested_targets::check(member, &modules, &mut found);
         let edges = imports::edges(member, &modules);
         protocol_imports::check(member, &edges, &mut found);
+        hosting_imports::check(member, &edges, &mut found);
         file_cycles::check(&edges, &mut found);
         module_cycles::check(member, &edges, &mut found);
     }

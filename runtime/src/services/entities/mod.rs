@@ -27,6 +27,7 @@ mod recovery;
 mod recovery_epoch;
 mod routing;
 mod settings;
+mod shard_turn;
 mod testing;
 mod typed;
 mod workflows;

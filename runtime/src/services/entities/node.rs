@@ -35,7 +35,7 @@ use crate::services::entities::routing::messages::PLACEMENT_SERVER;
 use crate::services::entities::routing::placement_follower::follow;
 use crate::services::entities::routing::placement_server::PlacementServer;
 use crate::services::entities::routing::placement_store::PlacementStore;
-use crate::services::entities::workflows::call_permits::CallPermits;
+use crate::services::entities::workflows::executions::WorkflowHost;
 use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
 use crate::services::members::Cluster;
@@ -120,7 +120,7 @@ impl Node {
         let (system, pages, hosted) = (self.system().clone(), resources.pages.clone(), AtomicUsize::new(0));
         Projections::host(self, &kinds);
         let metrics = HostMetrics::new(self, &placements.pool, &kinds);
-        let calls = CallPermits::new(&kinds);
+        let workflows = WorkflowHost::new(system.clone(), kinds.clone());
         let host = HostContext {
             system,
             kinds,
@@ -128,7 +128,7 @@ impl Node {
             placements: placements.clone(),
             pages,
             metrics,
-            calls,
+            workflows,
             hosted,
         };
         let replicas = Arc::new(LocalReplicas::new(self.clone(), Arc::new(host)));

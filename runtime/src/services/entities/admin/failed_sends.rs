@@ -4,7 +4,6 @@
 
 use std::time::Duration;
 
-use actix::MessageResult;
 use futures_util::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 use synod_macros::boxed;
@@ -15,14 +14,11 @@ use crate::actor::ActorRef;
 use crate::error::{AskError, Cause};
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
 use crate::services::entities::handle::Entities;
-use crate::services::entities::hosting::region::{Region, RegionHandler};
 use crate::services::entities::routing::locator::RegionRef;
 use crate::services::entities::routing::messages::{
     AskFailedSends, DropSend, FailedSend, SendState, ShardApi, ShardStatus,
 };
 
-/// Maximum number of sends that one shard lists.
-const LISTED_MAX: usize = 100;
 /// How long a host may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -96,39 +92,5 @@ impl Entities {
             RegionRef::Member(region) => Some(region),
             RegionRef::Client(_) => None,
         }
-    }
-}
-
-impl RegionHandler<AskFailedSends> for Region {
-    type Result = MessageResult<AskFailedSends>;
-
-    fn handle(&mut self, _: AskFailedSends) -> Self::Result {
-        let failed =
-            self.outbox_sender.queues().flat_map(|queue| queue.failed(self.shard, LISTED_MAX, |_| true));
-        let mut sends: Vec<_> = failed.take(LISTED_MAX).collect();
-        sends.sort_by_key(|send| send.number);
-        MessageResult(self.owner.tenure().map(|_| sends))
-    }
-}
-
-impl RegionHandler<DropSend> for Region {
-    type Result = MessageResult<DropSend>;
-
-    fn handle(&mut self, DropSend { number }: DropSend) -> Self::Result {
-        if self.owner.tenure().is_none() {
-            return MessageResult(SendState::Undecided);
-        }
-        if !self.journal.inspect(|journal| journal.outbox().contains(number)) {
-            return MessageResult(SendState::Absent);
-        }
-        let Some(envelope) = self.outbox_sender.queues().find_map(|queue| queue.take_retrying(number)) else {
-            return MessageResult(SendState::Undecided);
-        };
-        let (node, entity) = (self.host.system.name(), &*envelope.entity);
-        tracing::warn!(%node, shard = self.shard, number, entity, "an operator has dropped a send that failed");
-        self.arrived.push(number);
-        self.gather_arrived();
-        self.work();
-        MessageResult(SendState::Dropping)
     }
 }

@@ -9,13 +9,14 @@ use serde_json::Value;
 use crate::services::entities::admin::json::json_of;
 use crate::services::entities::admin::workflow_reports::{StepReport, WorkflowReport};
 use crate::services::entities::entity::id_of;
-use crate::services::entities::hosting::region::{Region, RegionHandler};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::record_table::RecordTable;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::routing::workflow_messages::{
     AskWorkflow, AskWorkflows, ShardWorkflows, StoredWorkflow, WorkflowState, WorkflowSummary,
 };
+use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::workflows::executions::Executions;
 use crate::services::entities::workflows::history::{StepRecord, StepState, WorkflowEnd, WorkflowHistory};
 use crate::services::entities::workflows::name::WorkflowName;
 use crate::services::entities::workflows::task::WorkflowTask;
@@ -38,37 +39,38 @@ struct FoundWorkflow {
     record: EntityRecord,
 }
 
-impl RegionHandler<AskWorkflows> for Region {
-    type Result = ResponseFuture<Option<ShardWorkflows>>;
-
-    fn handle(&mut self, ask: AskWorkflows) -> Self::Result {
-        let (is_current, pages, journal) = (self.is_current(), self.host.pages.clone(), self.journal.clone());
-        let is_hosted = ask.kind.as_ref().is_none_or(|kind| self.host.kinds.find(kind).is_some());
-        Box::pin(async move {
-            is_current.await.then_some(())?;
-            let (found, next) = journal.inspect(|journal| search(journal.table(), &ask));
-            let workflows = pages.on_reader(move || found.iter().map(|it| it.read().0).collect()).await?;
-            Some(ShardWorkflows { workflows, next, is_hosted })
-        })
-    }
+pub(crate) fn list_workflows(
+    turn: &dyn ShardTurn,
+    ask: AskWorkflows,
+) -> ResponseFuture<Option<ShardWorkflows>> {
+    let (is_current, pages, journal) =
+        (turn.is_current(), turn.shard().pages.clone(), turn.shard().journal.clone());
+    let is_hosted = ask.kind.as_ref().is_none_or(|kind| turn.shard().kinds.find(kind).is_some());
+    Box::pin(async move {
+        is_current.await.then_some(())?;
+        let (found, next) = journal.inspect(|journal| search(journal.table(), &ask));
+        let workflows = pages.on_reader(move || found.iter().map(|it| it.read().0).collect()).await?;
+        Some(ShardWorkflows { workflows, next, is_hosted })
+    })
 }
 
-impl RegionHandler<AskWorkflow> for Region {
-    type Result = ResponseFuture<Option<StoredWorkflow>>;
-
-    fn handle(&mut self, AskWorkflow { entity, id }: AskWorkflow) -> Self::Result {
-        let (is_current, pages, journal) = (self.is_current(), self.host.pages.clone(), self.journal.clone());
-        let (shard, host) = (self.shard, self.host.system.name().to_string());
-        let name = WorkflowName::new(&entity, &id);
-        let task = self.workflows.by_name.get(&name).and_then(|execution| execution.task.as_ref());
-        let calls = task.map(WorkflowTask::running_calls).unwrap_or_default();
-        Box::pin(async move {
-            is_current.await.then_some(())?;
-            let found = journal.inspect(|journal| find(journal.table(), name));
-            let report = move || serde_json::to_string(&found.map(|it| it.report(shard, host, calls)));
-            Some(StoredWorkflow { json: pages.on_reader(report).await?.unwrap_or_default() })
-        })
-    }
+pub(crate) fn show_workflow(
+    workflows: &Executions,
+    turn: &dyn ShardTurn,
+    AskWorkflow { entity, id }: AskWorkflow,
+) -> ResponseFuture<Option<StoredWorkflow>> {
+    let (is_current, pages, journal) =
+        (turn.is_current(), turn.shard().pages.clone(), turn.shard().journal.clone());
+    let (shard, host) = (turn.shard().number, turn.shard().system.name().to_string());
+    let name = WorkflowName::new(&entity, &id);
+    let task = workflows.find(&name).and_then(|execution| execution.task.as_ref());
+    let calls = task.map(WorkflowTask::running_calls).unwrap_or_default();
+    Box::pin(async move {
+        is_current.await.then_some(())?;
+        let found = journal.inspect(|journal| find(journal.table(), name));
+        let report = move || serde_json::to_string(&found.map(|it| it.report(shard, host, calls)));
+        Some(StoredWorkflow { json: pages.on_reader(report).await?.unwrap_or_default() })
+    })
 }
 
 /// The workflows that match, and where the search stopped if it reached a limit.

@@ -2,8 +2,7 @@
 
 pub(crate) mod failed_sends;
 pub(crate) mod feed_pages;
-pub(crate) mod inspected_shard;
-mod inspected_workflows;
+pub(crate) mod inspected_workflows;
 pub(crate) mod inspection;
 pub(crate) mod json;
 pub(crate) mod plan;

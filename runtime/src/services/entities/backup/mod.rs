@@ -2,5 +2,4 @@
 
 pub(crate) mod cut;
 pub(crate) mod export;
-pub(crate) mod hold;
 pub(crate) mod restore;

@@ -1,20 +1,14 @@
 //! Asks all shards of the default pool whether they store entities of some kinds.
 
-use std::future::ready;
 use std::time::Duration;
 
-use actix::ResponseFuture;
 use futures_util::{StreamExt, stream};
 use synod_protocols::shard::Placement;
 
 use crate::actor::ActorSystem;
-use crate::services::entities::entity::kind_of;
-use crate::services::entities::hosting::region::{Region, RegionHandler};
-use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::locator::RegionRef;
 use crate::services::entities::routing::messages::AskStoredKinds;
-use crate::services::replicated::{Audience, LeaderRequest, Proof};
 
 /// How many shards are asked at a time.
 const CONCURRENT_MAX: usize = 64;
@@ -52,34 +46,4 @@ async fn ask_owner(
         }
     }
     None
-}
-
-impl RegionHandler<AskStoredKinds> for Region {
-    type Result = ResponseFuture<Option<Vec<String>>>;
-
-    fn handle(&mut self, AskStoredKinds { mut kinds }: AskStoredKinds) -> Self::Result {
-        let Some(tenure) = self.owner.tenure() else {
-            // Wakes a group that sleeps.
-            self.host_elsewhere();
-            return Box::pin(ready(None));
-        };
-        let journal = self.journal.clone();
-        Box::pin(async move {
-            // An owner that was replaced lacks the latest entities.
-            journal.replica().answer(Audience::Members, LeaderRequest::ReadIndex(Proof::Round)).await.ok()?;
-            journal.inspect(|journal| {
-                kinds.retain(|kind| stores(journal, kind));
-                (journal.succession().tenure() == tenure).then_some(kinds)
-            })
-        })
-    }
-}
-
-/// Whether an entity of the kind has a record or a reminder.
-fn stores(journal: &mut Journal, kind: &str) -> bool {
-    let outbox = journal.outbox();
-    let fired = outbox.after(0).filter(|(number, _)| outbox.is_cancelled(*number).is_some());
-    let reminders = outbox.reminders().map(|(_, posted)| posted);
-    let is_reminded = fired.map(|(_, posted)| posted).chain(reminders).any(|it| kind_of(&it.to) == kind);
-    is_reminded || journal.table().kinds().get(kind).is_some_and(|count| *count > 0)
 }

@@ -7,6 +7,7 @@ pub(crate) mod batch;
 pub(crate) mod declaration;
 pub(crate) mod messages;
 pub(crate) mod offset;
+pub(crate) mod owned_feeds;
 pub(crate) mod projection;
 pub(crate) mod reader;
 pub(crate) mod records;

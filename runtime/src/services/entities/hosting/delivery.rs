@@ -11,11 +11,12 @@ use synod_protocols::shard::{MessageId, shard_of};
 use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{EntityName, kind_of};
 use crate::services::entities::hosting::receipts::is_keeping;
-use crate::services::entities::hosting::region::{CallOrigin, HELD_BYTES_MAX, Region, RegionHandler};
+use crate::services::entities::hosting::region::{HELD_BYTES_MAX, Region, RegionHandler};
 use crate::services::entities::hosting::reply_batch::{FinishedBundles, ReplyBatch};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::routing::messages::{Deliver, DeliverForClient, DeliverReply};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, put_answer, take_call};
+use crate::services::entities::shard_turn::CallOrigin;
 use crate::telemetry::TraceSampler;
 
 /// Bytes of records that are read for one bundle. Messages to further entities are sent again.

@@ -9,16 +9,16 @@ use crate::actor::number_of;
 use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{EntityTurn, ID_BYTES_MAX, id_of, kind_of};
 use crate::services::entities::hosting::receipts::{STILL_OPEN, is_keeping};
-use crate::services::entities::hosting::region::{CallOrigin, HeldReply, HostContext, Region};
+use crate::services::entities::hosting::region::{HeldReply, HostContext, Region};
 use crate::services::entities::hosting::reminders::Validity;
 use crate::services::entities::hosting::reply_batch::Ticket;
-use crate::services::entities::hosting::rounds::size_of_all;
 use crate::services::entities::hosting::saving::Saving;
-use crate::services::entities::hosting::turn::{Changed, check_size, run_turn};
+use crate::services::entities::hosting::turn::run_turn;
 use crate::services::entities::kinds::{EntityWork, Failed, IncomingMessage};
 use crate::services::entities::persistence::annotations::{count_in, counter_of};
-use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, take_answer};
+use crate::services::entities::shard_turn::{CallOrigin, Changed, check_size};
 use crate::telemetry::{TraceContext, TraceSpan};
 
 /// Size of a shard's undelivered messages above which a message that sends fails. Messages between entities may go on to four times as much,

@@ -32,9 +32,7 @@ impl Region {
             self.outbox_sender = OutboxSender::new(system.clone(), self.shard, placements.clone());
             self.arrived.clear();
             self.holds.clear();
-            self.renew_feeds();
-            self.new_keys.clear();
-            self.reset_workflows();
+            self.renew_features();
             if self.tenure.is_some() {
                 self.redate();
             }

@@ -4,11 +4,11 @@ use bytes::{Bytes, BytesMut};
 use synod_protocols::shard::MessageId;
 
 use crate::error::{AskError, Cause};
-use crate::services::entities::hosting::region::{CallOrigin, Region};
-use crate::services::entities::hosting::rounds::size_of_all;
-use crate::services::entities::persistence::change::ShardChange;
+use crate::services::entities::hosting::region::Region;
+use crate::services::entities::persistence::change::{ShardChange, size_of_all};
 use crate::services::entities::routing::messages::Retrying;
 use crate::services::entities::routing::packing::{CallResult, put_answer};
+use crate::services::entities::shard_turn::CallOrigin;
 
 /// A longer answer is not kept for a sender that asks again: it is told that its message took effect.
 const KEPT_BYTES_MAX: usize = 64 << 10;

@@ -17,14 +17,14 @@ use synod_protocols::shard::{InFlightMessages, MessageId, Owner, OwnerEpoch};
 
 use crate::actor::ActorSystem;
 use crate::services::entities::entity::EntityName;
+use crate::services::entities::feeds::owned_feeds::OwnedFeeds;
 use crate::services::entities::hosting::backlog::{Backlog, ROUND_HEAD_BYTES};
 use crate::services::entities::hosting::guarded_cell::GuardedCell;
 use crate::services::entities::hosting::metrics::{HostMetrics, RegionMetrics};
-use crate::services::entities::hosting::owned_feeds::OwnedFeeds;
 use crate::services::entities::hosting::reply_batch::Ticket;
 use crate::services::entities::hosting::resident_entities::Residents;
 use crate::services::entities::hosting::unrecorded_replies::Unrecorded;
-use crate::services::entities::idempotency::messages::KeptAnswer;
+use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::options::EntityOptions;
 use crate::services::entities::persistence::change::ShardChange;
@@ -36,8 +36,8 @@ use crate::services::entities::routing::messages::{AskStatus, ShardStatus};
 use crate::services::entities::routing::outbox_sender::{OutboxSender, sender_of};
 use crate::services::entities::routing::packing::{CallResult, EntityCall};
 use crate::services::entities::routing::placement_store::PlacementStore;
-use crate::services::entities::workflows::call_permits::CallPermits;
-use crate::services::entities::workflows::executions::Executions;
+use crate::services::entities::shard_turn::CallOrigin;
+use crate::services::entities::workflows::executions::{Executions, WorkflowHost};
 use crate::services::replicated::Replicated;
 use crate::wire::Decoder;
 
@@ -58,7 +58,7 @@ pub(crate) struct HostContext {
     pub(crate) placements: Arc<PlacementStore>,
     pub(crate) pages: Arc<Pages>,
     pub(crate) metrics: Arc<HostMetrics>,
-    pub(crate) calls: CallPermits,
+    pub(crate) workflows: Arc<WorkflowHost>,
     /// How many shards this node leads.
     pub(crate) hosted: AtomicUsize,
 }
@@ -95,54 +95,54 @@ pub(crate) trait RegionHandler<M> {
 
 /// The region. Its actor, its tasks and the other regions of its thread reach it through `cell`.
 pub(crate) struct Region {
-    pub(crate) cell: Weak<GuardedCell<Self>>,
-    pub(crate) shard: u32,
-    pub(crate) settings: RegionSettings,
+    pub(super) cell: Weak<GuardedCell<Self>>,
+    pub(super) shard: u32,
+    pub(super) settings: RegionSettings,
     /// When a proof by the lease last told the group to stay awake.
-    pub(crate) woken: Timestamp,
-    pub(crate) host: Arc<HostContext>,
-    pub(crate) journal: Replicated<Journal>,
-    pub(crate) owner: Owner<ShardChange, HeldReply>,
+    pub(super) woken: Timestamp,
+    pub(super) host: Arc<HostContext>,
+    pub(super) journal: Replicated<Journal>,
+    pub(super) owner: Owner<ShardChange, HeldReply>,
     /// Draws the names of claims.
-    pub(crate) names: Prng,
+    pub(super) names: Prng,
     /// The tenure in which the residents woke up.
-    pub(crate) tenure: Option<OwnerEpoch>,
-    pub(crate) residents: Residents,
+    pub(super) tenure: Option<OwnerEpoch>,
+    pub(super) residents: Residents,
     /// Messages to entities that wait until a round stands in the log.
-    pub(crate) parked: BTreeMap<EntityName, (u64, Vec<(CallOrigin, EntityCall)>)>,
+    pub(super) parked: BTreeMap<EntityName, (u64, Vec<(CallOrigin, EntityCall)>)>,
     /// Records that were read from the disk for the bundle that is being handled.
-    pub(crate) fetched: BTreeMap<EntityName, io::Result<EntityRecord>>,
-    pub(crate) workflows: Executions,
-    /// The answers to idempotency keys that the journal may lack, each with its round.
-    pub(crate) new_keys: BTreeMap<String, (u64, KeptAnswer)>,
+    pub(super) fetched: BTreeMap<EntityName, io::Result<EntityRecord>>,
+    /// `None` while they are being called.
+    pub(super) workflows: Option<Box<Executions>>,
+    pub(super) keys: IdempotencyKeys,
     /// Who waits for which answer.
-    pub(crate) counter: InFlightMessages<Ticket>,
+    pub(super) counter: InFlightMessages<Ticket>,
     /// Takes the messages of entities to others.
-    pub(crate) outbox_sender: OutboxSender,
+    pub(super) outbox_sender: OutboxSender,
     /// Messages that were answered, which the log does not say yet.
-    pub(crate) arrived: Vec<u64>,
+    pub(super) arrived: Vec<u64>,
     /// The cuts for which the outbox is held in this tenure: nothing more is sent, or recorded as delivered.
-    pub(crate) holds: BTreeSet<u64>,
-    pub(crate) backlog: Backlog,
+    pub(super) holds: BTreeSet<u64>,
+    pub(super) backlog: Backlog,
     /// How often a round was given to the log.
-    pub(crate) writes: u64,
-    pub(crate) feeds: OwnedFeeds,
+    pub(super) writes: u64,
+    pub(super) feeds: OwnedFeeds,
     /// Maximum size of the changes in one round.
-    pub(crate) round_bytes_max: usize,
-    pub(crate) unrecorded: Unrecorded,
+    pub(super) round_bytes_max: usize,
+    pub(super) unrecorded: Unrecorded,
     /// The sender of this shard's messages to itself, such as reminders.
-    pub(crate) own_sender: u64,
+    pub(super) own_sender: u64,
     /// The last round that set reminders anew for their dates.
-    pub(crate) redated: u64,
+    pub(super) redated: u64,
     /// How often an entity has met a limit or was not saved. Few of these are logged.
-    pub(crate) complaints: u64,
-    pub(crate) decoder: Decoder,
-    pub(crate) handled: u64,
-    pub(crate) metrics: RegionMetrics,
+    pub(super) complaints: u64,
+    pub(super) decoder: Decoder,
+    pub(super) handled: u64,
+    pub(super) metrics: RegionMetrics,
     /// For how many ticks this node has had a tenure and not led.
-    pub(crate) deposed: u32,
+    pub(super) deposed: u32,
     /// Whether the shards were founded with another number of them.
-    pub(crate) is_misfit: bool,
+    pub(super) is_misfit: bool,
 }
 
 /// An answer that is held back.
@@ -150,13 +150,6 @@ pub(crate) struct Region {
 pub(crate) struct HeldReply {
     pub(crate) letter: MessageId,
     pub(crate) answer: CallResult,
-}
-
-/// A message, and the first one of its sender whose answer may not have arrived.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct CallOrigin {
-    pub(crate) id: MessageId,
-    pub(crate) first: u64,
 }
 
 impl Region {
@@ -181,8 +174,8 @@ impl Region {
             residents: Residents::default(),
             parked: BTreeMap::new(),
             fetched: BTreeMap::new(),
-            workflows: Executions::default(),
-            new_keys: BTreeMap::new(),
+            workflows: Some(Box::new(Executions::new(host.workflows.clone()))),
+            keys: IdempotencyKeys::default(),
             counter: InFlightMessages::default(),
             outbox_sender: OutboxSender::new(host.system.clone(), shard, host.placements.clone()),
             arrived: Vec::new(),
@@ -246,10 +239,12 @@ impl Region {
             self.outbox_sender = OutboxSender::new(system.clone(), self.shard, placements.clone());
             self.go_on(Vec::new());
         }
-        self.tick_workflows();
-        self.new_keys.retain(|_, (round, _)| !self.owner.is_settled(*round));
+        if self.with_workflows(Executions::tick) {
+            self.work();
+        }
+        self.with_keys(|keys, turn| keys.tick(turn));
         self.evict_idle();
-        self.tend_projections();
+        self.tick_feeds();
         self.publish_metrics();
         self.unrecorded.sweep(|sender| self.counter.is_waiting(sender));
         let owner = &self.owner;

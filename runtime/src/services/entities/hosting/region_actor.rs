@@ -101,7 +101,7 @@ impl ActorFuture<RegionActor> for WorkflowScheduler {
         task: &mut std::task::Context<'_>,
     ) -> Poll<()> {
         actor.with(|region| {
-            region.workflows.ready.waker.register(task.waker());
+            region.with_workflows(|workflows, _| workflows.register(task.waker()));
             if region.advance_workflows() > 0 {
                 region.work();
             }

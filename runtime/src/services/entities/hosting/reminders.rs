@@ -5,9 +5,8 @@ use std::time::Duration;
 use synod_protocols::shard::MessageId;
 
 use crate::services::entities::hosting::region::Region;
-use crate::services::entities::hosting::rounds::size_of_all;
 use crate::services::entities::persistence::annotations::changes_of;
-use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 
 /// A reminder that would be later than its date by more than this is set anew.
 const LATENESS_MAX: Duration = Duration::from_secs(1);

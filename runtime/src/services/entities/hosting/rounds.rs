@@ -2,7 +2,7 @@
 
 use crate::services::entities::hosting::backlog::Backlog;
 use crate::services::entities::hosting::region::Region;
-use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 
 impl Region {
     /// Adds changes that take effect together, and fit into one round. Gives the number of their round.
@@ -41,10 +41,6 @@ impl Region {
             self.gather([ShardChange::Arrived(number)]);
         }
     }
-}
-
-pub(crate) fn size_of_all(changes: &[ShardChange]) -> usize {
-    changes.iter().map(ShardChange::size).sum()
 }
 
 /// Gives a reminder a delay of at least 1 ms. The leader writes no entry for a time that the log has reached, so in a quiet shard it would never come.

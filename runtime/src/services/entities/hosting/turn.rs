@@ -4,7 +4,6 @@
 
 use bytes::Bytes;
 
-use crate::error::Cause;
 use crate::services::entities::entity::EntityTurn;
 use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
@@ -12,23 +11,14 @@ use crate::services::entities::hosting::resident_entities::Resident;
 use crate::services::entities::hosting::saving::Save;
 use crate::services::entities::kinds::{Failed, IncomingMessage};
 use crate::services::entities::persistence::annotations::{changes_of, set_count, trace_of_sends};
-use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::change::EntityAction;
+use crate::services::entities::shard_turn::{Changed, check_size};
 use crate::telemetry::TraceContext;
 
 /// Maximum size of the events, sends and reminders of one message.
 const DEEDS_BYTES_MAX: usize = 3 << 20;
 /// Bytes that the name, twice, and the count take beside a saved state, at most.
 const STATE_HEAD_BYTES: usize = 2_400;
-
-/// What a message changes, in two parts that may go into different rounds.
-#[derive(Default)]
-pub(crate) struct Changed {
-    pub(crate) actions: Vec<ShardChange>,
-    /// The state that replaces the events, and their count.
-    pub(crate) state: Vec<ShardChange>,
-    /// Why the state is not saved although that is due.
-    pub(crate) unsaved: Option<String>,
-}
 
 /// Lets an entity handle a message, and gives the answer. Its state is saved if that is due and fits into a round of `round_bytes_max`.
 pub(crate) fn run_turn(
@@ -62,13 +52,4 @@ pub(crate) fn run_turn(
     changed.actions.extend(trace);
     changed.actions.extend(has_count.then(|| set_count(&name, 0)));
     Ok((answer, changed))
-}
-
-/// Fails if the changes of one message take more than `most` bytes.
-pub(crate) fn check_size(bytes: usize, most: usize) -> Result<(), Failed> {
-    if bytes <= most {
-        return Ok(());
-    }
-    let reason = format!("its events, sends and reminders take {bytes} bytes, and the maximum is {most}");
-    Err(Failed::at_limit(Cause::TooLarge, reason))
 }

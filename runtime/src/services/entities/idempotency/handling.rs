@@ -1,62 +1,80 @@
-//! Handles a message with an idempotency key in a region. The answer is stored together with the message's changes.
+//! Handles a message with an idempotency key. The answer is stored together with the message's changes.
 
-use bytes::Bytes;
+use std::collections::BTreeMap;
 
 use crate::error::Cause;
 use crate::services::entities::entity::millis;
-use crate::services::entities::hosting::region::{CallOrigin, Region};
-use crate::services::entities::hosting::side_messages::{SideTurn, Unhandled, side_body};
 use crate::services::entities::idempotency::fingerprint::fingerprint;
 use crate::services::entities::idempotency::messages::{KeptAnswer, KeyedMessage, KeyedReply};
 use crate::services::entities::kinds::EntityWork;
 use crate::services::entities::persistence::side_records::{SideRecord, is_label, kept_for};
-use crate::services::entities::routing::packing::EntityCall;
+use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
 use crate::wire::{decode, encode_body};
 
 /// Maximum size of an answer that is kept.
 const KEPT_BYTES_MAX: usize = 64 << 10;
 
-impl Region {
+/// The keys of a shard during one tenure.
+#[derive(Default)]
+pub(crate) struct IdempotencyKeys {
+    /// The answers that the journal may lack, by the name of their record, each with its round.
+    staged: BTreeMap<String, (u64, KeptAnswer)>,
+}
+
+impl IdempotencyKeys {
     /// Gives the size of the answer. A message that fails stores nothing, so its key stays free.
-    pub(crate) fn handle_keyed(
+    pub(crate) fn handle(
         &mut self,
-        letter: CallOrigin,
-        name: &str,
-        call: &EntityCall,
+        turn: &mut dyn ShardTurn,
+        keyed: SideMessage<'_>,
     ) -> Result<usize, Unhandled> {
-        let KeyedMessage { key, message, body } = side_body(call)?;
+        let KeyedMessage { key, message, body } = side_body(keyed.call)?;
         if !is_label(&key) {
             return Err(Cause::Decode.into());
         }
-        let (record, fingerprint) = (SideRecord::Answer.name(name, &key), fingerprint(&body));
-        if let Some((after, kept)) = self.kept_answer(&record)? {
+        let (record, fingerprint) = (SideRecord::Answer.name(keyed.entity, &key), fingerprint(&body));
+        if let Some((after, kept)) = self.kept_answer(turn, &record)? {
             let reply = match kept.answer {
                 _ if (kept.message, kept.fingerprint) != (message, fingerprint) => KeyedReply::Conflict,
                 Some(answer) => KeyedReply::Answer(answer),
                 None => KeyedReply::NotKept,
             };
-            let turn = SideTurn { answer: encode_body(&reply), changes: Vec::new(), after };
-            return Ok(self.hold_side_turn(letter, call, turn));
+            return Ok(
+                turn.reply(keyed, SideTurn { answer: encode_body(&reply), changes: Vec::new(), after })
+            );
         }
         let mut kept = KeptAnswer { message, fingerprint, answer: None };
-        let (answer, changed) =
-            self.run_inner(letter, name, EntityWork::Message(message, &body), |region, answer| {
-                let is_kept = |answer: &Bytes| answer.len() <= KEPT_BYTES_MAX.min(region.value_bytes_max());
-                kept.answer = Some(answer.clone()).filter(is_kept);
-                let changes = kept_for(&record, encode_body(&kept), millis(region.host.kinds.keys_kept()));
-                Ok((encode_body(&KeyedReply::Answer(answer)), changes.collect()))
-            })?;
-        let bytes = self.hold(letter, &call.entity, answer, changed, 0);
-        self.new_keys.insert(record, (self.backlog.last, kept));
+        let bytes_max = KEPT_BYTES_MAX.min(turn.shard().round_bytes_max / 4);
+        let kept_ms = millis(turn.shard().kinds.keys_kept());
+        let bytes = turn.run_and_reply(keyed, EntityWork::Message(message, &body), &mut |answer| {
+            kept.answer = Some(answer.clone()).filter(|answer| answer.len() <= bytes_max);
+            let changes = kept_for(&record, encode_body(&kept), kept_ms);
+            Ok((encode_body(&KeyedReply::Answer(answer)), changes.collect()))
+        })?;
+        self.staged.insert(record, (turn.last_round(), kept));
         Ok(bytes)
     }
 
+    /// Forgets the answers that the journal has by now.
+    pub(crate) fn tick(&mut self, turn: &dyn ShardTurn) {
+        self.staged.retain(|_, (round, _)| !turn.is_settled(*round));
+    }
+
+    /// The record has expired.
+    pub(crate) fn forget(&mut self, record: &str) {
+        self.staged.remove(record);
+    }
+
     /// The answer to a key, and the round that stores it. That is zero for an earlier tenure.
-    fn kept_answer(&self, record: &str) -> Result<Option<(u64, KeptAnswer)>, Unhandled> {
-        if let Some(new) = self.new_keys.get(record) {
+    fn kept_answer(
+        &self,
+        turn: &dyn ShardTurn,
+        record: &str,
+    ) -> Result<Option<(u64, KeptAnswer)>, Unhandled> {
+        if let Some(new) = self.staged.get(record) {
             return Ok(Some(new.clone()));
         }
-        let Some(stored) = self.side_record(record)? else { return Ok(None) };
+        let Some(stored) = turn.record(record)? else { return Ok(None) };
         let kept = stored.read().0.and_then(|bytes| decode(bytes, usize::MAX).ok());
         Ok(Some((0, kept.ok_or(Cause::Decode)?)))
     }

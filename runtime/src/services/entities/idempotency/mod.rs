@@ -2,5 +2,5 @@
 
 pub(crate) mod calls;
 pub(crate) mod fingerprint;
-mod handling;
+pub(crate) mod handling;
 pub(crate) mod messages;

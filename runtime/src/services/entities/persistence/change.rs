@@ -113,6 +113,10 @@ impl ShardChange {
     }
 }
 
+pub(crate) fn size_of_all(changes: &[ShardChange]) -> usize {
+    changes.iter().map(ShardChange::size).sum()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,133 +3,83 @@
 use bytes::Bytes;
 
 use crate::error::Cause;
-use crate::services::entities::hosting::region::{CallOrigin, Region};
-use crate::services::entities::hosting::side_messages::{SideTurn, Unhandled, side_body};
+use crate::services::entities::entity::kind_of;
 use crate::services::entities::idempotency::fingerprint::fingerprint;
-use crate::services::entities::kinds::{EntityWork, Failed};
+use crate::services::entities::kinds::EntityWork;
 use crate::services::entities::persistence::annotations::changes_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::is_label;
 use crate::services::entities::routing::packing::EntityCall;
+use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
 use crate::services::entities::workflows::error::shortened;
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, request_to};
+use crate::services::entities::workflows::executions::Executions;
 use crate::services::entities::workflows::history::WorkflowHistory;
 use crate::services::entities::workflows::messages::{
     StepAsk, WorkflowOperation, WorkflowReply, WorkflowRequest,
 };
 use crate::services::entities::workflows::name::WorkflowName;
+use crate::services::entities::workflows::scheduler::{check_value, value_bytes_max};
 use crate::telemetry::TraceContext;
 use crate::wire::encode_body;
 
 /// Maximum number of a shard's workflows in memory. A further start is refused.
 const EXECUTIONS_MAX: usize = 65_536;
 
-impl Region {
+impl Executions {
     /// Applies a request. Gives the size of its answer.
-    pub(crate) fn handle_workflow_request(
+    pub(crate) fn handle_request(
         &mut self,
-        letter: CallOrigin,
-        entity: &str,
-        call: &EntityCall,
+        turn: &mut dyn ShardTurn,
+        request: SideMessage<'_>,
     ) -> Result<usize, Unhandled> {
+        let SideMessage { entity, call, .. } = request;
         let WorkflowRequest { id, operation } = side_body(call)?;
-        self.check_request(&id, &operation, call)?;
+        check_request(turn, &id, &operation, call)?;
         let (name, host) = (WorkflowName::new(entity, &id), self.host.clone());
-        let env = self.execution_env(&host, name.kind());
-        let (mut execution, reply) = match (self.take_execution(&name)?, operation) {
+        let env = self.execution_env(turn, &host, name.kind());
+        let (mut execution, reply) = match (self.take_execution(turn, &name)?, operation) {
             (Some(mut execution), operation) => {
                 let reply = execution.apply(operation, &env);
                 (execution, reply)
             }
             (None, WorkflowOperation::Start { workflow, input }) => {
-                (Box::new(self.start_workflow(&name, workflow, input, &env)?), WorkflowReply::Accepted)
+                (Box::new(self.start_workflow(turn, &name, workflow, input, &env)?), WorkflowReply::Accepted)
             }
             // Its sender may not know the kind's pool yet.
             (None, _) if host.kinds.find(name.kind()).is_none() => return Err(Cause::Unsupported.into()),
             (None, _) => {
-                let turn = SideTurn { answer: encode_body(&WorkflowReply::NotFound), ..SideTurn::default() };
-                return Ok(self.hold_side_turn(letter, call, turn));
+                let reply = SideTurn { answer: encode_body(&WorkflowReply::NotFound), ..SideTurn::default() };
+                return Ok(turn.reply(request, reply));
             }
         };
         let (changes, after) = (std::mem::take(&mut execution.changes), execution.open_round().unwrap_or(0));
         let is_changed = !changes.is_empty();
-        let bytes =
-            self.hold_side_turn(letter, call, SideTurn { answer: encode_body(&reply), changes, after });
+        let bytes = turn.reply(request, SideTurn { answer: encode_body(&reply), changes, after });
         if is_changed {
-            let round = self.backlog.last;
-            self.workflows.written(&mut execution, round);
-            self.workflows.queue(name);
+            let round = turn.last_round();
+            self.written(&mut execution, round);
+            self.queue(name);
         }
-        self.workflows.put(execution);
+        self.put(execution);
         Ok(bytes)
     }
 
-    /// Lets an entity handle a workflow's message, and sends the answer or the failure back with its changes.
-    pub(crate) fn handle_step_ask(
-        &mut self,
-        letter: CallOrigin,
-        name: &str,
-        call: &EntityCall,
-    ) -> Result<usize, Unhandled> {
-        if call.flags.is_foreign {
-            return Err(Cause::Denied.into());
-        }
-        // No reply: its sender repeats it once it knows the kind's pool.
-        if !self.has_kind_of(call) {
-            return Err(Cause::Unsupported.into());
-        }
-        let StepAsk { message, body, entity, id, nonce, step } = side_body(call)?;
-        let reply = |answer: Result<Bytes, String>| -> Vec<ShardChange> {
-            let operation = WorkflowOperation::Reply { nonce, step: step.clone(), answer };
-            changes_of(name, EntityAction::Send(request_to(&entity, &id, operation))).collect()
-        };
-        let handled = self.run_inner(letter, name, EntityWork::Message(message, &body), |region, answer| {
-            region.check_value(&answer)?;
-            Ok::<_, Failed>((Bytes::new(), reply(Ok(answer))))
-        });
-        match handled {
-            Ok((answer, changed)) => Ok(self.hold(letter, &call.entity, answer, changed, 0)),
-            Err(Unhandled::Paged) => Err(Unhandled::Paged),
-            Err(Unhandled::Refused(cause)) => {
-                let changes = reply(Err(shortened(format!("{name} cannot handle the message: {cause}"))));
-                Ok(self.hold_side_turn(letter, call, SideTurn { changes, ..SideTurn::default() }))
-            }
-        }
-    }
-
-    fn check_request(&self, id: &str, operation: &WorkflowOperation, call: &EntityCall) -> Result<(), Cause> {
-        if call.flags.is_foreign && !operation.is_for_clients() {
-            return Err(Cause::Denied);
-        }
-        let (label, bytes) = match operation {
-            WorkflowOperation::Start { workflow, input } => (workflow.as_str(), input.len()),
-            WorkflowOperation::Signal { step, value } => (step.as_str(), value.len()),
-            WorkflowOperation::Cancel
-            | WorkflowOperation::Resume
-            | WorkflowOperation::Kill
-            | WorkflowOperation::Timer { .. }
-            | WorkflowOperation::Reply { .. } => (id, 0),
-        };
-        if !is_label(id) || !is_label(label) {
-            return Err(Cause::Decode);
-        }
-        if bytes > self.value_bytes_max() { Err(Cause::TooLarge) } else { Ok(()) }
-    }
-
     fn start_workflow(
-        &mut self,
+        &self,
+        turn: &mut dyn ShardTurn,
         name: &WorkflowName,
         workflow: String,
         input: Bytes,
         env: &ExecutionEnv<'_>,
     ) -> Result<Execution, Cause> {
-        if self.workflows.by_name.len() >= EXECUTIONS_MAX {
+        if self.by_name.len() >= EXECUTIONS_MAX {
             return Err(Cause::MailboxFull);
         }
         let is_known = env.workflows.definitions.lookup(workflow.as_str()).is_some();
         let history = WorkflowHistory {
             fingerprint: fingerprint(&input),
-            nonce: self.names.next_u64(),
+            nonce: turn.draw(),
             started_ms: env.now_ms,
             bytes: input.len(),
             trace: TraceContext::current().map(|parent| parent.to_string().into()),
@@ -138,8 +88,61 @@ impl Region {
             ..WorkflowHistory::default()
         };
         Execution::start(name.clone(), history, env).map_err(|reason| {
-            self.complain(name.entity(), "a workflow does not start", &reason);
+            turn.warn(name.entity(), "a workflow does not start", &reason);
             if is_known { Cause::Decode } else { Cause::Unsupported }
         })
     }
+}
+
+/// Lets an entity handle a workflow's message, and sends the answer or the failure back with its changes.
+pub(crate) fn handle_step_ask(turn: &mut dyn ShardTurn, ask: SideMessage<'_>) -> Result<usize, Unhandled> {
+    let SideMessage { entity: name, call, .. } = ask;
+    if call.flags.is_foreign {
+        return Err(Cause::Denied.into());
+    }
+    // No reply: its sender repeats it once it knows the kind's pool.
+    if turn.shard().kinds.find(kind_of(name)).is_none() {
+        return Err(Cause::Unsupported.into());
+    }
+    let StepAsk { message, body, entity, id, nonce, step } = side_body(call)?;
+    let reply = |answer: Result<Bytes, String>| -> Vec<ShardChange> {
+        let operation = WorkflowOperation::Reply { nonce, step: step.clone(), answer };
+        changes_of(name, EntityAction::Send(request_to(&entity, &id, operation))).collect()
+    };
+    let most = value_bytes_max(turn);
+    let handled = turn.run_and_reply(ask, EntityWork::Message(message, &body), &mut |answer| {
+        check_value(&answer, most)?;
+        Ok((Bytes::new(), reply(Ok(answer))))
+    });
+    match handled {
+        Ok(_) | Err(Unhandled::Paged) => handled,
+        Err(Unhandled::Refused(cause)) => {
+            let changes = reply(Err(shortened(format!("{name} cannot handle the message: {cause}"))));
+            Ok(turn.reply(ask, SideTurn { changes, ..SideTurn::default() }))
+        }
+    }
+}
+
+fn check_request(
+    turn: &dyn ShardTurn,
+    id: &str,
+    operation: &WorkflowOperation,
+    call: &EntityCall,
+) -> Result<(), Cause> {
+    if call.flags.is_foreign && !operation.is_for_clients() {
+        return Err(Cause::Denied);
+    }
+    let (label, bytes) = match operation {
+        WorkflowOperation::Start { workflow, input } => (workflow.as_str(), input.len()),
+        WorkflowOperation::Signal { step, value } => (step.as_str(), value.len()),
+        WorkflowOperation::Cancel
+        | WorkflowOperation::Resume
+        | WorkflowOperation::Kill
+        | WorkflowOperation::Timer { .. }
+        | WorkflowOperation::Reply { .. } => (id, 0),
+    };
+    if !is_label(id) || !is_label(label) {
+        return Err(Cause::Decode);
+    }
+    if bytes > value_bytes_max(turn) { Err(Cause::TooLarge) } else { Ok(()) }
 }

@@ -2,41 +2,75 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::task::Waker;
 
 use tokio::sync::oneshot;
 
+use crate::actor::ActorSystem;
+use crate::services::entities::kinds::Kinds;
+use crate::services::entities::workflows::call_permits::CallPermits;
 use crate::services::entities::workflows::execution::Execution;
 use crate::services::entities::workflows::history::WorkflowEnd;
 use crate::services::entities::workflows::name::WorkflowName;
 use crate::services::entities::workflows::task::ReadyWorkflows;
 
-#[derive(Default)]
+/// What the workflows of all shards of one pool on a node share.
+pub(crate) struct WorkflowHost {
+    pub(super) system: ActorSystem,
+    pub(super) kinds: Kinds,
+    pub(super) calls: CallPermits,
+}
+
+impl WorkflowHost {
+    pub(crate) fn new(system: ActorSystem, kinds: Kinds) -> Arc<Self> {
+        Arc::new(Self { system, calls: CallPermits::new(&kinds), kinds })
+    }
+}
+
+/// The workflows of one shard.
 pub(crate) struct Executions {
+    pub(super) host: Arc<WorkflowHost>,
     /// Those that run, or have changes that are not committed. All others are only in the journal.
-    pub(crate) by_name: BTreeMap<WorkflowName, Box<Execution>>,
-    pub(crate) ready: Arc<ReadyWorkflows>,
+    pub(super) by_name: BTreeMap<WorkflowName, Box<Execution>>,
+    pub(super) ready: Arc<ReadyWorkflows>,
     /// Those to advance when a round is committed.
-    pub(crate) unsettled: BTreeSet<(u64, WorkflowName)>,
+    pub(super) unsettled: BTreeSet<(u64, WorkflowName)>,
     /// Those that wait for a record on the disk, with its name.
-    pub(crate) unread: Vec<(WorkflowName, String)>,
-    pub(crate) is_reading: bool,
-    pub(crate) waiters: BTreeMap<WorkflowName, Vec<oneshot::Sender<WorkflowEnd>>>,
+    pub(super) unread: Vec<(WorkflowName, String)>,
+    pub(super) is_reading: bool,
+    pub(super) waiters: BTreeMap<WorkflowName, Vec<oneshot::Sender<WorkflowEnd>>>,
 }
 
 impl Executions {
+    pub(crate) fn new(host: Arc<WorkflowHost>) -> Self {
+        let (by_name, ready, unsettled, unread, waiters) = Default::default();
+        Self { host, by_name, ready, unsettled, unread, is_reading: false, waiters }
+    }
+
+    /// Wakes this task when the future of a workflow can go on.
+    pub(crate) fn register(&self, waker: &Waker) {
+        self.ready.waker.register(waker);
+    }
+
+    /// A workflow that is in memory.
+    pub(crate) fn find(&self, name: &WorkflowName) -> Option<&Execution> {
+        self.by_name.get(name).map(Box::as_ref)
+    }
+
     /// Forgets everything, and queues the workflows that the next tenure has to replay.
-    pub(crate) fn reset(&mut self, runnable: Vec<WorkflowName>) {
-        *self = Self { ready: self.ready.clone(), is_reading: self.is_reading, ..Self::default() };
+    pub(super) fn reset(&mut self, runnable: Vec<WorkflowName>) {
+        *self =
+            Self { ready: self.ready.clone(), is_reading: self.is_reading, ..Self::new(self.host.clone()) };
         *self.ready.names.lock() = runnable.into();
     }
 
     /// Has a workflow advanced. The region does that before it returns to its mailbox, so nothing is woken.
-    pub(crate) fn queue(&self, name: WorkflowName) {
+    pub(super) fn queue(&self, name: WorkflowName) {
         self.ready.names.lock().push_back(name);
     }
 
     /// Takes an execution back. Once it is only in the journal, its callers get its result.
-    pub(crate) fn put(&mut self, execution: Box<Execution>) {
+    pub(super) fn put(&mut self, execution: Box<Execution>) {
         let name = execution.name.clone();
         if execution.open_round().is_none() && execution.task.is_none() {
             let Some((end, _)) = &execution.history.ended else { return };
@@ -48,12 +82,12 @@ impl Executions {
     }
 
     /// The execution's changes are in this round.
-    pub(crate) fn written(&mut self, execution: &mut Execution, round: u64) {
+    pub(super) fn written(&mut self, execution: &mut Execution, round: u64) {
         execution.written(round);
         self.unsettled.insert((round, execution.name.clone()));
     }
 
-    pub(crate) fn forget_gone_waiters(&mut self) {
+    pub(super) fn forget_gone_waiters(&mut self) {
         self.waiters.retain(|_, waiters| {
             waiters.retain(|waiter| !waiter.is_closed());
             !waiters.is_empty()

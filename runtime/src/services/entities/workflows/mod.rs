@@ -1,13 +1,13 @@
 //! Workflows: `async fn`s that run beside their entity on the shard's owner, and go on at the next owner from their stored steps.
 //!
 //! A workflow's `history` is a side record of the shard's journal, so it moves, pages and is backed up like an entity. An `execution` runs the
-//! function against it, and needs no region. `scheduler`, `delivery` and `waiting` connect executions to a region, and `handle` to callers.
+//! function against it, and needs no region. `scheduler`, `delivery` and `waiting` connect executions to a shard, and `handle` to callers.
 
 pub(crate) mod call_permits;
 pub(crate) mod context;
 mod decision;
 pub(crate) mod definition;
-mod delivery;
+pub(crate) mod delivery;
 pub(crate) mod error;
 pub(crate) mod execution;
 pub(crate) mod executions;

@@ -8,16 +8,17 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::actor::number_of;
-use crate::services::entities::entity::kind_of;
-use crate::services::entities::hosting::region::{HostContext, Region, RegionHandler};
 use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::side_records::{SideRecord, is_label};
+use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::workflows::executions::Executions;
 use crate::services::entities::workflows::history::WorkflowHistory;
 use crate::services::entities::workflows::messages::{
-    AwaitForClient, AwaitReply, AwaitWorkflow, WorkflowOperation, WorkflowRequest,
+    AwaitReply, AwaitWorkflow, WorkflowOperation, WorkflowRequest,
 };
 use crate::services::entities::workflows::name::WorkflowName;
-use crate::services::replicated::{LeaderRequest, Proof, Replicated};
+use crate::services::replicated::Replicated;
 use crate::wire::{WireId, decode};
 
 /// Maximum time for which one request waits.
@@ -25,38 +26,27 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 /// How many of the shard's latest sends are searched for a start.
 const SEARCHED_MAX: u64 = 100_000;
 
-impl RegionHandler<AwaitForClient> for Region {
-    type Result = ResponseFuture<AwaitReply>;
-
-    fn handle(&mut self, AwaitForClient(request): AwaitForClient) -> Self::Result {
-        if !self.host.kinds.is_open(kind_of(&request.entity)) {
-            return Box::pin(ready(AwaitReply::Denied));
-        }
-        self.handle(request)
-    }
-}
-
-impl RegionHandler<AwaitWorkflow> for Region {
-    type Result = ResponseFuture<AwaitReply>;
-
-    fn handle(&mut self, AwaitWorkflow { entity, id, wait_ms }: AwaitWorkflow) -> Self::Result {
-        let Some(tenure) = self.owner.tenure() else {
-            return Box::pin(ready(AwaitReply::Elsewhere(self.host_elsewhere())));
-        };
+impl Executions {
+    /// Call it only while this node owns the shard.
+    pub(crate) fn wait(
+        &mut self,
+        turn: &dyn ShardTurn,
+        AwaitWorkflow { entity, id, wait_ms }: AwaitWorkflow,
+    ) -> ResponseFuture<AwaitReply> {
         if !is_label(&id) {
             return Box::pin(ready(AwaitReply::NotFound));
         }
-        let (name, host, journal) =
-            (WorkflowName::new(&entity, &id), self.host.clone(), self.journal.clone());
-        let is_open = self.workflows.by_name.contains_key(&name)
+        let (name, pages, journal) =
+            (WorkflowName::new(&entity, &id), turn.shard().pages.clone(), turn.shard().journal.clone());
+        let is_open = self.by_name.contains_key(&name)
             || has(&journal, &name, SideRecord::Open)
             || (!has(&journal, &name, SideRecord::Ended) && journal.inspect(|it| is_starting(it, &name)));
         let end = (is_open && wait_ms > 0).then(|| {
             let (waiter, end) = oneshot::channel();
-            self.workflows.waiters.entry(name.clone()).or_default().push(waiter);
+            self.waiters.entry(name.clone()).or_default().push(waiter);
             end
         });
-        let is_current = self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Either));
+        let is_current = turn.is_current();
         Box::pin(async move {
             if let Some(end) = end
                 && let Ok(Ok(end)) = timeout(Duration::from_millis(wait_ms).min(WAIT_MAX), end).await
@@ -67,7 +57,7 @@ impl RegionHandler<AwaitWorkflow> for Region {
             if !has(&journal, &name, SideRecord::Ended) && !is_current.await {
                 return AwaitReply::Elsewhere(None);
             }
-            stored_state(&host, &journal, &name).await
+            stored_state(&pages, &journal, &name).await
         })
     }
 }
@@ -86,7 +76,7 @@ fn is_starting(journal: &Journal, name: &WorkflowName) -> bool {
     })
 }
 
-async fn stored_state(host: &HostContext, journal: &Replicated<Journal>, name: &WorkflowName) -> AwaitReply {
+async fn stored_state(pages: &Pages, journal: &Replicated<Journal>, name: &WorkflowName) -> AwaitReply {
     let records = [SideRecord::Ended, SideRecord::Paused, SideRecord::Open].map(|it| name.record(it));
     let (found, is_starting) = journal.inspect(|journal| {
         let found = records.map(|record| journal.find(&record));
@@ -95,7 +85,7 @@ async fn stored_state(host: &HostContext, journal: &Replicated<Journal>, name: &
     });
     let ended = match found {
         [Some(ended), ..] if ended.paged_bytes() == 0 => Some(ended),
-        [Some(ended), ..] => host.pages.on_reader(move || ended.whole().ok()).await.flatten(),
+        [Some(ended), ..] => pages.on_reader(move || ended.whole().ok()).await.flatten(),
         [None, Some(_), _] => return AwaitReply::Paused,
         [None, None, Some(_)] => return AwaitReply::Running,
         [None, None, None] if is_starting => return AwaitReply::Running,

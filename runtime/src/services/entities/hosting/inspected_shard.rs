@@ -3,7 +3,6 @@
 //! The work for each answer is bounded, because it runs on the shard's thread and holds the journal's lock.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::ready;
 use std::time::Duration;
 
 use actix::{MessageResult, ResponseFuture};
@@ -19,13 +18,17 @@ use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, KindSummary, MessageExcerpt, RetrySend, SendProgress, ShardIds,
     ShardSends, StoredEntity, StoredReminder, StoredSend,
 };
-use crate::services::replicated::{LeaderRequest, Proof, Replicated};
+use crate::services::entities::routing::messages::{AskFailedSends, DropSend, SendState};
+use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::replicated::Replicated;
 
 /// Maximum number of sends or reminders that one answer looks at.
 const SEARCHED_MAX: usize = 100_000;
 /// Maximum number of reminders in an answer, and of the characters of each name.
 const REMINDERS_MAX: usize = 100;
 const NAME_CHARS_MAX: usize = 256;
+/// Maximum number of failed sends that one shard lists.
+const LISTED_MAX: usize = 100;
 /// Maximum number of sends in an answer.
 const SENDS_MAX: usize = 20;
 /// Maximum size of a message whose fields are shown.
@@ -137,15 +140,41 @@ impl RegionHandler<RetrySend> for Region {
     }
 }
 
-impl Region {
-    /// Whether this node owns the shard, and its journal has all that was acknowledged. A replaced host would show an old state.
-    pub(crate) fn is_current(&self) -> ResponseFuture<bool> {
-        match self.owner.tenure() {
-            Some(tenure) => self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Either)),
-            None => Box::pin(ready(false)),
-        }
-    }
+impl RegionHandler<AskFailedSends> for Region {
+    type Result = MessageResult<AskFailedSends>;
 
+    fn handle(&mut self, _: AskFailedSends) -> Self::Result {
+        let failed =
+            self.outbox_sender.queues().flat_map(|queue| queue.failed(self.shard, LISTED_MAX, |_| true));
+        let mut sends: Vec<_> = failed.take(LISTED_MAX).collect();
+        sends.sort_by_key(|send| send.number);
+        MessageResult(self.owner.tenure().map(|_| sends))
+    }
+}
+
+impl RegionHandler<DropSend> for Region {
+    type Result = MessageResult<DropSend>;
+
+    fn handle(&mut self, DropSend { number }: DropSend) -> Self::Result {
+        if self.owner.tenure().is_none() {
+            return MessageResult(SendState::Undecided);
+        }
+        if !self.journal.inspect(|journal| journal.outbox().contains(number)) {
+            return MessageResult(SendState::Absent);
+        }
+        let Some(envelope) = self.outbox_sender.queues().find_map(|queue| queue.take_retrying(number)) else {
+            return MessageResult(SendState::Undecided);
+        };
+        let (node, entity) = (self.host.system.name(), &*envelope.entity);
+        tracing::warn!(%node, shard = self.shard, number, entity, "an operator has dropped a send that failed");
+        self.arrived.push(number);
+        self.gather_arrived();
+        self.work();
+        MessageResult(SendState::Dropping)
+    }
+}
+
+impl Region {
     /// The last cause and the number of attempts of those of these sends that wait for a retry.
     fn failures(&self, numbers: &[u64]) -> BTreeMap<u64, (String, u32)> {
         let queues = self.outbox_sender.queues().take_while(|_| !numbers.is_empty());

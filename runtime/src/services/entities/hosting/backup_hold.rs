@@ -1,4 +1,4 @@
-//! The steps of a shard's owner in a consistent cut. `cut` says why they are enough.
+//! The steps of a shard's owner in a consistent cut. `backup::cut` says why they are enough.
 
 use std::future::ready;
 use std::time::Duration;

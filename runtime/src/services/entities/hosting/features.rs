@@ -1,0 +1,125 @@
+//! Calls the features of a region: workflows, idempotency keys and feeds. `side_messages` passes them the messages to entities.
+
+use std::future::ready;
+
+use actix::ResponseFuture;
+
+use crate::services::entities::admin::inspected_workflows::{list_workflows, show_workflow};
+use crate::services::entities::entity::kind_of;
+use crate::services::entities::feeds::messages::{AskFeed, FeedReply};
+use crate::services::entities::feeds::owned_feeds::{OwnedFeed, OwnedFeeds};
+use crate::services::entities::hosting::region::{Region, RegionHandler};
+use crate::services::entities::idempotency::handling::IdempotencyKeys;
+use crate::services::entities::routing::workflow_messages::{
+    AskWorkflow, AskWorkflows, ShardWorkflows, StoredWorkflow,
+};
+use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::workflows::executions::Executions;
+use crate::services::entities::workflows::messages::{AwaitForClient, AwaitReply, AwaitWorkflow};
+
+impl Region {
+    pub(super) fn with_workflows<T>(
+        &mut self,
+        work: impl FnOnce(&mut Executions, &mut dyn ShardTurn) -> T,
+    ) -> T {
+        let mut workflows = self.workflows.take().expect("a turn does not call the workflows");
+        let result = work(&mut workflows, self);
+        self.workflows = Some(workflows);
+        result
+    }
+
+    pub(super) fn with_keys<T>(
+        &mut self,
+        work: impl FnOnce(&mut IdempotencyKeys, &mut dyn ShardTurn) -> T,
+    ) -> T {
+        let mut keys = std::mem::take(&mut self.keys);
+        let result = work(&mut keys, self);
+        self.keys = keys;
+        result
+    }
+
+    /// A tenure has begun or ended. Call it before the tenure's first change: a round without the heads of the feeds interrupts them.
+    pub(super) fn renew_features(&mut self) {
+        let (tenure, host) = (self.tenure, self.host.clone());
+        self.feeds = OwnedFeeds::default();
+        if let Some(tenure) = tenure {
+            for (kind, options) in host.kinds.feeds() {
+                let feed = OwnedFeed::open(self, tenure, kind, options);
+                self.feeds.insert(feed);
+            }
+            self.feeds.start(&host.system);
+        }
+        self.keys = IdempotencyKeys::default();
+        self.with_workflows(|workflows, turn| workflows.renew(turn, tenure));
+    }
+
+    /// Advances some of the workflows that can go on, and gives their number. Reads the records for which others wait.
+    pub(super) fn advance_workflows(&mut self) -> usize {
+        let (advanced, unread) = self.with_workflows(|it, turn| (it.advance(turn), it.begin_read()));
+        if let Some(batch) = unread {
+            let paged = self.paged(batch.iter().map(|(_, record)| record));
+            self.read_then(paged, move |region| {
+                region.with_workflows(|workflows, turn| workflows.end_read(turn, batch));
+                region.advance_workflows();
+                region.work();
+            });
+        }
+        advanced
+    }
+
+    pub(super) fn tick_feeds(&mut self) {
+        let offsets = self.feeds.tick();
+        if !offsets.is_empty() {
+            for offset in offsets {
+                self.gather([offset]);
+            }
+            self.work();
+        }
+    }
+}
+
+impl RegionHandler<AwaitForClient> for Region {
+    type Result = ResponseFuture<AwaitReply>;
+
+    fn handle(&mut self, AwaitForClient(request): AwaitForClient) -> Self::Result {
+        if !self.host.kinds.is_open(kind_of(&request.entity)) {
+            return Box::pin(ready(AwaitReply::Denied));
+        }
+        self.handle(request)
+    }
+}
+
+impl RegionHandler<AwaitWorkflow> for Region {
+    type Result = ResponseFuture<AwaitReply>;
+
+    fn handle(&mut self, ask: AwaitWorkflow) -> Self::Result {
+        if self.owner.tenure().is_none() {
+            return Box::pin(ready(AwaitReply::Elsewhere(self.host_elsewhere())));
+        }
+        self.with_workflows(|workflows, turn| workflows.wait(turn, ask))
+    }
+}
+
+impl RegionHandler<AskWorkflows> for Region {
+    type Result = ResponseFuture<Option<ShardWorkflows>>;
+
+    fn handle(&mut self, ask: AskWorkflows) -> Self::Result {
+        list_workflows(self, ask)
+    }
+}
+
+impl RegionHandler<AskWorkflow> for Region {
+    type Result = ResponseFuture<Option<StoredWorkflow>>;
+
+    fn handle(&mut self, ask: AskWorkflow) -> Self::Result {
+        self.with_workflows(|workflows, turn| show_workflow(workflows, turn, ask))
+    }
+}
+
+impl RegionHandler<AskFeed> for Region {
+    type Result = ResponseFuture<Option<FeedReply>>;
+
+    fn handle(&mut self, ask: AskFeed) -> Self::Result {
+        self.feeds.read(self, ask)
+    }
+}

@@ -1,0 +1,66 @@
+//! A region's answers to members that ask all shards: where its log ends, for a recovery, and which kinds it stores, for a new pool.
+
+use std::future::ready;
+
+use actix::ResponseFuture;
+
+use crate::node::Node;
+use crate::services::entities::entity::kind_of;
+use crate::services::entities::hosting::region::{Region, RegionHandler};
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::routing::messages::{AskReplica, AskStoredKinds, ReplicaReport};
+use crate::services::offline::term_at;
+use crate::services::replicated::{Audience, LeaderRequest, Proof};
+
+impl RegionHandler<AskReplica> for Region {
+    type Result = ResponseFuture<Option<ReplicaReport>>;
+
+    fn handle(&mut self, _: AskReplica) -> Self::Result {
+        let (journal, node) = (self.journal.clone(), Node::around(&self.host.system));
+        let service = self.host.placements.pool.group(self.shard);
+        // A group that sleeps does not notice what it has lost.
+        journal.replica().wake();
+        Box::pin(async move {
+            let (node, status) = (node?, journal.status().await.ok()?);
+            let (index, membership) = (status.durable_index, &status.membership);
+            // Only a replica with a leader compacts the entry away meanwhile.
+            let term = term_at(node.drivers()?.store(), &service, index).await.unwrap_or(status.term);
+            Some(ReplicaReport {
+                end: (term.0, index.0),
+                membership: membership.encode(),
+                has_voice: membership.member(status.id).is_some() && !status.flaws.contains_key(&status.id),
+                knows_leader: status.leader.is_some(),
+            })
+        })
+    }
+}
+
+impl RegionHandler<AskStoredKinds> for Region {
+    type Result = ResponseFuture<Option<Vec<String>>>;
+
+    fn handle(&mut self, AskStoredKinds { mut kinds }: AskStoredKinds) -> Self::Result {
+        let Some(tenure) = self.owner.tenure() else {
+            // Wakes a group that sleeps.
+            self.host_elsewhere();
+            return Box::pin(ready(None));
+        };
+        let journal = self.journal.clone();
+        Box::pin(async move {
+            // An owner that was replaced lacks the latest entities.
+            journal.replica().answer(Audience::Members, LeaderRequest::ReadIndex(Proof::Round)).await.ok()?;
+            journal.inspect(|journal| {
+                kinds.retain(|kind| stores(journal, kind));
+                (journal.succession().tenure() == tenure).then_some(kinds)
+            })
+        })
+    }
+}
+
+/// Whether an entity of the kind has a record or a reminder.
+fn stores(journal: &mut Journal, kind: &str) -> bool {
+    let outbox = journal.outbox();
+    let fired = outbox.after(0).filter(|(number, _)| outbox.is_cancelled(*number).is_some());
+    let reminders = outbox.reminders().map(|(_, posted)| posted);
+    let is_reminded = fired.map(|(_, posted)| posted).chain(reminders).any(|it| kind_of(&it.to) == kind);
+    is_reminded || journal.table().kinds().get(kind).is_some_and(|count| *count > 0)
+}

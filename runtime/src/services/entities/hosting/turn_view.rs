@@ -1,0 +1,147 @@
+//! The region's side of [`ShardTurn`].
+
+use std::future::ready;
+
+use actix::ResponseFuture;
+use bytes::Bytes;
+use synod_protocols::shard::OwnerEpoch;
+
+use crate::error::Cause;
+use crate::services::entities::entity::kind_of;
+use crate::services::entities::hosting::region::Region;
+use crate::services::entities::kinds::EntityWork;
+use crate::services::entities::persistence::change::ShardChange;
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::routing::packing::CallResult;
+use crate::services::entities::shard_turn::{
+    AnswerWrapper, Changed, EntityReadiness, ShardContext, ShardTurn, SideMessage, SideTurn, Unhandled,
+    WorkCheck,
+};
+use crate::services::replicated::{LeaderRequest, Proof};
+
+impl ShardTurn for Region {
+    fn shard(&self) -> ShardContext<'_> {
+        ShardContext {
+            number: self.shard,
+            shards: self.host.options.shards,
+            system: &self.host.system,
+            kinds: &self.host.kinds,
+            journal: &self.journal,
+            pages: &self.host.pages,
+            round_bytes_max: self.round_bytes_max,
+        }
+    }
+
+    fn tenure(&self) -> Option<OwnerEpoch> {
+        self.owner.tenure()
+    }
+
+    fn is_current(&self) -> ResponseFuture<bool> {
+        match self.owner.tenure() {
+            Some(tenure) => self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Either)),
+            None => Box::pin(ready(false)),
+        }
+    }
+
+    fn record(&self, name: &str) -> Result<Option<EntityRecord>, Unhandled> {
+        match self.fetched.get(name) {
+            Some(Ok(record)) => Ok(Some(record.clone())),
+            Some(Err(error)) => {
+                let node = self.host.system.name();
+                tracing::error!(%node, record = name, %error, "a record cannot be read from the disk: restart this node");
+                Err(Cause::Stopped.into())
+            }
+            None => match self.journal.inspect(|journal| journal.find(name)) {
+                Some(record) if record.paged_bytes() > 0 => Err(Unhandled::Paged),
+                found => Ok(found),
+            },
+        }
+    }
+
+    fn is_settled(&self, round: u64) -> bool {
+        self.owner.is_settled(round)
+    }
+
+    fn last_round(&self) -> u64 {
+        self.backlog.last
+    }
+
+    fn has_room(&self) -> bool {
+        !self.is_full()
+    }
+
+    fn stage(&mut self, changes: Vec<ShardChange>) -> u64 {
+        self.gather(changes)
+    }
+
+    fn prepare_entity(&mut self, entity: &str) -> Result<EntityReadiness, Cause> {
+        if let Some((round, _)) = self.parked.get(entity).filter(|(round, _)| !self.is_settled(*round)) {
+            return Ok(EntityReadiness::After(*round));
+        }
+        let is_awake = self.residents.contains(entity) || self.wake(entity)?;
+        Ok(if is_awake { EntityReadiness::Awake } else { EntityReadiness::Paged })
+    }
+
+    fn run_work(
+        &mut self,
+        entity: &str,
+        work: EntityWork<'_>,
+        check: WorkCheck<'_>,
+    ) -> Result<(Bytes, Changed), String> {
+        let ran = self.run_entity(entity, work).and_then(|(result, changed)| {
+            check(&result, &changed)?;
+            self.admit(0, &changed.actions)?;
+            Ok((result, changed))
+        });
+        ran.map_err(|mut failed| {
+            let reason = failed.reason.take().unwrap_or_else(|| failed.cause.to_string());
+            self.undo(entity, failed);
+            reason
+        })
+    }
+
+    fn stage_work(&mut self, entity: &str, changed: Changed) -> u64 {
+        self.gather_turn(entity, changed.actions, changed.state)
+    }
+
+    fn run_and_reply(
+        &mut self,
+        SideMessage { origin, entity, call }: SideMessage<'_>,
+        work: EntityWork<'_>,
+        wrap: AnswerWrapper<'_>,
+    ) -> Result<usize, Unhandled> {
+        if !self.residents.contains(entity) && !self.wake(entity)? {
+            return Err(Unhandled::Paged);
+        }
+        let began = self.host.system.core.now();
+        let ran = self.run_entity(entity, work).and_then(|(answer, mut changed)| {
+            let (answer, further) = wrap(answer)?;
+            let answer = CallResult::Success(answer);
+            changed.actions.extend(further);
+            changed.actions.push(self.receipt(origin, &answer));
+            self.admit(origin.id.sender, &changed.actions)?;
+            Ok((answer, changed))
+        });
+        let ran = ran.map_err(|failed| self.undo(entity, failed));
+        let time = self.host.system.core.now().since(began);
+        self.metrics.count_message(kind_of(entity), time, ran.as_ref().err().copied());
+        let (answer, changed) = ran?;
+        Ok(self.hold(origin, &call.entity, answer, changed, 0))
+    }
+
+    fn reply(&mut self, SideMessage { origin, call, .. }: SideMessage<'_>, turn: SideTurn) -> usize {
+        let (answer, mut actions) = (CallResult::Success(turn.answer), turn.changes);
+        if !actions.is_empty() {
+            actions.push(self.receipt(origin, &answer));
+        }
+        self.hold(origin, &call.entity, answer, Changed { actions, ..Changed::default() }, turn.after)
+    }
+
+    fn draw(&mut self) -> u64 {
+        self.names.next_u64()
+    }
+
+    fn warn(&mut self, entity: &str, what: &str, reason: &str) {
+        self.complain(entity, what, reason);
+    }
+}

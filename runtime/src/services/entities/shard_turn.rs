@@ -1,0 +1,172 @@
+//! The view of a shard that its region gives to a feature, such as workflows, idempotency keys or feeds.
+//!
+//! A feature owns its state, and reaches the shard only through this view. It imports nothing from `hosting`.
+
+use std::sync::Arc;
+
+use actix::ResponseFuture;
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use synod_protocols::shard::{MessageId, OwnerEpoch};
+
+use crate::actor::ActorSystem;
+use crate::error::Cause;
+use crate::services::entities::kinds::{EntityWork, Failed, Kinds};
+use crate::services::entities::persistence::change::ShardChange;
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::pages::Pages;
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::routing::packing::EntityCall;
+use crate::services::replicated::Replicated;
+use crate::wire::decode;
+
+/// Reads records, stages changes, runs entities and replies. A send is a change.
+///
+/// Reads show only committed rounds, so a feature remembers what it has staged until that round is settled.
+pub(crate) trait ShardTurn {
+    fn shard(&self) -> ShardContext<'_>;
+
+    /// `None` unless this node owns the shard.
+    fn tenure(&self) -> Option<OwnerEpoch>;
+
+    /// Whether this node owns the shard, and its journal has all that was acknowledged.
+    fn is_current(&self) -> ResponseFuture<bool>;
+
+    /// A committed record.
+    fn record(&self, name: &str) -> Result<Option<EntityRecord>, Unhandled>;
+
+    /// Whether a round is committed, and the journal has it.
+    fn is_settled(&self, round: u64) -> bool;
+
+    /// The last round with changes. Zero for none in this tenure.
+    fn last_round(&self) -> u64;
+
+    /// Whether further changes may be staged.
+    fn has_room(&self) -> bool;
+
+    /// Stages changes that take effect together and fit into one round. Gives that round.
+    fn stage(&mut self, changes: Vec<ShardChange>) -> u64;
+
+    /// Wakes an entity for [`ShardTurn::run_work`].
+    fn prepare_entity(&mut self, entity: &str) -> Result<EntityReadiness, Cause>;
+
+    /// Runs work without a caller on an entity that is awake. Pass its changes to [`ShardTurn::stage_work`] at once.
+    /// If the work or `check` fails, the entity is unchanged.
+    fn run_work(
+        &mut self,
+        entity: &str,
+        work: EntityWork<'_>,
+        check: WorkCheck<'_>,
+    ) -> Result<(Bytes, Changed), String>;
+
+    /// Gives the last round with these changes.
+    fn stage_work(&mut self, entity: &str, changed: Changed) -> u64;
+
+    /// Lets the entity handle a wrapped message, and replies. Gives the size of the answer.
+    fn run_and_reply(
+        &mut self,
+        message: SideMessage<'_>,
+        work: EntityWork<'_>,
+        wrap: AnswerWrapper<'_>,
+    ) -> Result<usize, Unhandled>;
+
+    /// Stages the changes with the message's receipt, and replies once they are committed. Gives the size of the answer.
+    fn reply(&mut self, message: SideMessage<'_>, turn: SideTurn) -> usize;
+
+    /// A random number from the shard's seed.
+    fn draw(&mut self) -> u64;
+
+    /// Logs a warning about an entity, at a bounded rate.
+    fn warn(&mut self, entity: &str, what: &str, reason: &str);
+}
+
+/// Accepts or refuses the result and the changes of some work.
+pub(crate) type WorkCheck<'a> = &'a dyn Fn(&Bytes, &Changed) -> Result<(), Failed>;
+/// Turns an entity's answer into that of the wrapping message, and into further changes.
+pub(crate) type AnswerWrapper<'a> = &'a mut dyn FnMut(Bytes) -> Result<(Bytes, Vec<ShardChange>), Failed>;
+
+/// The parts of a shard that stay the same while this node keeps it.
+#[derive(Clone, Copy)]
+pub(crate) struct ShardContext<'a> {
+    pub(crate) number: u32,
+    /// The number of shards in its pool.
+    pub(crate) shards: u32,
+    pub(crate) system: &'a ActorSystem,
+    pub(crate) kinds: &'a Kinds,
+    pub(crate) journal: &'a Replicated<Journal>,
+    pub(crate) pages: &'a Arc<Pages>,
+    /// Maximum size of the changes in one round.
+    pub(crate) round_bytes_max: usize,
+}
+
+/// A message to an entity that a feature handles.
+#[derive(Clone, Copy)]
+pub(crate) struct SideMessage<'a> {
+    pub(crate) origin: CallOrigin,
+    pub(crate) entity: &'a str,
+    pub(crate) call: &'a EntityCall,
+}
+
+/// Whether an entity can run work now.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum EntityReadiness {
+    Awake,
+    /// It can wake once this round is settled.
+    After(u64),
+    /// Its record is on the disk.
+    Paged,
+}
+
+/// A message, and the first one of its sender whose answer may not have arrived.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CallOrigin {
+    pub(crate) id: MessageId,
+    pub(crate) first: u64,
+}
+
+/// Why a message was not handled.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Unhandled {
+    /// A record is on the disk. It is read when the message comes again.
+    Paged,
+    Refused(Cause),
+}
+
+impl From<Cause> for Unhandled {
+    fn from(cause: Cause) -> Self {
+        Self::Refused(cause)
+    }
+}
+
+/// What a message does that does not touch its entity.
+#[derive(Default)]
+pub(crate) struct SideTurn {
+    pub(crate) answer: Bytes,
+    pub(crate) changes: Vec<ShardChange>,
+    /// Without changes: the round on which the answer depends.
+    pub(crate) after: u64,
+}
+
+/// What a message changes, in two parts that may go into different rounds.
+#[derive(Default)]
+pub(crate) struct Changed {
+    pub(crate) actions: Vec<ShardChange>,
+    /// The state that replaces the events, and their count.
+    pub(crate) state: Vec<ShardChange>,
+    /// Why the state is not saved although that is due.
+    pub(crate) unsaved: Option<String>,
+}
+
+/// Fails if the changes of one message take more than `most` bytes.
+pub(crate) fn check_size(bytes: usize, most: usize) -> Result<(), Failed> {
+    if bytes <= most {
+        return Ok(());
+    }
+    let reason = format!("its events, sends and reminders take {bytes} bytes, and the maximum is {most}");
+    Err(Failed::at_limit(Cause::TooLarge, reason))
+}
+
+/// Decodes from a copy, so that a stored part does not keep its whole bundle in memory.
+pub(crate) fn side_body<T: DeserializeOwned>(call: &EntityCall) -> Result<T, Cause> {
+    decode(&call.body, usize::MAX).map_err(|_| Cause::Decode)
+}
