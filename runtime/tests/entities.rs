@@ -22,6 +22,7 @@ mod sweep;
 mod tape;
 mod transfers;
 mod transient;
+mod upgrade;
 mod versions;
 mod workflows;
 mod world;

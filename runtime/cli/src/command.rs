@@ -30,6 +30,7 @@ use crate::store::StoreCommand;
 use crate::token::TokenCommand;
 use crate::tools::{self, ToolCommand};
 use crate::topology::TopologyCommand;
+use crate::upgrade::UpgradeCommand;
 use crate::workflows::WorkflowsCommand;
 
 /// What a new user tries first.
@@ -76,6 +77,7 @@ enum Command {
     Backup(BackupCommand),
     Restore(RestoreCommand),
     Recover(RecoverCommand),
+    Upgrade(UpgradeCommand),
     #[command(flatten)]
     Tool(ToolCommand),
 }
@@ -136,6 +138,7 @@ impl Cli {
             Command::Bft(bft) => bft.run(form),
             Command::Ca(ca) => ca.run(form),
             Command::Token(token) => token.run(form),
+            Command::Upgrade(upgrade) => upgrade.run(form),
             Command::Snapshot(snapshot) => snapshot.run(form),
             Command::Backup(backup) => backup.skipping(sections()).run(form),
             Command::Restore(restore) => restore.skipping(sections()).run(form),

@@ -27,6 +27,7 @@ mod store;
 mod token;
 mod tools;
 mod topology;
+mod upgrade;
 mod workflows;
 
 use std::process::ExitCode;

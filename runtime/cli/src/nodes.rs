@@ -157,7 +157,7 @@ fn delete(connection: &Connection, path: Path, form: Form) -> Result<(), Failure
 }
 
 /// Asking again does no harm.
-fn change(method: Method, path: Path) -> Request {
+pub(crate) fn change(method: Method, path: Path) -> Request {
     Request::change(method, path, Vec::new())
 }
 

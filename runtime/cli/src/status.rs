@@ -54,7 +54,11 @@ impl StatusCommand {
         let options = self.connection.options(&self.map);
         let answers = ask_everybody(&self.connection.of(&self.map))?;
         match form {
-            Form::People => print(text(&answers) + &mends(&uncounted(&answers), &options))?,
+            Form::People => print(
+                text(&answers)
+                    + &mends(&uncounted(&answers), &options)
+                    + &upgrade_note(&answers).unwrap_or_default(),
+            )?,
             Form::Programs => print_json(&answers)?,
         }
         match complaint(&answers) {
@@ -190,6 +194,13 @@ fn registry_line(answers: &[Answered]) -> Option<String> {
             counted(passing.saturating_add(warning).saturating_add(critical), "instance"),
         ),
     })
+}
+
+/// Names the fixes that wait for the end of an upgrade.
+fn upgrade_note(answers: &[Answered]) -> Option<String> {
+    let reports = answers.iter().flat_map(|answer| &answer.status);
+    let fixes = reports.map(|report| &report.awaiting_upgrade).find(|fixes| !fixes.is_empty())?;
+    Some(format!("note: these fixes wait for `synod upgrade finish`: {}\n", printable(&fixes.join("; "))))
 }
 
 /// What operators have to see to, a line each.

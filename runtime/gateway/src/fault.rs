@@ -13,7 +13,7 @@ use synod::node::GroupError;
 use synod::protocols::{LogIndex, Outcome};
 use synod::services::entities::PlacementError;
 use synod::services::kv::{KvCause, KvError};
-use synod::services::members::DepartureError;
+use synod::services::members::{DepartureError, UpgradeError};
 use synod::services::registers::{RegisterCause, RegisterError};
 use synod::services::replicated::ReplicaCause;
 
@@ -117,6 +117,9 @@ pub(crate) enum Fault {
     /// The node does not leave the cluster.
     #[error("{0}")]
     Departure(#[from] DepartureError),
+    /// The upgrade cannot be finished yet; nothing changed.
+    #[error("{0}")]
+    Upgrade(UpgradeError),
     /// The placement of shards was not read or changed.
     #[error(transparent)]
     Placement(#[from] PlacementError),
@@ -168,6 +171,7 @@ impl Fault {
             | Self::ManyWatches { .. }
             | Self::Replaced { .. }
             | Self::Departure(_)
+            | Self::Upgrade(_)
             | Self::Placement(_)
             | Self::NoGroup(_)
             | Self::NoStore(_) => Outcome::NotExecuted,
@@ -179,6 +183,7 @@ impl ResponseError for Fault {
     fn status_code(&self) -> StatusCode {
         match self {
             Self::Malformed(_) | Self::BrokenBody(_) => StatusCode::BAD_REQUEST,
+            Self::Upgrade(_) => StatusCode::CONFLICT,
             Self::SlowBody(_) => StatusCode::REQUEST_TIMEOUT,
             Self::NoRoute(_) | Self::NoGroup(_) | Self::NoStore(_) => StatusCode::NOT_FOUND,
             Self::Register(error) => match &error.cause {

@@ -47,7 +47,8 @@ pub struct NodeBuilder {
     open: BTreeSet<String>,
     log: Option<LogOptions>,
     damaged: DamagedLog,
-    founds_with_majority: bool,
+    /// The parts of the origin that are settings.
+    pub(super) origin: Origin,
     limits: Limits,
     policy: Policy,
     dead_letters: DeadLetterHook,
@@ -93,7 +94,7 @@ impl NodeBuilder {
             open: BTreeSet::new(),
             log: None,
             damaged: DamagedLog::Repair,
-            founds_with_majority: false,
+            origin: Origin::default(),
             limits: Limits::default(),
             policy: Policy::default(),
             dead_letters: DeadLetterHook::default(),
@@ -229,7 +230,7 @@ impl NodeBuilder {
     ///
     /// Use it for the first start only. Two founders that lose their disks while the third is down would found a second, empty cluster.
     pub fn found_with_majority(mut self) -> Self {
-        self.founds_with_majority = true;
+        self.origin.founds_with_majority = true;
         self
     }
 
@@ -345,11 +346,17 @@ impl NodeBuilder {
         drivers: Option<&Drivers>,
         name: &PeerName,
     ) -> Result<Origin, StartError> {
-        let Some(drivers) = drivers else { return Ok(Origin::default()) };
+        let Some(drivers) = drivers else { return Ok(self.origin.clone()) };
         let (store, name) = (drivers.store().clone(), name.clone());
         match env.on_disk("identity", move |disk| origin::read(disk, &store, &name)).await {
             Ok(found) => {
-                Ok(Origin { founds_with_majority: self.founds_with_majority, ..found.unwrap_or_default() })
+                let Origin { founds_with_majority, founds_unfinished, hidden_capabilities, .. } = self.origin;
+                Ok(Origin {
+                    founds_with_majority,
+                    founds_unfinished,
+                    hidden_capabilities,
+                    ..found.unwrap_or_default()
+                })
             }
             Err(source) => {
                 // This gives the directory back. Nothing was written to the log.

@@ -3,6 +3,7 @@
 //! [`crate::node`] re-exports the public names.
 
 mod builder;
+mod earlier_release;
 mod error;
 mod identity;
 mod incarnation;

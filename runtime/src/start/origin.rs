@@ -18,7 +18,7 @@ use crate::storage::{Disk, Store};
 /// The directory is another node's, the node has stopped on it for good, or it cannot be read.
 pub(super) fn read(disk: &dyn Disk, store: &Store, node: &PeerName) -> io::Result<Origin> {
     let has_owner = check_owner(disk, node)?;
-    check_stopped(disk)?;
+    let level = check_stopped(disk)?;
     let origin = of_first_map(store);
     // The first map of an earlier version may be another node's. The cluster checks that, and writes the name then.
     if !has_owner
@@ -29,7 +29,8 @@ pub(super) fn read(disk: &dyn Disk, store: &Store, node: &PeerName) -> io::Resul
     }
     // A recovery leaves this file as it was if it is interrupted, or done by an earlier version.
     let identity = read_identity(disk)?.filter(|identity| !identity.is_earlier_than(origin.last_index));
-    Ok(Origin { identity, ..origin })
+    let level = identity.as_ref().map_or(level, |identity| identity.level.max(level));
+    Ok(Origin { identity, level, is_unused: store.log().recoverable().is_empty(), ..origin })
 }
 
 /// What the log and the snapshot of the first map tell.

@@ -58,11 +58,20 @@ pub struct StatusReport {
     /// The [status](synod::node::Service::status) of each service that has one, by name.
     #[serde(default)]
     pub services: BTreeMap<String, serde_json::Value>,
+    /// The fixes that wait for `synod upgrade finish`. They are no problems.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub awaiting_upgrade: Vec<String>,
 }
 
 impl From<Status> for StatusReport {
     fn from(status: Status) -> Self {
-        Self { status, identity: None, problems: Vec::new(), services: BTreeMap::new() }
+        Self {
+            status,
+            identity: None,
+            problems: Vec::new(),
+            services: BTreeMap::new(),
+            awaiting_upgrade: Vec::new(),
+        }
     }
 }
 

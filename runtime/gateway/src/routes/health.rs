@@ -82,6 +82,10 @@ pub(crate) async fn status(request: HttpRequest, state: Data<GatewayState>) -> R
     let mut report = StatusReport::from(status);
     if let Some(node) = state.first.node() {
         report.identity = node.cluster().ok().and_then(|cluster| cluster.identity());
+        // A cluster that is being founded has no level yet.
+        if report.identity.is_some() {
+            report.awaiting_upgrade = node.fixes_awaiting_upgrade().into_iter().map(str::to_owned).collect();
+        }
         (report.problems, report.services) = join(node.problems(), node.statuses()).await;
     }
     Ok(HttpResponse::Ok().json(report))

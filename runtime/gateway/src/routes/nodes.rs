@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use serde::{Deserialize, Serialize};
-use synod::services::members::{ClusterMember, ClusterStatus, MemberState};
+use synod::services::members::{ClusterMember, ClusterStatus, MemberState, UpgradeError};
 use synod::transport::PeerName;
 
 use crate::fault::Fault;
@@ -94,6 +94,20 @@ pub(crate) async fn remove(request: HttpRequest, state: Data<GatewayState>) -> R
     let name = named(&request);
     let member = deadline.finish(state.first.remove_node(name.clone())).await??;
     Ok(HttpResponse::Ok().json(MemberNode::of(&name, &member)))
+}
+
+/// `POST /admin/upgrade/finish`
+pub(crate) async fn finish_upgrade(
+    request: HttpRequest,
+    state: Data<GatewayState>,
+) -> Result<HttpResponse, Fault> {
+    let deadline = deadline_of(&request, &state)?;
+    let node = state.first.node().ok_or_else(|| Fault::NoRoute(request.path().to_owned()))?;
+    match deadline.finish(node.finish_upgrade()).await? {
+        Ok(()) => Ok(HttpResponse::Ok().json(serde_json::json!({ "finished": true }))),
+        Err(UpgradeError::Map(error)) => Err(error.into()),
+        Err(refusal) => Err(Fault::Upgrade(refusal)),
+    }
 }
 
 fn deadline_of(request: &HttpRequest, state: &GatewayState) -> Result<Deadline, Fault> {

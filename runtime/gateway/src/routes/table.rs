@@ -99,7 +99,7 @@ fn of_groups() -> [Route; 4] {
     ]
 }
 
-fn of_the_cluster() -> [Route; 17] {
+fn of_the_cluster() -> [Route; 18] {
     let (drain, remove) = (Right::admin("lets nodes be drained"), Right::admin("lets nodes be removed"));
     let drop_send = Right::admin("lets sends be dropped");
     [
@@ -118,6 +118,7 @@ fn of_the_cluster() -> [Route; 17] {
         Route::new(DELETE, "/nodes/{node}", remove, nodes::remove),
         Route::new(PUT, "/nodes/{node}/drain", remove, nodes::drain),
         Route::new(DELETE, "/nodes/{node}/drain", remove, nodes::cancel_drain),
+        Route::new(POST, "/admin/upgrade/finish", Right::admin("finishes upgrades"), nodes::finish_upgrade),
         Route::new(GET, "/healthz", Right::OPEN, health::healthz),
         Route::new(GET, "/readyz", Right::OPEN, health::readyz),
         Route::new(GET, "/metrics", Right::client(), health::metrics),

@@ -10,6 +10,7 @@ use synod_protocols::{LogIndex, NodeId};
 use synod_transport::{Peer, PeerName};
 
 use super::capability::Capability;
+use super::format_level::{FormatLevel, check_level};
 use super::identity::{ClusterIdentity, Greeting};
 use crate::address::node_id;
 
@@ -25,6 +26,14 @@ pub(crate) struct Origin {
     pub(crate) backup: u64,
     /// Whether the founders that answer may found without the others.
     pub(crate) founds_with_majority: bool,
+    /// The formats that the node writes.
+    pub(crate) level: FormatLevel,
+    /// Whether the log has nothing of any service.
+    pub(crate) is_unused: bool,
+    /// For tests: whether a new cluster begins at level 0.
+    pub(crate) founds_unfinished: bool,
+    /// For tests: the bits of capabilities that the node does not announce.
+    pub(crate) hidden_capabilities: u64,
 }
 
 /// Why a node must not serve any longer.
@@ -55,6 +64,10 @@ pub(crate) struct Admission {
     /// The latest greeting of each member that was admitted, with its incarnation. Earlier versions send none.
     greetings: VecMap<PeerName, (u64, Greeting)>,
     eviction: Option<Eviction>,
+    /// Whether this node or a peer has seen most founders empty at once.
+    is_founding: bool,
+    /// The hosts of entities, if this node is one and has no cluster.
+    pub(crate) fixed_hosts: Vec<PeerName>,
 }
 
 impl Admission {
@@ -72,6 +85,8 @@ impl Admission {
             core: None,
             greetings: VecMap::new(),
             eviction: None,
+            is_founding: false,
+            fixed_hosts: Vec::new(),
         }
     }
 
@@ -96,6 +111,7 @@ impl Admission {
     }
 
     pub(crate) fn identify(&mut self, identity: ClusterIdentity) {
+        self.origin.level = self.origin.level.max(identity.level);
         self.origin.identity = Some(identity);
         self.origin.has_entries |= self.is_filled;
         self.version += 1;
@@ -117,8 +133,15 @@ impl Admission {
             backup: self.origin.backup,
             lists_receiver: self.members.contains(receiver),
             has_leader: self.has_leader,
-            capabilities: Capability::OWN,
+            capabilities: self.capabilities(),
+            level: self.origin.level,
+            is_unused: self.origin.is_unused,
+            is_founding: self.is_founding(),
         }
+    }
+
+    const fn capabilities(&self) -> u64 {
+        Capability::OWN & !self.origin.hidden_capabilities
     }
 
     /// A member that is not linked, or has not announced a capability. Outside a cluster, `group` are the members.
@@ -167,6 +190,9 @@ impl Admission {
                 cluster(&theirs)
             )
         });
+        if mismatch.is_none() {
+            check_level(&self.name, ours.capabilities, theirs.level)?;
+        }
         if self.has_entered
             && let Some(other) = &theirs.identity
         {
@@ -181,8 +207,10 @@ impl Admission {
         if let Some(mismatch) = mismatch {
             return Err(mismatch);
         }
+        check_level(&peer.name, theirs.capabilities, self.origin.level)?;
         if self.greetings.get(&peer.name).is_none_or(|(known, _)| *known <= peer.incarnation) {
             self.greetings.insert(peer.name.clone(), (peer.incarnation, theirs));
+            self.learn_level(peer);
         }
         Ok(())
     }
@@ -265,6 +293,70 @@ impl Admission {
             at,
             other: other.clone(),
         })
+    }
+}
+
+/// The rules for the format level.
+impl Admission {
+    pub(crate) fn raise_level(&mut self, level: FormatLevel) {
+        if level > self.origin.level {
+            self.origin.level = level;
+            self.version += u64::from(self.has_entered);
+        }
+    }
+
+    pub(crate) const fn is_founding(&self) -> bool {
+        self.is_founding && self.origin.identity.is_none()
+    }
+
+    /// The highest level that a node has announced. `None` if it is not linked.
+    pub(crate) fn level_read_by(&self, node: &PeerName, linked: &[Peer]) -> Option<FormatLevel> {
+        if *node == self.name {
+            return Some(FormatLevel::read_by(self.capabilities()));
+        }
+        let peer = linked.iter().find(|peer| peer.name == *node)?;
+        Some(FormatLevel::read_by(self.greeting_of(peer).map_or(0, |it| it.capabilities)))
+    }
+
+    /// The level at which a new cluster begins: the highest that all nodes read which this one has met.
+    pub(crate) fn founding_level(&self, linked: &[Peer]) -> FormatLevel {
+        let present = linked.iter().map(|peer| &peer.name).chain([&self.name]);
+        let present = present.filter_map(|node| self.level_read_by(node, linked));
+        let met = self.greetings.iter().map(|(_, (_, it))| FormatLevel::read_by(it.capabilities));
+        present.chain(met).min().filter(|_| !self.origin.founds_unfinished).unwrap_or_default()
+    }
+
+    /// Hosts without a cluster take each other's level. They are new if all of them started on unused logs.
+    pub(crate) fn follow_fixed_hosts(&mut self) {
+        let others = self.fixed_hosts.iter().filter(|host| **host != self.name);
+        let greetings: Vec<_> = others.map(|host| self.greetings.get(host).map(|(_, it)| it)).collect();
+        let is_new = self.origin.is_unused && greetings.iter().all(|it| it.is_some_and(|it| it.is_unused));
+        let founding = if is_new { self.founding_level(&[]) } else { FormatLevel::ZERO };
+        let level = greetings.iter().flatten().map(|it| it.level).fold(founding, Ord::max);
+        self.raise_level(level);
+    }
+
+    fn learn_level(&mut self, peer: &Peer) {
+        if !self.fixed_hosts.is_empty() {
+            return self.follow_fixed_hosts();
+        }
+        let Some(theirs) = self.greeting_of(peer) else { return };
+        match (&self.origin.identity, &theirs.identity) {
+            (Some(_), Some(_)) => self.raise_level(theirs.level),
+            (Some(_), None) | (None, Some(_)) => {}
+            (None, None) => self.is_founding |= theirs.is_founding || self.are_most_founders_empty(),
+        }
+    }
+
+    fn are_most_founders_empty(&self) -> bool {
+        let is_empty = |founder: &&PeerName| {
+            let greeting = self.greetings.get(*founder);
+            greeting.is_some_and(|(_, it)| it.version > 0 && it.is_empty && it.backup == 0)
+        };
+        let others = || self.founders.iter().flatten();
+        self.may_hold_back()
+            && self.origin.backup == 0
+            && 2 * others().filter(is_empty).count() >= others().count()
     }
 }
 

@@ -7,11 +7,13 @@ pub(crate) enum Capability {
     UncountedLeases = 0,
     /// Routes to named pools of shards, and claims its kinds before it hosts them.
     Pools = 1,
+    /// Reads the formats of level 1.
+    FormatLevel1 = 2,
 }
 
 impl Capability {
     /// The bits of all capabilities of this build.
-    pub(crate) const OWN: u64 = Self::UncountedLeases.bit() | Self::Pools.bit();
+    pub(crate) const OWN: u64 = Self::UncountedLeases.bit() | Self::Pools.bit() | Self::FormatLevel1.bit();
 
     pub(crate) const fn bit(self) -> u64 {
         1 << self as u32

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -13,6 +13,7 @@ use synod_transport::{Peer, PeerName, Role};
 use tokio::sync::watch;
 
 use super::admission::Admission;
+use super::format_level::{FormatLevel, check_level};
 use super::identity::GREETING_BYTES_MAX;
 use crate::address::MachineId;
 use crate::wire::{Form, decode, encode};
@@ -30,11 +31,14 @@ pub(crate) struct Greetings {
     pub(crate) first_map: OnceLock<MachineId>,
     /// A copy of [`Admission::may_hold_back`], read for each message of a protocol.
     may_hold_back: AtomicBool,
+    /// A copy of the format level.
+    level: AtomicU8,
 }
 
 impl Greetings {
     pub(crate) fn new(admission: Admission) -> Self {
         Self {
+            level: AtomicU8::new(admission.origin().level.0),
             admission: Mutex::new(admission),
             refused: Mutex::default(),
             changed: watch::Sender::default(),
@@ -46,16 +50,21 @@ impl Greetings {
     /// Reads or changes the admission.
     pub(crate) fn with<T>(&self, work: impl FnOnce(&mut Admission) -> T) -> T {
         let mut admission = self.admission.lock();
-        let state = |admission: &Admission| (admission.version(), admission.eviction().is_some());
+        let state = |it: &Admission| (it.version(), it.eviction().is_some(), it.origin().level);
         let before = state(&admission);
         let result = work(&mut admission);
         if state(&admission) != before {
             self.may_hold_back.store(admission.may_hold_back(), Ordering::Release);
+            self.level.store(admission.origin().level.0, Ordering::Release);
             // Receivers read the admission while they hold the channel.
             drop(admission);
             self.changed.send_replace(());
         }
         result
+    }
+
+    pub(crate) fn level(&self) -> FormatLevel {
+        FormatLevel(self.level.load(Ordering::Acquire))
     }
 
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
@@ -77,7 +86,7 @@ impl Greetings {
         bytes.freeze()
     }
 
-    /// Checks an encoded greeting. Clients and earlier versions have none, and are admitted.
+    /// Checks an encoded greeting. Clients and versions before 0.2.0 have none.
     ///
     /// # Errors
     /// Why the two must not be linked.
@@ -88,8 +97,11 @@ impl Greetings {
         at: Option<SocketAddr>,
         greeting: &[u8],
     ) -> Result<(), String> {
-        if greeting.is_empty() || peer.role == Role::Client {
+        if peer.role == Role::Client {
             return Ok(());
+        }
+        if greeting.is_empty() {
+            return self.record(now, peer, check_level(&peer.name, 0, self.level()));
         }
         let unreadable = |error| format!("the greeting of {} cannot be read: {error}", peer.name);
         let greeting = decode(greeting, GREETING_BYTES_MAX).map_err(unreadable)?;

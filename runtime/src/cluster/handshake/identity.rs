@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use synod_protocols::raft::Restoration;
 use synod_protocols::{LogIndex, NodeId};
 
+use super::format_level::FormatLevel;
 use crate::wire::{Form, encode};
 
 /// Maximum number of predecessors and of lost nodes, so that a greeting fits into a hello.
@@ -36,6 +37,9 @@ pub(crate) struct ClusterIdentity {
     pub(crate) predecessors: Vec<u64>,
     /// The nodes that those recoveries gave up.
     pub(crate) lost: Vec<NodeId>,
+    /// The row of the first map has the present level. Other copies may have an earlier one.
+    #[serde(default)]
+    pub(crate) level: FormatLevel,
 }
 
 /// What a member tells another one about its cluster.
@@ -56,6 +60,15 @@ pub(crate) struct Greeting {
     /// A bit for each capability of the sender.
     #[serde(default)]
     pub(crate) capabilities: u64,
+    /// The formats that the sender writes.
+    #[serde(default)]
+    pub(crate) level: FormatLevel,
+    /// Whether the sender's log was empty at its start.
+    #[serde(default)]
+    pub(crate) is_unused: bool,
+    /// Whether the sender knows that its cluster is being founded, and so has no data of an earlier version.
+    #[serde(default)]
+    pub(crate) is_founding: bool,
 }
 
 impl ClusterIdentity {
@@ -65,6 +78,7 @@ impl ClusterIdentity {
         predecessor: Option<Self>,
         lost: impl Iterator<Item = NodeId>,
     ) -> Self {
+        let level = predecessor.as_ref().map_or(self.level, |before| before.level);
         let (numbers, earlier) = predecessor.map_or_else(Default::default, |before| {
             ([vec![before.number], before.predecessors].concat(), before.lost)
         });
@@ -73,7 +87,7 @@ impl ClusterIdentity {
         let earlier: Vec<NodeId> = earlier.into_iter().filter(|node| !lost.contains(node)).collect();
         lost.extend(earlier);
         lost.truncate(LOST_MAX);
-        Self { predecessors, lost, ..self }
+        Self { predecessors, lost, level, ..self }
     }
 
     /// The identity as its file and its row have it.

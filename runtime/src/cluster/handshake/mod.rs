@@ -2,5 +2,6 @@
 
 pub(crate) mod admission;
 pub(crate) mod capability;
+pub(crate) mod format_level;
 pub(crate) mod greetings;
 pub(crate) mod identity;

@@ -134,7 +134,12 @@ impl Node {
         let replicas = Arc::new(LocalReplicas::new(self.clone(), Arc::new(host)));
         match &claim {
             Some(claim) => self.add_service(claim.clone()),
-            None => replicas.open_missing(&placements.known().1).await?,
+            None => {
+                let placement = placements.known().1;
+                let hosts = placement.hosts.values().filter_map(|host| PeerName::new(&host.name));
+                pools.spawn(self.system().share_level(hosts.collect()));
+                replicas.open_missing(&placement).await?;
+            }
         }
         let (monitoring, gauges, directory) =
             (monitor(replicas.clone()), resources.gauges.clone(), pools.clone());

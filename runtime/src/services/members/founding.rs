@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::actor::ActorSystem;
 use crate::address::MachineId;
-use crate::cluster::ClusterIdentity;
+use crate::cluster::{ClusterIdentity, FormatLevel};
 use crate::node::{Founders, KV, Node};
 use crate::services::error::ServiceError;
 use crate::services::kv::Kv;
@@ -65,7 +65,10 @@ pub(crate) async fn has_lost_its_cluster(node: &Node, founders: &Founders) -> Re
     }
     // The number of the log, so that a restart before the first entry recognises the identity as its own.
     let number = log.store_id().0;
-    let own = ClusterIdentity { number, ..new_identity(system, origin().last_index) };
+    let linked = system.core.links.member_peers();
+    // A restored cluster takes its level from the first map.
+    let level = if is_restored { FormatLevel::ZERO } else { greetings.with(|it| it.founding_level(&linked)) };
+    let own = ClusterIdentity { number, level, ..new_identity(system, origin().last_index) };
     let (identity, founds) = greetings.with(|admission| {
         let identity = admission.origin().identity.clone().unwrap_or(own);
         let founds = is_restored || identity.number == number;

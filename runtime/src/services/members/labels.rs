@@ -7,7 +7,7 @@ use std::path::Path;
 
 use synod_transport::PeerName;
 
-use crate::cluster::{ClusterIdentity, GREETING_BYTES_MAX};
+use crate::cluster::{ClusterIdentity, FormatLevel, GREETING_BYTES_MAX};
 use crate::storage::{Disk, read_page, write_page};
 use crate::wire::decode;
 
@@ -15,6 +15,8 @@ const NODE: &str = "node";
 const CLUSTER: &str = "cluster";
 /// The file that keeps a node from starting. An operator deletes it to overrule that.
 pub(crate) const STOPPED: &str = "stopped";
+/// Begins a file `stopped` that stops only versions which do not read the level that follows. Release 0.2.0 shows the text.
+const LEVEL_PREFIX: &str = "it has format level ";
 const TEXT_BYTES_MAX: usize = 4096;
 
 /// Checks that the directory is not another node's. Says whether it has a node's name at all.
@@ -39,12 +41,28 @@ pub(crate) fn write_owner(disk: &dyn Disk, node: &PeerName) -> io::Result<()> {
     write_page(disk, Path::new(NODE), node.as_str().as_bytes())
 }
 
-/// Checks that the node has not stopped on this directory because it met another cluster.
+/// Checks that the node has not stopped on this directory because it met another cluster. Gives the directory's format level.
 ///
 /// # Errors
-/// It has, or the directory cannot be read.
-pub(crate) fn check_stopped(disk: &dyn Disk) -> io::Result<()> {
-    read_text(disk, STOPPED)?.map_or(Ok(()), |reason| Err(io::Error::other(reason)))
+/// It has, this version does not read the level, or the directory cannot be read.
+pub(crate) fn check_stopped(disk: &dyn Disk) -> io::Result<FormatLevel> {
+    let Some(reason) = read_text(disk, STOPPED)? else { return Ok(FormatLevel::ZERO) };
+    level_in(&reason).filter(|level| *level <= FormatLevel::LATEST).ok_or_else(|| io::Error::other(reason))
+}
+
+/// Raises the directory's format level, unless the node has stopped on it.
+pub(crate) fn write_level(disk: &dyn Disk, level: FormatLevel) -> io::Result<()> {
+    let stored = read_text(disk, STOPPED)?.map_or(Some(FormatLevel::ZERO), |reason| level_in(&reason));
+    if stored.is_none_or(|stored| stored >= level) {
+        return Ok(());
+    }
+    let advice =
+        "which earlier versions of synod cannot read: start the node with the version that it ran last";
+    write_stopped(disk, &format!("{LEVEL_PREFIX}{}, {advice}", level.0))
+}
+
+fn level_in(reason: &str) -> Option<FormatLevel> {
+    reason.strip_prefix(LEVEL_PREFIX)?.split_once(',')?.0.parse().ok().map(FormatLevel)
 }
 
 pub(crate) fn write_stopped(disk: &dyn Disk, reason: &str) -> io::Result<()> {

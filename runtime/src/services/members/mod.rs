@@ -20,6 +20,7 @@ mod saved_members;
 mod server;
 mod status;
 mod tasks;
+mod upgrade;
 mod view;
 mod view_history;
 
@@ -31,4 +32,5 @@ pub(crate) use labels::{belongs_to, check_owner, check_stopped, read_identity, w
 pub(crate) use saved_members::remembered_members;
 pub use status::ClusterStatus;
 pub(crate) use tasks::identification::IDENTITY_KEY;
+pub use upgrade::UpgradeError;
 pub use view::{ClusterMember, MemberState, View};

@@ -6,6 +6,7 @@ use std::time::Duration;
 use synod_transport::PeerName;
 use tokio::time::sleep;
 
+use crate::cluster::UPGRADE_ADVICE;
 use crate::node::Problem;
 use crate::services::members::local_view::LocalView;
 
@@ -18,10 +19,13 @@ pub(crate) async fn readiness(local: &LocalView) -> Result<(), Problem> {
     reason.map_or(Ok(()), |reason| Err(Problem::new(SERVICE, reason)))
 }
 
-/// The members of other clusters that this node met lately.
+/// The members of other clusters, and the outdated nodes, that this node met lately.
 pub(crate) fn foreign_members(local: &LocalView) -> Vec<Problem> {
     let core = &local.system.core;
-    let problem = |(peer, reason)| {
+    let problem = |(peer, reason): (PeerName, String)| {
+        if reason.ends_with(UPGRADE_ADVICE) {
+            return Problem::new(SERVICE, format!("no link to {peer}, because {reason}"));
+        }
         let advice = "stop the one that is wrong, or move its directory aside so that it joins the other";
         Problem::new(SERVICE, format!("no link to {peer}, because {reason}: {advice}"))
     };

@@ -65,6 +65,7 @@ impl KindClaim {
         loop {
             match self.attempt().await {
                 Ok(()) => {
+                    self.cluster.learn_level().await;
                     *self.problem.lock() = None;
                     return true;
                 }

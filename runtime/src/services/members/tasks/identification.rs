@@ -5,10 +5,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use synod_protocols::LogIndex;
 use synod_protocols::raft::{Restoration, Role, Status};
 use tokio::time::{sleep, timeout};
 
-use crate::cluster::{ClusterIdentity, Eviction, GREETING_BYTES_MAX};
+use crate::cluster::{ClusterIdentity, Eviction, FormatLevel, GREETING_BYTES_MAX};
 use crate::node::Node;
 use crate::retry::Backoff;
 use crate::services::error::ServiceError;
@@ -56,8 +57,8 @@ pub(crate) async fn agree(local: Arc<LocalView>) {
     let mut pauses = local.system.pauses(BACKOFF);
     let agreed = loop {
         match read_or_propose(&local).await {
-            Ok(Some(identity)) => break identity,
-            Ok(None) => {}
+            Ok(IdentityRow::Agreed(identity, _)) => break identity,
+            Ok(IdentityRow::Missing(_)) => {}
             Err(error) => {
                 tracing::debug!(node = %local.system.name(), %error, "the identity was not read");
                 // Founders may have waited long for each other. The identity has to follow their first leader at once.
@@ -90,18 +91,35 @@ pub(crate) async fn agree(local: Arc<LocalView>) {
     }
 }
 
-async fn read_or_propose(local: &LocalView) -> Result<Option<ClusterIdentity>, KvError> {
+/// What the first map says of the cluster's identity.
+pub(crate) enum IdentityRow {
+    /// The identity, and the index of its row.
+    Agreed(ClusterIdentity, LogIndex),
+    /// The leader has still to write it, presumably with this level.
+    Missing(FormatLevel),
+}
+
+/// Reads the row, and takes its format level. The leader proposes a missing row.
+pub(crate) async fn read_or_propose(local: &LocalView) -> Result<IdentityRow, KvError> {
+    let core = &local.system.core;
     let Read { value: row, index } = local.map.get(IDENTITY_KEY, Consistency::Linearizable).await?;
-    let present = row.as_ref().filter(|row| !Restoration::parts(row.index, index));
-    if let Some(identity) = present.and_then(|row| decode(&row.value, GREETING_BYTES_MAX).ok()) {
-        return Ok(Some(identity));
+    let written = row.as_ref().map(|row| row.index);
+    let stored: Option<ClusterIdentity> = row.and_then(|row| decode(&row.value, GREETING_BYTES_MAX).ok());
+    // A row from before a restore names another cluster, but its level is that of the data.
+    let stored_level = stored.as_ref().map_or(FormatLevel::ZERO, |identity| identity.level);
+    core.greetings.with(|admission| admission.raise_level(stored_level));
+    if let Some((identity, written)) = stored.zip(written).filter(|(_, at)| !Restoration::parts(*at, index)) {
+        return Ok(IdentityRow::Agreed(identity, written));
     }
+    let linked = core.links.member_peers();
+    let founding = core.greetings.with(|it| it.is_founding().then(|| it.founding_level(&linked)));
+    let level = core.greetings.level().max(founding.filter(|_| written.is_none()).unwrap_or_default());
     if local.map.status().await.is_ok_and(|status| status.role == Role::Leader) {
-        let own = local.system.core.greetings.with(|admission| admission.origin().identity.clone());
-        let value = own.unwrap_or_else(|| new_identity(&local.system, index)).encoded();
-        compare_and_set(&local.map, IDENTITY_KEY, row.map(|row| row.index), Some(value), DEADLINE).await?;
+        let own = core.greetings.with(|admission| admission.origin().identity.clone());
+        let identity = ClusterIdentity { level, ..own.unwrap_or_else(|| new_identity(&local.system, index)) };
+        compare_and_set(&local.map, IDENTITY_KEY, written, Some(identity.encoded()), DEADLINE).await?;
     }
-    Ok(None)
+    Ok(IdentityRow::Missing(level))
 }
 
 /// Notes when this node's replica is no longer empty.
@@ -137,6 +155,7 @@ pub(crate) async fn maintain(local: Arc<LocalView>) {
         if let Some(eviction) = eviction {
             return stop(&local, explain(&eviction, identity.as_ref())).await;
         }
+        let identity = identity.map(|it| ClusterIdentity { level: system.core.greetings.level(), ..it });
         if let Some(identity) = identity.filter(|identity| Some(identity) != stored.as_ref()) {
             if let Err(error) = store(&local, identity.clone()).await {
                 tracing::debug!(node = %system.name(), %error, "the cluster's identity is not stored yet");
@@ -144,7 +163,7 @@ pub(crate) async fn maintain(local: Arc<LocalView>) {
                 let _unchanged = timeout(BACKOFF.most, changes.changed()).await;
                 continue;
             }
-            tracing::info!(node = %system.name(), %identity, "the cluster has its identity");
+            tracing::info!(node = %system.name(), %identity, format_level = identity.level.0, "the cluster has its identity");
             stored = Some(identity);
         }
         // The sender lives as long as `local`.
@@ -154,6 +173,7 @@ pub(crate) async fn maintain(local: Arc<LocalView>) {
 
 async fn store(local: &LocalView, identity: ClusterIdentity) -> std::io::Result<()> {
     let store = local.system.env().on_disk("identity", move |disk| {
+        labels::write_level(disk, identity.level)?;
         if labels::read_identity(disk)?.as_ref() == Some(&identity) {
             return Ok(());
         }

@@ -1,0 +1,48 @@
+//! [`FormatLevel`]: which formats the nodes of a cluster write for programs that use no new feature.
+//!
+//! It only rises: at the founding, and by `synod upgrade finish`.
+
+use serde::{Deserialize, Serialize};
+use synod_transport::PeerName;
+
+use super::capability::Capability;
+
+/// For each level from 1 on, the capability that it needs and the fixes that wait for it.
+const LEVELS: [(Capability, &str); 1] = [(
+    Capability::FormatLevel1,
+    "workflow histories that record what the function observed, so that races keep their winners",
+)];
+
+/// Ends the refusal of a node that is too old.
+pub(crate) const UPGRADE_ADVICE: &str = ": upgrade that node";
+
+/// Level 0 has the formats of release 0.2.0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(transparent)]
+pub(crate) struct FormatLevel(pub(crate) u8);
+
+impl FormatLevel {
+    pub(crate) const ZERO: Self = Self(0);
+    pub(crate) const LATEST: Self = Self(LEVELS.len() as u8);
+
+    /// The highest level that a node with these capabilities reads, as far as this build knows levels.
+    pub(crate) fn read_by(capabilities: u64) -> Self {
+        Self(LEVELS.iter().take_while(|(needed, _)| capabilities & needed.bit() != 0).count() as u8)
+    }
+
+    /// The fixes of the levels above this one.
+    pub(crate) fn waiting_fixes(self) -> Vec<&'static str> {
+        LEVELS.iter().skip(self.0.into()).map(|(_, fixes)| *fixes).collect()
+    }
+}
+
+/// Checks that a node with these capabilities may be a member of a cluster at `level`.
+pub(super) fn check_level(node: &PeerName, capabilities: u64, level: FormatLevel) -> Result<(), String> {
+    if FormatLevel::read_by(capabilities) >= level {
+        return Ok(());
+    }
+    Err(format!(
+        "{node} runs a version of synod that is too old for the cluster's format level {}{UPGRADE_ADVICE}",
+        level.0
+    ))
+}

@@ -1,0 +1,20 @@
+//! Lets tests of upgrades imitate release 0.2.0.
+
+use crate::cluster::Capability;
+use crate::start::builder::NodeBuilder;
+
+impl NodeBuilder {
+    /// A cluster whose founders all have this begins with an unfinished upgrade.
+    #[doc(hidden)]
+    pub fn found_unfinished(mut self) -> Self {
+        self.origin.founds_unfinished = true;
+        self
+    }
+
+    /// The node announces only the capabilities of release 0.2.0.
+    #[doc(hidden)]
+    pub fn announce_earlier_release(mut self) -> Self {
+        self.origin.hidden_capabilities = !(Capability::UncountedLeases.bit() | Capability::Pools.bit());
+        self
+    }
+}

@@ -1,0 +1,114 @@
+//! When a cluster begins to write the formats of this version.
+
+use std::cell::Cell;
+use std::error::Error;
+use std::time::Duration;
+
+use synod::Node;
+use synod::services::entities::{EntityOptions, Kinds};
+use synod::services::members::{Cluster, UpgradeError};
+use synod::sim::{Boot, SimCluster};
+
+use crate::entities::ledger::{Ledger, Ledgers};
+use crate::entities::world::NAMES;
+use crate::sim_nodes::named;
+
+const SETTLING: Duration = Duration::from_secs(5);
+
+thread_local! {
+    /// The node that imitates release 0.2.0 at its next start.
+    static OLD: Cell<&'static str> = const { Cell::new("") };
+}
+
+/// Hosts of ledgers. Without founders they have no cluster.
+fn run(seed: u64, founders: &'static [&str], old: &'static str, test: impl AsyncFnOnce(SimCluster)) {
+    OLD.set(old);
+    SimCluster::run(seed, &NAMES, move |boot| start(boot, founders), test);
+}
+
+async fn start(boot: Boot, founders: &[&str]) -> Result<Node, Box<dyn Error>> {
+    let builder = boot.builder();
+    let builder = if OLD.get() == boot.name() { builder.announce_earlier_release() } else { builder };
+    let node = builder.start().await?;
+    if founders.contains(&boot.name()) {
+        Cluster::found(&node, founders).await?;
+    } else if !founders.is_empty() {
+        Cluster::join(&node).await?;
+    }
+    let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+    node.host_entities(NAMES, Kinds::default().with::<Ledger, Ledgers>("ledger"), options).await?;
+    Ok(node)
+}
+
+async fn finished(cluster: &SimCluster) -> Vec<&'static str> {
+    let mut names = Vec::new();
+    for name in NAMES {
+        names.extend(cluster.node(name).await.fixes_awaiting_upgrade().is_empty().then_some(name));
+    }
+    names
+}
+
+#[test]
+fn new_nodes_begin_finished_before_a_shard_has_a_host() {
+    for (seed, founders) in (0..).zip([&NAMES[..], &["a"], &[]]) {
+        run(seed, founders, "", async |cluster| {
+            let entities = cluster.node("a").await.entities().unwrap();
+            let host = loop {
+                match entities.shards().await.remove(0).host {
+                    Some(host) => break host.to_string(),
+                    None => cluster.sleep(Duration::from_millis(5)).await,
+                }
+            };
+            assert!(cluster.node(&host).await.fixes_awaiting_upgrade().is_empty(), "seed {seed}");
+            cluster.sleep(SETTLING).await;
+            NAMES.iter().for_each(|name| cluster.restart(name));
+            assert_eq!(finished(&cluster).await, NAMES, "seed {seed}");
+        });
+    }
+}
+
+#[test]
+fn an_upgrade_is_finished_by_the_operator_once_all_members_are_new() {
+    for founders in [&["b", "c"][..], &[]] {
+        run(1, founders, "c", async |cluster| {
+            let finish = async |name| cluster.node(name).await.finish_upgrade().await;
+            cluster.sleep(SETTLING).await;
+            assert_eq!(finish("a").await, Err(UpgradeError::Outdated(named("c"))));
+            OLD.set("");
+            cluster.restart("c");
+            cluster.kill("a");
+            cluster.sleep(4 * SETTLING).await;
+            assert_eq!(finish("b").await, Err(UpgradeError::Unreachable(named("a"))));
+            cluster.restart("a");
+            cluster.sleep(SETTLING).await;
+            assert_eq!(finished(&cluster).await, [""; 0]);
+            for name in if founders.is_empty() { NAMES } else { ["a"; 3] } {
+                finish(name).await.unwrap();
+            }
+            assert_eq!(finished(&cluster).await, NAMES);
+
+            cluster.lose_disk("a");
+            NAMES.iter().for_each(|name| cluster.restart(name));
+            cluster.sleep(SETTLING).await;
+            assert_eq!(finished(&cluster).await, NAMES);
+        });
+    }
+}
+
+#[test]
+fn a_finished_cluster_refuses_an_old_node() {
+    run(2, &NAMES, "", async |cluster| {
+        cluster.sleep(SETTLING).await;
+        OLD.set("c");
+        cluster.lose_disk("c");
+        cluster.restart("c");
+        cluster.sleep(3 * SETTLING).await;
+        let node = cluster.node("a").await;
+        assert_eq!(node.system().members(), [named("b")]);
+        let problems = node.problems().await;
+        assert!(
+            problems.iter().any(|it| it.text.contains("c runs a version of synod that is too old")),
+            "{problems:?}"
+        );
+    });
+}
