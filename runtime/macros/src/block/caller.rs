@@ -6,14 +6,21 @@ use syn::{Ident, LitStr};
 
 use crate::block::method::{Field, Method, last_segment};
 use crate::block::options::{BlockOptions, Target};
+use crate::block::rejected::RejectedMethod;
 use crate::root::root;
 
 /// The items for the block of the type or trait `owner`.
-pub(super) fn items(owner: &Ident, options: &BlockOptions, methods: &[Method]) -> syn::Result<TokenStream> {
+pub(super) fn items(
+    owner: &Ident,
+    options: &BlockOptions,
+    methods: &[Method],
+    rejected: &[RejectedMethod],
+) -> syn::Result<TokenStream> {
     let (synod, name) = (root(), options.name()?);
     let (api, client) = (format_ident!("{owner}Api"), format_ident!("{owner}Ref"));
     let messages = methods.iter().map(|method| message(owner, name, options, method));
     let generated = methods.iter().filter(|method| !method.is_workflow).map(|method| method.message(owner));
+    let placeholders = rejected.iter().map(|method| method.placeholders(owner));
     let written = &options.messages;
     let calls = methods.iter().map(|method| call(owner, &api, method));
     let doc = format!("A client of `{owner}`. Each method gives an invocation, which you await or send.");
@@ -29,6 +36,7 @@ pub(super) fn items(owner: &Ident, options: &BlockOptions, methods: &[Method]) -
     });
     Ok(quote! {
         #(#messages)*
+        #(#placeholders)*
         #synod::interface!(#[allow(unreachable_pub)] pub #api = #name { #(#generated,)* #(#written,)* });
         #kind
 

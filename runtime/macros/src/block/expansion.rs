@@ -11,6 +11,7 @@ use crate::block::caller;
 use crate::block::host::{Host, is_hook};
 use crate::block::method::Method;
 use crate::block::options::{BlockOptions, Target};
+use crate::block::rejected::RejectedMethod;
 use crate::root::root;
 
 pub(crate) fn expand(target: Target, options: TokenStream, item: TokenStream) -> TokenStream {
@@ -34,6 +35,7 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
     refuse_generics(&block.generics)?;
     let ty = plain_name(&block.self_ty)?;
     let declaration = block.trait_.as_ref().map(|(_, path, _)| path.clone());
+    let mut rejected = Vec::new();
     let (mut methods, mut hooks, mut rest) = (Vec::new(), Vec::new(), Vec::new());
     let mut removed = None;
     for item in block.items {
@@ -43,7 +45,10 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
                 hooks.push(hook);
             }
             ImplItem::Fn(mut it) if declaration.is_some() || !matches!(it.vis, Visibility::Inherited) => {
-                methods.push(Method::take(options.target, it.vis.clone(), &mut it.attrs, &mut it.sig)?);
+                match Method::take(options.target, it.vis.clone(), &mut it.attrs, &mut it.sig) {
+                    Ok(method) => methods.push(method),
+                    Err(error) => rejected.push(RejectedMethod::take(error, &mut it.attrs, &mut it.sig)),
+                }
                 rest.push(ImplItem::Fn(it));
             }
             ImplItem::Const(it) if matches!(options.target, Target::Entity) && it.ident == "REMOVED" => {
@@ -61,14 +66,14 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
         if let Some(it) = methods.iter().flat_map(Method::fields).find_map(|field| field.attributes.first()) {
             return Err(Error::new_spanned(it, "move the attribute to the parameter in the trait"));
         }
-        TokenStream::new()
-    } else if methods.is_empty() && options.messages.is_empty() {
+        rejected.iter().map(RejectedMethod::error).collect()
+    } else if methods.is_empty() && rejected.is_empty() && options.messages.is_empty() {
         return Err(Error::new(
             ty.span(),
             "the block has no message: write `pub` before the methods for callers",
         ));
     } else {
-        caller::items(&ty, options, &methods)?
+        caller::items(&ty, options, &methods, &rejected)?
     };
     let host = Host {
         ty: &ty,
@@ -87,7 +92,7 @@ fn declaration(options: &BlockOptions, mut block: ItemTrait) -> syn::Result<Toke
     if let Some(option) = options.hosting.first() {
         return Err(Error::new_spanned(option, "move this to the attribute of the `impl` block"));
     }
-    let mut methods = Vec::new();
+    let (mut methods, mut rejected) = (Vec::new(), Vec::new());
     for item in &mut block.items {
         let TraitItem::Fn(it) = item else {
             return Err(Error::new_spanned(
@@ -98,14 +103,17 @@ fn declaration(options: &BlockOptions, mut block: ItemTrait) -> syn::Result<Toke
         if it.default.is_some() || is_hook(options.target, &it.sig.ident) {
             return Err(Error::new_spanned(it, "an interface has no code: move this to the `impl` block"));
         }
-        methods.push(Method::take(options.target, block.vis.clone(), &mut it.attrs, &mut it.sig)?);
+        match Method::take(options.target, block.vis.clone(), &mut it.attrs, &mut it.sig) {
+            Ok(method) => methods.push(method),
+            Err(error) => rejected.push(RejectedMethod::take(error, &mut it.attrs, &mut it.sig)),
+        }
     }
     let synod = root();
     block.supertraits.push(match options.target {
         Target::Entity => parse_quote!(#synod::services::entities::Entity),
         Target::Actor => parse_quote!(#synod::actix::Actor<Context = #synod::actix::Context<Self>>),
     });
-    let for_callers = caller::items(&block.ident, options, &methods)?;
+    let for_callers = caller::items(&block.ident, options, &methods, &rejected)?;
     // A program that only calls never implements the trait.
     Ok(quote!(#[allow(dead_code, async_fn_in_trait)] #block #for_callers))
 }

@@ -82,16 +82,12 @@ impl Method {
 
     /// The name in upper camel case: `AddItem` for `add_item`.
     pub(super) fn title(&self) -> String {
-        let capitalized = |word: &str| {
-            let mut letters = word.chars();
-            letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect::<String>()
-        };
-        self.ident.unraw().to_string().split('_').map(capitalized).collect()
+        title(&self.ident)
     }
 
     /// The type of the message, in the block of this type or trait.
     pub(super) fn message(&self, owner: &Ident) -> Ident {
-        format_ident!("{owner}{}", self.title(), span = self.ident.span())
+        message_name(owner, &self.ident)
     }
 
     pub(super) fn fields(&self) -> impl Iterator<Item = &Field> {
@@ -100,6 +96,18 @@ impl Method {
             Parameter::Context => None,
         })
     }
+}
+
+pub(super) fn message_name(owner: &Ident, method: &Ident) -> Ident {
+    format_ident!("{owner}{}", title(method), span = method.span())
+}
+
+fn title(method: &Ident) -> String {
+    let capitalized = |word: &str| {
+        let mut letters = word.chars();
+        letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect::<String>()
+    };
+    method.unraw().to_string().split('_').map(capitalized).collect()
 }
 
 /// The last segment of a type that is a path.
@@ -176,7 +184,7 @@ fn parameter(target: Target, typed: &mut PatType) -> syn::Result<Parameter> {
     Ok(Parameter::Field(Box::new(Field { ident, ty: (*typed.ty).clone(), attributes })))
 }
 
-fn refers_to(ty: &Type, name: &str) -> bool {
+pub(super) fn refers_to(ty: &Type, name: &str) -> bool {
     matches!(ty, Type::Reference(it) if is_named(&it.elem, name))
 }
 

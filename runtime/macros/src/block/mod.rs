@@ -8,6 +8,7 @@ mod expansion;
 mod host;
 mod method;
 mod options;
+mod rejected;
 #[cfg(test)]
 mod tests;
 

@@ -10,7 +10,10 @@ fn expanded(target: Target, options: &str, item: &str) -> Result<String, String>
 
 #[track_caller]
 fn assert_cure(target: Target, options: &str, item: &str, cure: &str) {
-    let error = expanded(target, options, item).expect_err(item);
+    let error = match expanded(target, options, item) {
+        Ok(code) => code.split_once("compile_error").expect(item).1.to_owned(),
+        Err(error) => error,
+    };
     assert!(error.contains(cure), "{item}: {error}");
 }
 
@@ -74,4 +77,15 @@ fn ids_and_fields_follow_the_names_in_the_signature() {
     assert!(code.contains("id = \"cart.AddItem\""), "{code}");
     assert!(code.contains("struct CartAddItem { pub r#type : u8 , pub n : u8 }"), "{code}");
     assert!(!code.contains("CartHelper"), "{code}");
+}
+
+#[test]
+fn a_rejected_method_gives_one_error_and_leaves_the_other_items() {
+    let block = "impl Cart { pub fn add(&self) {} pub fn copy(&self, #[serde(default)] n: u8) -> Self {} }";
+    let code = expanded(Target::Entity, "\"cart\"", block).unwrap();
+    assert_eq!(code.matches("compile_error").count(), 1, "{code}");
+    for item in ["struct CartAdd", "struct CartRef", "HostedEntity for Cart", "-> CartCopy"] {
+        assert!(code.contains(item), "{item}: {code}");
+    }
+    assert!(!code.contains("serde (default)"), "{code}");
 }
