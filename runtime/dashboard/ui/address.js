@@ -18,12 +18,12 @@ export function addressOf(page, query = {}) {
 }
 
 /**
- * The current page with some choices changed.
+ * The current page with some choices changed. A list begins anew, because its cursor belongs to the old choices.
  * @param {Query} changes
  */
 export function addressWith(changes) {
   const { page, query } = currentAddress();
-  return addressOf(page, { ...query, ...changes });
+  return addressOf(page, { ...query, after: null, ...changes });
 }
 
 /**

@@ -202,15 +202,45 @@ export interface Entity {
   incomplete: string[];
 }
 
+export interface WorkflowSummary {
+  kind: string;
+  entity: string;
+  id: string;
+  state: string;
+  workflow: string | null;
+  started_ms: number | null;
+  ended_ms: number | null;
+  end: string | null;
+  reason: string | null;
+}
+
+export interface Step {
+  name: string;
+  state: string;
+  result: unknown;
+  bytes: number;
+  failures: number;
+  failure: string | null;
+  due_ms: number | null;
+  began_ms?: number | null;
+  ended_ms?: number | null;
+}
+
+export interface Workflow {
+  summary: WorkflowSummary;
+  shard: number;
+  host: string;
+  cancelled: boolean;
+  arguments: unknown;
+  steps: Step[];
+  step_count: number;
+  result: unknown;
+  untaken_signals?: string[];
+  run?: number;
+}
+
 export interface Workflows {
-  workflows: {
-    kind: string;
-    entity: string;
-    id: string;
-    workflow: string;
-    started_ms: number;
-    reason: string | null;
-  }[];
+  workflows: WorkflowSummary[];
   next: string | null;
   incomplete: string[];
 }
@@ -233,4 +263,5 @@ export interface Routes {
   "/admin/entities/entity": Entity;
   "/admin/entities/ids": { ids: string[]; next: string | null };
   "/admin/workflows": Workflows;
+  "/admin/workflows/workflow": Workflow;
 }

@@ -75,6 +75,18 @@ describe("three nodes of the shop", () => {
     assert.deepEqual(tab.errors, []);
   });
 
+  test("links lead to the workflows of a state, and to one of them", async (t) => {
+    const tab = await tabAt(t, shop.operator("node-1"), { viewport: { width: 360, height: 740 } });
+    await tab.show("actors");
+    await tab.page.locator("a[href*='state=waiting']").click();
+    await tab.sees(".headline", "0 workflows are waiting");
+    await tab.page.getByRole("link", { name: "Ended" }).click();
+    await tab.page.getByRole("link", { name: "order.Checkout" }).click();
+    await tab.sees(".headline", "of order “0” is done");
+    assert.equal(await tab.overflows(), false);
+    assert.deepEqual(tab.errors, []);
+  });
+
   test("a name with a script is shown as text", async (t) => {
     const [origin, encoded] = [shop.operator("node-1"), encodeURIComponent(MARKUP)];
     const tab = await tabAt(t, origin);
@@ -122,13 +134,16 @@ describe("three nodes of the shop", () => {
       (url) => answers.has(url.pathname),
       (route) => route.fulfill({ json: answers.get(new URL(route.request().url()).pathname) }),
     );
-    for (const name of [...PAGES, "workflows"]) {
+    for (const name of [...PAGES, "workflows", "workflow"]) {
       await tab.show(name);
       await tab.sees("main", MARKUP);
       assert.equal(await tab.isInjected(), false, name);
       assert.equal(await tab.overflows(), false, name);
       assert.ok((await tab.page.locator("*").count()) < 2000, `${name} has too many elements`);
     }
+    await tab.sees("[aria-label=Steps] tr", /reserve.*done.*\d\d:\d\d.*250\sms/);
+    await tab.sees("[aria-label=Steps] tr", /chargeopen.*3no bank/);
+    await tab.sees(".verdict", /no step has taken: “approve.*as new 2 times/);
     await tab.show("network");
     await tab.page.getByRole("button", { name: "Pause" }).click();
     await tab.sees(".source", "paused");

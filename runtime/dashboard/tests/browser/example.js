@@ -209,14 +209,36 @@ function otherRoutes({ names, now, mark }) {
     entity: `7${mark}`,
     id: "1",
     workflow: "checkout",
-    started_ms: now,
+    state: "paused",
+    started_ms: now - 5000,
+    ended_ms: null,
+    end: null,
     reason: `declined${mark}`,
   };
+  const step = { result: null, bytes: 0, failures: 0, failure: null, due_ms: null, began_ms: now - 5000 };
+  const steps = [
+    { ...step, name: `reserve${mark}`, state: "done", result: { shelf: `4${mark}` }, ended_ms: now - 4750 },
+    { ...step, name: "deadline", state: "dropped", ended_ms: now },
+    { ...step, name: "ship", state: "child" },
+    { ...step, name: "charge", state: "open", failures: 3, failure: `no bank${mark}` },
+  ];
   return {
     "/services": { services: [{ service: "stock", passing: names.length - 1, warning: 0, critical: 1 }] },
     "/services/stock": { service: "stock", instances: names.map(instance) },
     "/config": { documents: [{ name: "offer", released, partial: null }] },
     "/proxy/routes": { routes: [{ name: `route-0${mark}`, methods: ["GET"], path: "/stock/{*rest}", targets }] },
+    "/admin/workflows/workflow": {
+      summary: paused,
+      shard: 3,
+      host: names[0],
+      cancelled: false,
+      arguments: { note: `gift${mark}` },
+      steps,
+      step_count: steps.length,
+      result: null,
+      untaken_signals: [`approve${mark}`],
+      run: 2,
+    },
     "/admin/workflows": { workflows: [paused], next: null, incomplete: [] },
   };
 }

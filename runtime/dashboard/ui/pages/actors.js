@@ -177,16 +177,17 @@ function placement(answer, host) {
 
 /** @param {Entities} data */
 function workflows({ pools }) {
-  const paused = (/** @type {Entities["pools"][number]} */ { name, paused }) =>
-    paused > 0 ? h("a", { href: addressOf("workflows", { pool: name }) }, `Show ${count(paused)}`) : "0";
+  const link =
+    (/** @type {"running" | "waiting" | "paused"} */ state) => (/** @type {Entities["pools"][number]} */ pool) =>
+      h("a", { href: addressOf("workflows", { pool: pool.name, state }) }, count(pool[state]));
   return section(
     "Workflows and pending work",
-    "A workflow pauses when a step keeps failing. `synod entities` shows the sends that fail.",
+    "Each number of workflows leads to their list. A workflow pauses when a step keeps failing. `synod entities` shows the sends that fail.",
     table("Workflows", pools, [
       { title: "Pool of shards", value: (row) => row.name },
-      { title: "Running", value: (row) => row.running, format: count },
-      { title: "Waiting", value: (row) => row.waiting, format: count },
-      { title: "Paused", value: (row) => row.paused, show: paused, format: count, isAlarming: true },
+      { title: "Running", value: (row) => row.running, show: link("running"), format: count },
+      { title: "Waiting", value: (row) => row.waiting, show: link("waiting"), format: count },
+      { title: "Paused", value: (row) => row.paused, show: link("paused"), format: count, isAlarming: true },
       { title: "Failing sends", value: (row) => row.failing_sends, format: count, isAlarming: true },
       { title: "Late reminders", value: (row) => row.late_reminders, format: count, isAlarming: true },
     ]),
