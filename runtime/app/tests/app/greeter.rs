@@ -28,11 +28,11 @@ impl Feature for Greeter {
     }
 
     fn routes() -> Vec<Route> {
-        vec![Route::get("/greeter", Right::client(), greet)]
+        vec![Route::get("/greeter", Right::client(), async |request| greet(&request))]
     }
 }
 
-async fn greet(request: RouteRequest) -> HttpResult<String> {
+fn greet(request: &RouteRequest) -> HttpResult<String> {
     let Greeter { word, name, mark } = &*request.service()?;
     Ok(format!("{word} {name}{mark}"))
 }

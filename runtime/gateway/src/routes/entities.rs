@@ -8,7 +8,7 @@ use actix_web::{HttpRequest, HttpResponse, Result};
 use bytes::{Bytes, BytesMut};
 use serde_json::Value;
 use synod::error::{AskError, Cause, Outcome};
-use synod::services::entities::IdempotencyError;
+use synod::services::entities::{IdempotencyError, json_of};
 use synod::wire::{Form, decode, encode};
 
 use crate::auth::authenticator::Caller;
@@ -40,10 +40,14 @@ pub(crate) async fn post(
             .map_err(HttpError::from)?,
         None => entities.call(&kind, &id, &message, body, deadline.left()).await.map_err(Fault::Entity)?,
     };
-    // What has bytes in it is no JSON.
-    let answer =
-        decode::<Value>(&answer, usize::MAX).map_err(|_| Fault::Entity(AskError::unknown(Cause::Encode)))?;
+    let answer = answer_json(&answer).ok_or(Fault::Entity(AskError::unknown(Cause::Encode)))?;
     Ok(HttpResponse::Ok().json(answer))
+}
+
+/// An encoded answer as JSON. Bytes, and keys that are no text, get the forms of [`json_of`].
+pub(crate) fn answer_json(encoded: &[u8]) -> Option<Value> {
+    // Clients get null for a number that is not finite, where `json_of` gives text.
+    decode(encoded, usize::MAX).or_else(|_| json_of(encoded)).ok()
 }
 
 /// The key of the first map whose rights cover an entity.

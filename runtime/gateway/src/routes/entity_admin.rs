@@ -72,19 +72,21 @@ pub(crate) fn required(query: &Query<'_>, name: &str) -> Result<String, Fault> {
 }
 
 pub(crate) fn answer(result: Result<impl Serialize, InspectError>) -> Result<HttpResponse, HttpError> {
-    let error = match result {
-        Ok(value) => return Ok(HttpResponse::Ok().json(value)),
-        Err(error) => error,
-    };
-    let status = match error {
-        InspectError::Invalid(_) => StatusCode::BAD_REQUEST,
-        InspectError::Client => StatusCode::FORBIDDEN,
-        InspectError::NoKind(_) | InspectError::NoFeed(_) => StatusCode::NOT_FOUND,
-        InspectError::Failed { .. } | InspectError::UnreadableFeed { .. } => {
-            StatusCode::INTERNAL_SERVER_ERROR
-        }
-        InspectError::Unsupported { .. } => StatusCode::NOT_IMPLEMENTED,
-        _ => StatusCode::SERVICE_UNAVAILABLE,
-    };
-    Err(HttpError::new(status, error))
+    Ok(HttpResponse::Ok().json(result?))
+}
+
+impl From<InspectError> for HttpError {
+    fn from(error: InspectError) -> Self {
+        let status = match error {
+            InspectError::Invalid(_) => StatusCode::BAD_REQUEST,
+            InspectError::Client => StatusCode::FORBIDDEN,
+            InspectError::NoKind(_) | InspectError::NoFeed(_) => StatusCode::NOT_FOUND,
+            InspectError::Failed { .. } | InspectError::UnreadableFeed { .. } => {
+                StatusCode::INTERNAL_SERVER_ERROR
+            }
+            InspectError::Unsupported { .. } => StatusCode::NOT_IMPLEMENTED,
+            _ => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Self::new(status, error)
+    }
 }

@@ -11,13 +11,12 @@ use bytes::Bytes;
 use serde_json::{Value, json};
 use synod::error::{AskError, Cause, Outcome, outcome_text};
 use synod::services::entities::{RawWorkflow, WorkflowError, WorkflowStatus};
-use synod::wire::decode;
 use tokio::sync::SemaphorePermit;
 
 use crate::fault::Fault;
 use crate::request::deadline::Deadline;
 use crate::request::query::Query;
-use crate::routes::entities::{message_of, parts_below};
+use crate::routes::entities::{answer_json, message_of, parts_below};
 use crate::routes::entity_admin::required;
 use crate::routes::pools::for_call;
 use crate::routing::HttpError;
@@ -161,9 +160,8 @@ pub fn shown(status: WorkflowStatus<Bytes>) -> Result<Value, HttpError> {
         WorkflowStatus::Running => json!({ "state": "running" }),
         WorkflowStatus::Paused => json!({ "state": "paused" }),
         WorkflowStatus::Done(value) => {
-            let result = decode::<Value>(&value, usize::MAX);
-            let result =
-                result.map_err(|_| unshown("the workflow is done, but its result has no JSON form"))?;
+            let result = answer_json(&value)
+                .ok_or_else(|| unshown("the workflow is done, but its result has no JSON form"))?;
             json!({ "state": "done", "result": result })
         }
         WorkflowStatus::Failed(error) => json!({

@@ -6,6 +6,7 @@ mod right;
 mod route;
 mod route_request;
 mod router;
+mod service_errors;
 
 pub use http_error::{HttpError, HttpResult};
 pub use right::Right;

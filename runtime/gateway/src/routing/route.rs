@@ -38,7 +38,11 @@ type ErasedHandler = dyn Fn(HttpRequest, Payload) -> LocalBoxFuture<'static, Htt
 
 impl Route {
     /// Serves `GET` and `HEAD`.
-    pub fn get<F, R>(path: &'static str, right: Right, handler: fn(RouteRequest) -> F) -> Self
+    pub fn get<F, R>(
+        path: &'static str,
+        right: Right,
+        handler: impl Fn(RouteRequest) -> F + Send + Sync + 'static,
+    ) -> Self
     where
         F: Future<Output = HttpResult<R>> + 'static,
         R: Responder + 'static,
@@ -47,7 +51,11 @@ impl Route {
     }
 
     /// Serves `POST`.
-    pub fn post<F, R>(path: &'static str, right: Right, handler: fn(RouteRequest) -> F) -> Self
+    pub fn post<F, R>(
+        path: &'static str,
+        right: Right,
+        handler: impl Fn(RouteRequest) -> F + Send + Sync + 'static,
+    ) -> Self
     where
         F: Future<Output = HttpResult<R>> + 'static,
         R: Responder + 'static,
@@ -56,7 +64,11 @@ impl Route {
     }
 
     /// Serves `PUT`.
-    pub fn put<F, R>(path: &'static str, right: Right, handler: fn(RouteRequest) -> F) -> Self
+    pub fn put<F, R>(
+        path: &'static str,
+        right: Right,
+        handler: impl Fn(RouteRequest) -> F + Send + Sync + 'static,
+    ) -> Self
     where
         F: Future<Output = HttpResult<R>> + 'static,
         R: Responder + 'static,
@@ -65,7 +77,11 @@ impl Route {
     }
 
     /// Serves `DELETE`.
-    pub fn delete<F, R>(path: &'static str, right: Right, handler: fn(RouteRequest) -> F) -> Self
+    pub fn delete<F, R>(
+        path: &'static str,
+        right: Right,
+        handler: impl Fn(RouteRequest) -> F + Send + Sync + 'static,
+    ) -> Self
     where
         F: Future<Output = HttpResult<R>> + 'static,
         R: Responder + 'static,
@@ -150,7 +166,12 @@ impl Route {
         [self.scope, self.path].concat()
     }
 
-    fn added<F, R>(method: Method, path: &'static str, right: Right, handler: fn(RouteRequest) -> F) -> Self
+    fn added<F, R>(
+        method: Method,
+        path: &'static str,
+        right: Right,
+        handler: impl Fn(RouteRequest) -> F + Send + Sync + 'static,
+    ) -> Self
     where
         F: Future<Output = HttpResult<R>> + 'static,
         R: Responder + 'static,

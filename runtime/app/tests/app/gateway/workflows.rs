@@ -1,10 +1,11 @@
 //! Workflows and idempotency keys of entities at a real node, for outsiders and for operators. The gateway's table of rights has more tokens.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
 use std::path::Path;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
@@ -33,6 +34,18 @@ impl Order {
     pub(crate) fn add(order: &mut Live<Self>, cents: u64) -> u64 {
         order.persist(cents);
         order.0
+    }
+
+    pub(crate) fn receipt(&self) -> (Bytes, BTreeMap<u8, Option<u8>>, BTreeMap<[u8; 2], u8>) {
+        (Bytes::from_static(&[1, 255]), [(1, None)].into(), [([1, 2], 3)].into())
+    }
+
+    pub(crate) fn extremes(&self) -> (u128, Option<Option<u8>>) {
+        (u128::MAX, Some(None))
+    }
+
+    pub(crate) async fn sign(_: Workflow<Self>) -> Result<Bytes, StepError> {
+        Ok(Bytes::from_static(&[7]))
     }
 
     pub(crate) async fn pay(workflow: Workflow<Self>, note: String) -> Result<Option<u64>, StepError> {
@@ -113,6 +126,20 @@ async fn until(served: &Served, path: &str, words: &str) -> String {
     })
     .await;
     body
+}
+
+#[actix_web::test]
+async fn answers_with_bytes_or_other_keys_than_text_have_a_json_form() {
+    let directory = tempfile::tempdir().unwrap();
+    let served = start(directory.path(), 1).await;
+    let script = [
+        ("shop POST /entities/order/1/order.Receipt", 200, r#"["0x01ff",{"1":null},[[[1,2],3]]]"#),
+        ("shop:k POST /entities/order/1/order.Receipt", 200, "0x01ff"),
+        ("shop POST /entities/order/1/order.Extremes", 200, "0xffff"),
+        ("shop PUT /workflows/order/1/s?workflow=order.Sign&wait_ms=60000", 200, r#""result":"0x07""#),
+    ];
+    check(&served, &script).await;
+    served.stop().await;
 }
 
 #[actix_web::test]

@@ -1,0 +1,189 @@
+//! The statuses of the services' errors, so that a handler can use `?` on them.
+//!
+//! 400 blames the request, 500 the program, and 503 means that a retry may help.
+
+use std::fmt::Display;
+
+use actix_web::http::StatusCode;
+use synod::actor::{LookupError, SpawnError};
+use synod::cache::{CacheWriteError, LoadError};
+use synod::error::Outcome;
+use synod::node::GroupError;
+use synod::services::caches::CacheError;
+use synod::services::entities::{ParseOffsetError, PlacementError};
+use synod::services::locks::LockError;
+use synod::services::members::DepartureError;
+use synod::services::names::NameError;
+use synod::services::queues::{QueueError, ReceiveError, SendError};
+use synod::services::registers::RegisterError;
+use synod::services::replicated::ReplicaError;
+use synod::services::topics::{PublishError, SubscribeError, TopicError};
+
+use crate::fault::Fault;
+use crate::routing::http_error::HttpError;
+
+impl From<TopicError> for HttpError {
+    fn from(error: TopicError) -> Self {
+        match error {
+            TopicError::Name => Self::bad_request(error),
+            TopicError::OtherType(_) => internal(error),
+        }
+    }
+}
+
+impl From<PublishError> for HttpError {
+    fn from(error: PublishError) -> Self {
+        let refusal = match error {
+            PublishError::TooLarge { .. } => Self::bad_request(error),
+            PublishError::Encode(_) => internal(error),
+        };
+        // Subscribers on this node have received it.
+        refusal.with_outcome(Outcome::Unknown)
+    }
+}
+
+impl From<SubscribeError> for HttpError {
+    fn from(error: SubscribeError) -> Self {
+        internal(error)
+    }
+}
+
+impl From<QueueError> for HttpError {
+    fn from(error: QueueError) -> Self {
+        match error {
+            QueueError::OtherOptions(_) | QueueError::Taken(_) | QueueError::Durable(_) => internal(error),
+            QueueError::Unnamed(_) | QueueError::Gone(_) => unavailable(error),
+        }
+    }
+}
+
+impl From<SendError> for HttpError {
+    fn from(error: SendError) -> Self {
+        let outcome = error.outcome();
+        match error {
+            SendError::TooLarge { .. } => Self::bad_request(error),
+            SendError::Encode(_) | SendError::Unknown => internal(error),
+            SendError::Full | SendError::NoSpace | SendError::Crowded | SendError::Command(_) => {
+                unavailable(error).with_outcome(outcome)
+            }
+        }
+    }
+}
+
+impl From<ReceiveError> for HttpError {
+    fn from(error: ReceiveError) -> Self {
+        match error {
+            ReceiveError::Ended => unavailable(error),
+            ReceiveError::Unreadable { .. } => internal(error),
+        }
+    }
+}
+
+impl From<LockError> for HttpError {
+    fn from(error: LockError) -> Self {
+        match error {
+            LockError::NoCluster(_) => internal(error),
+            LockError::Map(error) => error.into(),
+        }
+    }
+}
+
+impl From<NameError> for HttpError {
+    fn from(error: NameError) -> Self {
+        match error {
+            NameError::NoCluster(_) | NameError::Elsewhere => internal(error),
+            NameError::Taken(_) => Self::new(StatusCode::CONFLICT, error),
+            NameError::Map(error) => error.into(),
+        }
+    }
+}
+
+impl From<CacheError> for HttpError {
+    fn from(error: CacheError) -> Self {
+        match error {
+            CacheError::Unknown => Self::unknown(error),
+            CacheError::TooLarge => Self::bad_request(error),
+            CacheError::SeveralOwners | CacheError::Encoding(_) => internal(error),
+            _ => unavailable(error),
+        }
+    }
+}
+
+impl From<CacheWriteError> for HttpError {
+    fn from(error: CacheWriteError) -> Self {
+        match error {
+            CacheWriteError::Store(_) => Self::unknown(error),
+            CacheWriteError::Closed => unavailable(error),
+        }
+    }
+}
+
+impl From<LoadError> for HttpError {
+    fn from(error: LoadError) -> Self {
+        unavailable(error)
+    }
+}
+
+impl From<LookupError> for HttpError {
+    fn from(error: LookupError) -> Self {
+        if matches!(error, LookupError::WrongInterface { .. } | LookupError::Denied(_)) {
+            internal(error)
+        } else {
+            unavailable(error)
+        }
+    }
+}
+
+impl From<SpawnError> for HttpError {
+    fn from(error: SpawnError) -> Self {
+        if matches!(error, SpawnError::NameTaken(_)) {
+            Self::new(StatusCode::CONFLICT, error)
+        } else {
+            internal(error)
+        }
+    }
+}
+
+impl From<ReplicaError> for HttpError {
+    fn from(error: ReplicaError) -> Self {
+        unavailable(&error).with_outcome(error.outcome)
+    }
+}
+
+impl From<ParseOffsetError> for HttpError {
+    fn from(error: ParseOffsetError) -> Self {
+        Self::bad_request(error)
+    }
+}
+
+impl From<RegisterError> for HttpError {
+    fn from(error: RegisterError) -> Self {
+        Fault::from(error).into()
+    }
+}
+
+impl From<GroupError> for HttpError {
+    fn from(error: GroupError) -> Self {
+        Fault::from(error).into()
+    }
+}
+
+impl From<DepartureError> for HttpError {
+    fn from(error: DepartureError) -> Self {
+        Fault::from(error).into()
+    }
+}
+
+impl From<PlacementError> for HttpError {
+    fn from(error: PlacementError) -> Self {
+        Fault::from(error).into()
+    }
+}
+
+fn internal(error: impl Display) -> HttpError {
+    HttpError::new(StatusCode::INTERNAL_SERVER_ERROR, error)
+}
+
+fn unavailable(error: impl Display) -> HttpError {
+    HttpError::new(StatusCode::SERVICE_UNAVAILABLE, error)
+}
