@@ -10,7 +10,7 @@ use crate::address::stable_hash;
 use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::locks::{Leaseholder, Ownership};
-use crate::services::singletons::election::campaign;
+use crate::services::singletons::election::{InstanceEnd, campaign};
 use crate::services::singletons::instance::Instance;
 
 /// What a node needs to run the actor, again and again.
@@ -63,11 +63,16 @@ impl<F> Candidate<F> {
                         () = ownership.lost() => {}
                         () = self.holder.leaving() => {}
                     }
+                    let end = if instance.has_failed { InstanceEnd::Failed } else { InstanceEnd::Orderly };
                     let time = self.holder.time();
                     instance.end(ownership, time / 2, time / 10).await;
                     tracing::info!(%node, name, token = ownership.token(), "the singleton ended here");
+                    end
                 }
-                Err(error) => tracing::error!(%node, name, %error, "the singleton did not begin here"),
+                Err(error) => {
+                    tracing::error!(%node, name, %error, "the singleton did not begin here");
+                    InstanceEnd::Failed
+                }
             }
         })
         .await;

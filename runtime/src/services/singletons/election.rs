@@ -3,23 +3,40 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
+use crate::address::stable_hash;
 use crate::node::Node;
+use crate::retry::Backoff;
 use crate::services::kv::{KvCause, KvError};
 use crate::services::locks::{Leaseholder, Ownership, Vacancy};
+use crate::services::singletons::failures::failure_counter;
 use crate::services::singletons::share::Share;
 
 /// The rows of singletons, by name.
 const SINGLETONS: &str = "synod/singletons/";
 /// How long a node leaves the singleton to others after its instance has ended.
 const RECLAIM_DELAY: Duration = Duration::from_secs(1);
+/// The same after failures. Other candidates do not wait, because the cause may be this node.
+const BACKOFF: Backoff = Backoff::between(RECLAIM_DELAY, Duration::from_secs(120));
+
+/// How an instance ended.
+pub(super) enum InstanceEnd {
+    Orderly,
+    Failed,
+}
 
 /// Calls `run` each time this node becomes the owner, until the node shuts down. `run` returns once its instance has ended.
-pub(super) async fn campaign(holder: &Arc<Leaseholder>, name: &str, mut run: impl AsyncFnMut(&Ownership)) {
+pub(super) async fn campaign(
+    holder: &Arc<Leaseholder>,
+    name: &str,
+    mut run: impl AsyncFnMut(&Ownership) -> InstanceEnd,
+) {
     // The lease outlives the instance.
     let _shutdown_guard = holder.shutdown_guard();
-    let Some(share) = Node::around(&holder.system).and_then(|node| Share::offer(&node)) else { return };
+    let offer = |node: Node| Some((Share::offer(&node)?, failure_counter(&node, name)));
+    let Some((share, failures)) = Node::around(&holder.system).and_then(offer) else { return };
+    let mut pauses = BACKOFF.pauses(holder.system.env().seed ^ stable_hash(name.as_bytes()));
     let key = format!("{SINGLETONS}{name}");
     // After its own instance, a node does not wait for others to start.
     let mut known = None;
@@ -38,12 +55,23 @@ pub(super) async fn campaign(holder: &Arc<Leaseholder>, name: &str, mut run: imp
                 return;
             }
         };
-        run(claim.ownership()).await;
+        let began = Instant::now();
+        let end = run(claim.ownership()).await;
+        if matches!(end, InstanceEnd::Orderly) || began.elapsed() >= BACKOFF.calm {
+            pauses.reset();
+        }
+        let delay = match end {
+            InstanceEnd::Orderly => RECLAIM_DELAY,
+            InstanceEnd::Failed => {
+                failures.inc();
+                pauses.take()
+            }
+        };
         claim.release().await;
         drop(permit);
         known = Some(Vacancy::Left);
         tokio::select! {
-            () = sleep(RECLAIM_DELAY) => {}
+            () = sleep(delay) => {}
             () = holder.leaving() => return,
         }
     }

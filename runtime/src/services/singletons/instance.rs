@@ -13,6 +13,8 @@ pub(super) struct Instance {
     scope: Scope,
     /// `None` when it has ended.
     ended: Option<oneshot::Receiver<Terminated>>,
+    /// Whether it has ended by a panic of its own, a child or a bonded actor.
+    pub(super) has_failed: bool,
 }
 
 impl Instance {
@@ -21,14 +23,15 @@ impl Instance {
         // If the actor has ended already, the watcher is dropped, and `ended` completes.
         let _ =
             scope.system.core.registry.watch(scope.mailbox.actor, ActorWatcher::Local(watcher), usize::MAX);
-        Self { scope, ended: Some(ended) }
+        Self { scope, ended: Some(ended), has_failed: false }
     }
 
     /// Completes when the actor has ended.
     pub(super) async fn ended(&mut self) {
         if let Some(ended) = &mut self.ended {
             // A watcher that is dropped says the same.
-            let _ = ended.await;
+            let reason = ended.await.map(|it| it.reason);
+            self.has_failed = matches!(reason, Ok(Reason::Panicked | Reason::Escalated | Reason::Bonded));
             self.ended = None;
         }
     }

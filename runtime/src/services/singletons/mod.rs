@@ -6,6 +6,7 @@
 
 mod candidate;
 mod election;
+mod failures;
 mod instance;
 mod schedule;
 mod scheduler;

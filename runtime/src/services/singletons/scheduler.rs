@@ -1,17 +1,24 @@
 //! A singleton that runs a job on a schedule. A row of the first map records up to which time the job has run.
 
+use std::error::Error;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use crate::env::Clock;
 use crate::node::Node;
+use crate::retry::Backoff;
 use crate::services::error::ServiceError;
 use crate::services::kv::{Call, Compare, Consistency, Expect, Kv, Operation, Txn};
 use crate::services::locks::Ownership;
+use crate::services::singletons::failures::{failure_counter, panic_text};
 use crate::services::singletons::schedule::Schedule;
+use crate::telemetry::Counter;
 
 /// The rows of schedules, by name. Each holds nanoseconds since the Unix epoch, in decimal.
 const SCHEDULES: &str = "synod/names/schedules/";
@@ -19,6 +26,11 @@ const SCHEDULES: &str = "synod/names/schedules/";
 const RETRY: Duration = Duration::from_millis(200);
 /// Maximum time between two readings of the wall clock, which may be set meanwhile.
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// The pauses between the attempts of one run.
+const BACKOFF: Backoff = Backoff::between(Duration::from_secs(1), Duration::from_secs(600));
+
+type ScheduledJob =
+    Arc<Mutex<dyn FnMut(ScheduledRun) -> LocalBoxFuture<'static, Result<(), Box<dyn Error>>> + Send>>;
 
 /// One run of a scheduled job.
 #[derive(Clone, Debug)]
@@ -31,6 +43,8 @@ pub struct ScheduledRun {
 struct Scheduler {
     key: String,
     schedule: Schedule,
+    job: ScheduledJob,
+    failures: Counter,
     map: Kv,
     clock: Arc<dyn Clock>,
     ownership: Ownership,
@@ -55,30 +69,49 @@ impl ScheduledRun {
 impl Node {
     /// Runs a job on a schedule, on one of the nodes that call this with the same name. It is a [singleton task](Node::singleton_task).
     ///
-    /// The first run is at the first due time after the cluster first had the schedule. A run that panics or loses its node is repeated.
+    /// The first run is at the first due time after the cluster first had the schedule. A run that loses its node is repeated.
+    /// A panic counts as an error of [`Node::try_schedule`].
     /// Times that pass during a run, a failover or a stop of all nodes become one late run, which is due at the first of them.
     ///
     /// # Errors
     /// [`ServiceError::Settings`] on a node that was started without a cluster.
-    pub fn schedule<F, T>(&self, name: &str, schedule: Schedule, job: F) -> Result<(), ServiceError>
+    pub fn schedule<F, T>(&self, name: &str, schedule: Schedule, mut job: F) -> Result<(), ServiceError>
     where
         F: FnMut(ScheduledRun) -> T + Send + 'static,
         T: Future<Output = ()> + 'static,
     {
+        self.try_schedule(name, schedule, move |run| job(run).map(Ok))
+    }
+
+    /// As [`Node::schedule`], for a job that can fail. Each failure is logged, and counted in `synod_singleton_failures`.
+    ///
+    /// A failed run is repeated at least once, after pauses that double from a second to ten minutes. It is given up when
+    /// the next run would be due before its next attempt.
+    ///
+    /// # Errors
+    /// [`ServiceError::Settings`] on a node that was started without a cluster.
+    pub fn try_schedule<F, T>(&self, name: &str, schedule: Schedule, mut job: F) -> Result<(), ServiceError>
+    where
+        F: FnMut(ScheduledRun) -> T + Send + 'static,
+        T: Future<Output = Result<(), Box<dyn Error>>> + 'static,
+    {
+        self.schedule_erased(name, schedule, Arc::new(Mutex::new(move |run| job(run).boxed_local())))
+    }
+
+    fn schedule_erased(&self, name: &str, schedule: Schedule, job: ScheduledJob) -> Result<(), ServiceError> {
         let (map, clock) = (self.cluster()?.map().clone(), self.env().clock.clone());
-        let (key, job) = (format!("{SCHEDULES}{name}"), Arc::new(Mutex::new(job)));
+        let (key, failures) = (format!("{SCHEDULES}{name}"), failure_counter(self, name));
         self.singleton_task(name, move |ownership| {
             let (key, schedule, map, clock) = (key.clone(), schedule.clone(), map.clone(), clock.clone());
-            let (scheduler, job) =
-                (Scheduler { key, schedule, map, clock, ownership, row: Expect::Absent }, job.clone());
-            async move { _ = scheduler.run(|run| (job.lock())(run)).await }
+            let (job, failures, row) = (job.clone(), failures.clone(), Expect::Absent);
+            Scheduler { key, schedule, job, failures, map, clock, ownership, row }.run().map(drop)
         })
     }
 }
 
 impl Scheduler {
-    /// Runs until the ownership is lost.
-    async fn run<T: Future<Output = ()>>(mut self, mut job: impl FnMut(ScheduledRun) -> T) -> Option<()> {
+    /// Runs until the ownership is lost, or a run is given up.
+    async fn run(mut self) -> Option<()> {
         let mut covered = match self.read().await {
             Some(covered) => covered,
             None => self.write(self.now()).await?,
@@ -92,10 +125,40 @@ impl Scheduler {
                 break;
             }
             let began = self.wait_until(due).await;
-            job(ScheduledRun { due, ownership: self.ownership.clone() }).await;
+            let has_succeeded = self.attempts(due, self.schedule.after(began)).await;
             covered = self.write(began).await?;
+            if !has_succeeded {
+                // The cause may be this node, so another candidate gets the next run.
+                return None;
+            }
         }
         std::future::pending().await
+    }
+
+    /// Repeats a run until it succeeds. Gives `false` once a further attempt would delay the `next` run.
+    async fn attempts(&self, due: SystemTime, next: Option<SystemTime>) -> bool {
+        let (name, mut pauses) = (&self.key[SCHEDULES.len()..], BACKOFF.pauses(self.ownership.token()));
+        let due_seconds = due.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        for attempt in 1_u64.. {
+            let Err(error) = self.attempt(due).await else { return true };
+            self.failures.inc();
+            let pause = pauses.take();
+            if attempt > 1 && next.is_some_and(|next| self.now() + pause >= next) {
+                tracing::error!(name, due_seconds, attempt, error, "the job failed, giving up this run");
+                break;
+            }
+            tracing::warn!(name, due_seconds, attempt, error, ?pause, "the job failed, retrying");
+            sleep(pause).await;
+        }
+        false
+    }
+
+    async fn attempt(&self, due: SystemTime) -> Result<(), String> {
+        let start = || (self.job.lock())(ScheduledRun { due, ownership: self.ownership.clone() });
+        match AssertUnwindSafe(async { start().await }).catch_unwind().await {
+            Ok(result) => result.map_err(|error| error.to_string()),
+            Err(panic) => Err(format!("it panicked: {}", panic_text(&*panic))),
+        }
     }
 
     /// Gives the time, which is `due` or later.

@@ -8,13 +8,14 @@ use crate::address::stable_hash;
 use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::locks::{Leaseholder, Ownership};
-use crate::services::singletons::election::campaign;
+use crate::services::singletons::election::{InstanceEnd, campaign};
+use crate::services::singletons::failures::panic_text;
 
 impl Node {
     /// Runs one instance of a task in the cluster: here, or on another node that calls this with the same name.
     ///
-    /// The task's future is dropped when its node loses the ownership or shuts down. If it returns or panics, it starts again on any candidate,
-    /// within about a second. Tasks that it spawned are not cancelled.
+    /// The task's future is dropped when its node loses the ownership or shuts down. If it returns, it starts again on any candidate,
+    /// within about a second. After each panic in a row its node waits twice as long, up to two minutes. Tasks that it spawned are not cancelled.
     ///
     /// A request that the task has sent may still arrive after the next instance began. See [`Node::singleton`] for fencing.
     ///
@@ -30,7 +31,7 @@ impl Node {
             actix_rt::spawn(async move {
                 let (holder, name) = (&holder, name.as_str());
                 campaign(holder, name, async |ownership: &Ownership| {
-                    supervise(holder, name, ownership, async { task(ownership.clone()).await }).await;
+                    supervise(holder, name, ownership, async { task(ownership.clone()).await }).await
                 })
                 .await;
             });
@@ -40,17 +41,25 @@ impl Node {
     }
 }
 
-async fn supervise(holder: &Leaseholder, name: &str, ownership: &Ownership, task: impl Future<Output = ()>) {
+async fn supervise(
+    holder: &Leaseholder,
+    name: &str,
+    ownership: &Ownership,
+    task: impl Future<Output = ()>,
+) -> InstanceEnd {
     let (node, token) = (holder.system.name(), ownership.token());
     tracing::info!(%node, name, token, "the singleton runs here");
+    let mut end = InstanceEnd::Orderly;
     tokio::select! {
         // After a pause of the process, the task must not take another step.
         biased;
         () = ownership.lost() => {}
         () = holder.leaving() => {}
-        ended = AssertUnwindSafe(task).catch_unwind() => if ended.is_err() {
-            tracing::error!(%node, name, token, "the singleton panicked");
+        ended = AssertUnwindSafe(task).catch_unwind() => if let Err(panic) = ended {
+            tracing::error!(%node, name, token, panic = panic_text(&*panic), "the singleton panicked");
+            end = InstanceEnd::Failed;
         }
     }
     tracing::info!(%node, name, token, "the singleton ended here");
+    end
 }
