@@ -19,6 +19,7 @@ use synod_gateway::Route;
 
 use crate::backup_schedule;
 use crate::built_in::{BUILT_IN, BuiltInFeature};
+use crate::documents::FollowedDocument;
 use crate::feature::{self, Feature, Prepare};
 use crate::pool::{POOL_SECTION, ProgramPool};
 use crate::server::Server;
@@ -28,7 +29,7 @@ use crate::startup::{Program, Step};
 /// A program that runs as a node of a cluster.
 ///
 /// [`run`](App::run) reads the command line and the node's file, enters the cluster, and serves the operator's routes. Each node
-/// starts the built-in features first, then the entities, the program's features, the other parts in the order of these calls,
+/// starts the built-in features and the documents first, then the entities, the program's features, the other parts in the order of these calls,
 /// and its HTTP.
 ///
 /// ```
@@ -181,6 +182,19 @@ impl App {
         })
     }
 
+    /// As [`schedule`](App::schedule), for a job that can fail. It is repeated with a backoff, as [`Node::try_schedule`] says.
+    pub fn try_schedule<F: Future<Output = Result<(), Box<dyn Error>>> + 'static>(
+        self,
+        name: &'static str,
+        schedule: Schedule,
+        mut job: impl FnMut(Node, ScheduledRun) -> F + Send + 'static,
+    ) -> Self {
+        self.step(format!("schedule the job {name}"), async move |node| {
+            let own = node.clone();
+            Ok(node.try_schedule(name, schedule, move |run| job(own.clone(), run))?)
+        })
+    }
+
     /// Lets every node own a share of a cluster cache. [`Node::cache`] with the same name and options gives its handle.
     pub fn cache(self, name: &'static str, options: CacheOptions) -> Self {
         self.step(format!("open the cache {name}"), async move |node| {
@@ -204,22 +218,25 @@ impl App {
 
     /// Follows a document of the configuration centre on every node, as [`ConfigCentre::subscribe`] does.
     ///
-    /// Handlers take a [`LiveConfig<T>`](crate::prelude::LiveConfig), and other code calls `LiveConfig::<T>::of(&node)`. Use one type for each document.
+    /// Handlers take a [`LiveConfig<T>`](crate::prelude::LiveConfig), entities call `Live::settings::<T>()`,
+    /// and other code calls `LiveConfig::<T>::of(&node)`. Use one type for each document.
     pub fn config<T: DeserializeOwned + Default + Send + Sync + 'static>(self, name: &'static str) -> Self {
         self.config_with(name, T::default(), |_| Ok(()))
     }
 
     /// As [`config`](App::config), with a default and a check. A version that fails the check leaves the last good one in force.
     pub fn config_with<T: DeserializeOwned + Send + Sync + 'static>(
-        self,
+        mut self,
         name: &'static str,
         default: T,
         validate: impl Fn(&T) -> Result<(), String> + Send + Sync + 'static,
     ) -> Self {
-        self.step(format!("follow the document {name}"), async move |node| {
+        self.program.documents.push(FollowedDocument::of::<T>(name));
+        self.program.first_steps.push(Step::new(format!("follow the document {name}"), async move |node| {
             ConfigCentre::start(&node).await?.subscribe_with(name, default, validate).await?;
             Ok(())
-        })
+        }));
+        self
     }
 
     /// Adds a feature: reads its section of the node's file, starts it on every node, and serves its routes on `listen.http`.
@@ -241,7 +258,7 @@ impl App {
         self
     }
 
-    /// Serves `GET` of a path on `listen.app`. The handler is one of actix-web, and can take the node as `Data<Node>`.
+    /// Serves `GET` and `HEAD` of a path on `listen.app`. The handler is one of actix-web, and can take the node as `Data<Node>`.
     pub fn get<H, Args>(self, path: &'static str, handler: H) -> Self
     where
         H: Handler<Args, Output: Responder> + Send + Sync,
@@ -298,7 +315,8 @@ impl App {
     /// Reads all settings, and puts the starts of the features before the other steps. Gives the program's own settings. Call it once.
     pub(crate) fn read_settings(&mut self, source: Source<'_>) -> Result<Arc<dyn Settings>, ConfigError> {
         let first = self.built_in().filter_map(|it| (it.prepare)(source).transpose());
-        self.program.first_steps = first.collect::<Result<_, _>>()?;
+        let first = first.collect::<Result<Vec<_>, _>>()?;
+        self.program.first_steps.splice(..0, first);
         let starts = self.features.iter().map(|(_, prepare)| prepare(source));
         self.program.steps.splice(..0, starts.collect::<Result<Vec<_>, _>>()?);
         if !self.has_feature(backup_schedule::SECTION) {

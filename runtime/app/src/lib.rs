@@ -45,8 +45,10 @@ mod built_in;
 pub mod cli;
 mod command;
 mod development;
+mod documents;
 mod feature;
 pub mod http;
+mod methods;
 mod microservice;
 mod pool;
 pub mod prelude;
@@ -58,6 +60,8 @@ mod server;
 mod settings;
 #[cfg(feature = "sim")]
 mod sim;
+#[cfg(feature = "sim")]
+mod sim_client;
 mod startup;
 
 pub use actix_web;
@@ -65,6 +69,8 @@ pub use app::App;
 pub use feature::Feature;
 pub use microservice::Microservice;
 pub use settings::settings;
+#[cfg(feature = "sim")]
+pub use sim_client::{SimClient, SimResponse};
 pub use synod;
 pub use synod_dashboard as dashboard;
 pub use synod_discovery as discovery;

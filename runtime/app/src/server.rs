@@ -6,10 +6,11 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use actix_web::dev::{ServerHandle, Service};
-use actix_web::http::StatusCode;
-use actix_web::web::{self, Data, PathConfig, ServiceConfig};
-use actix_web::{HttpRequest, HttpServer};
+use actix_web::dev::{ServerHandle, Service, ServiceFactory, ServiceRequest, ServiceResponse};
+use actix_web::error::JsonPayloadError;
+use actix_web::middleware::from_fn;
+use actix_web::web::{Data, FormConfig, JsonConfig, PathConfig, QueryConfig, ServiceConfig};
+use actix_web::{Error, HttpServer, ResponseError};
 use socket2::{Domain, Socket, Type};
 use synod::node::Node;
 use synod::telemetry::TraceSpan;
@@ -18,6 +19,7 @@ use tokio::task::JoinHandle;
 
 use crate::cli::failure::Failure;
 use crate::http::HttpError;
+use crate::methods;
 use crate::request_metrics::RequestMetrics;
 use crate::settings::Settings;
 use crate::startup::StepFuture;
@@ -76,24 +78,7 @@ impl Server {
             }
         };
         let (metrics, node) = (RequestMetrics::register(node.metrics()), Data::new(node.clone()));
-        let app = move || {
-            let path = PathConfig::default().error_handler(|error, _| HttpError::bad_request(error).into());
-            let app = actix_web::App::new().app_data(node.clone()).app_data(path);
-            let app = app.default_service(web::to(no_route)).configure(|app| settings.add_to_routes(app));
-            let metrics = Rc::new(metrics.clone());
-            let app = app.wrap_fn(move |request, next| metrics.clone().count(next.call(request)));
-            let (app, node) = (routes.iter().fold(app, |app, routes| app.configure(&**routes)), node.clone());
-            app.wrap_fn(move |request, routes| {
-                let span = request_span(&node, &request);
-                let answering = routes.call(request);
-                async move {
-                    let answering = pin!(answering);
-                    let mut answer = TraceSpan::around(span.as_ref(), answering).await?;
-                    end_request_span(span, &mut answer);
-                    Ok(answer)
-                }
-            })
-        };
+        let app = move || application(&routes, node.clone(), &*settings, metrics.clone());
         let workers = std::thread::available_parallelism().map_or(1, usize::from);
         let server = HttpServer::new(app)
             .workers(workers)
@@ -132,7 +117,50 @@ impl Serving {
     }
 }
 
-async fn no_route(request: HttpRequest) -> Result<&'static str, HttpError> {
-    let message = format!("there is no route {} {}", request.method(), request.path());
-    Err(HttpError::new(StatusCode::NOT_FOUND, message))
+/// The program's routes with their data and middleware, for one worker thread or one simulated node.
+pub(crate) fn application(
+    routes: &[Routes],
+    node: Data<Node>,
+    settings: &dyn Settings,
+    metrics: RequestMetrics,
+) -> actix_web::App<
+    impl ServiceFactory<ServiceRequest, Config = (), Response = ServiceResponse, Error = Error, InitError = ()>
+    + use<>,
+> {
+    let app = actix_web::App::new()
+        .app_data(node.clone())
+        .app_data(PathConfig::default().error_handler(|error, _| refusal("path", &error)))
+        .app_data(QueryConfig::default().error_handler(|error, _| refusal("query", &error)))
+        .app_data(FormConfig::default().error_handler(|error, _| refusal("form", &error)))
+        .app_data(JsonConfig::default().error_handler(|error, _| json_refusal(&error)))
+        .configure(methods::configure)
+        .configure(|app| settings.add_to_routes(app));
+    let (app, metrics) = (routes.iter().fold(app, |app, routes| app.configure(&**routes)), Rc::new(metrics));
+    let app = app.wrap(from_fn(methods::dispatch));
+    let app = app.wrap_fn(move |request, next| metrics.clone().count(next.call(request)));
+    app.wrap_fn(move |request, routes| {
+        let span = request_span(&node, &request);
+        let answering = routes.call(request);
+        async move {
+            let answering = pin!(answering);
+            let mut answer = TraceSpan::around(span.as_ref(), answering).await?;
+            end_request_span(span, &mut answer);
+            Ok(answer)
+        }
+    })
+}
+
+fn json_refusal(error: &JsonPayloadError) -> Error {
+    match error {
+        JsonPayloadError::ContentType => {
+            HttpError::bad_request("bad body: send it with Content-Type: application/json").into()
+        }
+        JsonPayloadError::Deserialize(cause) => HttpError::bad_request(format!("bad body: {cause}")).into(),
+        _ => refusal("body", error),
+    }
+}
+
+/// The answer to a request with a part that its handler cannot take.
+fn refusal(part: &str, error: &dyn ResponseError) -> Error {
+    HttpError::new(error.status_code(), format!("bad {part}: {error}")).into()
 }

@@ -9,14 +9,16 @@ use synod::transport::PeerName;
 use synod_macros::boxed;
 
 use crate::app::App;
+use crate::server::Server;
 use crate::settings::{SECTION, Source};
+use crate::sim_client;
 use crate::startup::Services;
 
 impl App {
     /// Starts the program on a node of a [`SimCluster`](synod::sim::SimCluster), whose nodes all found the cluster.
     ///
-    /// `settings` holds the lines of the section `[app]`. The sections of features may follow, as in the node's file. No route is served, so
-    /// tests call entities, actors and services through the node.
+    /// `settings` holds the lines of the section `[app]`. The sections of features may follow, as in the node's file.
+    /// A [`SimClient`](crate::SimClient) calls the program's routes.
     ///
     /// # Errors
     /// The sentence with which a real process would end.
@@ -48,6 +50,9 @@ impl App {
         let node = (self.configure)(builder).start().await?;
         let services = Services::enter(&node, entry).await?;
         self.program.start(&node, &services.cluster, &*settings).await?;
+        if let Some(Server::Routes(routes)) = self.server {
+            sim_client::serve(&node, routes, settings);
+        }
         // In a real process, the listeners hold them.
         actix_rt::spawn(async move {
             let _services = services;

@@ -19,6 +19,7 @@ use synod::transport::PeerName;
 
 use crate::cli::failure::Failure;
 use crate::cli::recover::STORE;
+use crate::documents::FollowedDocument;
 use crate::pool::ProgramPool;
 use crate::settings::Settings;
 
@@ -29,8 +30,9 @@ pub(crate) struct Program {
     pub(crate) options: EntityOptions,
     /// `None` for the pool `default`.
     pub(crate) pool: Option<ProgramPool>,
-    /// The starts of the built-in features, which entities may use.
+    /// The starts of the built-in features and the documents, which entities may use.
     pub(crate) first_steps: Vec<Step>,
+    pub(crate) documents: Vec<FollowedDocument>,
     pub(crate) steps: Vec<Step>,
 }
 
@@ -116,6 +118,8 @@ impl Program {
             step.perform(node).await?;
         }
         if let Some(kinds) = self.kinds {
+            // Of two documents with one type, the first counts.
+            let kinds = self.documents.iter().rfold(kinds, |kinds, it| it.add_to_kinds(node, kinds));
             let founders = cluster.founders();
             let voters = founders.voters.iter().map(PeerName::as_str);
             let started = if let Some(pool) = self.pool {

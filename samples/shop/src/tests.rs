@@ -5,14 +5,15 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
+use synod_app::SimClient;
 use synod_app::prelude::*;
 use synod_app::synod::services::entities::TestEntity;
 use synod_app::synod::sim::{SimCluster, for_each_seed};
 
+use crate::app;
 use crate::entities::{Order, OrderCheckout, OrderEvent, Phase, Refusal, Stock, User};
 use crate::order_list::OrderList;
 use crate::settings::Settings;
-use crate::{app, check_out};
 
 fn refused<T>(reason: &str) -> Result<T, Refusal> {
     Err(Refusal(reason.to_owned()))
@@ -160,9 +161,12 @@ async fn fill(node: &Node) {
 /// Checks out at any node until the outcome is known.
 async fn buy(cluster: &SimCluster, user: u32) -> bool {
     loop {
-        match check_out(&cluster.any_node().await, &user.to_string()).await {
-            Ok(outcome) => return outcome.is_ok(),
-            Err(_) => cluster.sleep(Duration::from_millis(100)).await,
+        let client = SimClient::of(&cluster.any_node().await);
+        match client.post(&format!("/orders/checkout/{user}"), ()).await.map(|answer| answer.status()) {
+            Ok(200) => return true,
+            Ok(400) => return false,
+            Ok(503) | Err(_) => cluster.sleep(Duration::from_millis(100)).await,
+            Ok(status) => panic!("user {user} got the status {status}"),
         }
     }
 }

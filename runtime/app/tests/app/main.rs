@@ -5,7 +5,11 @@
 mod dashboard;
 mod gateway;
 mod greeter;
+#[cfg(feature = "sim")]
+mod jobs;
 mod process;
 mod registration;
+#[cfg(feature = "sim")]
+mod routes;
 #[cfg(feature = "sim")]
 mod simulated;

@@ -176,6 +176,13 @@ impl ConfigCentre {
         Ok(DocumentStatus::new(name, &state, &view, answers))
     }
 
+    /// A test of whether this node has loaded a document that it follows, or knows that there is none.
+    #[doc(hidden)]
+    pub fn load_check(&self, name: &'static str) -> impl Fn() -> bool + Send + Sync + use<> {
+        let reports = self.reports.all.subscribe();
+        move || reports.borrow().get(name).is_some_and(|report| report.is_loaded)
+    }
+
     pub(super) async fn synced(&self) -> Result<(), DocumentError> {
         let mut mirror = self.mirror.clone();
         match timeout(LOAD_TIMEOUT, mirror.wait_for(|mirror| mirror.is_synced)).await {

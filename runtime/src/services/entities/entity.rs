@@ -251,8 +251,10 @@ impl<E: Entity> Live<'_, E> {
 
     /// The settings of this type that the host gave to [`Kinds::with_settings`](crate::services::entities::Kinds::with_settings).
     ///
+    /// For the type of an `App::config`, it is the present version of that document. The next call may give a later one.
+    ///
     /// # Panics
-    /// If it gave none. The message fails and changes nothing.
+    /// If it gave none, or has not loaded the document yet. The message fails and changes nothing.
     #[must_use]
     pub fn settings<T: Any + Send + Sync>(&self) -> Arc<T> {
         self.turn.settings.expect()

@@ -13,7 +13,7 @@ use crate::actor::{Interface, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{Entity, EntityTurn, KIND_RULE, Live, Receive, is_kind, stored};
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::settings::EntitySettings;
+use crate::services::entities::settings::{EntitySettings, LiveSettings};
 use crate::services::entities::workflows::definition::{KindWorkflows, WorkflowDefinition};
 use crate::services::entities::workflows::options::WorkflowOptions;
 use crate::services::entities::workflows::pending::ChangeFn;
@@ -117,6 +117,17 @@ impl Kinds {
     pub fn with_settings<T: Any + Send + Sync>(mut self, settings: Arc<T>) -> Self {
         self.settings.insert(settings);
         self
+    }
+
+    /// With settings that change while the host runs. [`Live::settings`] calls `present`, unless there is a fixed value of the type.
+    ///
+    /// While it gives `None`, a message that reads them fails and changes nothing.
+    #[must_use]
+    pub fn with_live_settings<T: Any + Send + Sync>(
+        self,
+        present: impl Fn() -> Option<Arc<T>> + Send + Sync + 'static,
+    ) -> Self {
+        self.with_settings(Arc::new(LiveSettings(Box::new(present))))
     }
 
     /// With these limits for the workflows of a kind that was added before.

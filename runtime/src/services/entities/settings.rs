@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 type SettingValue = Arc<dyn Any + Send + Sync>;
 
+/// Gives the present value of settings that change, or `None` until the host has loaded them.
+pub(crate) struct LiveSettings<T>(pub(crate) Box<dyn Fn() -> Option<Arc<T>> + Send + Sync>);
+
 /// Clones share the values.
 #[derive(Clone, Default)]
 pub(crate) struct EntitySettings(Option<Arc<[SettingValue]>>);
@@ -20,10 +23,11 @@ impl EntitySettings {
     pub(crate) fn expect<T: Any + Send + Sync>(&self) -> Arc<T> {
         let found = self.values().find_map(|value| value.clone().downcast().ok());
         found.unwrap_or_else(|| {
-            panic!(
-                "this host has no settings of type {}: give them to Kinds::with_settings",
-                type_name::<T>()
-            )
+            let name = type_name::<T>();
+            let Some(LiveSettings(present)) = self.peek::<LiveSettings<T>>() else {
+                panic!("this host has no settings of type {name}: give them to Kinds::with_settings")
+            };
+            present().unwrap_or_else(|| panic!("this host has not loaded its settings of type {name} yet"))
         })
     }
 

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::{Bytes, BytesMut};
 use synod_protocols::log::SessionTag;
@@ -45,6 +45,7 @@ leaf!("string": String, str);
 leaf!("bytes": Bytes, BytesMut);
 leaf!("unit": ());
 leaf!("duration": Duration);
+leaf!("time": SystemTime);
 leaf!("u64": ClientId, Incarnation, LogIndex, LogTime, NodeId, RequestId, SessionId, Term, Timestamp, Token, WriteId);
 leaf!("u64": MachineId, ProtocolId);
 

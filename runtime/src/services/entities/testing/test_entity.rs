@@ -122,7 +122,7 @@ impl<E: Entity> TestEntity<E> {
         entity
     }
 
-    /// With a value for [`Live::settings`](crate::services::entities::Live::settings).
+    /// With a value for [`Live::settings`](crate::services::entities::Live::settings), which replaces an earlier one of its type.
     #[must_use]
     pub fn with_settings<T: Any + Send + Sync>(mut self, settings: T) -> Self {
         self.kinds = self.kinds.with_settings(Arc::new(settings));

@@ -1,0 +1,87 @@
+//! Answers the requests that no route of the program takes: `HEAD` as `GET`, a wrong method with 405, and the rest with 404.
+//!
+//! actix-web does not list the routes that `App::routes` adds. But it notes each method that it compares with a request, and a resource
+//! without routes names those in `Allow`. So a refused request is routed once more, to such a resource.
+
+use std::collections::BTreeSet;
+
+use actix_web::body::BoxBody;
+use actix_web::dev::{ServiceRequest, ServiceResponse};
+use actix_web::http::header::{ALLOW, CONTENT_ENCODING, HeaderValue};
+use actix_web::http::{Method, StatusCode};
+use actix_web::middleware::Next;
+use actix_web::web::{self, ServiceConfig};
+use actix_web::{HttpMessage, HttpRequest, HttpResponse, ResponseError, Result};
+
+use crate::http::HttpError;
+
+/// Marks a request that no route has taken.
+struct Unrouted;
+
+/// Call it before the program adds its routes.
+pub(crate) fn configure(app: &mut ServiceConfig) {
+    app.service(web::resource("")).default_service(web::to(no_route));
+}
+
+/// The middleware around all routes.
+pub(crate) async fn dispatch(request: ServiceRequest, next: Next<BoxBody>) -> Result<ServiceResponse> {
+    let response = next.call(request).await?;
+    if !matches!(response.status(), StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED) {
+        return Ok(response);
+    }
+    let is_unrouted = response.request().extensions().contains::<Unrouted>();
+    let is_head = response.request().method() == Method::HEAD;
+    if !is_unrouted && !is_head {
+        return Ok(response);
+    }
+    let (request, refusal) = response.into_parts();
+    let (request, allowed) = compared_methods(request, &next).await?;
+    let is_wrong = !allowed.is_empty() && !allowed.contains(request.method().as_str());
+    if is_wrong && is_head && allowed.contains("GET") {
+        // The connection still knows the method, and leaves the body out.
+        let mut request = ServiceRequest::from_request(request);
+        request.match_info_mut().reset();
+        request.head_mut().method = Method::GET;
+        return next.call(request).await;
+    }
+    let refusal =
+        if is_wrong && is_unrouted { wrong_method(request.method(), allowed, &refusal) } else { refusal };
+    Ok(ServiceResponse::new(request, refusal))
+}
+
+async fn no_route(request: HttpRequest) -> Result<&'static str, HttpError> {
+    request.extensions_mut().insert(Unrouted);
+    let message = format!("there is no route {} {}", request.method(), request.path());
+    Err(HttpError::new(StatusCode::NOT_FOUND, message))
+}
+
+/// The methods of the routes whose path has matched the request.
+async fn compared_methods(
+    request: HttpRequest,
+    next: &Next<BoxBody>,
+) -> Result<(HttpRequest, BTreeSet<String>)> {
+    let mut request = ServiceRequest::from_request(request);
+    // With all of its path skipped, the request matches the empty pattern.
+    request.match_info_mut().reset();
+    let length = request.match_info().as_str().len();
+    request.match_info_mut().skip(u16::try_from(length).unwrap_or(u16::MAX));
+    let (request, response) = next.call(request).await?.into_parts();
+    let list = response.headers().get(ALLOW).and_then(|it| it.to_str().ok());
+    let methods = list.into_iter().flat_map(|list| list.split(", ")).map(str::to_owned).collect();
+    Ok((request, methods))
+}
+
+/// Keeps the headers that the program's middleware has added to `refusal`.
+fn wrong_method(method: &Method, mut allowed: BTreeSet<String>, refusal: &HttpResponse) -> HttpResponse {
+    if allowed.contains("GET") {
+        allowed.insert("HEAD".to_owned());
+    }
+    let allowed = Vec::from_iter(allowed).join(", ");
+    let message = format!("the method {method} does not apply here, use {allowed}");
+    let mut response = HttpError::new(StatusCode::METHOD_NOT_ALLOWED, message).error_response();
+    let headers = response.headers_mut();
+    headers.clone_from(refusal.headers());
+    headers.remove(CONTENT_ENCODING);
+    headers.insert(ALLOW, HeaderValue::from_str(&allowed).expect("the methods are from a header"));
+    response
+}

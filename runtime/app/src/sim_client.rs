@@ -1,0 +1,177 @@
+//! Calls the program's routes on a simulated node. Requests take no time to travel, and partitions do not affect them.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use actix_web::body::to_bytes;
+use actix_web::dev::{Service as _, ServiceResponse};
+use actix_web::http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use actix_web::http::{Method, Uri};
+use actix_web::test::{TestRequest, init_service};
+use actix_web::web::{Bytes, Data};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use synod::error::{AskError, Cause};
+use synod::node::{Node, Service};
+use synod_macros::boxed;
+use tokio::sync::{mpsc, oneshot};
+
+use crate::request_metrics::RequestMetrics;
+use crate::server::{Routes, application};
+use crate::settings::Settings;
+
+/// An HTTP client of one start of a simulated node. Handlers run in the node's process, so they are paused and killed with it.
+#[derive(Clone, Debug)]
+pub struct SimClient {
+    requests: mpsc::UnboundedSender<SimRequest>,
+    headers: HeaderMap,
+}
+
+/// The answer of a route, with its whole body.
+#[derive(Clone, Debug)]
+pub struct SimResponse {
+    status: u16,
+    headers: HeaderMap,
+    body: Bytes,
+}
+
+struct SimRequest {
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+    body: Bytes,
+    reply: oneshot::Sender<SimResponse>,
+}
+
+struct SimListener(mpsc::UnboundedSender<SimRequest>);
+
+impl Service for SimListener {}
+
+impl SimClient {
+    /// A client of a node that [`App::start_simulated`](crate::App::start_simulated) has started.
+    ///
+    /// # Panics
+    /// If the program has no routes. A server of [`App::serve`](crate::App::serve) does not run in simulation.
+    #[must_use]
+    pub fn of(node: &Node) -> Self {
+        let listener = node.service::<SimListener>().expect("this node has no simulated routes");
+        Self { requests: listener.0.clone(), headers: HeaderMap::new() }
+    }
+
+    /// The same client, which sends this header with each request.
+    ///
+    /// # Panics
+    /// If the name or the value is not valid.
+    #[must_use]
+    pub fn with_header(&self, name: &str, value: &str) -> Self {
+        let (mut client, name) = (self.clone(), HeaderName::try_from(name).expect("bad name of a header"));
+        client.headers.insert(name, HeaderValue::from_str(value).expect("bad value of a header"));
+        client
+    }
+
+    /// Sends `GET`.
+    ///
+    /// # Errors
+    /// As [`SimClient::request`].
+    pub async fn get(&self, path: &str) -> Result<SimResponse, AskError> {
+        self.request("GET", path, b"").await
+    }
+
+    /// Sends `POST` with a body of JSON. Pass `()` to a route that reads none.
+    ///
+    /// # Errors
+    /// As [`SimClient::request`], or the body has no JSON form.
+    pub async fn post(&self, path: &str, body: impl Serialize) -> Result<SimResponse, AskError> {
+        let body = serde_json::to_vec(&body).map_err(|_| AskError::not_executed(Cause::Encode))?;
+        self.request("POST", path, &body).await
+    }
+
+    /// Sends any request, and waits without a deadline. A body has the type `application/json` unless a header names another.
+    ///
+    /// # Errors
+    /// The node was killed before the request (not executed) or during it (unknown), or the handler panicked (unknown).
+    ///
+    /// # Panics
+    /// If the method or the path is not valid.
+    #[boxed]
+    pub async fn request(&self, method: &str, path: &str, body: &[u8]) -> Result<SimResponse, AskError> {
+        let method = method.parse().expect("bad method");
+        let uri = path.parse().expect("bad path: percent-encode it");
+        let (mut headers, (reply, response)) = (self.headers.clone(), oneshot::channel());
+        headers.insert(CONTENT_LENGTH, body.len().into());
+        if !body.is_empty() && !headers.contains_key(CONTENT_TYPE) {
+            headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        }
+        let request = SimRequest { method, uri, headers, body: Bytes::copy_from_slice(body), reply };
+        self.requests.send(request).map_err(|_| AskError::not_executed(Cause::Unreachable))?;
+        response.await.map_err(|_| AskError::unknown(Cause::Unreachable))
+    }
+}
+
+impl SimResponse {
+    /// The status, such as 200.
+    #[must_use]
+    pub const fn status(&self) -> u16 {
+        self.status
+    }
+
+    /// The first header of this name, if it is text.
+    #[must_use]
+    pub fn header(&self, name: &str) -> Option<&str> {
+        self.headers.get(name)?.to_str().ok()
+    }
+
+    /// The body.
+    #[must_use]
+    pub fn bytes(&self) -> &[u8] {
+        &self.body
+    }
+
+    /// The body as text.
+    #[must_use]
+    pub fn text(&self) -> Cow<'_, str> {
+        String::from_utf8_lossy(&self.body)
+    }
+
+    /// The body as JSON.
+    ///
+    /// # Panics
+    /// If it is no `T`. The message has the status and the body.
+    #[must_use]
+    pub fn json<T: DeserializeOwned>(&self) -> T {
+        let value = serde_json::from_slice(&self.body);
+        value.unwrap_or_else(|error| panic!("{error} in the answer {} {}", self.status, self.text()))
+    }
+
+    /// `None` if the body breaks off.
+    async fn read(answer: actix_web::Result<ServiceResponse>, method: Method) -> Option<Self> {
+        let (head, body) = answer.map_or_else(|it| it.error_response(), |it| it.into_parts().1).into_parts();
+        let body = if method == Method::HEAD { Bytes::new() } else { to_bytes(body).await.ok()? };
+        Some(Self { status: head.status().as_u16(), headers: head.headers().clone(), body })
+    }
+}
+
+/// Serves the routes until the node is killed. Call it in the node's process.
+pub(crate) fn serve(node: &Node, routes: Vec<Routes>, settings: Arc<dyn Settings>) {
+    let ((sender, mut requests), node) = (mpsc::unbounded_channel(), Data::new(node.clone()));
+    node.add_service(Arc::new(SimListener(sender)));
+    actix_rt::spawn(async move {
+        // A test that calls no route does not pay for building them.
+        let mut next = requests.recv().await;
+        let metrics = RequestMetrics::register(node.metrics());
+        let service = init_service(application(&routes, node, &*settings, metrics)).await;
+        while let Some(SimRequest { method, uri, headers, body, reply }) = next {
+            let request = TestRequest::with_uri(&uri.to_string()).method(method.clone());
+            let request = headers.into_iter().fold(request, TestRequest::insert_header);
+            let request = request.peer_addr(([127, 0, 0, 1], 0).into()).set_payload(body);
+            let answering = service.call(request.to_request());
+            actix_rt::spawn(async move {
+                if let Some(response) = SimResponse::read(answering.await, method).await {
+                    // The client may have stopped waiting.
+                    let _ = reply.send(response);
+                }
+            });
+            next = requests.recv().await;
+        }
+    });
+}
