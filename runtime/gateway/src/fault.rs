@@ -277,6 +277,7 @@ impl ResponseError for Fault {
             | Self::Group(_)
             | Self::Departure(_)
             | Self::Placement(_)
+            | Self::Upgrade(_)
             | Self::Map(_) => {}
         }
         let elsewhere =

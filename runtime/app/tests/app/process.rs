@@ -157,6 +157,14 @@ fn a_route_gets_the_node_and_the_settings_with_their_overrides() {
 }
 
 #[test]
+fn head_gets_the_length_of_a_get_without_its_body() {
+    let mut process = Program::start("routes", "greeting = 'hi'", &[]);
+    let answer = process.exchange("HEAD /greet HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");
+    assert!(answer.starts_with("HTTP/1.1 200") && answer.contains("content-length: 16\r\n"), "{answer}");
+    assert!(answer.ends_with("\r\n\r\n") && process.succeeds(), "{answer}");
+}
+
+#[test]
 fn the_requests_to_a_programs_routes_are_counted() {
     let mut process = Program::start("routes", "greeting = 'hi'", &[]);
     process.exchange("GET /nothing HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n");

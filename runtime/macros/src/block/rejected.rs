@@ -41,7 +41,8 @@ impl RejectedMethod {
         }
         let parameters = (0..self.arguments).map(|_| quote!(_: #message));
         quote! {
-            pub type #message = #error;
+            // In the place of a type, the error itself would count as `()`.
+            pub type #message = <[(); #error] as ::std::iter::IntoIterator>::Item;
 
             impl #client {
                 pub fn #ident(&self, #(#parameters),*) -> #message { ::std::unreachable!() }

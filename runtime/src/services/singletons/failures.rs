@@ -21,8 +21,7 @@ pub(super) fn failure_counter(node: &Node, name: &str) -> Counter {
     let family = failures.0.get_or_init(|| {
         node.metrics().counters("synod_singleton_failures", "Failed singletons and attempts of jobs, by name")
     });
-    // The encoder writes a label as it is.
-    family.get_or_create_owned(&vec![("name", name.replace(['"', '\\', '\n'], "_"))])
+    family.get_or_create_owned(&vec![("name", name.to_owned())])
 }
 
 pub(super) fn panic_text(panic: &(dyn Any + Send)) -> &str {
