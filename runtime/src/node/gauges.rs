@@ -16,6 +16,7 @@ pub(super) struct NodeGauges {
     problems: GaugeFamily,
     free: Gauge,
     size: Gauge,
+    pub(super) upgrade_unfinished: Gauge,
 }
 
 impl NodeGauges {
@@ -25,6 +26,8 @@ impl NodeGauges {
             problems: metrics.gauges("synod_problems", "Problems that `synod status` lists, by service"),
             free: metrics.gauge("synod_disk_free_bytes", "Room on the file system of the data directory"),
             size: metrics.gauge("synod_disk_size_bytes", "Size of the file system of the data directory"),
+            upgrade_unfinished: metrics
+                .gauge("synod_upgrade_unfinished", "Whether fixes wait for `synod upgrade finish`"),
         }
     }
 

@@ -20,6 +20,7 @@ use crate::actor::{
     Terminated,
 };
 use crate::address::node_id;
+use crate::cluster::FormatLevel;
 use crate::driver::CreateError;
 use crate::env::Env;
 use crate::node::config::RaftConfig;
@@ -110,6 +111,9 @@ impl Node {
                     measured.upgrade().as_deref()
                 {
                     gauges.count(&services.problems().await);
+                    gauges
+                        .upgrade_unfinished
+                        .set((system.core.greetings.level() < FormatLevel::LATEST).into());
                     gauges.measure(&system.core.links, drivers.is_some().then_some(&**directory));
                 }
             })

@@ -9,6 +9,7 @@ use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::members::{Cluster, UpgradeError};
 use synod::sim::{Boot, SimCluster};
 
+use crate::entities::backup::back_up;
 use crate::entities::ledger::{Ledger, Ledgers};
 use crate::entities::world::NAMES;
 use crate::sim_nodes::named;
@@ -110,5 +111,29 @@ fn a_finished_cluster_refuses_an_old_node() {
             problems.iter().any(|it| it.text.contains("c runs a version of synod that is too old")),
             "{problems:?}"
         );
+    });
+}
+
+#[test]
+fn a_restored_cluster_has_the_level_of_its_backup() {
+    run(3, &["c"], "c", async |cluster| {
+        cluster.node("a").await;
+        OLD.set("");
+        cluster.restart("c");
+        cluster.sleep(SETTLING).await;
+        let node = cluster.node("c").await;
+        let before = back_up(&node, Default::default()).await.unwrap();
+        node.finish_upgrade().await.unwrap();
+        let after = back_up(&node, Default::default()).await.unwrap();
+        for (backup, expected) in [(before, &[][..]), (after, &NAMES)] {
+            NAMES.iter().for_each(|name| cluster.lose_disk(name));
+            let env = cluster.simulation().boot(&named("c"));
+            synod::sim::restore(&env, (&named("c"), &[named("c")]), &backup, &Default::default())
+                .await
+                .unwrap();
+            NAMES.iter().for_each(|name| cluster.restart(name));
+            cluster.sleep(SETTLING / 2).await;
+            assert_eq!(finished(&cluster).await, expected);
+        }
     });
 }
