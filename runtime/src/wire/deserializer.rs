@@ -14,6 +14,7 @@ use serde::de::{
     Visitor,
 };
 
+use super::declaration::DeclarationSink;
 use super::tokens::{EMPTY_ARRAY, NIL, SHORT_BYTES, Scalar, Token, Tokens};
 
 /// Reads one value that [`crate::wire::encoding::scan`] has checked.
@@ -21,6 +22,7 @@ pub(crate) struct ValueReader<'de> {
     tokens: Tokens<'de>,
     /// One more than the bytes of memory that the value may still take. Zero once a part has exceeded them.
     budget: usize,
+    pub(crate) declarations: DeclarationSink<'de>,
 }
 
 /// The kind of value that a type asks for, where that changes how a token is read.
@@ -49,7 +51,11 @@ struct VariantReader<'r, 'de> {
 impl<'de> ValueReader<'de> {
     #[inline]
     pub(crate) const fn new(bytes: &'de [u8], budget: usize) -> Self {
-        Self { tokens: Tokens::new(bytes), budget: budget.saturating_add(1) }
+        Self {
+            tokens: Tokens::new(bytes),
+            budget: budget.saturating_add(1),
+            declarations: DeclarationSink(None),
+        }
     }
 
     /// Whether a part was refused because it takes too much memory.
@@ -224,10 +230,19 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
 
     hinted! {
         Any: deserialize_any();
-        Array: deserialize_seq() deserialize_tuple(usize) deserialize_tuple_struct(&'static str, usize)
-            deserialize_struct(&'static str, &'static [&'static str]);
+        Array: deserialize_seq() deserialize_tuple(usize) deserialize_tuple_struct(&'static str, usize);
         Other: deserialize_char() deserialize_str() deserialize_string() deserialize_bytes() deserialize_byte_buf()
             deserialize_unit() deserialize_map() deserialize_identifier() deserialize_ignored_any();
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.declarations.add_struct(&self.tokens, fields);
+        self.visit(Hint::Array, size_of::<V::Value>(), visitor)
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -270,9 +285,10 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
     fn deserialize_enum<V: Visitor<'de>>(
         self,
         _: &'static str,
-        _: &'static [&'static str],
+        variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
+        self.declarations.add_enum(&self.tokens, variants);
         let has_content = self.begin_variant(size_of::<V::Value>())?;
         visitor.visit_enum(VariantReader { reader: self, has_content })
     }
@@ -370,9 +386,10 @@ impl<'de> VariantAccess<'de> for VariantReader<'_, 'de> {
 
     fn struct_variant<V: Visitor<'de>>(
         self,
-        _: &'static [&'static str],
+        fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Error> {
+        self.reader.declarations.add_struct(&self.reader.tokens, fields);
         self.content("struct variant")?.visit(Hint::Array, 0, visitor)
     }
 }

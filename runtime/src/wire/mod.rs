@@ -3,6 +3,7 @@
 //! Knows nothing of actors. Compact arrays are for peers with the same schema, named maps for all others; who has which is
 //! told by manifests.
 
+mod declaration;
 mod deserializer;
 mod encoding;
 mod envelope;
@@ -23,8 +24,10 @@ pub(crate) use encoding::codec_error::Unwritten;
 pub use encoding::codec_error::{DecodeError, EncodeError};
 pub(crate) use encoding::decoder::Decoder;
 pub(crate) use encoding::gather::{FIELD_BYTES_MIN, Gathered};
+pub(crate) use encoding::probe::{Edit, Rewriter, Rewritten, edited, entries, is_map, rename, text};
+pub(crate) use encoding::renamed_fields::check_names;
 pub use encoding::scan::DEPTH_LIMIT;
-pub(crate) use encoding::scan::{check_nesting, has_hollow};
+pub(crate) use encoding::scan::{check_nesting, has_hollow, parts};
 pub(crate) use encoding::unknown_fields::{unknown_in, unknown_name};
 #[doc(hidden)]
 pub use envelope::{Call, Grant, Head, Reserved};

@@ -83,6 +83,11 @@ impl Scalar {
 }
 
 impl<'a> Tokens<'a> {
+    /// The address of the next byte.
+    pub(crate) fn address(&self) -> usize {
+        self.rest.as_ptr().addr()
+    }
+
     #[inline]
     pub(crate) const fn new(bytes: &'a [u8]) -> Self {
         Self { rest: bytes, expansion: None }

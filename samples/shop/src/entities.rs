@@ -192,7 +192,7 @@ impl Order {
             Phase::Paid => Ok(None),
             Phase::CheckingOut(id) => Ok(Some(id)),
             Phase::Open => {
-                let id = order.event_number();
+                let id = order.new_unique_id();
                 let has_provider = order.settings::<Settings>().provider.is_some();
                 order.persist(OrderEvent::Entered(Phase::CheckingOut(id)));
                 order.this().checkout(order.find()?, has_provider).send(&id.to_string(), order);

@@ -88,8 +88,8 @@ impl EarlierOrder {
 fn orders_of_the_earlier_version_open_and_one_that_is_half_way_stays_locked() -> Result<(), AskError> {
     let half_way = refused("an earlier version of the shop left this checkout half way");
     for (phase, answer) in [
-        (Phase::Open, Ok(Some(4))),
-        (Phase::Paid, Ok(None)),
+        (Phase::Open, Ok(true)),
+        (Phase::Paid, Ok(false)),
         (Phase::Taking(1), half_way.clone()),
         (Phase::GivingBack(0), half_way),
     ] {
@@ -99,7 +99,7 @@ fn orders_of_the_earlier_version_open_and_one_that_is_half_way_stays_locked() ->
         earlier.call(|it| it.fail_into(phase))?;
         let mut order = TestEntity::<Order>::new("o").with_settings(Settings::default());
         order.restore(&earlier.stored()).unwrap();
-        assert_eq!(order.call(|it| it.begin_checkout())?, answer);
+        assert_eq!(order.call(|it| it.begin_checkout())?.map(|id| id.is_some()), answer);
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use syn::{
 };
 
 use crate::block::caller;
-use crate::block::host::{Host, is_hook};
+use crate::block::host::{Host, is_constant_of_entity, is_hook};
 use crate::block::method::Method;
 use crate::block::options::{BlockOptions, Target};
 use crate::block::rejected::RejectedMethod;
@@ -37,7 +37,7 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
     let declaration = block.trait_.as_ref().map(|(_, path, _)| path.clone());
     let mut rejected = Vec::new();
     let (mut methods, mut hooks, mut rest) = (Vec::new(), Vec::new(), Vec::new());
-    let mut removed = None;
+    let mut constants = Vec::new();
     for item in block.items {
         match item {
             ImplItem::Fn(mut hook) if is_hook(options.target, &hook.sig.ident) => {
@@ -51,8 +51,8 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
                 }
                 rest.push(ImplItem::Fn(it));
             }
-            ImplItem::Const(it) if matches!(options.target, Target::Entity) && it.ident == "REMOVED" => {
-                removed = Some(ImplItemConst { vis: Visibility::Inherited, ..it });
+            ImplItem::Const(it) if matches!(options.target, Target::Entity) && is_constant_of_entity(&it) => {
+                constants.push(ImplItemConst { vis: Visibility::Inherited, ..it });
             }
             other => rest.push(other),
         }
@@ -81,7 +81,7 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
         options,
         methods: &methods,
         hooks: &hooks,
-        removed,
+        constants,
     };
     let handlers = host.items()?;
     Ok(quote!(#block #for_callers #handlers))

@@ -18,8 +18,8 @@ pub(super) struct Host<'a> {
     pub(super) methods: &'a [Method],
     /// The methods of the block that belong to `Entity` or `Actor`.
     pub(super) hooks: &'a [ImplItemFn],
-    /// `Entity::REMOVED`, if the block has it.
-    pub(super) removed: Option<syn::ImplItemConst>,
+    /// The constants of the block that belong to `Entity`.
+    pub(super) constants: Vec<syn::ImplItemConst>,
 }
 
 /// Whether a method of this name belongs to `Entity` or `Actor`.
@@ -28,6 +28,14 @@ pub(super) fn is_hook(target: Target, ident: &Ident) -> bool {
         Target::Entity => ident == "apply",
         Target::Actor => ["started", "stopping", "stopped"].iter().any(|name| ident == name),
     }
+}
+
+/// A program may have a number of its own that is called `STATE_VERSION`.
+pub(super) fn is_constant_of_entity(constant: &syn::ImplItemConst) -> bool {
+    let is_version = |name: &syn::PathSegment| name.ident == "StateVersion" && !name.arguments.is_none();
+    let has_version_type =
+        matches!(&constant.ty, syn::Type::Path(ty) if ty.path.segments.last().is_some_and(is_version));
+    constant.ident == "REMOVED" || (constant.ident == "STATE_VERSION" && has_version_type)
 }
 
 impl Host<'_> {
@@ -42,10 +50,10 @@ impl Host<'_> {
         let (synod, ty, api) = (root(), self.ty, self.api());
         let entities = quote!(#synod::services::entities);
         let is_open = !self.options.hosting.is_empty();
-        if let Some(removed) = self.removed.as_ref().filter(|_| self.hooks.is_empty()) {
+        if let Some(constant) = self.constants.first().filter(|_| self.hooks.is_empty()) {
             return Err(Error::new_spanned(
-                removed,
-                "move `REMOVED` into your `impl Entity`, beside `apply`",
+                constant,
+                format!("move `{}` into your `impl Entity`, beside `apply`", constant.ident),
             ));
         }
         let state = self.hooks.iter().map(|apply| {
@@ -53,8 +61,8 @@ impl Host<'_> {
             let [FnArg::Receiver(_), FnArg::Typed(event)] = inputs[..] else {
                 return Err(Error::new_spanned(&apply.sig, "write `fn apply(&mut self, event: YourEvent)`"));
             };
-            let (event, removed) = (&event.ty, &self.removed);
-            Ok(quote!(impl #entities::Entity for #ty { type Event = #event; #removed #apply }))
+            let (event, constants) = (&event.ty, &self.constants);
+            Ok(quote!(impl #entities::Entity for #ty { type Event = #event; #(#constants)* #apply }))
         });
         let state = state.collect::<syn::Result<TokenStream>>()?;
         let workflows = self.methods.iter().filter(|method| method.is_workflow).map(|method| {

@@ -15,6 +15,8 @@ use crate::scope::{AnyNode, DecodeGuard};
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
+use crate::services::entities::state_version::StateVersion;
+use crate::services::entities::unique_ids::UniqueIds;
 use crate::wire::{Form, Unwritten, decode, encode_within};
 
 /// Maximum size of an encoded event, and of the encoded state of an entity, in bytes. One message may change three times as much.
@@ -56,6 +58,9 @@ pub trait Entity: Default + Serialize + DeserializeOwned + Send + 'static {
     ///
     /// Any other stored field that this version does not know keeps it from saving the state, so that a roll-back loses nothing.
     const REMOVED: &'static [&'static str] = &[];
+
+    /// The version of the state and its events. Declare a new one for a change that earlier versions would misread.
+    const STATE_VERSION: StateVersion<Self> = StateVersion::FIRST;
 
     /// Changes the state. Runs when the event happens and again whenever the entity wakes up, so it may depend on nothing but the state and the
     /// event.
@@ -147,7 +152,7 @@ impl<E: Entity> Live<'_, E> {
         self.turn.event_number += 1;
         match stored {
             Ok((bytes, read)) => {
-                self.turn.actions.push(EntityAction::Event(bytes));
+                self.turn.actions.push(EntityAction::Event(E::STATE_VERSION.tagged(bytes)));
                 self.state.apply(read);
             }
             Err(cause) => {
@@ -247,6 +252,14 @@ impl<E: Entity> Live<'_, E> {
     #[must_use]
     pub fn event_number(&self) -> u64 {
         self.turn.event_number
+    }
+
+    /// A new id for a workflow, a payment or another entity. Unlike [`Live::event_number`], it does not repeat after a delete or a restore.
+    ///
+    /// It has 64 random bits, but is no secret. In a simulation the seed decides it. Put it into an event to keep it.
+    #[must_use]
+    pub fn new_unique_id(&self) -> u64 {
+        self.turn.settings.expect::<UniqueIds>().next(self.turn.token)
     }
 
     /// The settings of this type that the host gave to [`Kinds::with_settings`](crate::services::entities::Kinds::with_settings).

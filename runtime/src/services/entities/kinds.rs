@@ -13,11 +13,12 @@ use crate::actor::{Interface, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{Entity, EntityTurn, KIND_RULE, Live, Receive, is_kind, stored};
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::rebuild::rebuilt;
 use crate::services::entities::settings::{EntitySettings, LiveSettings};
 use crate::services::entities::workflows::definition::{KindWorkflows, WorkflowDefinition};
 use crate::services::entities::workflows::options::WorkflowOptions;
 use crate::services::entities::workflows::pending::ChangeFn;
-use crate::wire::{Decoder, Form, decode, encode, unknown_in};
+use crate::wire::{Decoder, Form, Rewriter, encode};
 
 /// An interface all of whose messages the entity `E` receives. `interface!` implements it.
 #[diagnostic::on_unimplemented(
@@ -32,6 +33,7 @@ pub trait Reaches<E: Entity>: Interface {
 /// How entities of one type receive one message.
 pub struct Receiver<E> {
     id: &'static str,
+    rewriter: Rewriter,
     receive: fn(&mut Live<'_, E>, &mut Decoder, &Bytes, usize) -> Result<Bytes, AskError>,
 }
 
@@ -42,7 +44,7 @@ impl<E: Entity> Receiver<E> {
     where
         E: Receive<M>,
     {
-        Self { id: M::ID, receive: receive::<E, M> }
+        Self { id: M::ID, rewriter: Rewriter::of::<M>(), receive: receive::<E, M> }
     }
 }
 
@@ -92,10 +94,12 @@ impl Kinds {
         }
         let receivers = I::receivers();
         let messages = receivers.iter().map(|it| it.id).collect();
+        let rewriters = receivers.iter().map(|it| it.rewriter).collect();
         let by_number: VecMap<_, _> =
             receivers.into_iter().map(|it| (number_of(it.id), it.receive)).collect();
-        let known =
-            self.kinds.insert(kind.to_owned(), Arc::new(TypedKind::<E>(Arc::new(by_number), messages)));
+        let known = self
+            .kinds
+            .insert(kind.to_owned(), Arc::new(TypedKind::<E>(Arc::new(by_number), messages, rewriters)));
         if known.is_some() {
             self.mistake.get_or_insert(format!("there are two kinds of entities called {kind:?}"));
         }
@@ -186,6 +190,9 @@ pub(crate) trait ErasedKind: Send + Sync {
 
     /// The ids of the messages that it receives.
     fn messages(&self) -> &[&'static str];
+
+    /// Reads and writes the message with this number.
+    fn rewriter(&self, message: u32) -> Option<Rewriter>;
 }
 
 /// An entity in memory, without its type.
@@ -250,7 +257,7 @@ impl Failed {
 
 type ByNumber<E> = VecMap<u32, fn(&mut Live<'_, E>, &mut Decoder, &Bytes, usize) -> Result<Bytes, AskError>>;
 
-struct TypedKind<E>(Arc<ByNumber<E>>, Vec<&'static str>);
+struct TypedKind<E>(Arc<ByNumber<E>>, Vec<&'static str>, Vec<Rewriter>);
 
 struct TypedEntity<E> {
     state: E,
@@ -268,22 +275,16 @@ impl<E: Entity> ErasedKind for TypedKind<E> {
     fn messages(&self) -> &[&'static str] {
         &self.1
     }
+
+    fn rewriter(&self, message: u32) -> Option<Rewriter> {
+        Some(self.2[self.1.iter().position(|id| number_of(id) == message)?])
+    }
 }
 
 /// The state that a record gives, and a name in it that this version does not know.
 fn restored<E: Entity>(record: Option<&EntityRecord>) -> Result<(E, Option<String>), String> {
-    let (mut state, mut unknown) = (E::default(), None);
-    let Some((saved, events)) = record.map(EntityRecord::read) else { return Ok((state, unknown)) };
-    if let Some(bytes) = saved {
-        state = decode(bytes, usize::MAX).map_err(|error| format!("its state cannot be read: {error}"))?;
-        unknown = unknown_in(bytes, &state, E::REMOVED);
-    }
-    for bytes in events {
-        let event = decode(bytes, usize::MAX).map_err(|error| format!("an event cannot be read: {error}"))?;
-        unknown = unknown.or_else(|| unknown_in(bytes, &event, E::REMOVED));
-        state.apply(event);
-    }
-    Ok((state, unknown))
+    let Some((saved, mut events)) = record.map(EntityRecord::read) else { return Ok((E::default(), None)) };
+    rebuilt(saved, &mut events)
 }
 
 impl<E: Entity> ErasedEntity for TypedEntity<E> {
@@ -317,7 +318,7 @@ impl<E: Entity> ErasedEntity for TypedEntity<E> {
 
     fn state(&self) -> Result<Bytes, Cause> {
         let stored = catch_unwind(AssertUnwindSafe(|| stored(&self.state).map(|(bytes, _)| bytes)));
-        stored.unwrap_or(Err(Cause::Panicked))
+        stored.unwrap_or(Err(Cause::Panicked)).map(|bytes| E::STATE_VERSION.tagged(bytes))
     }
 
     fn encoded(&self) -> Option<BytesMut> {

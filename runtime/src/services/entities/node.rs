@@ -35,6 +35,7 @@ use crate::services::entities::routing::messages::PLACEMENT_SERVER;
 use crate::services::entities::routing::placement_follower::follow;
 use crate::services::entities::routing::placement_server::PlacementServer;
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::unique_ids::UniqueIds;
 use crate::services::entities::workflows::executions::WorkflowHost;
 use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
@@ -118,6 +119,7 @@ impl Node {
         self.check_undeclared(&placements.pool)?;
         let resources = self.host_resources(&pools, store).await?;
         let (system, pages, hosted) = (self.system().clone(), resources.pages.clone(), AtomicUsize::new(0));
+        let kinds = kinds.with_settings(UniqueIds::new(system.env().seed, name));
         Projections::host(self, &kinds);
         let metrics = HostMetrics::new(self, &placements.pool, &kinds);
         let workflows = WorkflowHost::new(system.clone(), kinds.clone());

@@ -12,6 +12,7 @@ use super::codec_error::{DecodeError, EncodeError, Unwritten};
 use super::exact::{Exact, LEFT_OUT};
 use super::gather::{Gathered, Gatherer, ValueSink, ValueWriter};
 use super::scan::check;
+use crate::wire::declaration::Declaration;
 use crate::wire::deserializer::ValueReader;
 use crate::wire::form::Form;
 
@@ -50,6 +51,18 @@ fn decode_within<T: DeserializeOwned>(bytes: &[u8], limit: usize, budget: usize)
         Ok(value) => Ok(value),
         Err(error) => Err(failure(&reader, budget, error)),
     }
+}
+
+/// Reads a value whose parts take at most `budget` bytes, and lists its structs and enums.
+pub(super) fn decode_declared<T: DeserializeOwned>(
+    bytes: &[u8],
+    budget: usize,
+    declarations: &mut Vec<Declaration>,
+) -> Option<T> {
+    check(bytes).ok()?;
+    let mut reader = ValueReader::new(bytes, budget);
+    reader.declarations.0 = Some(declarations);
+    T::deserialize(&mut reader).ok()
 }
 
 #[inline]

@@ -6,5 +6,7 @@ pub(crate) mod decoder;
 pub(crate) mod exact;
 pub(crate) mod gather;
 pub(crate) mod hollow;
+pub(crate) mod probe;
+pub(crate) mod renamed_fields;
 pub(crate) mod scan;
 pub(crate) mod unknown_fields;

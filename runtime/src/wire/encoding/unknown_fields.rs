@@ -12,13 +12,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::codec::{decode, encode};
+use super::probe::{entries, is_map, text};
 use super::scan::{check, parts};
 use crate::wire::form::Form;
 
 /// Maximum number of fields that are probed. Each probe reads and writes the whole value.
 const PROBES_MAX: usize = 64;
 /// An array of nil, a text and a boolean, which no field of a usual type accepts.
-const GARBAGE: &[u8] = b"\x93\xC0\xA1?\xC3";
+pub(super) const GARBAGE: &[u8] = b"\x93\xC0\xA1?\xC3";
 /// A text that names no variant.
 const NO_VARIANT: &[u8] = b"\xA3?\0?";
 
@@ -75,7 +76,7 @@ pub(crate) fn unknown_name(
 }
 
 /// Whether two values have the same bytes in any order, as two copies of a hash map do.
-fn is_alike(one: &[u8], other: &[u8]) -> bool {
+pub(super) fn is_alike(one: &[u8], other: &[u8]) -> bool {
     let counts = |bytes: &[u8]| {
         let mut counts = [0_usize; 256];
         bytes.iter().for_each(|byte| counts[usize::from(*byte)] += 1);
@@ -159,23 +160,6 @@ impl<'a> UnknownSearch<'a> {
     fn range_of(&self, part: &[u8]) -> Range<usize> {
         let start = part.as_ptr().addr() - self.stored.as_ptr().addr();
         start..start + part.len()
-    }
-}
-
-fn is_map(value: &[u8]) -> bool {
-    matches!(value.first(), Some(0x80..=0x8F | 0xDE | 0xDF))
-}
-
-fn entries(map: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
-    let mut parts = parts(map);
-    std::iter::from_fn(move || Some((parts.next()?, parts.next()?)))
-}
-
-/// A text of at most 255 bytes. No name is longer.
-fn text(value: &[u8]) -> Option<&str> {
-    match value {
-        [0xA0..=0xBF, text @ ..] | [0xD9, _, text @ ..] => std::str::from_utf8(text).ok(),
-        _ => None,
     }
 }
 

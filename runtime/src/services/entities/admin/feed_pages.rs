@@ -15,6 +15,7 @@ use crate::services::entities::feeds::messages::{AskFeed, EncodedChange, Encoded
 use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
 use crate::services::entities::handle::Entities;
 use crate::services::entities::routing::messages::ShardApi;
+use crate::services::entities::state_version::untagged;
 
 /// How long a host waits for news in one request.
 const WAIT_MAX: Duration = Duration::from_secs(1);
@@ -100,7 +101,7 @@ fn json_items(entries: Vec<EncodedEntry>) -> Result<Vec<Value>, String> {
         for (number, change) in changes {
             let (field, value) = match change {
                 EncodedChange::State(state) => ("state", json_of(&state)),
-                EncodedChange::Event(event) => ("event", json_of(&event)),
+                EncodedChange::Event(event) => ("event", json_of(untagged(&event).1)),
                 EncodedChange::Deleted => ("deleted", Ok(Value::Bool(true))),
             };
             let value =

@@ -160,7 +160,7 @@ impl FoundWorkflow {
             shard,
             host,
             cancelled: history.cancelled.is_some(),
-            arguments: json_of(&history.input).unwrap_or_default(),
+            arguments: json_of(&history.input).ok().filter(|_| history.ended.is_none()).unwrap_or_default(),
             steps,
             step_count: history.steps.len() as u64,
             result,

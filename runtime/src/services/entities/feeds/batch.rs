@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use crate::services::entities::entity::Entity;
 use crate::services::entities::feeds::messages::{EncodedChange, EncodedEntry};
 use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
+use crate::services::entities::rebuild::event_of;
 use crate::wire::decode;
 
 /// Committed changes of the entities of one kind in one shard, in order. The events of one message are in one batch.
@@ -55,8 +56,10 @@ pub(crate) fn items_of<E: Entity>(entries: Vec<EncodedEntry>) -> Result<Vec<Feed
         let time = UNIX_EPOCH + Duration::from_millis(time_ms);
         for (number, change) in changes {
             let change = match change {
-                EncodedChange::State(state) => decode(&state, usize::MAX).map(FeedChange::State),
-                EncodedChange::Event(event) => decode(&event, usize::MAX).map(FeedChange::Event),
+                EncodedChange::State(state) => {
+                    decode(&state, usize::MAX).map(FeedChange::State).map_err(|error| error.to_string())
+                }
+                EncodedChange::Event(event) => event_of::<E>(&event).map(FeedChange::Event),
                 EncodedChange::Deleted => Ok(FeedChange::Deleted),
             };
             let change =

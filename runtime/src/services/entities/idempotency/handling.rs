@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::error::Cause;
-use crate::services::entities::entity::millis;
+use crate::services::entities::entity::{kind_of, millis};
+use crate::services::entities::idempotency::equivalence::{is_repetition, kept_request};
 use crate::services::entities::idempotency::fingerprint::fingerprint;
 use crate::services::entities::idempotency::messages::{KeptAnswer, KeyedMessage, KeyedReply};
 use crate::services::entities::kinds::EntityWork;
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{SideRecord, is_label, kept_for};
 use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
 use crate::wire::{decode, encode_body};
@@ -32,10 +34,13 @@ impl IdempotencyKeys {
         if !is_label(&key) {
             return Err(Cause::Decode.into());
         }
-        let (record, fingerprint) = (SideRecord::Answer.name(keyed.entity, &key), fingerprint(&body));
+        let record = SideRecord::Answer.name(keyed.entity, &key);
         if let Some((after, kept)) = self.kept_answer(turn, &record)? {
+            let rewriter = turn.shard().kinds.find(kind_of(keyed.entity)).and_then(|it| it.rewriter(message));
+            let is_same =
+                kept.message == message && is_repetition(&body, (kept.fingerprint, &kept.request), rewriter);
             let reply = match kept.answer {
-                _ if (kept.message, kept.fingerprint) != (message, fingerprint) => KeyedReply::Conflict,
+                _ if !is_same => KeyedReply::Conflict,
                 Some(answer) => KeyedReply::Answer(answer),
                 None => KeyedReply::NotKept,
             };
@@ -43,12 +48,21 @@ impl IdempotencyKeys {
                 turn.reply(keyed, SideTurn { answer: encode_body(&reply), changes: Vec::new(), after })
             );
         }
-        let mut kept = KeptAnswer { message, fingerprint, answer: None };
+        let mut kept = KeptAnswer {
+            message,
+            fingerprint: fingerprint(&body),
+            answer: None,
+            request: kept_request(&body),
+        };
         let bytes_max = KEPT_BYTES_MAX.min(turn.shard().round_bytes_max / 4);
         let kept_ms = millis(turn.shard().kinds.keys_kept());
         let bytes = turn.run_and_reply(keyed, EntityWork::Message(message, &body), &mut |answer| {
             kept.answer = Some(answer.clone()).filter(|answer| answer.len() <= bytes_max);
-            let changes = kept_for(&record, encode_body(&kept), kept_ms);
+            let request = (!kept.request.is_empty()).then(|| ShardChange::Entity {
+                name: record.clone(),
+                deed: EntityAction::Event(kept.request.clone()),
+            });
+            let changes = kept_for(&record, encode_body(&kept), kept_ms).chain(request);
             Ok((encode_body(&KeyedReply::Answer(answer)), changes.collect()))
         })?;
         self.staged.insert(record, (turn.last_round(), kept));
@@ -75,7 +89,8 @@ impl IdempotencyKeys {
             return Ok(Some(new.clone()));
         }
         let Some(stored) = turn.record(record)? else { return Ok(None) };
-        let kept = stored.read().0.and_then(|bytes| decode(bytes, usize::MAX).ok());
-        Ok(Some((0, kept.ok_or(Cause::Decode)?)))
+        let (kept, mut request) = stored.read();
+        let kept = kept.and_then(|bytes| decode(bytes, usize::MAX).ok()).ok_or(Cause::Decode)?;
+        Ok(Some((0, KeptAnswer { request: kept_request(request.next().unwrap_or_default()), ..kept })))
     }
 }

@@ -30,4 +30,7 @@ pub(crate) struct KeptAnswer {
     pub(crate) message: u32,
     pub(crate) fingerprint: u64,
     pub(crate) answer: Option<Bytes>,
+    /// The message, if it is short. It is stored as the record's event, which release 0.2.0 ignores.
+    #[serde(skip)]
+    pub(crate) request: Bytes,
 }

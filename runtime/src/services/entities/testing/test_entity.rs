@@ -20,8 +20,10 @@ use crate::services::entities::persistence::annotations::{count_in, counter_of, 
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, ShardCommand};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::state_version::untagged;
 use crate::services::entities::testing::sent_message::SentMessage;
 use crate::services::entities::typed::{EntityKind, HostedEntity};
+use crate::services::entities::unique_ids::UniqueIds;
 use crate::services::{Applied, StateMachine};
 use crate::wire::{Decoder, Form, decode, encode};
 
@@ -115,6 +117,7 @@ impl<E: Entity> TestEntity<E> {
     pub fn with_interface<I: Reaches<E>>(kind: &str, id: &str) -> Self {
         let name: EntityName = checked_name(kind, id).unwrap_or_else(|rule| panic!("{rule}")).into();
         let (kinds, journal) = (Kinds::default().with::<E, I>(kind), Journal::default());
+        let kinds = kinds.with_settings(UniqueIds::new(0, &name));
         let resident = wake(&kinds, &journal, &name).unwrap_or_else(|error| panic!("{error}"));
         let (events, sent, elapsed) = (Vec::new(), Vec::new(), Duration::ZERO);
         let mut entity = Self { name, kinds, journal, resident, tenure: 0, round: 0, elapsed, events, sent };
@@ -290,7 +293,7 @@ impl<E: Entity> TestEntity<E> {
         };
         for change in &changed.actions {
             if let ShardChange::Entity { deed: EntityAction::Event(event), .. } = change {
-                self.events.push(decode(event, usize::MAX).expect("persist has read it back"));
+                self.events.push(decode(untagged(event).1, usize::MAX).expect("persist has read it back"));
             }
         }
         self.write([changed.actions, changed.state].concat());

@@ -9,12 +9,13 @@ use synod_protocols::vec_map::VecMap;
 
 use crate::actor::RemoteMessage;
 use crate::services::entities::entity::{Entity, stored};
+use crate::services::entities::idempotency::equivalence::is_repetition;
 use crate::services::entities::workflows::context::{Workflow, decode_foreign};
 use crate::services::entities::workflows::error::StepError;
-use crate::services::entities::workflows::history::StepResult;
+use crate::services::entities::workflows::history::{StepResult, WorkflowHistory};
 use crate::services::entities::workflows::options::WorkflowOptions;
 use crate::services::entities::workflows::pending::SharedScope;
-use crate::wire::DecodeError;
+use crate::wire::{DecodeError, Rewriter};
 
 /// A function that runs. It gives its result, or the reason why that cannot be stored.
 pub(crate) type WorkflowFuture = LocalBoxFuture<'static, Result<StepResult, String>>;
@@ -25,6 +26,7 @@ type BeginFn = dyn Fn(SharedScope, &Bytes) -> Result<WorkflowFuture, DecodeError
 #[derive(Clone)]
 pub struct WorkflowDefinition {
     id: &'static str,
+    rewriter: Rewriter,
     /// Reads the arguments, and runs none of the function's code yet.
     pub(crate) begin: Arc<BeginFn>,
 }
@@ -48,7 +50,7 @@ impl WorkflowDefinition {
             };
             Ok(running.boxed_local())
         };
-        Self { id: M::ID, begin: Arc::new(begin) }
+        Self { id: M::ID, rewriter: Rewriter::of::<M>(), begin: Arc::new(begin) }
     }
 }
 
@@ -64,6 +66,12 @@ impl KindWorkflows {
     /// Those of a kind that has none.
     pub(crate) const NONE: &'static Self =
         &Self { definitions: VecMap::new(), options: WorkflowOptions::DEFAULT };
+
+    /// Whether a start repeats the one that began `history`.
+    pub(crate) fn is_same_start(&self, history: &WorkflowHistory, workflow: &str, input: &[u8]) -> bool {
+        let rewriter = self.definitions.lookup(workflow).map(|definition| definition.rewriter);
+        workflow == history.workflow && is_repetition(input, (history.fingerprint, &history.input), rewriter)
+    }
 
     pub(crate) fn add(&mut self, definitions: Vec<WorkflowDefinition>) {
         self.definitions.extend(definitions.into_iter().map(|definition| (definition.id, definition)));

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
+use crate::services::entities::idempotency::equivalence::kept_request;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::workflows::error::StepError;
 use crate::wire::decode;
@@ -23,7 +24,7 @@ pub(crate) type StepResult = Result<Bytes, StepError>;
 pub(crate) struct WorkflowHistory {
     /// The id of the message that started it.
     pub(crate) workflow: String,
-    /// That message. Empty after the end.
+    /// That message. After the end it stays only if it is short, to recognise a repeated start.
     pub(crate) input: Bytes,
     pub(crate) fingerprint: u64,
     /// Tells its timers and replies from those of an earlier workflow with the same id.
@@ -153,7 +154,8 @@ impl WorkflowHistory {
 
     /// Keeps only what a caller needs.
     pub(crate) fn end(&mut self, end: WorkflowEnd, now_ms: u64) {
-        (self.input, self.steps, self.paused, self.bytes, self.signals) = Default::default();
+        self.input = kept_request(&self.input);
+        (self.steps, self.paused, self.bytes, self.signals) = Default::default();
         self.ended = Some((end, now_ms));
     }
 

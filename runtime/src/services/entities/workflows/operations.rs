@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 
-use crate::services::entities::idempotency::fingerprint::fingerprint;
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
 use crate::services::entities::workflows::history::{HistoryEntry, StepChange, StepState, WorkflowEnd};
 use crate::services::entities::workflows::messages::{WorkflowOperation, WorkflowReply};
@@ -16,7 +15,7 @@ impl Execution {
         let history = &self.history;
         match operation {
             WorkflowOperation::Start { workflow, input } => {
-                if workflow != history.workflow || fingerprint(&input) != history.fingerprint {
+                if !env.workflows.is_same_start(history, &workflow, &input) {
                     return WorkflowReply::Conflict;
                 }
             }

@@ -1,0 +1,88 @@
+//! Reads the stored state and events of an entity through its versions, and refuses what this program may misread.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::services::entities::entity::{Entity, encoded};
+use crate::services::entities::state_version::{PreviousVersion, Rebuilt, StateVersion, untagged};
+use crate::wire::{Rewriter, check_names, decode, unknown_in};
+
+impl<E: Entity> StateVersion<E> {
+    /// The version that follows `P`. Maximum 255 versions.
+    ///
+    /// `P` applies the events that it stored, and `From` converts the resulting state. That happens at each wake until the state is saved, so
+    /// it may depend only on the old state. Old events are converted only for projections.
+    #[must_use]
+    pub const fn after<P: Entity + Into<E>>() -> Self
+    where
+        P::Event: Into<E::Event>,
+    {
+        let previous = PreviousVersion {
+            state: |saved, events| {
+                rebuilt::<P>(saved, events).map(|(state, unknown)| (state.into(), unknown))
+            },
+            event: |stored| {
+                encoded::<E::Event>(&event_of::<P>(stored)?.into()).map_err(|cause| cause.to_string())
+            },
+        };
+        Self {
+            number: P::STATE_VERSION.number.checked_add(1).expect("at most 255 versions"),
+            previous: Some(previous),
+        }
+    }
+}
+
+/// The state that a saved state and its events give.
+pub(super) fn rebuilt<E: Entity>(
+    saved: Option<&[u8]>,
+    events: &mut dyn Iterator<Item = &[u8]>,
+) -> Rebuilt<E> {
+    let (StateVersion { number, previous }, mut events) = (E::STATE_VERSION, events.peekable());
+    let is_earlier = |stored: &&[u8]| untagged(stored).0 < number;
+    let previous = previous.filter(|_| saved.as_ref().or(events.peek()).is_some_and(is_earlier));
+    let (mut state, mut unknown) = match (previous, saved) {
+        (Some(previous), _) => {
+            (previous.state)(saved, &mut std::iter::from_fn(|| events.next_if(is_earlier)))?
+        }
+        (None, Some(saved)) => {
+            read(saved, number, E::REMOVED).map_err(|error| format!("its state cannot be read: {error}"))?
+        }
+        (None, None) => (E::default(), None),
+    };
+    for stored in events {
+        let (event, lost) =
+            read(stored, number, E::REMOVED).map_err(|error| format!("an event cannot be read: {error}"))?;
+        unknown = unknown.or(lost);
+        state.apply(event);
+    }
+    Ok((state, unknown))
+}
+
+/// A stored event of this version or an earlier one.
+pub(super) fn event_of<E: Entity>(stored: &[u8]) -> Result<E::Event, String> {
+    let StateVersion { number, previous } = E::STATE_VERSION;
+    match previous.filter(|_| untagged(stored).0 < number) {
+        Some(previous) => decode(&(previous.event)(stored)?, usize::MAX).map_err(|error| error.to_string()),
+        None => read(stored, number, E::REMOVED).map(|(event, _)| event),
+    }
+}
+
+fn read<T: Serialize + DeserializeOwned>(stored: &[u8], own: u8, removed: &[&str]) -> Rebuilt<T> {
+    let bytes = of_version(stored, own)?;
+    let value = decode(bytes, usize::MAX).map_err(|error| error.to_string())?;
+    let unknown = unknown_in(bytes, &value, removed);
+    if unknown.is_some() {
+        check_names(bytes, removed, Rewriter::of::<T>())?;
+    }
+    Ok((value, unknown))
+}
+
+fn of_version(stored: &[u8], own: u8) -> Result<&[u8], String> {
+    let (number, bytes) = untagged(stored);
+    if number != own {
+        return Err(format!(
+            "it has version {number}, and this program has version {own}: run the version that wrote it"
+        ));
+    }
+    Ok(bytes)
+}

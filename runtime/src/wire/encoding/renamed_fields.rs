@@ -1,0 +1,87 @@
+//! Finds a stored field that another version of the program may have renamed, so that this one reads a default in its place.
+//!
+//! The sign is one struct with a stored field that the type ignores, and a missing field that would take its value. A field that was
+//! only added or only removed is none.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use super::probe::{Rewriter, Rewritten, edited, entries, is_map, rename, text};
+use super::scan::parts;
+use super::unknown_fields::{GARBAGE, is_alike};
+
+/// Maximum number of stored names that are probed. Each probe reads and writes the whole value.
+const SUSPECTS_MAX: usize = 64;
+
+/// By a stored name and the names that are missing beside it: the key and value of each such entry.
+type Suspects<'a> = BTreeMap<(&'a str, Vec<&'a str>), Vec<(&'a [u8], &'a [u8])>>;
+
+/// Checks that a type does not misread `stored`. Names in `removed` may be lost.
+///
+/// # Errors
+/// Both names, and what to do.
+pub(crate) fn check_names(stored: &[u8], removed: &[&str], rewriter: Rewriter) -> Result<(), String> {
+    let (Some(read), mut suspects) = (rewriter.rewrite(stored), Suspects::new()) else { return Ok(()) };
+    collect(stored, &read.bytes, (&read, removed), &mut suspects);
+    let is_unchanged_by =
+        |edits| Some(is_alike(&rewriter.rewrite(&edited(stored, edits))?.bytes, &read.bytes));
+    for ((name, missing), found) in suspects {
+        let garbage =
+            found.iter().map(|(_, value)| (value.as_ptr().addr(), Some(Bytes::from_static(GARBAGE))));
+        if is_unchanged_by(garbage.collect()) != Some(true) {
+            continue;
+        }
+        let takes_value = |own: &&str| {
+            is_unchanged_by(found.iter().map(|(key, _)| rename(key, own)).collect()) == Some(false)
+        };
+        if let Some(own) = missing.into_iter().find(takes_value) {
+            return Err(format!(
+                "it has the unknown field {name:?} and lacks {own:?}, which may be the same one: \
+                 run the version that wrote it, add an alias, or list {name:?} in Entity::REMOVED"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// `written` is the same part of the rewritten value, or empty.
+fn collect<'a>(
+    stored: &'a [u8],
+    written: &'a [u8],
+    context: (&Rewritten, &[&str]),
+    suspects: &mut Suspects<'a>,
+) {
+    if stored == written {
+        return;
+    }
+    if !is_map(stored) {
+        let mut others = parts(written);
+        return parts(stored)
+            .for_each(|part| collect(part, others.next().unwrap_or_default(), context, suspects));
+    }
+    let (read, removed) = context;
+    let sorted = |map: &'a [u8]| {
+        let mut all: Vec<_> = entries(map).filter(|_| is_map(map)).collect();
+        all.sort_unstable_by_key(|(key, _)| (text(key), *key));
+        all
+    };
+    let (own, others) = (sorted(stored), sorted(written));
+    let declared = read.declaration_of(stored).filter(|it| !it.is_enum).map(|it| it.names);
+    let mut missing =
+        declared.map_or_else(|| others.iter().filter_map(|(key, _)| text(key)).collect(), <[_]>::to_vec);
+    missing.retain(|name| own.binary_search_by_key(&Some(*name), |(key, _)| text(key)).is_err());
+    for (key, value) in own {
+        let other = others.binary_search_by_key(&(text(key), key), |(key, _)| (text(key), *key)).ok();
+        let is_known = |name| other.is_some() || declared.is_some_and(|all| all.contains(&name));
+        match text(key) {
+            Some(name) if is_known(name) => {}
+            Some(name) if removed.contains(&name) => continue,
+            Some(name) if !missing.is_empty() && suspects.len() < SUSPECTS_MAX => {
+                suspects.entry((name, missing.clone())).or_default().push((key, value));
+            }
+            Some(_) | None => {}
+        }
+        collect(value, other.map_or(&[], |at| others[at].1), context, suspects);
+    }
+}
