@@ -95,6 +95,11 @@ pub trait Spawner: Send + Sync + 'static {
         Err(start)
     }
 
+    /// Whether the places are threads of this node alone, in real time. Only then does a watchdog look for work that hangs or aborts.
+    fn has_threads(&self) -> bool {
+        false
+    }
+
     /// A worker of its own for disk work.
     ///
     /// # Errors

@@ -40,6 +40,7 @@ pub enum Cause {
     /// The reference is not bound to a node: bind it first.
     Unbound,
     /// The peer has been taken for dead, and somebody was told so: until it starts again its actors and this node's do not talk.
+    /// For an entity: it or this message is set aside.
     Quarantined,
     /// The peer is of a later version and gave a cause that this one does not know.
     Other,
@@ -174,7 +175,9 @@ impl Cause {
             Self::TooLarge => "the message, its answer or what it stores is above a size limit",
             Self::Cancelled => "the request was dropped without an answer",
             Self::Unbound => "the reference belongs to no node (call ActorSystem::bind)",
-            Self::Quarantined => "the receiver's node was declared dead (restart it)",
+            Self::Quarantined => {
+                "the entity or this message is set aside (see `synod status`), or the receiver's node was declared dead (restart it)"
+            }
             Self::Other => "the receiver's node has a later version, and gave an unknown cause",
         }
     }

@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 thread_local! {
     static SCOPE: RefCell<CallScope> =
-        const { RefCell::new(CallScope { node: None, frame: None, successor: None, trace: None }) };
+        const { RefCell::new(CallScope { node: None, frame: None, successor: None, trace: None, work: None }) };
 }
 
 struct CallScope {
@@ -22,6 +22,12 @@ struct CallScope {
     frame: Option<Bytes>,
     successor: Option<Box<dyn Any>>,
     trace: Option<TraceIds>,
+    work: Option<Box<dyn Any>>,
+}
+
+/// Calls `access` with the place where this thread notes its work for the watchdog. `access` must not use the scope.
+pub(crate) fn with_work_slot<T>(access: impl FnOnce(&mut Option<Box<dyn Any>>) -> T) -> T {
+    SCOPE.with_borrow_mut(|scope| access(&mut scope.work))
 }
 
 /// The ids of a trace and of a span in it.

@@ -11,6 +11,7 @@ use crate::failure::Failure;
 use crate::nodes::read;
 use crate::output::{Form, note, print, print_json};
 use crate::pools::{PoolClient, PoolTarget};
+use crate::set_aside::SetAsideAction;
 use crate::shards::{columns, drop_send, failed_sends};
 use crate::table::{printable, shortened};
 
@@ -61,6 +62,8 @@ enum EntitiesAction {
     Retry(SendArguments),
     /// Drops a send that keeps failing, for good. The entity that sent it is not told.
     Drop(SendArguments),
+    #[command(flatten)]
+    Work(SetAsideAction),
 }
 
 #[derive(Args, Debug)]
@@ -87,6 +90,7 @@ impl EntitiesCommand {
             EntitiesAction::Sends => target.for_each(form, failed_sends),
             EntitiesAction::Retry(send) => retry(&target.only(form)?, &send),
             EntitiesAction::Drop(send) => drop_send(&target.only(form)?, send.shard, send.number),
+            EntitiesAction::Work(action) => action.run(connection, form),
         }
     }
 }

@@ -20,6 +20,7 @@ mod proxy;
 mod recovery;
 mod register;
 mod service;
+mod set_aside;
 mod shards;
 mod snapshot;
 mod status;

@@ -134,6 +134,10 @@ impl Spawner for Arbiters {
         Ok(())
     }
 
+    fn has_threads(&self) -> bool {
+        true
+    }
+
     fn worker(&self, name: &str) -> io::Result<Arc<dyn Worker>> {
         Ok(Arc::new(ThreadWorker::start(name)?))
     }

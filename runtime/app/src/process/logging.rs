@@ -66,6 +66,11 @@ impl Log {
         self.1.iter().for_each(|traces| traces.attach(node));
     }
 
+    /// Writes the lines that wait.
+    pub(crate) fn flush(&self) {
+        self.0.flush(FLUSH_TIMEOUT);
+    }
+
     /// Writes how the command ended as its last line, so that nobody else has to wait for standard error.
     pub(crate) fn end(mut self, program: &str, result: Result<(), Failure>) -> Result<(), Failure> {
         // Its end may log a warning.
@@ -79,7 +84,7 @@ impl Log {
 
 impl Drop for Log {
     fn drop(&mut self) {
-        self.0.flush(FLUSH_TIMEOUT);
+        self.flush();
     }
 }
 

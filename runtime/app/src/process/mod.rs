@@ -5,6 +5,7 @@ mod listeners;
 mod log_queue;
 mod logging;
 mod options;
+mod restart;
 mod run;
 mod trace_export;
 

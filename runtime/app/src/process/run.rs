@@ -15,6 +15,7 @@ use crate::cli::signals::ReloadSignals;
 use crate::process::listeners::Listeners;
 use crate::process::logging::{self, Log};
 use crate::process::options::{NodeFile, NodeOptions};
+use crate::process::restart::restart;
 use crate::process::trace_export::TraceExport;
 use crate::self_registration::ProgramName;
 use crate::settings::{Settings, Source};
@@ -74,6 +75,10 @@ fn run_logged(mut app: App, file: NodeFile, input: Input, log: &Log) -> Result<(
                 tracing::info!(reason, "shutting down; a signal after two seconds ends the process at once");
                 Ok(())
             }
+            reason = node.stuck() => tokio::select! {
+                failure = restart(&node, &reason, log) => Err(failure),
+                _ = ends.next() => Ok(()),
+            },
             failure = node.failed() => {
                 // A process that stays would hold the place of one that works.
                 tracing::error!(node = %node.name(), %failure, "shutting down");

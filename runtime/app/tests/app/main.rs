@@ -9,6 +9,7 @@ mod greeter;
 mod jobs;
 mod process;
 mod registration;
+mod set_aside;
 #[cfg(feature = "sim")]
 mod routes;
 #[cfg(feature = "sim")]

@@ -16,6 +16,7 @@ pub(crate) mod pools;
 pub(crate) mod recovery;
 pub(crate) mod registers;
 pub(crate) mod sends;
+pub(crate) mod set_aside;
 pub(crate) mod shards;
 pub(crate) mod snapshot;
 pub(crate) mod table;

@@ -6,7 +6,7 @@ use crate::auth::clients::Need;
 use crate::request::key::KEYS;
 use crate::routes::map::{kv, leases, txn};
 use crate::routes::{backup, cluster_backup, entities, entity_admin, feeds, groups, health, recovery};
-use crate::routes::{leader, members, nodes, pools, registers, sends, shards, snapshot};
+use crate::routes::{leader, members, nodes, pools, registers, sends, set_aside, shards, snapshot};
 use crate::routes::{workflow_admin, workflows};
 use crate::routing::{Right, Route};
 
@@ -62,8 +62,9 @@ fn of_a_map() -> [Route; 14] {
     ]
 }
 
-fn of_entity_admin() -> [Route; 6] {
+fn of_entity_admin() -> [Route; 8] {
     let (inspect, change) = (Right::INSPECT, Right::admin("lets sends be retried or dropped"));
+    let decide = Right::admin("lets work be quarantined, released or skipped");
     [
         Route::new(GET, "/admin/entities", inspect, entity_admin::kinds),
         Route::new(GET, "/admin/entities/ids", inspect, entity_admin::ids),
@@ -71,6 +72,8 @@ fn of_entity_admin() -> [Route; 6] {
         Route::new(GET, "/admin/entities/sends", inspect, sends::list),
         Route::new(DELETE, "/admin/entities/sends/{shard}/{number}", change, sends::delete),
         Route::new(POST, "/admin/entities/sends/{shard}/{number}/retry", change, entity_admin::retry),
+        Route::new(GET, "/admin/entities/set-aside", inspect, set_aside::list),
+        Route::new(POST, "/admin/entities/set-aside/{change}", decide, set_aside::change),
     ]
 }
 

@@ -24,6 +24,7 @@ mod persistence;
 mod pool;
 mod pools;
 mod rebuild;
+mod quarantine;
 mod recovery;
 mod recovery_epoch;
 mod routing;
@@ -44,6 +45,7 @@ pub use admin::reports::{
     EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage, RetryOutcome,
     ScheduledReminder,
 };
+pub use admin::set_aside::SetAsideError;
 pub use admin::workflow_inspection::WorkflowQuery;
 pub use admin::workflow_reports::{StepReport, WorkflowPage, WorkflowReport};
 pub(crate) use backup::cut::EntityBackup;
@@ -61,6 +63,7 @@ pub use kinds::{Kinds, Reaches};
 pub use options::EntityOptions;
 pub(crate) use pool::{PLACEMENT_KEY, PoolName};
 pub use pools::Pools;
+pub use quarantine::list::{SetAsideState, SetAsideWork};
 pub use recovery::coordinator::WithoutReplica;
 pub use recovery::verdict::{LostShard, ShardFate, SurvivingReplica};
 pub use routing::admin_messages::KindSummary;

@@ -31,6 +31,7 @@ use crate::services::entities::options::EntityOptions;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::pools::Pools;
+use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::routing::messages::PLACEMENT_SERVER;
 use crate::services::entities::routing::placement_follower::follow;
 use crate::services::entities::routing::placement_server::PlacementServer;
@@ -51,6 +52,7 @@ const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(1);
 struct HostResources {
     pages: Arc<Pages>,
     gauges: ShardGauges,
+    quarantine: Arc<WorkQuarantine>,
 }
 
 impl Service for HostResources {}
@@ -121,6 +123,7 @@ impl Node {
         let (system, pages, hosted) = (self.system().clone(), resources.pages.clone(), AtomicUsize::new(0));
         let kinds = kinds.with_settings(UniqueIds::new(system.env().seed, name));
         Projections::host(self, &kinds);
+        resources.quarantine.watch_kinds(&kinds);
         let metrics = HostMetrics::new(self, &placements.pool, &kinds);
         let workflows = WorkflowHost::new(system.clone(), kinds.clone());
         let host = HostContext {
@@ -132,6 +135,7 @@ impl Node {
             metrics,
             workflows,
             hosted,
+            quarantine: resources.quarantine.clone(),
         };
         let replicas = Arc::new(LocalReplicas::new(self.clone(), Arc::new(host)));
         match &claim {
@@ -151,7 +155,8 @@ impl Node {
                 let (Some(claim), Some(cluster)) = (&claim, &placements.cluster) else { return };
                 if claim.run(node).await {
                     // So that the first sends of its shards find their pools.
-                    directory.refresh().await;
+                    // No shard runs work that the list has set aside.
+                    join(directory.refresh(), replicas.host.quarantine.refresh()).await;
                     control(&replicas, cluster).await;
                 } else {
                     follow(node.system(), placements).await;
@@ -253,11 +258,13 @@ impl Node {
         if let Some(resources) = self.service::<HostResources>() {
             return Ok(resources);
         }
-        let (keys, pools) = (self.keys().await?.clone(), pools.clone());
-        self.spawn(PLACEMENT_SERVER, move || PlacementServer(pools.clone())).await?;
+        let (keys, served) = (self.keys().await?.clone(), pools.clone());
+        self.spawn(PLACEMENT_SERVER, move || PlacementServer(served.clone())).await?;
         let (pages, gauges) =
             (Pages::new(keys, store, self.metrics()), ShardGauges::register(self.metrics()));
-        let resources = Arc::new(HostResources { pages, gauges });
+        let quarantine = WorkQuarantine::start(self).await;
+        pools.spawn(quarantine.clone().follow());
+        let resources = Arc::new(HostResources { pages, gauges, quarantine });
         self.add_service(resources.clone());
         Ok(resources)
     }

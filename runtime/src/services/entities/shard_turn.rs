@@ -16,6 +16,7 @@ use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::routing::packing::EntityCall;
 use crate::services::replicated::Replicated;
 use crate::wire::decode;
@@ -95,6 +96,7 @@ pub(crate) struct ShardContext<'a> {
     pub(crate) kinds: &'a Kinds,
     pub(crate) journal: &'a Replicated<Journal>,
     pub(crate) pages: &'a Arc<Pages>,
+    pub(crate) quarantine: &'a Arc<WorkQuarantine>,
     /// Maximum size of the changes in one round.
     pub(crate) round_bytes_max: usize,
 }

@@ -7,6 +7,7 @@ pub(crate) mod inspection;
 pub(crate) mod json;
 pub(crate) mod plan;
 pub(crate) mod reports;
+pub(crate) mod set_aside;
 pub(crate) mod status_and_calls;
 pub(crate) mod workflow_inspection;
 pub(crate) mod workflow_reports;

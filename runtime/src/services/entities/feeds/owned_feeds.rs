@@ -138,6 +138,7 @@ impl OwnedFeed {
             system: shard.system.clone(),
             kinds: shard.kinds.clone(),
             pages: shard.pages.clone(),
+            quarantine: shard.quarantine.clone(),
             journal: shard.journal.clone(),
             kind: kind.to_owned(),
             shard: shard.number,

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use synod_protocols::shard::OwnerEpoch;
 
 use crate::actor::ActorSystem;
+use crate::error::Cause;
 use crate::services::entities::entity::id_of;
 use crate::services::entities::feeds::messages::{EncodedChange, EncodedEntry};
 use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
@@ -21,6 +22,8 @@ use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::record_table::{RecordTable, rank_of};
+use crate::services::entities::quarantine::state::WorkQuarantine;
+use crate::services::entities::quarantine::work::UserWork;
 use crate::services::replicated::{Audience, LeaderRequest, Proof, Replicated, Watched};
 
 /// A batch takes no further segment, or no further state, once these have so many bytes.
@@ -33,6 +36,7 @@ pub(crate) struct FeedReader {
     pub(crate) system: ActorSystem,
     pub(crate) kinds: Kinds,
     pub(crate) pages: Arc<Pages>,
+    pub(crate) quarantine: Arc<WorkQuarantine>,
     pub(crate) journal: Replicated<Journal>,
     pub(crate) kind: String,
     pub(crate) shard: u32,
@@ -77,10 +81,19 @@ impl FeedReader {
         self: &Arc<Self>,
         after: Option<&FeedOffset>,
     ) -> Result<EncodedBatch, FeedFailure> {
-        if let Some(batch) = self.read_from(after.ok_or(ResetReason::New)).await? {
+        self.read_at_most(after, usize::MAX).await
+    }
+
+    /// The same with a maximum number of entries, which is 1 or more.
+    pub(crate) async fn read_at_most(
+        self: &Arc<Self>,
+        after: Option<&FeedOffset>,
+        most: usize,
+    ) -> Result<EncodedBatch, FeedFailure> {
+        if let Some(batch) = self.read_from(after.ok_or(ResetReason::New), most).await? {
             return Ok(batch);
         }
-        self.read_from(Err(ResetReason::Restored)).await?.ok_or(FeedFailure::NotOwner)
+        self.read_from(Err(ResetReason::Restored), most).await?.ok_or(FeedFailure::NotOwner)
     }
 
     /// The offset that the shard's log has for a projection.
@@ -91,6 +104,10 @@ impl FeedReader {
         Ok(record.read().0.and_then(|text| std::str::from_utf8(text).ok()?.parse().ok()))
     }
 
+    pub(crate) fn name_of(&self, id: &str) -> String {
+        format!("{}/{id}", self.kind)
+    }
+
     pub(crate) fn now_ms(&self) -> u64 {
         self.system.env().clock.wall().as_millis() as u64
     }
@@ -99,14 +116,15 @@ impl FeedReader {
     async fn read_from(
         self: &Arc<Self>,
         after: Result<&FeedOffset, ResetReason>,
+        most: usize,
     ) -> Result<Option<EncodedBatch>, FeedFailure> {
         let extract = self.journal.inspect(|it| self.extract(it, after)).ok_or(FeedFailure::NotOwner)?;
         if extract.states.is_empty() && extract.segments.iter().all(|(_, record)| record.paged_bytes() == 0) {
-            return self.batch_of(extract);
+            return self.batch_of(extract, most);
         }
         // Reading pages blocks, and replaying events may take long.
         let reader = self.clone();
-        self.pages.on_reader(move || reader.batch_of(extract)).await.ok_or(FeedFailure::NotOwner)?
+        self.pages.on_reader(move || reader.batch_of(extract, most)).await.ok_or(FeedFailure::NotOwner)?
     }
 
     fn extract(&self, journal: &mut Journal, after: Result<&FeedOffset, ResetReason>) -> Option<Extract> {
@@ -178,12 +196,12 @@ impl FeedReader {
     }
 
     /// Blocks if records are on the disk.
-    fn batch_of(&self, extract: Extract) -> Result<Option<EncodedBatch>, FeedFailure> {
+    fn batch_of(&self, extract: Extract, most: usize) -> Result<Option<EncodedBatch>, FeedFailure> {
         let (Extract { reset, from, to, segments, states }, mut entries) = (extract, Vec::new());
-        let rank = |id: &str| rank_of(format!("{}/{id}", self.kind));
+        let rank = |id: &str| rank_of(self.name_of(id));
         let copied = from.copied.as_deref().map(rank);
-        for (mut position, record) in segments {
-            let record = whole(&record)?;
+        for (segment, record) in segments {
+            let (record, mut position) = (whole(&record)?, segment);
             for stored in record.read().1 {
                 let start = position;
                 position += span_of(stored);
@@ -199,10 +217,23 @@ impl FeedReader {
                     entry.changes.retain(|(_, change)| *change == EncodedChange::Deleted);
                 }
                 entries.push(entry);
+                if entries.len() == most {
+                    let offset = FeedOffset { segment, position, ..from.clone() };
+                    return Ok(Some(EncodedBatch { reset, offset, entries }));
+                }
             }
         }
         for (id, record, saved) in states {
-            entries.push(self.state_of(id, &whole(&record)?, saved)?);
+            if entries.len() == most {
+                let offset = FeedOffset { copied: entries.last().map(|last| last.id.clone()), ..to };
+                return Ok(Some(EncodedBatch { reset, offset, entries }));
+            }
+            let (record, name) = (whole(&record)?, self.name_of(&id));
+            match self.quarantine.admit(&name, UserWork::WAKE) {
+                Ok(_running) => entries.push(self.state_of(id, &record, saved)?),
+                Err(Cause::Cancelled) => {}
+                Err(_) => return Err(FeedFailure::Failed(format!("{name} cannot wake: it is set aside"))),
+            }
         }
         Ok(Some(EncodedBatch { reset, offset: to, entries }))
     }

@@ -1,8 +1,10 @@
 //! Runs one projection for one shard during a tenure, as a task beside the region.
 
 use std::convert::Infallible;
+use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -12,12 +14,14 @@ use tokio::time::{sleep, timeout};
 
 use crate::env::spawn_boxed;
 use crate::retry::{Backoff, Pauses};
+use crate::services::entities::feeds::isolation::{BatchSize, work_of};
 use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
 use crate::services::entities::feeds::projection::SinkFuture;
 use crate::services::entities::feeds::reader::{FeedFailure, FeedReader};
 use crate::services::entities::feeds::records::offset_name;
 use crate::services::entities::feeds::registry::{AddedProjection, ShardProgress};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::quarantine::work::{UserWork, WorkSort};
 
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(5));
 /// How long one call of a sink may take.
@@ -36,6 +40,7 @@ struct ProjectionRunner {
     reader: Arc<FeedReader>,
     progress: Arc<Mutex<ShardProgress>>,
     pauses: Pauses,
+    size: BatchSize,
 }
 
 impl RunningProjection {
@@ -44,7 +49,13 @@ impl RunningProjection {
         let (progress, pauses) = (Arc::new(Mutex::new(progress)), reader.system.pauses(BACKOFF));
         projection.shards.lock().insert(reader.shard, Arc::downgrade(&progress));
         let record = (offset_name(&projection.kind, &projection.name), None);
-        let runner = ProjectionRunner { projection, reader, progress: progress.clone(), pauses };
+        let runner = ProjectionRunner {
+            projection,
+            reader,
+            progress: progress.clone(),
+            pauses,
+            size: BatchSize::new(),
+        };
         Self { task: spawn_boxed(runner.run()), progress, record }
     }
 
@@ -79,11 +90,12 @@ impl ProjectionRunner {
         let (projection, reader) = (self.projection.clone(), self.reader.clone());
         let taken = self.progress.lock().offset.clone();
         let recorded = if taken.is_some() { taken } else { reader.recorded(&projection.name).await? };
-        let mut offset = guarded(projection.sink.resume(reader.shard, recorded)).await?;
+        let resume = projection.sink.resume(reader.shard, recorded);
+        let mut offset = self.guarded(&reader.name_of(""), WorkSort::Offset, resume).await?;
         reader.confirm().await?;
         loop {
             let mut news = reader.news.watch();
-            let batch = reader.read(offset.as_ref()).await?;
+            let batch = self.size.read(&reader, &projection.name, offset.as_ref()).await?;
             if Some(&batch.offset) == offset.as_ref() {
                 *self.progress.lock() = ShardProgress { offset: offset.clone(), ..ShardProgress::default() };
                 self.pauses.reset();
@@ -95,7 +107,11 @@ impl ProjectionRunner {
             self.progress.lock().behind_since_ms = Some(known_ms.min(oldest_ms));
             let (reset, next) = (batch.reset, batch.offset.clone());
             let items: usize = batch.entries.iter().map(|entry| entry.changes.len()).sum();
-            guarded(projection.sink.deliver(&reader, offset.take(), batch)).await?;
+            let (id, sort) = work_of(&batch);
+            let (entity, delivery) =
+                (reader.name_of(id), projection.sink.deliver(&reader, offset.take(), batch));
+            self.guarded(&entity, sort, delivery).await.inspect_err(|_| self.size.failed())?;
+            self.size.succeeded();
             projection.items.inc_by(items as u64);
             self.advance(reset, offset.insert(next));
             // A sink that never waits must not hold up the shard.
@@ -129,15 +145,29 @@ impl ProjectionRunner {
         }
         progress.failure = Some(reason);
     }
-}
 
-/// Turns the error, panic or silence of a sink into a failure.
-async fn guarded<T>(call: SinkFuture<'_, T>) -> Result<T, FeedFailure> {
-    let reason = match timeout(TIMEOUT, AssertUnwindSafe(call).catch_unwind()).await {
-        Ok(Ok(Ok(value))) => return Ok(value),
-        Ok(Ok(Err(error))) => error.to_string(),
-        Ok(Err(_panic)) => "it panicked".to_owned(),
-        Err(_late) => format!("it took longer than {} s", TIMEOUT.as_secs()),
-    };
-    Err(FeedFailure::Failed(reason))
+    /// Turns the error, panic or silence of a sink into a failure.
+    async fn guarded<T>(
+        &self,
+        entity: &str,
+        sort: WorkSort,
+        mut call: SinkFuture<'_, T>,
+    ) -> Result<T, FeedFailure> {
+        let work = UserWork { sort, label: &self.projection.name };
+        let call = poll_fn(|task| match self.reader.quarantine.admit(entity, work) {
+            Ok(_running) => call.as_mut().poll(task),
+            Err(_) => Poll::Ready(Err("it is set aside".into())),
+        });
+        let reason = match timeout(TIMEOUT, AssertUnwindSafe(call).catch_unwind()).await {
+            Ok(Ok(Ok(value))) => return Ok(value),
+            Ok(Ok(Err(error))) => error.to_string(),
+            Ok(Err(_panic)) => "it panicked".to_owned(),
+            Err(_late) => format!("it took longer than {} s", TIMEOUT.as_secs()),
+        };
+        if matches!(sort, WorkSort::Item(..)) {
+            let item = format!("at {work} of {entity:?}, which `synod entities skip` leaves out");
+            return Err(FeedFailure::Failed(format!("{reason} ({item})")));
+        }
+        Err(FeedFailure::Failed(reason))
+    }
 }

@@ -17,6 +17,7 @@ use crate::services::entities::hosting::turn::run_turn;
 use crate::services::entities::kinds::{EntityWork, Failed, IncomingMessage};
 use crate::services::entities::persistence::annotations::{count_in, counter_of};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
+use crate::services::entities::quarantine::work::UserWork;
 use crate::services::entities::routing::packing::{CallResult, EntityCall, take_answer};
 use crate::services::entities::shard_turn::{CallOrigin, Changed, check_size};
 use crate::telemetry::{TraceContext, TraceSpan};
@@ -121,6 +122,10 @@ impl Region {
         call: &EntityCall,
     ) -> Result<(CallResult, Changed), Cause> {
         let ran = self.run_entity(name, EntityWork::Message(call.message, &call.body));
+        if matches!(ran, Err(Failed { cause: Cause::Cancelled, .. })) && is_keeping(letter.id.sender) {
+            self.complain(name, "a send or reminder is dropped", "an operator has skipped it");
+            return Ok((CallResult::Success(Bytes::new()), Changed::default()));
+        }
         let ran = ran.and_then(|(answer, mut changed)| {
             let is_unread = call.flags.is_silent && changed.actions.is_empty();
             let answer = CallResult::Success(if is_unread { Bytes::new() } else { answer });
@@ -139,6 +144,14 @@ impl Region {
         name: &str,
         work: EntityWork<'_>,
     ) -> Result<(Bytes, Changed), Failed> {
+        let admitted = match work {
+            EntityWork::Message(number, body) => {
+                self.host.quarantine.admit(name, UserWork::message(number, body))
+            }
+            // Its workflow is noted.
+            EntityWork::Change(_) => Ok(None),
+        };
+        let _running = admitted.map_err(|cause| Failed { cause, is_torn: false, reason: None })?;
         let span = TraceContext::current().and_then(|parent| self.span_of(parent, name, &work));
         let _entered = span.as_ref().map(TraceSpan::enter);
         let HostContext { system, kinds, .. } = &*self.host;
@@ -287,6 +300,7 @@ impl Region {
         if record.is_some_and(|record| record.paged_bytes() > 0) {
             return Ok(false);
         }
+        let _running = host.quarantine.admit(name, UserWork::WAKE).map_err(|_| Cause::Quarantined)?;
         let entity = kind.wake(record).map_err(|reason| {
             tracing::error!(%node, entity = name, reason, "an entity cannot wake up with this version of the program");
             host.metrics.count_wake_failure(kind_of(name));

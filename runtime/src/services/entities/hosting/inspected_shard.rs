@@ -14,6 +14,7 @@ use crate::services::entities::hosting::region::{HostContext, Region, RegionHand
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::quarantine::work::UserWork;
 use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, KindSummary, MessageExcerpt, RetrySend, SendProgress, ShardIds,
     ShardSends, StoredEntity, StoredReminder, StoredSend,
@@ -211,6 +212,8 @@ fn state_of(host: &HostContext, name: &str, record: Option<&EntityRecord>) -> Re
     let kind = host.kinds.find(kind_of(name)).ok_or("it cannot wake: its host has no such kind")?;
     let record = record.map(EntityRecord::whole).transpose();
     let record = record.map_err(|error| format!("it cannot wake: its host cannot read its disk: {error}"))?;
+    let _running =
+        host.quarantine.admit(name, UserWork::WAKE).map_err(|_| "it cannot wake: it is set aside")?;
     let entity = kind.wake(record.as_ref()).map_err(|reason| format!("it cannot wake: {reason}"))?;
     Ok(entity.encoded().ok_or("its state cannot be encoded")?.freeze())
 }

@@ -31,6 +31,7 @@ use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::recovery_epoch::STRIDE;
 use crate::services::entities::routing::messages::{AskStatus, ShardStatus};
 use crate::services::entities::routing::outbox_sender::{OutboxSender, sender_of};
@@ -59,6 +60,7 @@ pub(crate) struct HostContext {
     pub(crate) pages: Arc<Pages>,
     pub(crate) metrics: Arc<HostMetrics>,
     pub(crate) workflows: Arc<WorkflowHost>,
+    pub(crate) quarantine: Arc<WorkQuarantine>,
     /// How many shards this node leads.
     pub(crate) hosted: AtomicUsize,
 }

@@ -28,6 +28,7 @@ impl ShardTurn for Region {
             kinds: &self.host.kinds,
             journal: &self.journal,
             pages: &self.host.pages,
+            quarantine: &self.host.quarantine,
             round_bytes_max: self.round_bytes_max,
         }
     }

@@ -9,6 +9,7 @@ use crate::services::entities::kinds::EntityWork;
 use crate::services::entities::persistence::annotations::changes_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::is_label;
+use crate::services::entities::quarantine::work::UserWork;
 use crate::services::entities::routing::packing::EntityCall;
 use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
 use crate::services::entities::workflows::error::shortened;
@@ -36,6 +37,13 @@ impl Executions {
         let SideMessage { entity, call, .. } = request;
         let WorkflowRequest { id, operation } = side_body(call)?;
         check_request(turn, &id, &operation, call)?;
+        let running = turn.shard().quarantine.admit(entity, UserWork::workflow(&id));
+        // These two run code of the program.
+        if running.is_err()
+            && matches!(operation, WorkflowOperation::Start { .. } | WorkflowOperation::Signal { .. })
+        {
+            return Err(Cause::Quarantined.into());
+        }
         let (name, host) = (WorkflowName::new(entity, &id), self.host.clone());
         let env = self.execution_env(turn, &host, name.kind());
         let (mut execution, reply) = match (self.take_execution(turn, &name)?, operation) {
@@ -53,6 +61,7 @@ impl Executions {
                 return Ok(turn.reply(request, reply));
             }
         };
+        drop(running);
         let (changes, after) = (std::mem::take(&mut execution.changes), execution.open_round().unwrap_or(0));
         let is_changed = !changes.is_empty();
         let bytes = turn.reply(request, SideTurn { answer: encode_body(&reply), changes, after });
@@ -115,7 +124,8 @@ pub(crate) fn handle_step_ask(turn: &mut dyn ShardTurn, ask: SideMessage<'_>) ->
         Ok((Bytes::new(), reply(Ok(answer))))
     });
     match handled {
-        Ok(_) | Err(Unhandled::Paged) => handled,
+        // Its sender repeats an ask that is set aside, so the step uses up no attempts.
+        Ok(_) | Err(Unhandled::Paged | Unhandled::Refused(Cause::Quarantined)) => handled,
         Err(Unhandled::Refused(cause)) => {
             let changes = reply(Err(shortened(format!("{name} cannot handle the message: {cause}"))));
             Ok(turn.reply(ask, SideTurn { changes, ..SideTurn::default() }))

@@ -8,6 +8,7 @@ use crate::error::Cause;
 use crate::services::entities::kinds::{EntityWork, Failed};
 use crate::services::entities::persistence::change::size_of_all;
 use crate::services::entities::persistence::side_records::SideRecord;
+use crate::services::entities::quarantine::work::{PAUSE_REASON, UserWork};
 use crate::services::entities::shard_turn::{Changed, EntityReadiness, ShardTurn, Unhandled, check_size};
 use crate::services::entities::workflows::error::CallError;
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, VALUE_BYTES_MAX};
@@ -128,11 +129,17 @@ impl Executions {
         let host = self.host.clone();
         let env = self.execution_env(turn, &host, execution.name.kind());
         for _ in 0..BATCH_MAX {
-            match execution.advance(&env) {
+            let name = &execution.name;
+            let need = match turn.shard().quarantine.admit(name.entity(), UserWork::workflow(name.id())) {
+                Ok(_running) => execution.advance(&env),
+                Err(_) => return self.set_aside(turn, execution),
+            };
+            match need {
                 ExecutionNeed::Write => self.write_execution(turn, execution),
                 ExecutionNeed::Change(step) => match self.prepare_entity(turn, &execution.name) {
                     Ok(true) => self.change_entity(turn, execution, step, &env),
                     Ok(false) => return execution.postpone(step),
+                    Err(Cause::Quarantined) => return self.set_aside(turn, execution),
                     Err(cause) => {
                         execution.pause(format!("step {step:?}: its entity cannot wake up: {cause}"))
                     }
@@ -145,6 +152,13 @@ impl Executions {
         }
         self.write_execution(turn, execution);
         self.queue(execution.name.clone());
+    }
+
+    fn set_aside(&mut self, turn: &mut dyn ShardTurn, execution: &mut Execution) {
+        if execution.is_runnable {
+            execution.pause(format!("{PAUSE_REASON}, and `synod entities release` resumes it"));
+        }
+        self.write_execution(turn, execution);
     }
 
     fn write_execution(&mut self, turn: &mut dyn ShardTurn, execution: &mut Execution) {
@@ -184,6 +198,7 @@ impl Executions {
             check_value(result, env.value_bytes_max)?;
             check_size(size_of_all(&changed.actions) + result.len() + ENTRY_HEAD_BYTES, round_bytes_max)
         };
+        let _running = turn.shard().quarantine.enter(name.entity(), UserWork::workflow(name.id()));
         match turn.run_work(name.entity(), EntityWork::Change(change), &check) {
             Ok((result, mut changed)) => {
                 execution.store(step, Ok(result), env);
