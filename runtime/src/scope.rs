@@ -1,5 +1,5 @@
 //! The context of a synchronous call: the node and the frame during a decode, the large byte field that is being written,
-//! the new actor during a restart, and the sampled span that the thread is in.
+//! the new actor during a restart, the sampled span that the thread is in, and its note for the watchdog.
 //!
 //! The one thread-local of the workspace. It is set by a guard for the length of one call and restored when the guard goes,
 //! also on a panic.

@@ -154,8 +154,7 @@ impl Node {
             let controlling = async {
                 let (Some(claim), Some(cluster)) = (&claim, &placements.cluster) else { return };
                 if claim.run(node).await {
-                    // So that the first sends of its shards find their pools.
-                    // No shard runs work that the list has set aside.
+                    // So that the first sends of its shards find their pools, and no shard runs work that is set aside.
                     join(directory.refresh(), replicas.host.quarantine.refresh()).await;
                     control(&replicas, cluster).await;
                 } else {
