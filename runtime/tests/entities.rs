@@ -3,6 +3,7 @@
 mod backup;
 mod backup_advice;
 mod duplicates;
+mod erasure;
 mod feed_sink;
 mod feeds;
 mod idempotency;

@@ -7,6 +7,7 @@ use synod::services::entities::{EntityReport, IdPage, KindList, MessageContent, 
 use ureq::http::Method;
 
 use crate::client::{Client, Connection, Path, Request, TimeLimit};
+use crate::erasure::ErasureAction;
 use crate::failure::Failure;
 use crate::nodes::read;
 use crate::output::{Form, note, print, print_json};
@@ -20,7 +21,7 @@ const PAGE_MAX: usize = 1000;
 /// Maximum number of characters that a table shows of a message.
 const BODY_CHARS_MAX: usize = 60;
 
-/// Lists the kinds and ids of entities, shows one entity, and retries or drops sends that keep failing.
+/// Lists the kinds and ids of entities, shows or erases one entity, and retries or drops sends that keep failing.
 ///
 /// Works with nodes of programs that host entities and serve HTTP. Needs the right to administer.
 ///
@@ -56,6 +57,8 @@ enum EntitiesAction {
         #[arg(allow_negative_numbers = true)]
         id: String,
     },
+    #[command(flatten)]
+    Erasure(ErasureAction),
     /// Lists the sends and reminders that keep failing. Exits with 1 if a shard does not answer.
     Sends,
     /// Repeats a send that keeps failing now. Exits with 1 unless it is delivered.
@@ -87,6 +90,7 @@ impl EntitiesCommand {
                 ids(connection, &kind, limit.map_or(usize::MAX, NonZeroUsize::get), after, form)
             }
             EntitiesAction::Show { kind, id } => show(connection, &kind, &id, form),
+            EntitiesAction::Erasure(action) => action.run(target, form),
             EntitiesAction::Sends => target.for_each(form, failed_sends),
             EntitiesAction::Retry(send) => retry(&target.only(form)?, &send),
             EntitiesAction::Drop(send) => drop_send(&target.only(form)?, send.shard, send.number),

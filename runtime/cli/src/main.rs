@@ -8,6 +8,7 @@ mod command;
 mod config;
 mod demo;
 mod entities;
+mod erasure;
 #[cfg(test)]
 mod fake_node;
 mod group;

@@ -167,6 +167,11 @@ impl<P: Protocol> DriverHandle<P> {
         self.inner.inputs.of(machine).push(DriverInput::Reconfigure { machine, config: Box::new(config) });
     }
 
+    /// Lets a machine give back the space that it would on a full disk.
+    pub(crate) fn free_space(&self, machine: MachineId) {
+        self.inner.inputs.of(machine).push(DriverInput::FreeSpace(machine));
+    }
+
     /// Gives a machine a command whose reply nobody wants to hear. For commands of which there are few.
     pub(crate) fn tell(&self, machine: MachineId, command: P::Command) {
         let (sender, _) = oneshot::channel();

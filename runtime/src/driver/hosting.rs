@@ -97,6 +97,13 @@ impl<P: Protocol> Driver<P> {
         self.tell_surroundings(now, machine);
     }
 
+    /// Reports a full disk and then the truth, with no input between them.
+    pub(crate) fn free_space(&mut self, now: Timestamp, machine: MachineId) {
+        for available in [false, self.room.is_available()] {
+            self.step(now, machine, Input::Space { available });
+        }
+    }
+
     /// Tells a new machine of a full disk and of the links that are up.
     fn tell_surroundings(&mut self, now: Timestamp, machine: MachineId) {
         if !self.room.is_available() {

@@ -38,6 +38,8 @@ pub(crate) enum DriverInput<P: Protocol> {
     Create(Box<Creation<P>>),
     /// A machine is to begin again with other settings.
     Reconfigure { machine: MachineId, config: Box<P::Config> },
+    /// A machine is to give back the space that it would on a full disk.
+    FreeSpace(MachineId),
     /// A machine is to be hosted no longer.
     Remove { machine: MachineId, done: oneshot::Sender<bool> },
     /// Somebody wants to hear a machine's events.

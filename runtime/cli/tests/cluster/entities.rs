@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::{Cluster, until};
 
 #[test]
-fn an_operator_lists_and_shows_entities_whose_ids_stay_text() {
+fn an_operator_lists_shows_and_erases_entities_whose_ids_stay_text() {
     let cluster = Cluster::start_with("", &["--chaos-entities"]);
     for id in ["-5", "a%2F..%2Fb%3Fc%26d", "%1B%5B2J%C2%9B"] {
         let write =
@@ -38,4 +38,14 @@ fn an_operator_lists_and_shows_entities_whose_ids_stay_text() {
     let all = page(&[]).unwrap()["ids"].as_array().unwrap().clone();
     let rest = page(&["--after", all[0].as_str().unwrap()]).unwrap();
     assert_eq!((all.len(), &rest["ids"].as_array().unwrap()[..]), (3, &all[1..]));
+    for (arguments, succeeds, words) in [
+        (&["erase", "cell", "-5"][..], true, "Erased cell/-5."),
+        (&["erase", "cel", "one"], false, "there is no kind of entities called \"cel\""),
+        (&["show", "cell", "-5"], true, "cell/-5 has nothing stored"),
+        (&["erasures"], true, r#""id":"-5""#),
+        (&["erase-again", "missing.jsonl"], false, "cannot read missing.jsonl"),
+    ] {
+        let (succeeded, text) = run(arguments);
+        assert!(succeeded == succeeds && text.contains(words), "{arguments:?}: {text}");
+    }
 }

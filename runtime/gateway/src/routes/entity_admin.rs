@@ -1,4 +1,4 @@
-//! `/admin/entities`: kinds, ids and states of entities, for operators. `sends` has the routes that list and drop failing sends.
+//! `/admin/entities`: kinds, ids, states and erasures of entities, for operators. `sends` has the routes that list and drop failing sends.
 //!
 //! Kinds and ids are parameters of the query: a path would lose ids such as `..` or the empty one on its way.
 
@@ -9,7 +9,7 @@ use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use serde::Serialize;
 use synod::protocols::Outcome;
-use synod::services::entities::{Entities, InspectError};
+use synod::services::entities::{Entities, ErasureError, InspectError};
 
 use crate::fault::Fault;
 use crate::request::query::Query;
@@ -45,6 +45,45 @@ pub(crate) async fn entity(request: HttpRequest, state: Data<GatewayState>) -> R
     let (kind, id) = (required(&query, "kind")?, required(&query, "id")?);
     let pool = deadline.wait(pool_of(&state, &kind)).await??;
     Ok(answer(pool.inspect(&kind, &id, deadline.left()).await)?)
+}
+
+/// `DELETE /admin/entities/entity`
+pub(crate) async fn erase(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["kind", "id", "erased_ms", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let (kind, id) = (required(&query, "kind")?, required(&query, "id")?);
+    let pool = deadline.wait(pool_of(&state, &kind)).await??;
+    let erased = match query.number("erased_ms")? {
+        Some(erased_ms) => pool.erase_again(&kind, &id, erased_ms, deadline.left()).await,
+        None => pool.erase(&kind, &id, deadline.left()).await.map(|()| true),
+    };
+    let erased = erased.map_err(|error| {
+        let (status, outcome) = match error {
+            ErasureError::Ask(ask) => (StatusCode::SERVICE_UNAVAILABLE, ask.outcome),
+            ErasureError::NoKind(_) => (StatusCode::NOT_FOUND, Outcome::NotExecuted),
+            ErasureError::UpgradeUnfinished => (StatusCode::CONFLICT, Outcome::NotExecuted),
+            _ => (StatusCode::BAD_REQUEST, Outcome::NotExecuted),
+        };
+        HttpError::new(status, error).with_outcome(outcome)
+    })?;
+    Ok(HttpResponse::Ok().json(serde_json::json!({ "erased": erased })))
+}
+
+/// `GET /admin/entities/erasures`
+pub(crate) async fn erasures(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["pool", "after", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let pool = deadline.wait(chosen(&state, query.text("pool")?)).await??;
+    Ok(answer(pool.erasures(query.text("after")?.as_deref(), deadline.left()).await)?)
+}
+
+/// `POST /admin/entities/purge`
+pub(crate) async fn purge(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["run", "timeout_ms"])?;
+    let deadline = query.deadline(&request, &state.config)?;
+    let any = deadline.wait(for_call(&state, "")).await??;
+    // A purge may take longer than the request, whose answer has to arrive in time.
+    Ok(answer(any.purge_disks(query.number("run")?, deadline.left() * 3 / 4).await)?)
 }
 
 /// `POST /admin/entities/sends/{shard}/{number}/retry`

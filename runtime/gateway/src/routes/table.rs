@@ -62,13 +62,17 @@ fn of_a_map() -> [Route; 14] {
     ]
 }
 
-fn of_entity_admin() -> [Route; 8] {
+fn of_entity_admin() -> [Route; 11] {
+    let erase = Right::admin("lets entities be erased");
     let (inspect, change) = (Right::INSPECT, Right::admin("lets sends be retried or dropped"));
     let decide = Right::admin("lets work be quarantined, released or skipped");
     [
         Route::new(GET, "/admin/entities", inspect, entity_admin::kinds),
         Route::new(GET, "/admin/entities/ids", inspect, entity_admin::ids),
         Route::new(GET, "/admin/entities/entity", inspect, entity_admin::entity),
+        Route::new(DELETE, "/admin/entities/entity", erase, entity_admin::erase),
+        Route::new(GET, "/admin/entities/erasures", inspect, entity_admin::erasures),
+        Route::new(POST, "/admin/entities/purge", erase, entity_admin::purge),
         Route::new(GET, "/admin/entities/sends", inspect, sends::list),
         Route::new(DELETE, "/admin/entities/sends/{shard}/{number}", change, sends::delete),
         Route::new(POST, "/admin/entities/sends/{shard}/{number}/retry", change, entity_admin::retry),

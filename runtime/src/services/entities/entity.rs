@@ -127,13 +127,25 @@ pub(crate) struct EntityTurn {
     /// The node to which references in events are bound.
     pub(crate) node: Option<AnyNode>,
     pub(crate) actions: Vec<EntityAction>,
+    /// Whether the entity is erased before the actions.
+    pub(crate) is_erasure: bool,
     /// Why nothing of it can take effect.
     pub(crate) fault: Option<Cause>,
 }
 
 impl EntityTurn {
     pub(crate) const fn new(name: EntityName, now: SystemTime, settings: EntitySettings) -> Self {
-        Self { name, token: 0, now, event_number: 0, settings, node: None, actions: Vec::new(), fault: None }
+        Self {
+            name,
+            token: 0,
+            now,
+            event_number: 0,
+            settings,
+            node: None,
+            actions: Vec::new(),
+            is_erasure: false,
+            fault: None,
+        }
     }
 }
 
@@ -163,11 +175,21 @@ impl<E: Entity> Live<'_, E> {
         }
     }
 
-    /// Deletes the entity with all its events. The next message finds it as new.
+    /// Deletes the entity with its events and reminders. The next message finds it as new. To remove its data everywhere, call [`Live::erase_entity`].
     pub fn delete(&mut self) {
         self.turn.actions.push(EntityAction::Delete);
         self.turn.event_number = 0;
         *self.state = E::default();
+    }
+
+    /// Deletes the entity together with its feed entries, workflows and idempotency keys. Open workflows end without further steps.
+    ///
+    /// New backups lack the data at once, and disks after their next purge. The message fails with `Unsupported` until an upgrade from
+    /// release 0.2.0 is finished.
+    pub fn erase_entity(&mut self) {
+        self.turn.actions.retain(|action| matches!(action, EntityAction::Send(_)));
+        self.turn.is_erasure = true;
+        self.delete();
     }
 
     /// Sends another entity a message, together with the events of this one: it takes effect there once, whatever fails, if they are kept here. Its answer

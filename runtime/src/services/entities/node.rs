@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{join, join3};
+use futures_util::future::{join, join4};
 use synod_macros::boxed;
 use synod_protocols::shard::{Placement, ShardHost};
 use synod_transport::PeerName;
@@ -19,6 +19,7 @@ use crate::services::entities::control::controller::control;
 use crate::services::entities::control::gauges::ShardGauges;
 use crate::services::entities::control::host_probe::probe_hosts;
 use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::entities::control::purge_schedule::PurgeSchedule;
 use crate::services::entities::control::reconfiguration::reconfigure;
 use crate::services::entities::entity::checked_name;
 use crate::services::entities::error::PlacementError;
@@ -147,8 +148,8 @@ impl Node {
                 replicas.open_missing(&placement).await?;
             }
         }
-        let (monitoring, gauges, directory) =
-            (monitor(replicas.clone()), resources.gauges.clone(), pools.clone());
+        let (monitoring, purging) = (monitor(replicas.clone()), PurgeSchedule::add(&replicas));
+        let (gauges, directory) = (resources.gauges.clone(), pools.clone());
         self.begin_entities(placements, names, async move {
             let (node, placements) = (&replicas.node, &replicas.host.placements);
             let controlling = async {
@@ -161,7 +162,7 @@ impl Node {
                     follow(node.system(), placements).await;
                 }
             };
-            join3(controlling, reconfigure(&replicas, gauges), monitoring).await;
+            join4(controlling, reconfigure(&replicas, gauges), monitoring, purging).await;
         })
     }
 

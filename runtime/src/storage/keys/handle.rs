@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_protocols::StoreId;
+use tokio::sync::oneshot;
 
 use crate::address::MachineId;
 use crate::storage::disk::DiskFile;
@@ -146,6 +147,20 @@ impl Keys {
     pub fn disk_bytes(&self) -> u64 {
         let view = self.0.view.lock();
         view.index.segments.values().map(|segment| u64::from(segment.length)).sum()
+    }
+
+    /// Begins a new segment, and moves the live records out of all earlier ones. Gives its number, or `None` if the disk is full or fails.
+    pub(crate) async fn retire_segments(&self) -> Option<u64> {
+        let (done, number) = oneshot::channel();
+        self.0.run_on_writer(move |shared| _ = done.send(shared.retire_segments()));
+        number.await.ok()?
+    }
+
+    /// All segments before this one are removed.
+    pub(crate) async fn oldest_segment(&self) -> Option<u64> {
+        let (done, number) = oneshot::channel();
+        self.0.run_on_writer(move |shared| _ = done.send(shared.oldest_segment()));
+        number.await.ok()?
     }
 
     /// Completes when the store has failed for good; never, when it is closed before.

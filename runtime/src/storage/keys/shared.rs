@@ -197,6 +197,23 @@ impl SharedKeys {
         view.pending.settle(submission.number, &submission.work);
     }
 
+    pub(crate) fn retire_segments(self: &Arc<Self>) -> Option<u64> {
+        self.oldest_segment()?;
+        let mut appender = self.appender.lock();
+        let Some(last) = appender.newest.as_ref().map(|newest| newest.number) else { return Some(0) };
+        appender.begin_segment(&self.view).map_err(|error| self.fail(&appender, error)).ok()?;
+        let first = appender.newest.as_ref().map(|newest| newest.number).filter(|first| *first > last)?;
+        self.maintenance.lock().retired_before = first;
+        self.tend_soon();
+        Some(first.into())
+    }
+
+    /// `None` once the store has ended.
+    pub(crate) fn oldest_segment(&self) -> Option<u64> {
+        let oldest = self.view.lock().index.segments.keys().next().copied();
+        (!self.has_ended()).then(|| oldest.map_or(0, u64::from))
+    }
+
     /// Queues a step of what is done between writes, unless one is queued.
     pub(crate) fn tend_soon(self: &Arc<Self>) {
         let is_first = {

@@ -61,6 +61,8 @@ pub(crate) struct LogHead {
 pub(crate) struct CleaningProgress {
     /// The oldest segment in use.
     pub(crate) oldest: u64,
+    /// Segments before this one go, however much of them is of use.
+    pub(crate) retired_before: u64,
     /// What is still to be looked at in it; `None` before the first look.
     pub(crate) candidates: Option<Vec<(MachineId, LogRecordKind, u64, RecordSlot)>>,
 }
@@ -120,7 +122,7 @@ impl Engine {
 
     /// Begins the next segment. It exists durably before the last record of this one says so, and this one is durable with all
     /// its records before anything is written to the next one.
-    fn rotate(&mut self) -> io::Result<()> {
+    pub(super) fn rotate(&mut self) -> io::Result<()> {
         self.flush()?;
         let spare = self.spares.pop_front().ok_or(io::ErrorKind::StorageFull)?;
         let mut end = Vec::new();

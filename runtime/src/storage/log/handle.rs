@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_protocols::{LogIndex, StoreId};
+use tokio::sync::oneshot;
 
 use crate::address::MachineId;
 use crate::storage::log::fault::{LogFailure, ReadFault, WriteFault};
@@ -142,6 +143,20 @@ impl Log {
     /// Lets `subscriber` hear whether there is room for entries: the present state before this returns, then every change, on the worker.
     pub fn on_space(&self, subscriber: impl FnMut(bool) + Send + 'static) {
         self.shared.subscribe(Box::new(subscriber));
+    }
+
+    /// Begins a new segment, and moves the live records out of all earlier ones. Gives its number, or `None` if the disk is full or fails.
+    pub(crate) async fn retire_segments(&self) -> Option<u64> {
+        let (done, number) = oneshot::channel();
+        self.shared.submit(move |shared| _ = done.send(shared.retire_segments()));
+        number.await.ok()?
+    }
+
+    /// All segments before this one are removed.
+    pub(crate) async fn oldest_segment(&self) -> Option<u64> {
+        let (done, number) = oneshot::channel();
+        self.shared.submit(move |shared| _ = done.send(shared.oldest_segment()));
+        number.await.ok()?
     }
 
     /// Completes when the log has failed for good; never, when it is closed before.

@@ -25,12 +25,26 @@ impl Engine {
         let closed =
             self.segments.range(..self.head.segment).map(|(_, segment)| segment.capacity).sum::<u64>();
         if of_use == 0 || self.has_room() {
-            return of_use == 0 || closed > 2 * self.index.live() + self.options.segment_bytes;
+            return of_use == 0
+                || oldest < self.cleaning.retired_before
+                || closed > 2 * self.index.live() + self.options.segment_bytes;
         }
         let closed_of_use = self.index.live() - self.index.live_in(self.head.segment);
         let usable = self.segments.range(..self.head.segment).map(|(_, segment)| limit(segment.capacity));
         usable.sum::<u64>() > closed_of_use + self.options.segment_bytes / 2
             && self.head.offset + of_use <= self.room_in_head()
+    }
+
+    /// Begins a new segment, and has all earlier ones cleaned. Gives its number, or `None` without room.
+    pub(crate) fn retire_segments(&mut self) -> io::Result<Option<u64>> {
+        // The second one keeps room for entries.
+        self.reserve_ahead(2)?;
+        if self.spares.len() < 2 {
+            return Ok(None);
+        }
+        self.rotate()?;
+        self.cleaning.retired_before = self.head.segment;
+        Ok(Some(self.head.segment))
     }
 
     /// How far the last segment may be filled with what is moved. Some room stays for ballots: should somebody else take what the removal

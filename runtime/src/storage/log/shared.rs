@@ -181,6 +181,19 @@ impl SharedLog {
         RecoveredLog { cells: Vec::new(), compacted: LogIndex(compacted), last: LogIndex(last) }
     }
 
+    pub(crate) fn retire_segments(self: &Arc<Self>) -> Option<u64> {
+        self.oldest_segment()?;
+        self.tend_soon();
+        let mut engine = self.engine();
+        engine.retire_segments().map_err(|error| self.fail(&engine, error)).ok()?
+    }
+
+    /// `None` once the log has ended.
+    pub(crate) fn oldest_segment(&self) -> Option<u64> {
+        let failed = lock(&self.queue).failed;
+        (!failed).then(|| self.engine().cleaning.oldest)
+    }
+
     /// Queues a look at what has to be done now and then, unless one is queued.
     pub(crate) fn tend_soon(self: &Arc<Self>) {
         let submit = {

@@ -102,6 +102,12 @@ impl Snapshots {
         Some(SnapshotReceiver::resumed(Arc::clone(&self.inventory), machine, partial))
     }
 
+    /// Removes what had come of a machine's snapshot when the node went down, before any later job.
+    pub(crate) fn drop_left(&self, machine: MachineId) {
+        let snapshots = self.clone();
+        self.submit(move || snapshots.forget_left(|it| it == machine));
+    }
+
     /// Removes what had come of the snapshots of those machines, blocking.
     pub(in crate::storage) fn forget_left(&self, of: impl Fn(MachineId) -> bool) {
         for machine in self.inventory.left().into_iter().filter(|machine| of(*machine)) {

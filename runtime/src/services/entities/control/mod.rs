@@ -7,4 +7,6 @@ pub(crate) mod gauges;
 pub(crate) mod host_probe;
 pub(crate) mod kind_survey;
 pub(crate) mod local_replicas;
+mod purge;
+pub(crate) mod purge_schedule;
 pub(crate) mod reconfiguration;

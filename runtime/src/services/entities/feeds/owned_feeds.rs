@@ -15,11 +15,11 @@ use crate::services::entities::feeds::declaration::FeedOptions;
 use crate::services::entities::feeds::messages::{AskFeed, FeedReply};
 use crate::services::entities::feeds::offset::FeedOffset;
 use crate::services::entities::feeds::reader::{EncodedBatch, FeedFailure, FeedReader};
-use crate::services::entities::feeds::records::kind_of_segment;
 use crate::services::entities::feeds::registry::Projections;
 use crate::services::entities::feeds::runner::RunningProjection;
 use crate::services::entities::feeds::tail::FeedTail;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::feed_segments::kind_of_segment;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::replicated::Watched;
 

@@ -13,11 +13,13 @@ use crate::error::Cause;
 use crate::services::entities::entity::id_of;
 use crate::services::entities::feeds::messages::{EncodedChange, EncodedEntry};
 use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
-use crate::services::entities::feeds::records::{
-    FeedHead, length_of, offset_name, read_entry, segment_name, segments_of, span_of,
-};
+use crate::services::entities::feeds::records::{FeedHead, offset_name, read_entry};
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::persistence::annotations::{count_in, counter_of};
+use crate::services::entities::persistence::erasure::without_erased;
+use crate::services::entities::persistence::feed_segments::{
+    is_erased, length_of, segment_name, segments_of, span_of,
+};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::record::EntityRecord;
@@ -202,6 +204,9 @@ impl FeedReader {
         let copied = from.copied.as_deref().map(rank);
         for (segment, record) in segments {
             let (record, mut position) = (whole(&record)?, segment);
+            let cleared =
+                self.journal.inspect(|it| without_erased(it.table(), (&self.kind, position), &record));
+            let record = cleared.unwrap_or(record);
             for stored in record.read().1 {
                 let start = position;
                 position += span_of(stored);
@@ -209,6 +214,8 @@ impl FeedReader {
                     continue;
                 } else if start < from.position {
                     return Ok(None);
+                } else if is_erased(stored) {
+                    continue;
                 }
                 let unknown = || FeedFailure::Failed("a later version wrote the feed".to_owned());
                 let mut entry = read_entry(stored).ok_or_else(unknown)?;

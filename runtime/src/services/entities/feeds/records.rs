@@ -8,6 +8,7 @@
 //!
 //! An entry has the events of one message: time in milliseconds `u64`, the entity's event number before them `u64`, and the id. Then follow
 //! the events, and [`DELETED`] for each deletion. The id and each event stand behind their length as a `u32`.
+//! The entry of an erased entity is all zeros.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -18,15 +19,12 @@ use crate::services::entities::entity::{id_of, kind_of};
 use crate::services::entities::feeds::messages::{EncodedChange, EncodedEntry};
 use crate::services::entities::feeds::offset::ResetReason;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
-use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::feed_segments::{FEEDS, segment_name};
 use crate::services::entities::persistence::record_table::RecordTable;
 use crate::wire::{decode, encode_body};
 
-const FEEDS: &str = "#:f/";
 /// The length that stands for a deletion.
 const DELETED: u32 = u32::MAX;
-/// The bytes that a record adds to each of its parts.
-const LENGTH_BYTES: usize = 4;
 
 /// Says that a feed is complete from the start of its era up to the end of a tenure. It is too short to be paged out.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -48,37 +46,8 @@ impl FeedHead {
     }
 }
 
-pub(crate) fn segment_name(kind: &str, start: u64) -> String {
-    format!("{FEEDS}{kind}/{start:016x}")
-}
-
-/// The kind of the feed to which a segment belongs.
-pub(crate) fn kind_of_segment(name: &str) -> Option<&str> {
-    name.strip_prefix(FEEDS).map(kind_of)
-}
-
 pub(crate) fn offset_name(kind: &str, projection: &str) -> String {
     format!("#:o/{kind}/{projection}")
-}
-
-/// The positions at which the segments of a feed begin, in order, and at which the last one ends.
-pub(crate) fn segments_of(table: &RecordTable, kind: &str) -> (Vec<u64>, u64) {
-    let prefix = format!("{FEEDS}{kind}/");
-    let start_of = |name: &str| u64::from_str_radix(&name[prefix.len()..], 16).ok();
-    let mut starts: Vec<u64> = table.names_after(&prefix, None).filter_map(start_of).collect();
-    starts.sort_unstable();
-    let last = starts.last().copied().unwrap_or_default();
-    (starts, last + table.find(&segment_name(kind, last)).map_or(0, length_of))
-}
-
-/// The positions that a segment takes.
-pub(crate) fn length_of(segment: &EntityRecord) -> u64 {
-    (segment.bytes().len() + segment.paged_bytes() - LENGTH_BYTES) as u64
-}
-
-/// The positions that an entry takes.
-pub(crate) const fn span_of(entry: &[u8]) -> u64 {
-    (LENGTH_BYTES + entry.len()) as u64
 }
 
 /// The entry for what a message did, if it has events or a deletion. The shard's owner puts the segment into its name.

@@ -12,8 +12,9 @@ use synod_protocols::shard::OwnershipHistory;
 
 use crate::address::stable_hash;
 use crate::services::entities::feeds::offset::ResetReason;
-use crate::services::entities::feeds::records::{FeedHead, segment_name, segments_of, span_of};
+use crate::services::entities::feeds::records::FeedHead;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::feed_segments::{segment_name, segments_of, span_of};
 use crate::services::entities::persistence::journal::Journal;
 use crate::wire::{decode, encode_body};
 

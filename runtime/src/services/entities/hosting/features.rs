@@ -6,10 +6,12 @@ use actix::ResponseFuture;
 
 use crate::services::entities::admin::inspected_workflows::{list_workflows, show_workflow};
 use crate::services::entities::entity::kind_of;
+use crate::services::entities::erasure::handling::list_erasures;
 use crate::services::entities::feeds::messages::{AskFeed, FeedReply};
 use crate::services::entities::feeds::owned_feeds::{OwnedFeed, OwnedFeeds};
 use crate::services::entities::hosting::region::{Region, RegionHandler};
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
+use crate::services::entities::routing::erasure_messages::{AskErasures, Erasure};
 use crate::services::entities::routing::workflow_messages::{
     AskWorkflow, AskWorkflows, ShardWorkflows, StoredWorkflow,
 };
@@ -23,6 +25,9 @@ impl Region {
         work: impl FnOnce(&mut Executions, &mut dyn ShardTurn) -> T,
     ) -> T {
         let mut workflows = self.workflows.take().expect("a turn does not call the workflows");
+        while let Some((entity, round)) = self.erased.pop() {
+            workflows.erase(&entity, round);
+        }
         let result = work(&mut workflows, self);
         self.workflows = Some(workflows);
         result
@@ -65,6 +70,16 @@ impl Region {
             });
         }
         advanced
+    }
+
+    /// The journal has the entity's records until this round is settled, so its messages wait for that.
+    #[cold]
+    pub(super) fn note_erasure(&mut self, entity: &str, round: u64) {
+        self.residents.remove(entity);
+        self.parked.entry(entity.into()).or_default().0 = round;
+        self.unrecorded.erase(entity.as_bytes());
+        self.erased.push((entity.into(), round));
+        self.host.metrics.erasures.inc();
     }
 
     pub(super) fn tick_feeds(&mut self) {
@@ -121,5 +136,13 @@ impl RegionHandler<AskFeed> for Region {
 
     fn handle(&mut self, ask: AskFeed) -> Self::Result {
         self.feeds.read(self, ask)
+    }
+}
+
+impl RegionHandler<AskErasures> for Region {
+    type Result = ResponseFuture<Option<Vec<Erasure>>>;
+
+    fn handle(&mut self, ask: AskErasures) -> Self::Result {
+        list_erasures(self, ask)
     }
 }

@@ -8,6 +8,7 @@ use synod_protocols::shard::{Arrival, MessageId, Receipts};
 use crate::actor::number_of;
 use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{EntityTurn, ID_BYTES_MAX, id_of, kind_of};
+use crate::services::entities::erasure::reports::ErasureError;
 use crate::services::entities::hosting::receipts::{STILL_OPEN, is_keeping};
 use crate::services::entities::hosting::region::{HeldReply, HostContext, Region};
 use crate::services::entities::hosting::reminders::Validity;
@@ -17,6 +18,7 @@ use crate::services::entities::hosting::turn::run_turn;
 use crate::services::entities::kinds::{EntityWork, Failed, IncomingMessage};
 use crate::services::entities::persistence::annotations::{count_in, counter_of};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
+use crate::services::entities::persistence::erasure::erases;
 use crate::services::entities::quarantine::work::UserWork;
 use crate::services::entities::routing::packing::{CallResult, EntityCall, take_answer};
 use crate::services::entities::shard_turn::{CallOrigin, Changed, check_size};
@@ -130,7 +132,7 @@ impl Region {
             let is_unread = call.flags.is_silent && changed.actions.is_empty();
             let answer = CallResult::Success(if is_unread { Bytes::new() } else { answer });
             if !changed.actions.is_empty() {
-                changed.actions.push(self.receipt(letter, &answer));
+                changed.actions.push(self.receipt(letter, &call.entity, &answer));
                 self.admit(letter.id.sender, &changed.actions)?;
             }
             Ok((answer, changed))
@@ -167,6 +169,9 @@ impl Region {
         self.handled += 1;
         let ran = run_turn(resident, received, turn, self.round_bytes_max);
         let (answer, changed) = ran.inspect_err(|_| span.iter().for_each(TraceSpan::record_failure))?;
+        if erases(&changed.actions) && !self.host.system.is_upgrade_finished() {
+            return Err(Failed::at_limit(Cause::Unsupported, ErasureError::UpgradeUnfinished.to_string()));
+        }
         if let Some(reason) = &changed.unsaved {
             self.complain(name, "an entity's state is not saved, and its events grow", reason);
         }
@@ -235,7 +240,7 @@ impl Region {
             self.unrecorded.add(letter.id, entity, &answer);
         } else if matches!(answer, CallResult::Success(_)) {
             // The next owner of the sender's shard may send it again long after it was answered.
-            after = self.gather([self.receipt(letter, &answer)]);
+            after = self.gather([self.receipt(letter, entity, &answer)]);
         }
         self.owner.handled(HeldReply { letter: letter.id, answer }, None, after);
         bytes
@@ -248,12 +253,16 @@ impl Region {
         actions: Vec<ShardChange>,
         state: Vec<ShardChange>,
     ) -> u64 {
+        let is_erasure = erases(&actions);
         let mut round = self.gather(actions);
         if !state.is_empty() {
             round = self.gather(state);
         }
         if let Some(resident) = self.residents.find(name, self.host.system.env().clock.lately()) {
             resident.changed = round;
+        }
+        if is_erasure {
+            self.note_erasure(name, round);
         }
         self.gather_arrived();
         round

@@ -43,6 +43,7 @@ struct EntityMetricFamilies {
     hostless_shards: GaugeFamily,
     workflows: GaugeFamily,
     keys: GaugeFamily,
+    erasures: CounterFamily,
 }
 
 impl Service for EntityMetricFamilies {}
@@ -54,6 +55,7 @@ pub(crate) struct HostMetrics {
     failing_sends: Gauge,
     late_reminders: Gauge,
     pub(crate) hostless_shards: Gauge,
+    pub(crate) erasures: Counter,
     workflows: Arc<WorkflowGauges>,
 }
 
@@ -105,6 +107,7 @@ impl EntityMetricFamilies {
                 .gauges("synod_shards_without_host", "Shards of this node that have had no host for 5 s"),
             workflows: metrics
                 .gauges("synod_workflows", "Workflows in the shards that this node owns, by state"),
+            erasures: metrics.counters("synod_entity_erasures", "Erasures of entities on this host"),
             keys: metrics.gauges(
                 "synod_entity_idempotency_keys",
                 "Idempotency keys in the shards that this node owns",
@@ -134,6 +137,7 @@ impl HostMetrics {
             failing_sends: families.failing_sends.get_or_create_owned(&labels),
             late_reminders: families.late_reminders.get_or_create_owned(&labels),
             hostless_shards: families.hostless_shards.get_or_create_owned(&labels),
+            erasures: families.erasures.get_or_create_owned(&labels),
             workflows: WorkflowGauges::new(node, pool, &families.workflows, &families.keys),
         })
     }

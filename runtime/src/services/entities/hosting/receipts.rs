@@ -1,13 +1,14 @@
 //! Writes the receipts by which any later owner answers a message without handling it again.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use synod_protocols::shard::MessageId;
 
 use crate::error::{AskError, Cause};
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::persistence::change::{ShardChange, size_of_all};
+use crate::services::entities::persistence::erasure::packed_for;
 use crate::services::entities::routing::messages::Retrying;
-use crate::services::entities::routing::packing::{CallResult, put_answer};
+use crate::services::entities::routing::packing::CallResult;
 use crate::services::entities::shard_turn::CallOrigin;
 
 /// A longer answer is not kept for a sender that asks again: it is told that its message took effect.
@@ -25,7 +26,13 @@ pub(crate) const fn is_keeping(sender: u64) -> bool {
 
 impl Region {
     /// The receipt for a message.
-    pub(crate) fn receipt(&self, CallOrigin { id, first }: CallOrigin, answered: &CallResult) -> ShardChange {
+    pub(crate) fn receipt(
+        &self,
+        CallOrigin { id, first }: CallOrigin,
+        entity: &[u8],
+        answered: &CallResult,
+    ) -> ShardChange {
+        let packed = |answered: &CallResult| packed_for(entity, answered);
         let answer = match answered {
             // Shards drop answers.
             CallResult::Success(_) if is_keeping(id.sender) => packed(&CallResult::Success(Bytes::new())),
@@ -41,7 +48,7 @@ impl Region {
     pub(crate) fn record_earlier(&mut self, letter: CallOrigin, entity: &[u8]) {
         for (number, answered) in self.unrecorded.take(letter.id.sender, entity) {
             let earlier = CallOrigin { id: MessageId { number, ..letter.id }, ..letter };
-            self.gather([self.receipt(earlier, &answered)]);
+            self.gather([self.receipt(earlier, entity, &answered)]);
         }
     }
 
@@ -57,7 +64,7 @@ impl Region {
                 return Vec::new();
             }
             let kept = numbers.iter().map(|&number| MessageId { sender, number }).filter_map(|letter| {
-                let open = || (!receipts.is_past(letter)).then(|| packed(&STILL_OPEN));
+                let open = || (!receipts.is_past(letter)).then(|| packed_for(&[], &STILL_OPEN));
                 let answer = receipts.find(letter).cloned().or_else(open)?;
                 Some(ShardChange::Answered { letter, first: *next, answer })
             });
@@ -67,10 +74,4 @@ impl Region {
             self.gather(changes);
         }
     }
-}
-
-fn packed(answered: &CallResult) -> Bytes {
-    let mut packed = BytesMut::new();
-    put_answer(&mut packed, answered);
-    packed.freeze()
 }

@@ -117,6 +117,8 @@ pub(crate) struct Region {
     /// `None` while they are being called.
     pub(super) workflows: Option<Box<Executions>>,
     pub(super) keys: IdempotencyKeys,
+    /// Erasures that the workflows have not seen yet, each with its round.
+    pub(super) erased: Vec<(EntityName, u64)>,
     /// Who waits for which answer.
     pub(super) counter: InFlightMessages<Ticket>,
     /// Takes the messages of entities to others.
@@ -178,6 +180,7 @@ impl Region {
             fetched: BTreeMap::new(),
             workflows: Some(Box::new(Executions::new(host.workflows.clone()))),
             keys: IdempotencyKeys::default(),
+            erased: Vec::new(),
             counter: InFlightMessages::default(),
             outbox_sender: OutboxSender::new(host.system.clone(), shard, host.placements.clone()),
             arrived: Vec::new(),

@@ -1,15 +1,17 @@
-//! Messages to an entity that its region handles: those about workflows, those with an idempotency key, and the expiry of side records.
+//! Messages to an entity that its region handles: those about workflows, those with an idempotency key, erasures, and the expiry of side records.
 //!
 //! They travel like any other, so they keep their order and take effect once.
 
 use crate::actor::number_of;
 use crate::error::Cause;
 use crate::services::entities::entity::{ID_BYTES_MAX, id_of};
+use crate::services::entities::erasure::handling::handle_erase;
 use crate::services::entities::hosting::handling::refused;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::idempotency::messages::KeyedMessage;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{EXPIRE, SideRecord};
+use crate::services::entities::routing::erasure_messages::EraseEntity;
 use crate::services::entities::routing::packing::{CallResult, EntityCall};
 use crate::services::entities::shard_turn::{
     CallOrigin, Changed, ShardTurn, SideMessage, SideTurn, Unhandled, side_body,
@@ -21,6 +23,7 @@ use crate::wire::WireId;
 const REQUEST: u32 = number_of(WorkflowRequest::ID);
 const STEP_ASK: u32 = number_of(StepAsk::ID);
 const KEYED: u32 = number_of(KeyedMessage::ID);
+const ERASE: u32 = number_of(EraseEntity::ID);
 const EXPIRY: u32 = number_of(EXPIRE);
 
 impl Region {
@@ -35,6 +38,7 @@ impl Region {
             REQUEST => |region, message| region.with_workflows(|it, turn| it.handle_request(turn, message)),
             STEP_ASK => |region, message| handle_step_ask(region, message),
             KEYED => |region, message| region.with_keys(|keys, turn| keys.handle(turn, message)),
+            ERASE => |region, message| handle_erase(region, message),
             EXPIRY => Self::expire_record,
             _ => return None,
         };

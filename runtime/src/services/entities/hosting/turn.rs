@@ -2,9 +2,11 @@
 //!
 //! Hosts and the test kit share it.
 
+use std::time::UNIX_EPOCH;
+
 use bytes::Bytes;
 
-use crate::services::entities::entity::EntityTurn;
+use crate::services::entities::entity::{EntityTurn, millis};
 use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
 use crate::services::entities::hosting::resident_entities::Resident;
@@ -12,6 +14,7 @@ use crate::services::entities::hosting::saving::Save;
 use crate::services::entities::kinds::{Failed, IncomingMessage};
 use crate::services::entities::persistence::annotations::{changes_of, set_count, trace_of_sends};
 use crate::services::entities::persistence::change::EntityAction;
+use crate::services::entities::persistence::erasure::erasure_of;
 use crate::services::entities::shard_turn::{Changed, check_size};
 use crate::telemetry::TraceContext;
 
@@ -31,8 +34,11 @@ pub(crate) fn run_turn(
     saving.prepare(&**entity);
     turn.event_number = saving.event_number();
     let (answer, mut changed) = (entity.receive(call, &mut turn)?, Changed::default());
-    let EntityTurn { name, actions, now, settings, .. } = turn;
+    let EntityTurn { name, actions, now, settings, is_erasure, .. } = turn;
     check_size(actions.iter().map(EntityAction::size).sum(), DEEDS_BYTES_MAX)?;
+    if is_erasure {
+        changed.actions.push(erasure_of(&name, millis(now.duration_since(UNIX_EPOCH).unwrap_or_default())));
+    }
     if has_feed(&settings, &name) {
         changed.actions.extend(entry_for(&name, now, saving.event_number(), &actions));
     }

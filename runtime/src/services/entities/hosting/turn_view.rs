@@ -119,7 +119,7 @@ impl ShardTurn for Region {
             let (answer, further) = wrap(answer)?;
             let answer = CallResult::Success(answer);
             changed.actions.extend(further);
-            changed.actions.push(self.receipt(origin, &answer));
+            changed.actions.push(self.receipt(origin, &call.entity, &answer));
             self.admit(origin.id.sender, &changed.actions)?;
             Ok((answer, changed))
         });
@@ -133,7 +133,7 @@ impl ShardTurn for Region {
     fn reply(&mut self, SideMessage { origin, call, .. }: SideMessage<'_>, turn: SideTurn) -> usize {
         let (answer, mut actions) = (CallResult::Success(turn.answer), turn.changes);
         if !actions.is_empty() {
-            actions.push(self.receipt(origin, &answer));
+            actions.push(self.receipt(origin, &call.entity, &answer));
         }
         self.hold(origin, &call.entity, answer, Changed { actions, ..Changed::default() }, turn.after)
     }

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use synod_protocols::shard::MessageId;
 
+use crate::services::entities::persistence::erasure::{ERASED_ANSWER, data_in};
 use crate::services::entities::routing::packing::CallResult;
 
 /// Those of one tenure, by sender.
@@ -70,6 +71,15 @@ impl Unrecorded {
             it.entity.take_if(|to| to == entity).map(|_| (it.number, it.answer.clone()))
         };
         answers.filter_map(taken).collect()
+    }
+
+    /// Keeps the answers of an erased entity out of later receipts.
+    pub(crate) fn erase(&mut self, entity: &[u8]) {
+        for it in self.0.values_mut().flat_map(|of| &mut of.answers) {
+            if it.entity.as_deref() == Some(entity) && data_in(&it.answer).is_some() {
+                it.answer = ERASED_ANSWER;
+            }
+        }
     }
 
     /// Forgets the answers to senders with no message under way. A later message of theirs travels behind the unanswered ones, which are then handled

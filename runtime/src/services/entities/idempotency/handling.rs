@@ -79,13 +79,14 @@ impl IdempotencyKeys {
         self.staged.remove(record);
     }
 
-    /// The answer to a key, and the round that stores it. That is zero for an earlier tenure.
+    /// The answer to a key, and the round that stores it. That is zero once it is settled.
     fn kept_answer(
         &self,
         turn: &dyn ShardTurn,
         record: &str,
     ) -> Result<Option<(u64, KeptAnswer)>, Unhandled> {
-        if let Some(new) = self.staged.get(record) {
+        // Only the journal has erasures.
+        if let Some(new) = self.staged.get(record).filter(|(round, _)| !turn.is_settled(*round)) {
             return Ok(Some(new.clone()));
         }
         let Some(stored) = turn.record(record)? else { return Ok(None) };

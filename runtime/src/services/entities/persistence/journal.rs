@@ -1,6 +1,7 @@
 //! The replicated state of a shard: who owns it, and what happened to its entities.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
+use std::sync::{Arc, Weak};
 
 use bytes::BytesMut;
 use serde::de::DeserializeOwned;
@@ -11,6 +12,10 @@ use crate::services::entities::persistence::annotations::{date_in, trace_in};
 use crate::services::entities::persistence::change::{
     EntityAction, ShardChange, ShardCommand, ShardCommandResult,
 };
+use crate::services::entities::persistence::erasure::{
+    TOMBSTONES, erase_answers, erase_records, without_erased,
+};
+use crate::services::entities::persistence::feed_segments::split_segment;
 use crate::services::entities::persistence::outbox::{Outbox, ReminderNotes, later};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::record_table::RecordTable;
@@ -39,6 +44,8 @@ pub(crate) struct Journal {
     time: LogTime,
     /// Counts what the owner on this node has to hear of: tenures that begin, and reminders that are due.
     news: Watched<u64>,
+    /// Each copy of records holds a clone, because it keeps their pages on the disk.
+    copies: Arc<()>,
 }
 
 /// A copy of a journal that is written out as a snapshot, piece by piece.
@@ -51,6 +58,7 @@ pub(crate) struct FrozenJournal {
     notes: Option<ReminderNotes>,
     /// The last record that was written.
     last: Option<String>,
+    copy: Option<Arc<()>>,
 }
 
 impl FrozenJournal {
@@ -68,7 +76,9 @@ impl FrozenJournal {
         }
         for (name, record) in self.table.after(self.last.take().as_deref()) {
             put(&mut piece, name.as_bytes())?;
-            put(&mut piece, record.whole()?.bytes())?;
+            let record = record.whole()?;
+            let cleared = split_segment(name).and_then(|at| without_erased(&self.table, at, &record));
+            put(&mut piece, cleared.unwrap_or(record).bytes())?;
             if piece.len() >= PIECE_BYTES {
                 self.last = Some(name.to_owned());
                 return Ok(Some(piece));
@@ -77,7 +87,7 @@ impl FrozenJournal {
         if *notes != ReminderNotes::default() {
             put(&mut piece, &encode_body(notes))?;
         }
-        (self.notes, self.table) = Default::default();
+        (self.notes, self.table, self.copy) = Default::default();
         Ok(Some(piece))
     }
 }
@@ -92,6 +102,7 @@ impl Default for Journal {
             outbox: Outbox::default(),
             time: LogTime::default(),
             news: Watched::new(0),
+            copies: Arc::default(),
         }
     }
 }
@@ -146,7 +157,24 @@ impl Journal {
         let mut outbox = self.outbox.clone();
         let notes = Some(outbox.take_notes());
         let head = Some((self.succession.clone(), self.receipts.clone(), outbox));
-        FrozenJournal { shards: self.shards, table: self.table.freeze(), head, notes, last: None }
+        FrozenJournal {
+            shards: self.shards,
+            table: self.table.freeze(),
+            head,
+            notes,
+            last: None,
+            copy: Some(self.note_copy()),
+        }
+    }
+
+    /// Hold the result for as long as a copy of records.
+    pub(crate) fn note_copy(&self) -> Arc<()> {
+        self.copies.clone()
+    }
+
+    /// The result cannot be upgraded once all copies so far are gone.
+    pub(crate) fn copies_so_far(&mut self) -> Weak<()> {
+        Arc::downgrade(&std::mem::take(&mut self.copies))
     }
 
     fn tell(&self) {
@@ -174,6 +202,11 @@ impl Journal {
             EntityAction::Send(posted) => self.outbox.send(posted),
             EntityAction::Remind { name, after_ms, posted, .. } => {
                 self.outbox.remind(entity, name, later(at.time, after_ms), posted);
+            }
+            EntityAction::Forget(time) if entity.starts_with(TOMBSTONES) => {
+                let (entity, erased_ms) = (&entity[TOMBSTONES.len()..], time.parse().unwrap_or_default());
+                erase_records(&mut self.table, &mut self.outbox, entity, erased_ms, at.index);
+                erase_answers(&mut self.receipts, entity, at.time);
             }
             EntityAction::Forget(name) => match date_in(entity, &name) {
                 Some((entity, name, date_ms)) => self.outbox.date(entity, name, date_ms),
@@ -259,6 +292,7 @@ impl StateMachine for Journal {
 
     fn adopt(&mut self, previous: &mut Self) {
         std::mem::swap(&mut self.news, &mut previous.news);
+        std::mem::swap(&mut self.copies, &mut previous.copies);
         self.tell();
     }
 

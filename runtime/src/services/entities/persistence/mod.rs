@@ -1,7 +1,10 @@
 //! The replicated state of a shard: its log commands, the records of its entities, and its outbox.
 
 pub(crate) mod annotations;
+pub(crate) mod call_result;
 pub(crate) mod change;
+pub(crate) mod erasure;
+pub(crate) mod feed_segments;
 pub(crate) mod journal;
 pub(crate) mod outbox;
 pub(crate) mod pages;

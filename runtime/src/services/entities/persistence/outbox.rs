@@ -151,6 +151,23 @@ impl Outbox {
         names.iter().for_each(|name| self.forget(entity, name));
     }
 
+    /// Forgets all reminders of an entity, and empties those that were sent already.
+    pub(crate) fn erase_reminders(&mut self, entity: &str) {
+        self.forget_all(entity);
+        for number in self.notes.fired.keys() {
+            if let Some(posted) = self.sent.get_mut(number).filter(|posted| posted.to == entity) {
+                self.bytes -= std::mem::take(&mut posted.body).len();
+            }
+        }
+    }
+
+    /// Sends a copy of a reminder's message, if there is such a reminder.
+    pub(crate) fn send_now(&mut self, entity: &str, name: &str) {
+        if let Some((_, posted)) = self.reminders.get(&(entity.to_owned(), name.to_owned())) {
+            self.send(posted.clone());
+        }
+    }
+
     /// When the next reminder is due.
     pub(crate) fn next(&self) -> Option<LogTime> {
         self.due.first().map(|(due, ..)| *due)

@@ -61,8 +61,9 @@ impl Pages {
 
     /// Deletes the pages that were dropped.
     pub(crate) fn sweep(&self) {
-        let dropped = std::mem::take(&mut *self.dropped.lock());
-        for some in dropped.chunks(4_096) {
+        // Under the lock, so that no sweep returns before an earlier one has submitted its deletions.
+        let mut dropped = self.dropped.lock();
+        for some in std::mem::take(&mut *dropped).chunks(4_096) {
             self.keys.write(some.iter().map(|number| self.change(*number, None)).collect(), drop);
         }
     }

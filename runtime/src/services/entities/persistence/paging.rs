@@ -12,7 +12,7 @@ use crate::services::replicated::Replicated;
 pub(crate) async fn page_out(pages: &Arc<Pages>, journal: &Replicated<Journal>, most: usize) {
     pages.sweep();
     loop {
-        let due = journal.inspect(|journal| journal.table().oldest(most));
+        let (_copy, due) = journal.inspect(|journal| (journal.note_copy(), journal.table().oldest(most)));
         if due.is_empty() {
             return;
         }

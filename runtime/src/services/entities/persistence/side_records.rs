@@ -31,6 +31,8 @@ pub(crate) enum SideRecord {
 }
 
 impl SideRecord {
+    pub(crate) const ALL: [Self; 5] = [Self::Open, Self::Ended, Self::Runnable, Self::Paused, Self::Answer];
+
     /// How the names of these records begin.
     pub(crate) const fn prefix(self) -> &'static str {
         match self {

@@ -9,6 +9,7 @@ use crate::services::entities::feeds::messages::AskFeed;
 use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, RetrySend,
 };
+use crate::services::entities::routing::erasure_messages::{AskErasureStamp, AskErasures, PurgeDisk};
 use crate::services::entities::routing::workflow_messages::{AskWorkflow, AskWorkflows};
 use crate::services::entities::workflows::messages::{AwaitForClient, AwaitWorkflow};
 
@@ -278,7 +279,7 @@ interface!(
 
 interface!(
     #[in_quarantine]
-    pub(crate) HostDiskApi = "synod.entities.disk" { AskStoredReplica }
+    pub(crate) HostDiskApi = "synod.entities.disk" { AskStoredReplica, AskErasureStamp, PurgeDisk }
 );
 
 interface!(
@@ -294,6 +295,6 @@ interface!(
     pub(crate) ShardApi = "synod.entities" {
         Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica,
         AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed,
-        AskWorkflows, AskWorkflow, BundleRequest
+        AskWorkflows, AskWorkflow, BundleRequest, AskErasures
     }
 );

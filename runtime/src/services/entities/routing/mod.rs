@@ -3,6 +3,7 @@
 pub(crate) mod admin_messages;
 pub(crate) mod call_bundle;
 pub(crate) mod directory;
+pub(crate) mod erasure_messages;
 pub(crate) mod locator;
 pub(crate) mod messages;
 pub(crate) mod outbox_sender;

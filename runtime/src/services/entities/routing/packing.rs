@@ -10,13 +10,8 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::error::{AskError, Cause, outcome_code, outcome_of};
+pub(crate) use crate::services::entities::persistence::call_result::{CallResult, put_answer, take_answer};
 use crate::telemetry::TraceContext;
-
-const TAG_SUCCESS: u8 = 0;
-const TAG_FAILURE: u8 = 1;
-const TAG_ELSEWHERE: u8 = 2;
-const TAG_UNKNOWN: u8 = 3;
 
 /// The start of a call whose name is longer than all that follows. Every release stops reading there.
 const END_OF_CALLS: [u8; 11] = [0xFF; 11];
@@ -62,19 +57,6 @@ pub(crate) struct CallFlags {
     pub(crate) is_foreign: bool,
     /// [`put_traces`] adds its context. Release dea9174 ignores this mark.
     pub(crate) is_traced: bool,
-}
-
-/// What became of a message.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum CallResult {
-    /// It took effect.
-    Success(Bytes),
-    /// It failed for good.
-    Failure(AskError),
-    /// It had no effect, because the entity is elsewhere.
-    Elsewhere,
-    /// Its owner does not know whether it took effect. The next one will.
-    Unknown,
 }
 
 /// How many bytes a call takes.
@@ -131,38 +113,6 @@ fn take_trace(calls: &mut Bytes) -> Option<TraceContext> {
     TraceContext::from_ids(ids.get_u128(), ids.get_u64())
 }
 
-pub(crate) fn put_answer(out: &mut BytesMut, answered: &CallResult) {
-    match answered {
-        CallResult::Success(answer) => {
-            out.reserve(5 + answer.len());
-            out.put_u8(TAG_SUCCESS);
-            out.put_u32(u32::try_from(answer.len()).expect("the length of an answer is limited"));
-            out.put_slice(answer);
-        }
-        CallResult::Failure(AskError { cause, outcome }) => {
-            out.put_slice(&[TAG_FAILURE, cause.code(), outcome_code(*outcome)]);
-        }
-        CallResult::Elsewhere => out.put_u8(TAG_ELSEWHERE),
-        CallResult::Unknown => out.put_u8(TAG_UNKNOWN),
-    }
-}
-
-/// The next answer; `None` when there is none.
-pub(crate) fn take_answer(answers: &mut Bytes) -> Option<CallResult> {
-    match answers.try_get_u8().ok()? {
-        TAG_SUCCESS => {
-            let length = answers.try_get_u32().ok()? as usize;
-            split(answers, length).map(CallResult::Success)
-        }
-        TAG_ELSEWHERE => Some(CallResult::Elsewhere),
-        TAG_UNKNOWN => Some(CallResult::Unknown),
-        _ => {
-            let cause = Cause::from_code(answers.try_get_u8().ok()?);
-            Some(CallResult::Failure(AskError { cause, outcome: outcome_of(answers.try_get_u8().ok()?) }))
-        }
-    }
-}
-
 /// Adds a bundle with the calls that `put_calls` writes.
 pub(crate) fn put_bundle(
     out: &mut BytesMut,
@@ -211,6 +161,7 @@ fn split(from: &mut Bytes, length: usize) -> Option<Bytes> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::error::{AskError, Cause};
 
     #[test]
     fn what_is_packed_comes_out_again_and_less_is_nothing() {
@@ -250,7 +201,7 @@ mod tests {
 
         put_bundle_answers(&mut out, 5, &[CallResult::Elsewhere, CallResult::Unknown]);
         let whole = out.freeze();
-        let expected = Bytes::from_static(&[TAG_ELSEWHERE, TAG_UNKNOWN]);
+        let expected = Bytes::from_static(&[2, 3]);
         assert_eq!(take_bundle_answers(&mut whole.clone()), Some((5, expected)));
         assert!((0..whole.len()).all(|end| take_bundle_answers(&mut whole.slice(..end)).is_none()));
     }

@@ -37,6 +37,8 @@ pub(crate) struct Executions {
     pub(super) unsettled: BTreeSet<(u64, WorkflowName)>,
     /// Those that wait for a record on the disk, with its name.
     pub(super) unread: Vec<(WorkflowName, String)>,
+    /// Erased entities whose workflows the journal still has, each with the round of the erasure.
+    erased: Vec<(String, u64)>,
     pub(super) is_reading: bool,
     pub(super) waiters: BTreeMap<WorkflowName, Vec<oneshot::Sender<WorkflowEnd>>>,
 }
@@ -44,7 +46,7 @@ pub(crate) struct Executions {
 impl Executions {
     pub(crate) fn new(host: Arc<WorkflowHost>) -> Self {
         let (by_name, ready, unsettled, unread, waiters) = Default::default();
-        Self { host, by_name, ready, unsettled, unread, is_reading: false, waiters }
+        Self { host, by_name, ready, unsettled, unread, erased: Vec::new(), is_reading: false, waiters }
     }
 
     /// Wakes this task when the future of a workflow can go on.
@@ -85,6 +87,23 @@ impl Executions {
     pub(super) fn written(&mut self, execution: &mut Execution, round: u64) {
         execution.written(round);
         self.unsettled.insert((round, execution.name.clone()));
+    }
+
+    /// Drops the workflows of an entity that this round erases.
+    pub(crate) fn erase(&mut self, entity: &str, round: u64) {
+        self.by_name.retain(|name, _| name.entity() != entity);
+        self.erased.push((entity.to_owned(), round));
+    }
+
+    pub(super) fn is_erased(&self, name: &WorkflowName) -> bool {
+        self.erased.iter().any(|(entity, _)| entity == name.entity())
+    }
+
+    /// Ends the waits for workflows whose erasure is committed. Their callers then find nothing.
+    pub(super) fn settle_erasures(&mut self, is_settled: impl Fn(u64) -> bool) {
+        for (entity, _) in self.erased.extract_if(.., |(_, round)| is_settled(*round)) {
+            self.waiters.retain(|name, _| name.entity() != entity);
+        }
     }
 
     pub(super) fn forget_gone_waiters(&mut self) {

@@ -7,6 +7,7 @@ use synod_protocols::shard::OwnerEpoch;
 use crate::error::Cause;
 use crate::services::entities::kinds::{EntityWork, Failed};
 use crate::services::entities::persistence::change::size_of_all;
+use crate::services::entities::persistence::erasure::erases;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::quarantine::work::{PAUSE_REASON, UserWork};
 use crate::services::entities::shard_turn::{Changed, EntityReadiness, ShardTurn, Unhandled, check_size};
@@ -37,6 +38,7 @@ impl Executions {
 
     /// Advances some of the workflows that can go on, and gives their number.
     pub(crate) fn advance(&mut self, turn: &mut dyn ShardTurn) -> usize {
+        self.settle_erasures(|round| turn.is_settled(round));
         while self.unsettled.first().is_some_and(|(round, _)| turn.is_settled(*round)) {
             let (_, name) = self.unsettled.pop_first().expect("there is one");
             self.queue(name);
@@ -108,13 +110,15 @@ impl Executions {
     }
 
     fn advance_workflow(&mut self, turn: &mut dyn ShardTurn, name: &WorkflowName) {
-        if !self.by_name.contains_key(name) && !is_marked_runnable(turn, name) {
+        if self.is_erased(name) || (!self.by_name.contains_key(name) && !is_marked_runnable(turn, name)) {
             return;
         }
         match self.take_execution(turn, name) {
             Ok(Some(mut execution)) => {
                 self.run_execution(turn, &mut execution);
-                self.put(execution);
+                if !self.is_erased(name) {
+                    self.put(execution);
+                }
             }
             Ok(None) => {}
             Err(Unhandled::Paged) => self.unread.push((name.clone(), name.record(SideRecord::Open))),
@@ -145,6 +149,9 @@ impl Executions {
                     }
                 },
                 ExecutionNeed::Nothing => return,
+            }
+            if self.is_erased(&execution.name) {
+                return;
             }
             if !turn.has_room() {
                 break;
@@ -200,6 +207,10 @@ impl Executions {
         };
         let _running = turn.shard().quarantine.enter(name.entity(), UserWork::workflow(name.id()));
         match turn.run_work(name.entity(), EntityWork::Change(change), &check) {
+            Ok((_, changed)) if erases(&changed.actions) => {
+                self.write_execution(turn, execution);
+                self.erase(name.entity(), turn.stage_work(name.entity(), changed));
+            }
             Ok((result, mut changed)) => {
                 execution.store(step, Ok(result), env);
                 changed.actions.append(&mut execution.changes);

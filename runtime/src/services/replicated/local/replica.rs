@@ -127,6 +127,11 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
+    /// Drops all entries that the newest snapshot covers, also those that are kept for slow members.
+    pub(crate) fn compact_log(&self) {
+        self.driver.free_space(self.machine);
+    }
+
     /// Opens the newest snapshot of this replica.
     pub(crate) async fn read_snapshot(&self) -> Result<SnapshotReader, SnapshotFault> {
         self.driver.read_snapshot(self.machine).await

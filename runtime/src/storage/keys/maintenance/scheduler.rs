@@ -27,6 +27,8 @@ const KEPT_WHEN_FULL: u64 = 900;
 #[derive(Default)]
 pub(crate) struct KeysMaintenance {
     task: Option<MaintenanceTask>,
+    /// Segments before this one are cleaned, however much of them is of use.
+    pub(crate) retired_before: u32,
     /// Segments that cannot be read whole. They stay as they are until the store is opened again.
     unreadable: BTreeSet<u32>,
     /// Segments for whose index file there was no space.
@@ -97,7 +99,9 @@ impl KeysMaintenance {
             let unlisted = full
                 .iter()
                 .find(|(number, segment)| !segment.listed && !self.without_catalog.contains(number));
-            (candidates(&full, oldest, appender), unlisted.map(|(number, _)| *number))
+            let mut candidates = candidates(&full, oldest, appender);
+            candidates.extend(full.first().map(|(number, _)| *number).filter(|it| *it < self.retired_before));
+            (candidates, unlisted.map(|(number, _)| *number))
         };
         for number in candidates {
             if let Some(cleaning) = SegmentCleaning::begin(appender, view, number)? {

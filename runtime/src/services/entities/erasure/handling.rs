@@ -1,0 +1,62 @@
+//! A shard's part in erasures that a member asks for. It runs no code of the program, so it works for an entity that cannot wake.
+
+use std::time::UNIX_EPOCH;
+
+use actix::ResponseFuture;
+
+use crate::error::Cause;
+use crate::services::entities::entity::{id_of, kind_of, millis};
+use crate::services::entities::feeds::declaration::has_feed;
+use crate::services::entities::feeds::records::entry_for;
+use crate::services::entities::persistence::change::EntityAction;
+use crate::services::entities::persistence::erasure::{ErasureTombstone, TOMBSTONES, erasure_of};
+use crate::services::entities::routing::erasure_messages::{AskErasures, EraseEntity, EraseReply, Erasure};
+use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
+use crate::wire::encode_body;
+
+/// Maximum number of erasures in a page.
+pub(super) const PAGE_MAX: usize = 500;
+
+/// Gives the size of the answer.
+pub(crate) fn handle_erase(turn: &mut dyn ShardTurn, message: SideMessage<'_>) -> Result<usize, Unhandled> {
+    let (shard, entity) = (turn.shard(), message.entity);
+    if message.call.flags.is_foreign {
+        return Err(Cause::Denied.into());
+    }
+    let EraseEntity { erased_ms } = side_body(message.call)?;
+    let (record, last) =
+        shard.journal.inspect(|it| (it.find(entity), ErasureTombstone::find(it.table(), entity)));
+    if record.is_none() && last.is_none() && shard.kinds.find(kind_of(entity)).is_none() {
+        return Err(Cause::Unsupported.into());
+    }
+    let (now, mut changes) = (shard.system.env().clock.wall(), Vec::new());
+    let reply = if !shard.system.is_upgrade_finished() {
+        EraseReply::UpgradeUnfinished
+    } else if last.zip(erased_ms).is_some_and(|(last, erased_ms)| last.erased_ms >= erased_ms) {
+        EraseReply::ErasedBefore
+    } else {
+        changes.push(erasure_of(entity, erased_ms.unwrap_or_else(|| millis(now))));
+        if has_feed(&shard.kinds.settings, entity) {
+            changes.extend(entry_for(entity, UNIX_EPOCH + now, 0, &[EntityAction::Delete]));
+        }
+        EraseReply::Erased
+    };
+    Ok(turn.reply(message, SideTurn { answer: encode_body(&reply), changes, after: 0 }))
+}
+
+pub(crate) fn list_erasures(turn: &dyn ShardTurn, ask: AskErasures) -> ResponseFuture<Option<Vec<Erasure>>> {
+    let (is_current, journal) = (turn.is_current(), turn.shard().journal.clone());
+    let last = ask.after.map(|entity| format!("{TOMBSTONES}{entity}"));
+    Box::pin(async move {
+        is_current.await.then_some(())?;
+        journal.inspect(|journal| {
+            let table = &*journal.table();
+            let erasure = |name: &str| {
+                let entity = &name[TOMBSTONES.len()..];
+                let erased_ms = ErasureTombstone::find(table, entity)?.erased_ms;
+                Some(Erasure { kind: kind_of(entity).to_owned(), id: id_of(entity).to_owned(), erased_ms })
+            };
+            table.names_after(TOMBSTONES, last.as_deref()).take(PAGE_MAX).map(erasure).collect()
+        })
+    })
+}

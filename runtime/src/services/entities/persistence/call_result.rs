@@ -1,0 +1,55 @@
+//! The answer to a message, as receipts store it and bundles carry it.
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+
+use crate::error::{AskError, Cause, outcome_code, outcome_of};
+
+const TAG_SUCCESS: u8 = 0;
+const TAG_FAILURE: u8 = 1;
+const TAG_ELSEWHERE: u8 = 2;
+const TAG_UNKNOWN: u8 = 3;
+
+/// What became of a message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum CallResult {
+    /// It took effect.
+    Success(Bytes),
+    /// It failed for good.
+    Failure(AskError),
+    /// It had no effect, because the entity is elsewhere.
+    Elsewhere,
+    /// Its owner does not know whether it took effect. The next one will.
+    Unknown,
+}
+
+pub(crate) fn put_answer(out: &mut BytesMut, answered: &CallResult) {
+    match answered {
+        CallResult::Success(answer) => {
+            out.reserve(5 + answer.len());
+            out.put_u8(TAG_SUCCESS);
+            out.put_u32(u32::try_from(answer.len()).expect("the length of an answer is limited"));
+            out.put_slice(answer);
+        }
+        CallResult::Failure(AskError { cause, outcome }) => {
+            out.put_slice(&[TAG_FAILURE, cause.code(), outcome_code(*outcome)]);
+        }
+        CallResult::Elsewhere => out.put_u8(TAG_ELSEWHERE),
+        CallResult::Unknown => out.put_u8(TAG_UNKNOWN),
+    }
+}
+
+/// The next answer; `None` when there is none.
+pub(crate) fn take_answer(answers: &mut Bytes) -> Option<CallResult> {
+    match answers.try_get_u8().ok()? {
+        TAG_SUCCESS => {
+            let length = answers.try_get_u32().ok()? as usize;
+            (length <= answers.len()).then(|| CallResult::Success(answers.split_to(length)))
+        }
+        TAG_ELSEWHERE => Some(CallResult::Elsewhere),
+        TAG_UNKNOWN => Some(CallResult::Unknown),
+        _ => {
+            let cause = Cause::from_code(answers.try_get_u8().ok()?);
+            Some(CallResult::Failure(AskError { cause, outcome: outcome_of(answers.try_get_u8().ok()?) }))
+        }
+    }
+}
