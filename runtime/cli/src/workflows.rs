@@ -41,9 +41,11 @@ enum WorkflowsAction {
     List(ListArguments),
     /// Shows a workflow's arguments, steps and result, and why it is paused.
     Show(WorkflowArguments),
-    /// Lets a paused workflow go on, with fresh attempts for each step.
+    /// Prints the history of an open workflow as JSON, for `TestEntity::replay`. It has all arguments and results.
+    Export(WorkflowArguments),
+    /// Lets a paused workflow go on, with fresh attempts for each step. Replays one that waits.
     Resume(ResumeArguments),
-    /// Lets a workflow's next step fail, so that it can compensate. A paused workflow resumes for that.
+    /// Lets a workflow's running steps finish and fails its other steps, so that it can compensate.
     Cancel(WorkflowArguments),
     /// Ends a workflow at once. It skips all further steps, also those that compensate.
     Kill(WorkflowArguments),
@@ -116,6 +118,9 @@ impl WorkflowsCommand {
             WorkflowsAction::List(wanted) if wanted.after.is_some() => list(&target.only(form)?, &wanted),
             WorkflowsAction::List(wanted) => target.for_each(form, |pool| list(pool, &wanted)),
             WorkflowsAction::Show(workflow) => show(&by_kind, &workflow),
+            WorkflowsAction::Export(workflow) => {
+                print_json(&by_kind.read::<Value>(workflow.path("history"))?)
+            }
             WorkflowsAction::Resume(ResumeArguments { workflow, kind, .. }) => {
                 match <[String; 3]>::try_from(workflow) {
                     Ok([kind, entity, id]) => {
@@ -126,7 +131,9 @@ impl WorkflowsCommand {
                 }
             }
             WorkflowsAction::Cancel(workflow) => change(&by_kind, "cancel", &workflow, |name, _| {
-                format!("Cancelled {name}. Its next step fails, and later steps can compensate.\n")
+                format!(
+                    "Cancelled {name}. Its running steps finish, the others fail, and it can compensate.\n"
+                )
             }),
             WorkflowsAction::Kill(workflow) => change(&by_kind, "kill", &workflow, killed),
         }
@@ -293,7 +300,7 @@ fn change(
 fn resumed(name: &str, before: &BeforeChange) -> String {
     match before.was {
         Some(WorkflowState::Paused) | None => format!("Resumed {name}.\n"),
-        Some(state) => format!("The {name} is {state}, and needs no resume.\n"),
+        Some(state) => format!("The {name} is {state}, and goes on with the current program.\n"),
     }
 }
 

@@ -51,6 +51,10 @@ impl TraceSpan {
         self.span.record("otel.status_code", "error");
     }
 
+    pub(crate) fn record_failed_attempt(&self, attempts: u32, reason: &str) {
+        self.span.record("synod.failed_attempts", i64::from(attempts)).record("synod.failure", reason);
+    }
+
     /// The span of a message's handler. `target` is the type of the actor, or the name of the entity.
     #[cold]
     pub(crate) fn handler(parent: TraceContext, message: &str, target: &str) -> Option<Self> {
@@ -89,6 +93,8 @@ impl TraceSpan {
             otel.kind = kind,
             otel.status_code = Empty,
             http.response.status_code = Empty,
+            synod.failed_attempts = Empty,
+            synod.failure = Empty,
             synod.target = target,
             synod.trace = trace_id.as_deref(),
             synod.parent = parent_id.as_str()

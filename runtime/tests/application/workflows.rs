@@ -117,9 +117,11 @@ fn a_caller_starts_signals_and_waits() {
 }
 
 #[test]
-fn signals_of_a_wrong_type_do_not_add_up_without_end() {
+fn signals_of_a_wrong_type_are_refused_and_take_no_room() {
     let (mut refund, large) =
         (TestEntity::<Refund>::new("r1").start(|it| it.settle(30)), "x".repeat(200_000));
-    let accepted = (0..100).take_while(|_| refund.signal("approved", &large).is_ok()).count();
-    assert_eq!((accepted, refund.signal("approved", &large)), (21, Err(WorkflowError::TooManySignals)));
+    for _ in 0..100 {
+        assert_eq!(refund.signal("approved", &large), Err(AskError::not_executed(Cause::Decode).into()));
+    }
+    assert_eq!(refund.signal("approved", true), Ok(()));
 }

@@ -9,8 +9,8 @@ mod greeter;
 mod jobs;
 mod process;
 mod registration;
-mod set_aside;
 #[cfg(feature = "sim")]
 mod routes;
+mod set_aside;
 #[cfg(feature = "sim")]
 mod simulated;

@@ -81,7 +81,7 @@ fn of_entity_admin() -> [Route; 11] {
     ]
 }
 
-fn of_workflows() -> [Route; 8] {
+fn of_workflows() -> [Route; 9] {
     const WORKFLOW: &str = "/workflows/{workflow:.*}";
     let (of_entity, change) =
         (Right::write_of(workflows::right_key), Right::admin("lets workflows be changed"));
@@ -92,6 +92,7 @@ fn of_workflows() -> [Route; 8] {
         Route::new(DELETE, WORKFLOW, of_entity, workflows::cancel),
         Route::new(GET, "/admin/workflows", Right::INSPECT, workflow_admin::list),
         Route::new(GET, "/admin/workflows/workflow", Right::INSPECT, workflow_admin::show),
+        Route::new(GET, "/admin/workflows/history", Right::INSPECT, workflow_admin::export),
         Route::new(POST, "/admin/workflows/resume-all", change, workflow_admin::resume_all),
         Route::new(POST, "/admin/workflows/{change}", change, workflow_admin::change),
     ]

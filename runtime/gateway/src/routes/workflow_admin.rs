@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use actix_web::http::StatusCode;
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse, Result};
 use serde_json::json;
@@ -36,6 +37,19 @@ pub(crate) async fn show(request: HttpRequest, state: Data<GatewayState>) -> Res
     let (pool, [kind, entity, id], deadline) = named(&request, &state).await?;
     let report = pool.inspect_workflow(&kind, &entity, &id, deadline.left()).await;
     Ok(answer(report.transpose().ok_or_else(|| HttpError::from(WorkflowError::NotFound))?)?)
+}
+
+/// `GET /admin/workflows/history`
+pub(crate) async fn export(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let (pool, [kind, entity, id], deadline) = named(&request, &state).await?;
+    let export = pool.export_workflow(&kind, &entity, &id, deadline.left()).await;
+    let missing = || {
+        HttpError::new(
+            StatusCode::NOT_FOUND,
+            "the entity has no open workflow with this id, and one that has ended keeps no history",
+        )
+    };
+    Ok(answer(export.transpose().ok_or_else(missing)?)?)
 }
 
 /// `POST /admin/workflows/{change}`. Answers with the state and the steps that the workflow had just before.

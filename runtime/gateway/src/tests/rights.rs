@@ -133,6 +133,7 @@ async fn each_request_needs_its_rights() {
         ("GET /workflows/stock/1/a", "", [403, 403, 403, 403, 403, 403]),
         ("GET /admin/workflows", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/workflows/workflow?kind=cart&entity=1&id=a", "", [403, 403, 403, 403, 503, 403]),
+        ("GET /admin/workflows/history?kind=cart&entity=1&id=a", "", [403, 403, 403, 403, 503, 403]),
         ("POST /admin/workflows/kill?kind=cart&entity=1&id=a", "", [403, 403, 403, 403, 503, 403]),
         ("POST /admin/workflows/resume-all", "", [403, 403, 403, 403, 503, 403]),
         ("GET /registers/r", "", [403, 404, 403, 403, 403, 403]),

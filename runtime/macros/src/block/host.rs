@@ -67,6 +67,8 @@ impl Host<'_> {
         let state = state.collect::<syn::Result<TokenStream>>()?;
         let workflows = self.methods.iter().filter(|method| method.is_workflow).map(|method| {
             let (message, call) = (self.message(method), self.call(method, &quote!(workflow)));
+            let call =
+                if method.has_own_error { quote!(workflow.clone().with_own_error(#call)) } else { call };
             quote!(#entities::WorkflowDefinition::of::<Self, #message, _>(|workflow, message| #call))
         });
         let receivers = self.methods.iter().filter(|method| !method.is_workflow).map(|method| {

@@ -28,6 +28,8 @@ pub(super) struct Method {
     pub(super) deferred: Option<Type>,
     /// Whether it is an `async fn` of an entity. Its message starts it, and is not in the interface.
     pub(super) is_workflow: bool,
+    /// Whether its return type names an error other than `StepError`, or none.
+    pub(super) has_own_error: bool,
 }
 
 pub(super) enum Parameter {
@@ -69,6 +71,7 @@ impl Method {
             ReturnType::Type(_, ty) => (**ty).clone(),
         };
         let is_workflow = signature.asyncness.is_some();
+        let has_own_error = !last_argument(&returned).is_some_and(|error| is_named(error, "StepError"));
         let (answer, deferred) = match (deferred_answer(&returned), target) {
             _ if is_workflow => (workflow_result(&returned, signature)?, None),
             (None, _) => (returned, None),
@@ -77,7 +80,7 @@ impl Method {
         };
         check_owned(&answer)?;
         let (ident, id) = (signature.ident.clone(), Form::of(&ours)?.id);
-        Ok(Self { ident, visibility, docs, id, parameters, answer, deferred, is_workflow })
+        Ok(Self { ident, visibility, docs, id, parameters, answer, deferred, is_workflow, has_own_error })
     }
 
     /// The name in upper camel case: `AddItem` for `add_item`.
@@ -204,10 +207,13 @@ fn workflow_result(returned: &Type, signature: &Signature) -> syn::Result<Type> 
 }
 
 fn deferred_answer(returned: &Type) -> Option<Type> {
-    let last = last_segment(returned).filter(|last| DEFERRED.iter().any(|name| last.ident == name))?;
-    let PathArguments::AngleBracketed(arguments) = &last.arguments else { return None };
-    let GenericArgument::Type(answer) = arguments.args.last()? else { return None };
-    Some(answer.clone())
+    last_argument(returned).filter(|_| DEFERRED.iter().any(|name| is_named(returned, name))).cloned()
+}
+
+fn last_argument(ty: &Type) -> Option<&Type> {
+    let PathArguments::AngleBracketed(arguments) = &last_segment(ty)?.arguments else { return None };
+    let GenericArgument::Type(argument) = arguments.args.last()? else { return None };
+    Some(argument)
 }
 
 /// Rejects a type that cannot be a field or an answer.

@@ -47,6 +47,7 @@ pub use admin::reports::{
     ScheduledReminder,
 };
 pub use admin::set_aside::SetAsideError;
+pub use admin::workflow_export::ExportedWorkflow;
 pub use admin::workflow_inspection::WorkflowQuery;
 pub use admin::workflow_reports::{StepReport, WorkflowPage, WorkflowReport};
 pub(crate) use backup::cut::EntityBackup;
@@ -83,4 +84,4 @@ pub use workflows::definition::WorkflowDefinition;
 pub use workflows::error::{CallError, StepError, WorkflowError};
 pub use workflows::handle::{RawWorkflow, WorkflowStatus};
 pub use workflows::options::{RetryPolicy, WorkflowOptions};
-pub use workflows::typed::{WorkflowCall, WorkflowHandle};
+pub use workflows::typed::{WorkflowCall, WorkflowHandle, WorkflowSignal};

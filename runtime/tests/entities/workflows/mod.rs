@@ -1,5 +1,7 @@
 //! Workflows on whole nodes: each step takes effect as promised, whatever fails.
 
+mod composition;
+mod deploys;
 mod failures;
 pub(crate) mod job;
 mod steps;

@@ -146,7 +146,7 @@ fn a_signal_counts_once_in_time_and_with_its_type() {
         assert_eq!(workflow.signal("early", "second").await, Err(WorkflowError::SignalPending));
         seconds(2).await;
         assert_eq!(workflow.signal("late", "now").await, Err(WorkflowError::TooLate));
-        workflow.signal("typed", 7).await.unwrap();
+        assert_eq!(workflow.signal("typed", 7).await, Err(AskError::not_executed(Cause::Decode).into()));
         assert_eq!(workflow.status(Duration::from_secs(1)).await, Ok(WorkflowStatus::Running));
         for number in 0..62 {
             workflow.signal(&format!("unasked {number}"), "").await.unwrap();
@@ -154,7 +154,8 @@ fn a_signal_counts_once_in_time_and_with_its_type() {
         assert_eq!(workflow.signal("further", "").await, Err(WorkflowError::TooManySignals));
         workflow.signal("typed", "seven").await.unwrap();
         assert_eq!(results(&workflow).await, ["late=none", "typed=seven", "call=1", "early=first"]);
-        assert_eq!(workflow.signal("typed", "seven").await, Err(WorkflowError::TooLate));
+        assert_eq!(workflow.signal("typed", "seven").await, Ok(()));
+        assert_eq!(workflow.signal("typed", "eight").await, Err(WorkflowError::TooLate));
     });
 }
 

@@ -91,7 +91,8 @@ async fn story(world: World, moves: bool) -> [usize; 3] {
     let mut ended = BTreeMap::new();
     for Started { workflow, steps, is_cancelled } in started.into_iter().flatten() {
         let (id, results) = (workflow.raw().id().to_owned(), results(&workflow).await);
-        let cancels = results.concat().matches("cancelled").count();
+        // A join has one result, in which each branch may have the cancel.
+        let cancels = results.iter().filter(|result| result.contains("cancelled")).count();
         assert!(results.len() == steps.len() && cancels <= usize::from(is_cancelled), "{id}: {results:?}");
         ended.insert(id, results);
     }

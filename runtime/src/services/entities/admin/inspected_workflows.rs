@@ -4,7 +4,7 @@
 
 use actix::ResponseFuture;
 use bytes::Bytes;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::services::entities::admin::json::json_of;
 use crate::services::entities::admin::workflow_reports::{StepReport, WorkflowReport};
@@ -17,8 +17,9 @@ use crate::services::entities::routing::workflow_messages::{
 };
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::workflows::executions::Executions;
-use crate::services::entities::workflows::history::{StepRecord, StepState, WorkflowEnd, WorkflowHistory};
+use crate::services::entities::workflows::history::{WorkflowEnd, WorkflowHistory};
 use crate::services::entities::workflows::name::WorkflowName;
+use crate::services::entities::workflows::step_record::{StepRecord, StepState};
 use crate::services::entities::workflows::task::WorkflowTask;
 
 /// Maximum number of workflows that one answer looks at, and that it lists.
@@ -140,17 +141,26 @@ impl FoundWorkflow {
         (summary, history.unwrap_or_default())
     }
 
-    /// `calls` are under way. The first attempt of one is not stored. Blocks.
+    /// `calls` are under way. A history without observations lacks their first attempts. Blocks.
     fn report(&self, shard: u32, host: String, calls: Vec<String>) -> WorkflowReport {
         let (summary, mut history) = self.read();
         for call in calls.into_iter().filter(|_| summary.end.is_none()) {
             history.steps.entry(call).or_default();
         }
         let mut records: Vec<_> = history.steps.iter().collect();
-        records.sort_by_key(|(_, step)| if let StepState::Done(at, _) = step.state { at } else { u64::MAX });
+        records.sort_by_key(|(_, step)| {
+            let rank = history.rank_taken(step);
+            (rank.is_none(), rank)
+        });
         let (last_first, mut room) = (records.into_iter().rev().take(STEPS_MAX), SHOWN_BYTES_MAX);
         let mut steps: Vec<_> = last_first.map(|(name, step)| step_report(name, step, &mut room)).collect();
         steps.reverse();
+        for step in &mut steps {
+            if let StepState::Child { entity, .. } = history.state_of(&step.name) {
+                step.result =
+                    json!({ "entity": entity, "id": self.name.key(history.run.number, &step.name) });
+            }
+        }
         let result = match &history.ended {
             Some((WorkflowEnd::Done(value), _)) => json_of(value).unwrap_or_default(),
             Some((WorkflowEnd::Failed(_) | WorkflowEnd::Killed, _)) | None => Value::Null,
@@ -164,6 +174,8 @@ impl FoundWorkflow {
             steps,
             step_count: history.steps.len() as u64,
             result,
+            untaken_signals: history.run.untaken_signals,
+            run: history.run.number,
         }
     }
 }
@@ -180,12 +192,15 @@ fn step_report(name: &str, step: &StepRecord, room: &mut usize) -> StepReport {
         StepState::Waiting(_) => ("waiting", None, None),
         StepState::Due(_) => ("due", None, None),
         StepState::Asked => ("asked", None, None),
+        StepState::Child { .. } => ("child", None, None),
     };
     let shown = value.filter(|value| value.len() <= STEP_BYTES_MAX.min(*room));
     *room -= shown.map_or(0, Bytes::len);
     StepReport {
         name: name.to_owned(),
-        state: state.to_owned(),
+        state: if step.trail.is_dropped { "dropped" } else { state }.to_owned(),
+        began_ms: step.trail.began_ms,
+        ended_ms: step.trail.ended_ms,
         result: shown.and_then(|value| json_of(value).ok()).unwrap_or_default(),
         bytes: value.map_or(0, Bytes::len) as u64,
         failures: step.failures,

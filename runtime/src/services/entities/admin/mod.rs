@@ -9,5 +9,6 @@ pub(crate) mod plan;
 pub(crate) mod reports;
 pub(crate) mod set_aside;
 pub(crate) mod status_and_calls;
+pub(crate) mod workflow_export;
 pub(crate) mod workflow_inspection;
 pub(crate) mod workflow_reports;

@@ -31,23 +31,29 @@ pub struct WorkflowReport {
     pub cancelled: bool,
     /// The fields of the message that started it.
     pub arguments: Value,
-    /// The finished steps in the order of their results, then the others by name. Maximum 1,000, the last ones.
+    /// The finished steps in the order in which the function took them, then the others by name. Maximum 1,000, the last ones.
     pub steps: Vec<StepReport>,
     /// How many steps are stored.
     pub step_count: u64,
     /// The value that it returned.
     pub result: Value,
+    /// The signals that it accepted and can no longer take. The list is complete at its end.
+    #[serde(default)]
+    pub untaken_signals: Vec<String>,
+    /// How often it has continued as new.
+    #[serde(default)]
+    pub run: u32,
 }
 
-/// What is stored of one step. A call has nothing stored until its first attempt ends.
+/// What is stored of one step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct StepReport {
     /// Its name.
     pub name: String,
-    /// `done` or `failed` if it is finished. Otherwise `open`, `waiting`, `due`, `asked`, or `signalled` if its signal came early.
+    /// `done` or `failed` if it is finished. Otherwise `open`, `waiting`, `due`, `asked`, `child`, `dropped`, or `signalled` if its signal came early.
     pub state: String,
-    /// Its result, or that signal. Null if it is larger than 4 KiB, or later steps show 256 KiB.
+    /// Its result, that signal, or the `entity` and `id` of its child. Null if it is larger than 4 KiB, or later steps show 256 KiB.
     pub result: Value,
     /// The encoded size of that value.
     pub bytes: u64,
@@ -57,6 +63,12 @@ pub struct StepReport {
     pub failure: Option<String>,
     /// The end of its wait, in milliseconds since 1970.
     pub due_ms: Option<u64>,
+    /// When it first began. A workflow that started before `synod upgrade finish` has no times.
+    #[serde(default)]
+    pub began_ms: Option<u64>,
+    /// When it got its result.
+    #[serde(default)]
+    pub ended_ms: Option<u64>,
 }
 
 impl StepReport {

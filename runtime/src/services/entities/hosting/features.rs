@@ -5,6 +5,7 @@ use std::future::ready;
 use actix::ResponseFuture;
 
 use crate::services::entities::admin::inspected_workflows::{list_workflows, show_workflow};
+use crate::services::entities::admin::workflow_export::history_part;
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::erasure::handling::list_erasures;
 use crate::services::entities::feeds::messages::{AskFeed, FeedReply};
@@ -13,7 +14,7 @@ use crate::services::entities::hosting::region::{Region, RegionHandler};
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::routing::erasure_messages::{AskErasures, Erasure};
 use crate::services::entities::routing::workflow_messages::{
-    AskWorkflow, AskWorkflows, ShardWorkflows, StoredWorkflow,
+    AskHistory, AskWorkflow, AskWorkflows, HistoryPart, ShardWorkflows, StoredWorkflow,
 };
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::workflows::executions::Executions;
@@ -128,6 +129,14 @@ impl RegionHandler<AskWorkflow> for Region {
 
     fn handle(&mut self, ask: AskWorkflow) -> Self::Result {
         self.with_workflows(|workflows, turn| show_workflow(workflows, turn, ask))
+    }
+}
+
+impl RegionHandler<AskHistory> for Region {
+    type Result = ResponseFuture<Option<HistoryPart>>;
+
+    fn handle(&mut self, ask: AskHistory) -> Self::Result {
+        history_part(self, ask)
     }
 }
 

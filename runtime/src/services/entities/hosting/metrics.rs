@@ -44,6 +44,7 @@ struct EntityMetricFamilies {
     workflows: GaugeFamily,
     keys: GaugeFamily,
     erasures: CounterFamily,
+    step_failures: CounterFamily,
 }
 
 impl Service for EntityMetricFamilies {}
@@ -57,6 +58,7 @@ pub(crate) struct HostMetrics {
     pub(crate) hostless_shards: Gauge,
     pub(crate) erasures: Counter,
     workflows: Arc<WorkflowGauges>,
+    pub(crate) step_failures: CounterFamily,
 }
 
 struct KindMetrics {
@@ -108,6 +110,8 @@ impl EntityMetricFamilies {
             workflows: metrics
                 .gauges("synod_workflows", "Workflows in the shards that this node owns, by state"),
             erasures: metrics.counters("synod_entity_erasures", "Erasures of entities on this host"),
+            step_failures: metrics
+                .counters("synod_workflow_step_failures", "Failed attempts of the steps of workflows"),
             keys: metrics.gauges(
                 "synod_entity_idempotency_keys",
                 "Idempotency keys in the shards that this node owns",
@@ -139,6 +143,7 @@ impl HostMetrics {
             hostless_shards: families.hostless_shards.get_or_create_owned(&labels),
             erasures: families.erasures.get_or_create_owned(&labels),
             workflows: WorkflowGauges::new(node, pool, &families.workflows, &families.keys),
+            step_failures: families.step_failures.clone(),
         })
     }
 

@@ -10,7 +10,7 @@ use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, RetrySend,
 };
 use crate::services::entities::routing::erasure_messages::{AskErasureStamp, AskErasures, PurgeDisk};
-use crate::services::entities::routing::workflow_messages::{AskWorkflow, AskWorkflows};
+use crate::services::entities::routing::workflow_messages::{AskHistory, AskWorkflow, AskWorkflows};
 use crate::services::entities::workflows::messages::{AwaitForClient, AwaitWorkflow};
 
 /// The name of the actor on each host that answers [`PlacementApi`] and [`HostDiskApi`].
@@ -295,6 +295,6 @@ interface!(
     pub(crate) ShardApi = "synod.entities" {
         Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica,
         AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed,
-        AskWorkflows, AskWorkflow, BundleRequest, AskErasures
+        AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory
     }
 );

@@ -6,6 +6,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use actix::Message;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
@@ -14,7 +15,7 @@ use synod_macros::Wire;
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum WorkflowState {
-    /// Its function is in memory. That lasts for up to two seconds of a wait.
+    /// A step runs, or it has waited for less than two seconds.
     Running,
     /// It waits for a timer, a signal, another entity or the next attempt of a step.
     Waiting,
@@ -82,6 +83,23 @@ pub(crate) struct AskWorkflow {
 pub(crate) struct StoredWorkflow {
     /// Its report as JSON, or `null`. A history can be much larger than a message, so the host makes the report.
     pub(crate) json: String,
+}
+
+/// Asks for the stored history of an open workflow, from a byte on.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<HistoryPart>")]
+#[wire(id = "synod.workflows.Export")]
+pub(crate) struct AskHistory {
+    pub(crate) entity: String,
+    pub(crate) id: String,
+    pub(crate) offset: u64,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) struct HistoryPart {
+    pub(crate) bytes: Bytes,
+    /// With the last part, the hash of all.
+    pub(crate) hash: Option<u64>,
 }
 
 impl WorkflowState {

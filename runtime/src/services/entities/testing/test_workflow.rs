@@ -7,11 +7,11 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
 use synod_protocols::Outcome;
-use tokio::sync::Semaphore;
 
-use crate::actor::{ActorRef, RemoteMessage};
+use crate::actor::{ActorRef, RemoteMessage, number_of};
 use crate::error::AskError;
-use crate::services::entities::entity::{encoded, millis};
+use crate::services::entities::admin::workflow_export::ExportedWorkflow;
+use crate::services::entities::entity::{encoded, kind_of, millis};
 use crate::services::entities::kinds::EntityWork;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::outbox::OutboxMessage;
@@ -24,17 +24,20 @@ use crate::services::entities::workflows::definition::KindWorkflows;
 use crate::services::entities::workflows::error::{CallError, WorkflowError};
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, VALUE_BYTES_MAX};
 use crate::services::entities::workflows::handle::WorkflowStatus;
-use crate::services::entities::workflows::history::{StepState, WorkflowEnd, WorkflowHistory};
-use crate::services::entities::workflows::messages::{StepAsk, WorkflowOperation};
+use crate::services::entities::workflows::history::{WorkflowEnd, WorkflowHistory};
+use crate::services::entities::workflows::messages::{StepAsk, UNDECIDED, WorkflowOperation};
 use crate::services::entities::workflows::name::WorkflowName;
 use crate::services::entities::workflows::pending::StepPhase;
+use crate::services::entities::workflows::resources::KindResources;
+use crate::services::entities::workflows::step_record::StepState;
 use crate::services::entities::workflows::stepping::ExecutionNeed;
 use crate::services::entities::workflows::typed::WorkflowCall;
-use crate::wire::decode;
+use crate::telemetry::Counter;
+use crate::wire::{WireId, decode};
 
 /// One workflow of a [`TestEntity`]. Changes run on the entity, and time passes when the test says so.
 ///
-/// No call runs and no ask is delivered: the test gives their results.
+/// No call or child runs and no ask is delivered: the test gives their results.
 pub struct TestWorkflow<E: HostedEntity, M> {
     entity: TestEntity<E>,
     execution: Execution,
@@ -57,8 +60,46 @@ impl<E: HostedEntity> TestEntity<E> {
     ) -> TestWorkflow<E, M> {
         let call = method(ActorRef::entity(self.name.clone(), None).into());
         let input = encoded(&call.message).unwrap_or_else(|cause| panic!("{} cannot start: {cause}", M::ID));
-        let history = WorkflowHistory { workflow: M::ID.to_owned(), input, ..WorkflowHistory::default() };
-        let (mut workflows, name) = (KindWorkflows::default(), WorkflowName::new(&self.name, "test"));
+        let mut history = WorkflowHistory { workflow: M::ID.to_owned(), input, ..WorkflowHistory::default() };
+        history.run.is_observed = true;
+        let name = WorkflowName::new(&self.name, "test");
+        self.with_history(name, history)
+    }
+
+    /// Replays the output of `synod workflows export` against this program, and runs it until it waits. `M` is the workflow's message.
+    ///
+    /// [`TestWorkflow::pause_reason`] then says why the program does not fit. Further changes run on this entity.
+    ///
+    /// # Panics
+    /// If the text is no export of such a workflow, or this program cannot read its arguments.
+    pub fn replay<M: RemoteMessage>(mut self, export: &str) -> TestWorkflow<E, M> {
+        let export: ExportedWorkflow = serde_json::from_str(export.trim_start_matches('\u{feff}'))
+            .unwrap_or_else(|error| panic!("the text is not from `synod workflows export`: {error}"));
+        let mut history = export.history().expect("the exported history is damaged, or from a later version");
+        assert_eq!(
+            (&*export.kind, &*history.workflow),
+            (kind_of(&self.name), M::ID),
+            "the export is of another workflow"
+        );
+        // A resume would go on anyway, but the test asks whether the program fits.
+        if history.paused.take().is_some() {
+            history.skippable = 0;
+        }
+        let date = UNIX_EPOCH + Duration::from_millis(history.run.now_ms.max(history.started_ms));
+        self.advance(date.duration_since(self.now()).unwrap_or_default())
+            .expect("a reminder of the entity fails");
+        self.with_history(
+            WorkflowName::new(&format!("{}/{}", export.kind, export.entity), &export.id),
+            history,
+        )
+    }
+
+    fn with_history<M: RemoteMessage>(
+        self,
+        name: WorkflowName,
+        history: WorkflowHistory,
+    ) -> TestWorkflow<E, M> {
+        let mut workflows = KindWorkflows::default();
         workflows.add(<E as HostedEntity>::workflows());
         let mut workflow = TestWorkflow {
             entity: self,
@@ -117,7 +158,7 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
         self.asks.get(step).cloned()
     }
 
-    /// Gives a call or an ask its result. One of the wrong type pauses the workflow.
+    /// Gives a call, an ask or a child its result. One of the wrong type pauses the workflow.
     ///
     /// # Panics
     /// If no attempt of that step is under way.
@@ -145,7 +186,7 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
         self.request(WorkflowOperation::Signal { step: name.to_owned(), value })
     }
 
-    /// Cancels it. Calls that wait for their result count as running, so the next step gets the error.
+    /// Cancels it. Calls that wait for their result count as running, so other steps get the error after them.
     ///
     /// # Errors
     /// It has ended.
@@ -179,7 +220,8 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
             let due = next.as_ref().map_or(until, |(due, _)| *due);
             self.entity.advance(due.duration_since(self.entity.now()).unwrap_or_default())?;
             let Some((_, step)) = next else { return Ok(()) };
-            self.request(WorkflowOperation::Timer { nonce: 0, step }).expect("it is open");
+            self.request(WorkflowOperation::Timer { nonce: self.execution.history.nonce, step })
+                .expect("it is open");
         }
     }
 
@@ -195,7 +237,11 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
     }
 
     fn request(&mut self, operation: WorkflowOperation) -> Result<(), WorkflowError> {
-        self.act(|execution, env| execution.apply(operation, env)).into_result()
+        match self.act(|execution, env| execution.apply(operation, env)) {
+            Ok(reply) => reply.into_result(),
+            Err(UNDECIDED) => Err(WorkflowError::TooLate),
+            Err(cause) => Err(AskError::not_executed(cause).into()),
+        }
     }
 
     fn outcome_of_attempt(&self, step: &str) -> Outcome {
@@ -203,7 +249,7 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
         let task = self.execution.task.as_ref();
         let phase = task.and_then(|task| Some(task.scope.steps.borrow().by_name.get(step)?.phase.clone()));
         match (phase, self.execution.history.state_of(step)) {
-            (Some(StepPhase::Running), _) => Outcome::Unknown,
+            (Some(StepPhase::Running), _) | (_, StepState::Child { .. }) => Outcome::Unknown,
             (_, StepState::Asked) => Outcome::NotExecuted,
             _ => panic!(
                 "no call or ask {step:?} is under way: the workflow waits for {:?}",
@@ -220,7 +266,8 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
             settings: &settings,
             // References belong to no node, and no call gets a permit.
             node: Arc::new(()),
-            calls: &Arc::new(Semaphore::new(0)),
+            resources: &KindResources::new(0, Counter::default()),
+            is_upgrade_finished: true,
             ready: Arc::default(),
             now_ms: millis(self.entity.now().duration_since(UNIX_EPOCH).unwrap_or_default()),
             value_bytes_max: VALUE_BYTES_MAX,
@@ -258,7 +305,9 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
                 ShardChange::Entity { name, .. } if name != open => {}
                 ShardChange::Entity { deed: EntityAction::State(state), .. } => self.record.save(&state),
                 ShardChange::Entity { deed: EntityAction::Event(entry), .. } => self.record.push(&entry),
-                ShardChange::Entity { deed: EntityAction::Send(OutboxMessage { to, body, .. }), .. } => {
+                ShardChange::Entity {
+                    deed: EntityAction::Send(OutboxMessage { to, message, body }), ..
+                } if message == number_of(StepAsk::ID) => {
                     let StepAsk { message, body, step, .. } =
                         decode(&body, usize::MAX).expect("it is an ask");
                     self.asks.insert(step, SentMessage(OutboxMessage { to, message, body }));

@@ -1,39 +1,37 @@
 //! [`Workflow`]: the steps that a workflow's function can take.
 
-use std::any::{Any, type_name};
-use std::future::{pending, poll_fn};
+use std::any::Any;
+use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::Poll;
+use std::task::{Context, ready};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::SemaphorePermit;
 use tokio::time::timeout;
 
 use crate::actor::{Accepts, Invocation, RemoteMessage, number_of};
-use crate::scope::{AnyNode, DecodeGuard};
+use crate::scope::AnyNode;
 use crate::services::entities::entity::{Entity, Live, checked_name, id_of, kind_of, millis, stored};
 use crate::services::entities::persistence::outbox::OutboxMessage;
-use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
+use crate::services::entities::workflows::awaited::{AwaitedStep, pause};
 use crate::services::entities::workflows::error::{CallError, StepError};
-use crate::services::entities::workflows::history::StepResult;
 use crate::services::entities::workflows::options::RetryPolicy;
 use crate::services::entities::workflows::pending::{
-    ChangeFn, PendingStep, SharedScope, StepAction, StepPhase, StepPolicy, StepTimer, StepTrace,
+    CancelMode, ChangeFn, SharedScope, StepAction, StepPolicy, StepTimer,
 };
-use crate::telemetry::{TraceContext, TraceSpan};
-use crate::wire::{DecodeError, Decoder, decode};
+use crate::telemetry::TraceSpan;
+use crate::wire::{DecodeError, Decoder};
 
 /// A running workflow of an entity of type `E`. Each step has a name of its own, and its result is stored under that name.
 ///
 /// After a failover or a long wait the function runs again from its start, and finished steps give their stored results in their original order.
-/// So code between steps may depend only on arguments and results. Read `docs/guide/workflows.md` before you join or select steps.
+/// So code between steps may depend only on arguments and results. Steps can be joined and raced, and a race keeps its winner.
 ///
 /// ```
 /// use std::time::Duration;
@@ -51,6 +49,7 @@ use crate::wire::{DecodeError, Decoder, decode};
 ///     }
 ///
 ///     pub async fn review(flow: Workflow<Self>) -> Result<(), StepError> {
+///         let flow = flow.strict();
 ///         let verdict = flow.signal("verdict", Duration::from_secs(86_400)).await?;
 ///         flow.change("record", move |order| order.persist(verdict == Some(true))).await
 ///     }
@@ -62,8 +61,8 @@ use crate::wire::{DecodeError, Decoder, decode};
 /// }
 /// ```
 pub struct Workflow<E> {
-    scope: SharedScope,
-    policy: StepPolicy,
+    pub(super) scope: SharedScope,
+    pub(super) policy: StepPolicy,
     entity: PhantomData<fn() -> E>,
 }
 
@@ -116,12 +115,18 @@ impl<E: Entity> Workflow<E> {
         mut attempt: impl AsyncFnMut(String) -> Result<T, CallError>,
     ) -> Result<T, StepError> {
         let step = self.enter(name.into(), StepAction::Call);
-        while let Some(_permit) = step.next_attempt().await {
-            let key = self.scope.name.key(&step.name);
+        while let Some(waker) = poll_fn(|context| step.poll_permit(context)).await {
+            let key = self.scope.name.key(self.scope.run, &step.name);
             let running = pin!(AssertUnwindSafe(async { attempt(key).await }).catch_unwind());
             let span = self.scope.span_of(&step.name);
-            let running = TraceSpan::around(span.as_ref(), running);
-            step.attempted(match timeout(self.policy.retry.timeout, running).await {
+            // It polls the attempt first, so a result beats the timeout.
+            let mut running =
+                pin!(timeout(self.policy.retry.timeout, TraceSpan::around(span.as_ref(), running)));
+            let polled = poll_fn(|context| {
+                ready!(step.poll_attempt(context));
+                running.poll_unpin(&mut Context::from_waker(&waker))
+            });
+            step.attempted(match polled.await {
                 Ok(Ok(Ok(value))) => stored(&value)
                     .map(|(bytes, _)| bytes)
                     .map_err(|cause| CallError::permanent(format!("its result cannot be stored: {cause}"))),
@@ -153,7 +158,7 @@ impl<E: Entity> Workflow<E> {
         self.enter(name.into(), StepAction::Sleep(timer)).result().await.map(drop)
     }
 
-    /// Waits for the signal of this name, which may have come earlier. Gives `None` after the deadline. A signal of another type is dropped.
+    /// Waits for the signal of this name, which may have come earlier. Gives `None` after the deadline. A value of another type never counts.
     ///
     /// # Errors
     /// The workflow was cancelled.
@@ -177,10 +182,18 @@ impl<E> Workflow<E> {
         Self { policy: StepPolicy { retry, ..self.policy }, ..self.clone() }
     }
 
+    /// The same workflow, all of whose steps fail after a cancel. Compensate with [`Workflow::without_cancel`].
+    ///
+    /// Without it, the steps that the function enters after it has learned of the cancel still run.
+    #[must_use]
+    pub fn strict(&self) -> Self {
+        Self { policy: StepPolicy { cancel: CancelMode::Strict, ..self.policy }, ..self.clone() }
+    }
+
     /// The same workflow, whose steps never get a cancel. Compensate with it, because a cancel may come while you do.
     #[must_use]
     pub fn without_cancel(&self) -> Self {
-        Self { policy: StepPolicy { takes_cancel: false, ..self.policy }, ..self.clone() }
+        Self { policy: StepPolicy { cancel: CancelMode::Never, ..self.policy }, ..self.clone() }
     }
 
     /// The id under which the caller started it.
@@ -205,10 +218,14 @@ impl<E> Workflow<E> {
     }
 
     pub(crate) fn new(scope: SharedScope) -> Self {
-        Self { policy: StepPolicy { retry: scope.retry, takes_cancel: true }, scope, entity: PhantomData }
+        Self {
+            policy: StepPolicy { retry: scope.retry, cancel: CancelMode::Lenient },
+            scope,
+            entity: PhantomData,
+        }
     }
 
-    fn enter(&self, name: String, action: StepAction) -> AwaitedStep<'_> {
+    pub(super) fn enter(&self, name: String, action: StepAction) -> AwaitedStep<'_> {
         AwaitedStep::enter(&self.scope, name, action, self.policy)
     }
 }
@@ -219,114 +236,7 @@ impl<E> Clone for Workflow<E> {
     }
 }
 
-/// A step for as long as the function awaits it.
-struct AwaitedStep<'a> {
-    scope: &'a SharedScope,
-    name: String,
-}
-
-impl<'a> AwaitedStep<'a> {
-    fn enter(scope: &'a SharedScope, name: String, action: StepAction, policy: StepPolicy) -> Self {
-        let mut steps = scope.steps.borrow_mut();
-        if !is_label(&name) {
-            steps.fault.get_or_insert(format!("a step's name has {LABEL_RULE}, unlike {name:?}"));
-        } else if steps.released.contains(&name) || steps.by_name.contains_key(&name) {
-            steps.fault.get_or_insert(format!("two steps are called {name:?}: in a loop, add the index"));
-        } else {
-            steps.entered += 1;
-            let (number, reached_at, phase) = (steps.entered, steps.position, StepPhase::Idle);
-            let trace = TraceContext::current().map(|parent| Box::new(StepTrace::Entered(parent)));
-            let step = PendingStep { number, reached_at, action, policy, phase, waker: None, trace };
-            steps.by_name.insert(name.clone(), step);
-            steps.changed.push(name.clone());
-        }
-        Self { scope, name }
-    }
-
-    /// Waits until `find` finds something in the step's phase. After a fault that never happens.
-    async fn until<T>(&self, find: impl Fn(&StepPhase) -> Option<T>) -> T {
-        poll_fn(|context| {
-            let steps = &mut *self.scope.steps.borrow_mut();
-            let step = steps.by_name.get_mut(&self.name).filter(|_| steps.fault.is_none());
-            let Some(step) = step else { return Poll::Pending };
-            step.waker = Some(context.waker().clone());
-            find(&step.phase).map_or(Poll::Pending, Poll::Ready)
-        })
-        .await
-    }
-
-    async fn result(&self) -> StepResult {
-        self.until(|phase| if let StepPhase::Released(result) = phase { Some(result.clone()) } else { None })
-            .await
-    }
-
-    async fn value<T: DeserializeOwned>(self) -> Result<T, StepError> {
-        Ok(self.decoded(&self.result().await?).await)
-    }
-
-    async fn decoded<T: DeserializeOwned>(&self, bytes: &[u8]) -> T {
-        let mut node = Some(self.scope.node.clone());
-        let bound = DecodeGuard::enter(&mut node, None);
-        let value = decode(bytes, usize::MAX);
-        drop(bound);
-        match value {
-            Ok(value) => value,
-            Err(error) => {
-                let reason = format!("its stored result is no {}: {error}", type_name::<T>());
-                pause(self.scope, &self.name, &reason).await
-            }
-        }
-    }
-
-    /// Waits until an attempt may begin. `None` once the step has a result.
-    async fn next_attempt(&self) -> Option<SemaphorePermit<'a>> {
-        let allowed = || self.until(|phase| (*phase == StepPhase::Allowed).then_some(()));
-        let permit = async {
-            allowed().await;
-            let permit = self.scope.calls.acquire().await.expect("the semaphore is never closed");
-            // The step may have received a cancel meanwhile.
-            allowed().await;
-            permit
-        };
-        let permit = tokio::select! {
-            biased;
-            _ = self.result() => return None,
-            permit = permit => permit,
-        };
-        self.set_phase(StepPhase::Running);
-        Some(permit)
-    }
-
-    fn attempted(&self, result: Result<Bytes, CallError>) {
-        self.set_phase(StepPhase::Attempted(result));
-        self.scope.steps.borrow_mut().changed.push(self.name.clone());
-    }
-
-    fn set_phase(&self, phase: StepPhase) {
-        if let Some(step) = self.scope.steps.borrow_mut().by_name.get_mut(&self.name) {
-            step.phase = phase;
-        }
-    }
-}
-
-impl Drop for AwaitedStep<'_> {
-    fn drop(&mut self) {
-        // The step's closure is dropped after the borrow, because it may hold anything.
-        let step = self.scope.steps.borrow_mut().by_name.remove(&self.name);
-        if step.is_some_and(|step| matches!(step.phase, StepPhase::Running | StepPhase::Attempted(_))) {
-            // The function may enter the call again.
-            self.scope.steps.borrow_mut().doubtful_before = u64::MAX;
-        }
-    }
-}
-
 /// Decodes what a client may have sent. A `Deserialize` that panics or takes more than 32 MiB fails, and the shard goes on.
 pub(crate) fn decode_foreign<T: DeserializeOwned>(node: AnyNode, bytes: &Bytes) -> Result<T, DecodeError> {
     Decoder::new(node).decode_guarded(bytes, 4 << 20)
-}
-
-/// Pauses the workflow, which drops its function.
-async fn pause<T>(scope: &SharedScope, step: &str, reason: &str) -> T {
-    scope.steps.borrow_mut().fault.get_or_insert(format!("step {step:?}: {reason}"));
-    pending().await
 }

@@ -5,14 +5,20 @@ use synod_protocols::Outcome;
 
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::workflows::error::{CallError, StepError, shortened};
-use crate::services::entities::workflows::history::{StepRecord, StepResult, StepState, WorkflowHistory};
-use crate::services::entities::workflows::pending::{PendingStep, StepAction, StepPhase, StepTimer};
+use crate::services::entities::workflows::history::WorkflowHistory;
+use crate::services::entities::workflows::pending::{
+    CancelMode, PendingStep, PendingSteps, StepAction, StepPhase, StepTimer, WorkflowStart,
+};
+use crate::services::entities::workflows::step_record::{StepRecord, StepResult, StepState};
 
 #[derive(Debug)]
 pub(crate) enum StepDecision {
     Nothing,
-    /// Give the function the result at this position.
-    Release(u64, StepResult),
+    /// Offer the function the stored result.
+    Offer,
+    /// The same for the error of a cancel, once no step runs.
+    OfferCancel,
+    CancelChild,
     Store(StepResult),
     /// An attempt has failed. Says whether the step may have had its effect.
     Fail(CallError, Outcome),
@@ -27,21 +33,29 @@ pub(crate) enum StepStart {
     Ask(OutboxMessage),
     Call,
     Timer(StepTimer),
+    Child(WorkflowStart),
+    Continue(WorkflowStart),
 }
 
-/// `doubtful_before` is that of [`PendingSteps`](super::pending::PendingSteps).
 pub(crate) fn decide(
     (name, step): (&str, &PendingStep),
     history: &WorkflowHistory,
-    doubtful_before: u64,
+    steps: &PendingSteps,
 ) -> StepDecision {
-    let unknown = StepRecord::default();
-    let record = history.steps.get(name).unwrap_or(&unknown);
+    let (record, cancel) = (history.record_of(name), cancel_for(step, history));
     match (&step.phase, &record.state) {
-        (StepPhase::Released(_), _) => return StepDecision::Nothing,
-        (_, StepState::Done(position, result)) => return StepDecision::Release(*position, result.clone()),
-        // A cancel interrupts neither: the function has to learn what they did.
-        (StepPhase::Running, _) | (_, StepState::Asked) => return StepDecision::Nothing,
+        (StepPhase::Offered(_) | StepPhase::Taken, _) => return StepDecision::Nothing,
+        (_, StepState::Done(_, Err(error))) if error.is_cancelled() && !steps.has_taken_cancel => {
+            return StepDecision::OfferCancel;
+        }
+        (_, StepState::Done(..)) => return StepDecision::Offer,
+        (_, StepState::Child { is_cancelled: false, .. }) if cancel.is_some() => {
+            return StepDecision::CancelChild;
+        }
+        // A cancel interrupts none of them: the function has to learn what they did.
+        (StepPhase::Running, _) | (_, StepState::Asked | StepState::Child { .. }) => {
+            return StepDecision::Nothing;
+        }
         (StepPhase::Attempted(Ok(value)), _) => return StepDecision::Store(Ok(value.clone())),
         (StepPhase::Attempted(Err(error)), _) => return StepDecision::Fail(error.clone(), Outcome::Unknown),
         (_, StepState::Refused(reason)) => {
@@ -52,11 +66,10 @@ pub(crate) fn decide(
             StepState::Open | StepState::Waiting(_) | StepState::Due(_),
         ) => {}
     }
-    let cancel = history.pending_cancel().filter(|_| step.policy.takes_cancel);
     if let Some((_, decision)) = arrival(step, record).filter(|(at, _)| cancel.is_none_or(|it| *at < it)) {
         return decision;
     }
-    if let Some(outcome) = cancel.and_then(|cancel| cancellable(step, record, cancel.min(doubtful_before))) {
+    if let Some(outcome) = cancel.and_then(|cancel| cancellable((name, step), history, steps, cancel)) {
         return StepDecision::Store(Err(StepError::cancelled(name, outcome)));
     }
     if matches!(record.state, StepState::Waiting(_)) || step.phase == StepPhase::Allowed {
@@ -66,8 +79,16 @@ pub(crate) fn decide(
         StepAction::Change(_) => StepStart::Change,
         StepAction::Ask(message) => StepStart::Ask(message.clone()),
         StepAction::Call => StepStart::Call,
+        StepAction::Child(start) => StepStart::Child(start.clone()),
+        StepAction::Continue(start) => StepStart::Continue(start.clone()),
         StepAction::Sleep(timer) | StepAction::Signal(timer, _) => StepStart::Timer(*timer),
     })
+}
+
+/// The position of a cancel that applies to the step. Without observations, only one lenient step gets it.
+pub(super) fn cancel_for(step: &PendingStep, history: &WorkflowHistory) -> Option<u64> {
+    let is_for_all = history.run.is_observed || step.policy.cancel == CancelMode::Strict;
+    if is_for_all { history.cancelled } else { history.pending_cancel() }.filter(|_| step.is_cancellable)
 }
 
 /// The end of a wait, and its position. No signal is accepted after its deadline.
@@ -86,13 +107,27 @@ fn arrival(step: &PendingStep, record: &StepRecord) -> Option<(u64, StepDecision
 }
 
 /// The outcome with which the step receives a cancel. A call that may have been interrupted is repeated instead, and leaves it to the next step.
-fn cancellable(step: &PendingStep, record: &StepRecord, doubtful_before: u64) -> Option<Outcome> {
+fn cancellable(
+    (name, step): (&str, &PendingStep),
+    history: &WorkflowHistory,
+    steps: &PendingSteps,
+    cancel: u64,
+) -> Option<Outcome> {
+    let record = history.record_of(name);
+    let may_have_begun = if history.run.is_observed {
+        record.trail.has_effect && !step.is_first_attempt
+    } else {
+        step.reached_at < cancel.min(steps.doubtful_before)
+    };
     match step.action {
         StepAction::Call if record.failure.is_some() => Some(Outcome::Unknown),
-        StepAction::Call if step.reached_at < doubtful_before => None,
+        // The function may be compensating already.
+        StepAction::Call if may_have_begun => steps.has_taken_cancel.then_some(Outcome::Unknown),
         StepAction::Call
         | StepAction::Change(_)
         | StepAction::Ask(_)
+        | StepAction::Child(_)
+        | StepAction::Continue(_)
         | StepAction::Sleep(_)
         | StepAction::Signal(..) => Some(Outcome::NotExecuted),
     }

@@ -12,9 +12,10 @@ use crate::services::entities::entity::{Entity, stored};
 use crate::services::entities::idempotency::equivalence::is_repetition;
 use crate::services::entities::workflows::context::{Workflow, decode_foreign};
 use crate::services::entities::workflows::error::StepError;
-use crate::services::entities::workflows::history::{StepResult, WorkflowHistory};
+use crate::services::entities::workflows::history::WorkflowHistory;
 use crate::services::entities::workflows::options::WorkflowOptions;
 use crate::services::entities::workflows::pending::SharedScope;
+use crate::services::entities::workflows::step_record::StepResult;
 use crate::wire::{DecodeError, Rewriter};
 
 /// A function that runs. It gives its result, or the reason why that cannot be stored.

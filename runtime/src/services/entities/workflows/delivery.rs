@@ -1,9 +1,12 @@
 //! Handles the messages about workflows that a region receives among those to its entities.
 
 use bytes::Bytes;
+use synod_protocols::Outcome;
+use synod_protocols::shard::MessageId;
 
+use crate::actor::number_of;
 use crate::error::Cause;
-use crate::services::entities::entity::kind_of;
+use crate::services::entities::entity::{kind_of, millis};
 use crate::services::entities::idempotency::fingerprint::fingerprint;
 use crate::services::entities::kinds::EntityWork;
 use crate::services::entities::persistence::annotations::changes_of;
@@ -12,20 +15,22 @@ use crate::services::entities::persistence::side_records::is_label;
 use crate::services::entities::quarantine::work::UserWork;
 use crate::services::entities::routing::packing::EntityCall;
 use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
-use crate::services::entities::workflows::error::shortened;
+use crate::services::entities::workflows::error::{StepError, shortened};
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, request_to};
 use crate::services::entities::workflows::executions::Executions;
-use crate::services::entities::workflows::history::WorkflowHistory;
+use crate::services::entities::workflows::history::{ParentStep, RunRecord, WorkflowEnd, WorkflowHistory};
 use crate::services::entities::workflows::messages::{
     StepAsk, WorkflowOperation, WorkflowReply, WorkflowRequest,
 };
 use crate::services::entities::workflows::name::WorkflowName;
 use crate::services::entities::workflows::scheduler::{check_value, value_bytes_max};
 use crate::telemetry::TraceContext;
-use crate::wire::encode_body;
+use crate::wire::{WireId, decode, encode_body};
 
 /// Maximum number of a shard's workflows in memory. A further start is refused.
 const EXECUTIONS_MAX: usize = 65_536;
+/// Maximum number of refused starts and signals that a shard lists among its failed sends. Further ones are only logged.
+const REFUSALS_MAX: usize = 32;
 
 impl Executions {
     /// Applies a request. Gives the size of its answer.
@@ -38,50 +43,93 @@ impl Executions {
         let WorkflowRequest { id, operation } = side_body(call)?;
         check_request(turn, &id, &operation, call)?;
         let running = turn.shard().quarantine.admit(entity, UserWork::workflow(&id));
-        // These two run code of the program.
-        if running.is_err()
-            && matches!(operation, WorkflowOperation::Start { .. } | WorkflowOperation::Signal { .. })
-        {
-            return Err(Cause::Quarantined.into());
-        }
         let (name, host) = (WorkflowName::new(entity, &id), self.host.clone());
         let env = self.execution_env(turn, &host, name.kind());
-        let (mut execution, reply) = match (self.take_execution(turn, &name)?, operation) {
-            (Some(mut execution), operation) => {
-                let reply = execution.apply(operation, &env);
-                (execution, reply)
+        let (parent, subject) = match &operation {
+            WorkflowOperation::Refused { until_ms, .. } if env.now_ms < *until_ms => {
+                return Err(Cause::Denied.into());
             }
-            (None, WorkflowOperation::Start { workflow, input }) => {
-                (Box::new(self.start_workflow(turn, &name, workflow, input, &env)?), WorkflowReply::Accepted)
-            }
+            WorkflowOperation::StartChild { parent, .. } => (Some(parent.clone()), None),
+            WorkflowOperation::Start { .. } => (None, Some("start")),
+            WorkflowOperation::Signal { .. } => (None, Some("signal")),
+            _ => (None, None),
+        };
+        // Starts and signals run code of the program.
+        if running.is_err() && (parent.is_some() || subject.is_some()) {
+            return Err(Cause::Quarantined.into());
+        }
+        let mut execution = self.take_execution(turn, &name)?;
+        let reply = match &mut execution {
+            Some(execution) => execution.apply(operation, &env),
             // Its sender may not know the kind's pool yet.
-            (None, _) if host.kinds.find(name.kind()).is_none() => return Err(Cause::Unsupported.into()),
-            (None, _) => {
-                let reply = SideTurn { answer: encode_body(&WorkflowReply::NotFound), ..SideTurn::default() };
-                return Ok(turn.reply(request, reply));
-            }
+            None if host.kinds.find(name.kind()).is_none() => return Err(Cause::Unsupported.into()),
+            None => self.create(turn, &name, operation, &env).map(|created| {
+                execution = created.map(Box::new);
+                execution.as_ref().map_or(WorkflowReply::NotFound, |_| WorkflowReply::Accepted)
+            }),
         };
         drop(running);
-        let (changes, after) = (std::mem::take(&mut execution.changes), execution.open_round().unwrap_or(0));
-        let is_changed = !changes.is_empty();
-        let bytes = turn.reply(request, SideTurn { answer: encode_body(&reply), changes, after });
-        if is_changed {
-            let round = turn.last_round();
-            self.written(&mut execution, round);
-            self.queue(name);
+        let mut changes = execution.as_mut().map(|it| std::mem::take(&mut it.changes)).unwrap_or_default();
+        let (is_changed, after) =
+            (!changes.is_empty(), execution.as_ref().and_then(|it| it.open_round()).unwrap_or(0));
+        let is_from_handler = request.origin.id.sender >= MessageId::KEEPING;
+        let reply = match (reply.map(WorkflowReply::into_result), parent, subject) {
+            (refusal @ (Ok(Err(_)) | Err(_)), Some(parent), _) => {
+                let cause = refusal.map_or_else(|cause| cause.to_string(), |_| "its id is taken".to_owned());
+                let ParentStep { entity: to, id, nonce, step } = *parent;
+                let answer = Err(shortened(format!("{entity} cannot start the child: {cause}")));
+                let refusal = request_to(&to, &id, WorkflowOperation::Reply { nonce, step, answer });
+                changes.extend(changes_of(entity, EntityAction::Send(refusal)));
+                Ok(WorkflowReply::Conflict)
+            }
+            (Ok(Err(error)), None, Some(subject)) if is_from_handler => {
+                let reason = format!("a {subject} of workflow {id:?}: {error}");
+                changes.extend(report_refusal(turn, &name, reason, &env));
+                reply
+            }
+            _ => reply,
+        };
+        let bytes =
+            reply.map(|reply| turn.reply(request, SideTurn { answer: encode_body(&reply), changes, after }));
+        if let Some(mut execution) = execution {
+            if is_changed {
+                self.written(&mut execution, turn.last_round());
+                self.queue(name);
+            }
+            self.put(execution);
         }
-        self.put(execution);
-        Ok(bytes)
+        Ok(bytes?)
     }
 
-    fn start_workflow(
+    /// The workflow that a request makes where there is none.
+    fn create(
         &self,
         turn: &mut dyn ShardTurn,
         name: &WorkflowName,
-        workflow: String,
-        input: Bytes,
+        operation: WorkflowOperation,
         env: &ExecutionEnv<'_>,
-    ) -> Result<Execution, Cause> {
+    ) -> Result<Option<Execution>, Cause> {
+        let run = |parent: Option<_>| RunRecord {
+            is_observed: env.is_upgrade_finished || parent.is_some(),
+            parent,
+            ..RunRecord::default()
+        };
+        let (workflow, input, run) = match operation {
+            WorkflowOperation::Start { workflow, input } => (workflow, input, run(None)),
+            WorkflowOperation::StartChild { workflow, input, parent } => (workflow, input, run(Some(parent))),
+            // It has overtaken a start that is being repeated.
+            WorkflowOperation::CancelChild { parent } => {
+                let history = WorkflowHistory {
+                    run: run(Some(parent)),
+                    started_ms: env.now_ms,
+                    ..WorkflowHistory::default()
+                };
+                let mut execution = Execution::load(name.clone(), history, 0);
+                execution.end(WorkflowEnd::Failed(StepError::cancelled("", Outcome::NotExecuted)), env);
+                return Ok(Some(execution));
+            }
+            _ => return Ok(None),
+        };
         if self.by_name.len() >= EXECUTIONS_MAX {
             return Err(Cause::MailboxFull);
         }
@@ -94,9 +142,10 @@ impl Executions {
             trace: TraceContext::current().map(|parent| parent.to_string().into()),
             workflow,
             input,
+            run,
             ..WorkflowHistory::default()
         };
-        Execution::start(name.clone(), history, env).map_err(|reason| {
+        Execution::start(name.clone(), history, env).map(Some).map_err(|reason| {
             turn.warn(name.entity(), "a workflow does not start", &reason);
             if is_known { Cause::Decode } else { Cause::Unsupported }
         })
@@ -133,6 +182,33 @@ pub(crate) fn handle_step_ask(turn: &mut dyn ShardTurn, ask: SideMessage<'_>) ->
     }
 }
 
+/// A handler gets no answer, so an operator has to see the refusal. The request itself is not repeated, or it could succeed a day later.
+fn report_refusal(
+    turn: &mut dyn ShardTurn,
+    name: &WorkflowName,
+    reason: String,
+    env: &ExecutionEnv<'_>,
+) -> Vec<ShardChange> {
+    turn.warn(name.entity(), "a handler's request to a workflow has no effect", &reason);
+    let is_refusal = |body: &Bytes| {
+        matches!(
+            decode(body, usize::MAX),
+            Ok(WorkflowRequest { operation: WorkflowOperation::Refused { .. }, .. })
+        )
+    };
+    let listed = turn.shard().journal.inspect(|journal| {
+        let oldest = journal.outbox().after(0).take(1_000).map(|(_, sent)| sent);
+        oldest.filter(|sent| sent.message == number_of(WorkflowRequest::ID) && is_refusal(&sent.body)).count()
+    });
+    // Release 0.2.0 would never let it expire.
+    if listed >= REFUSALS_MAX || !env.is_upgrade_finished {
+        return Vec::new();
+    }
+    let until_ms = env.now_ms.saturating_add(millis(env.workflows.options.results_kept));
+    let refusal = request_to(name.entity(), name.id(), WorkflowOperation::Refused { until_ms, reason });
+    changes_of(name.entity(), EntityAction::Send(refusal)).collect()
+}
+
 fn check_request(
     turn: &dyn ShardTurn,
     id: &str,
@@ -143,13 +219,17 @@ fn check_request(
         return Err(Cause::Denied);
     }
     let (label, bytes) = match operation {
-        WorkflowOperation::Start { workflow, input } => (workflow.as_str(), input.len()),
+        WorkflowOperation::Start { workflow, input }
+        | WorkflowOperation::StartChild { workflow, input, .. } => (workflow.as_str(), input.len()),
         WorkflowOperation::Signal { step, value } => (step.as_str(), value.len()),
         WorkflowOperation::Cancel
         | WorkflowOperation::Resume
         | WorkflowOperation::Kill
         | WorkflowOperation::Timer { .. }
-        | WorkflowOperation::Reply { .. } => (id, 0),
+        | WorkflowOperation::Reply { .. }
+        | WorkflowOperation::CancelChild { .. }
+        | WorkflowOperation::ChildEnded { .. }
+        | WorkflowOperation::Refused { .. } => (id, 0),
     };
     if !is_label(id) || !is_label(label) {
         return Err(Cause::Decode);

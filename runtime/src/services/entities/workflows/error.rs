@@ -2,12 +2,15 @@
 
 use std::fmt::{self, Display};
 
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 use synod_protocols::Outcome;
 
 use crate::error::AskError;
 use crate::services::entities::persistence::side_records::LABEL_RULE;
+use crate::wire::decode;
 
 /// Maximum size of a stored reason.
 const REASON_BYTES_MAX: usize = 512;
@@ -29,6 +32,9 @@ pub struct StepError {
     reason: String,
     is_cancelled: bool,
     outcome: Outcome,
+    /// The encoded error of a workflow with a type of its own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    custom: Option<Box<Bytes>>,
 }
 
 impl StepError {
@@ -49,7 +55,7 @@ impl StepError {
         &self.reason
     }
 
-    /// Whether the workflow was cancelled. Later steps work, so that they can compensate.
+    /// Whether the workflow was cancelled. Steps of `without_cancel()` still work, and can compensate.
     #[must_use]
     pub const fn is_cancelled(&self) -> bool {
         self.is_cancelled
@@ -61,8 +67,27 @@ impl StepError {
         self.outcome
     }
 
+    /// The error that a workflow with its own type of error returned. `None` if there is none that reads as `E`.
+    #[must_use]
+    pub fn downcast<E: DeserializeOwned>(&self) -> Option<E> {
+        decode(self.custom.as_ref()?, usize::MAX).ok()
+    }
+
+    pub(crate) fn with_custom(self, reason: &dyn Display, encoded: Bytes) -> Self {
+        Self { reason: shortened(reason), custom: Some(Box::new(encoded)), ..self }
+    }
+
+    /// This error of a step, with the reason and the value of its child's error.
+    pub(crate) fn caused_by(self, child: Self) -> Self {
+        Self { reason: shortened(&child), custom: child.custom, ..self }
+    }
+
+    pub(crate) fn size(&self) -> usize {
+        self.reason.len() + self.custom.as_ref().map_or(0, |bytes| bytes.len())
+    }
+
     pub(crate) fn failed(step: &str, reason: impl Display, outcome: Outcome) -> Self {
-        Self { step: step.to_owned(), reason: shortened(reason), is_cancelled: false, outcome }
+        Self { step: step.to_owned(), reason: shortened(reason), is_cancelled: false, outcome, custom: None }
     }
 
     pub(crate) fn cancelled(step: &str, outcome: Outcome) -> Self {

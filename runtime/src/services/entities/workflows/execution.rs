@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use synod_protocols::Outcome;
-use tokio::sync::Semaphore;
 
 use crate::actor::number_of;
 use crate::scope::AnyNode;
@@ -20,14 +19,15 @@ use crate::services::entities::persistence::side_records::{SideRecord, kept_for}
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::workflows::definition::{KindWorkflows, WorkflowFuture};
 use crate::services::entities::workflows::error::{StepError, shortened};
-use crate::services::entities::workflows::history::{
-    HistoryEntry, StepChange, StepResult, StepState, WorkflowEnd, WorkflowHistory,
-};
+use crate::services::entities::workflows::history::{HistoryEntry, ParentStep, WorkflowEnd, WorkflowHistory};
 use crate::services::entities::workflows::messages::{WorkflowOperation, WorkflowRequest};
 use crate::services::entities::workflows::name::WorkflowName;
 use crate::services::entities::workflows::options::RetryPolicy;
-use crate::services::entities::workflows::pending::{PendingSteps, StepPhase, TaskScope};
-use crate::services::entities::workflows::task::{ReadyWorkflows, WorkflowTask};
+use crate::services::entities::workflows::pending::{PendingSteps, TaskScope};
+use crate::services::entities::workflows::resources::KindResources;
+use crate::services::entities::workflows::step_record::{StepChange, StepResult, StepState};
+use crate::services::entities::workflows::task::WorkflowTask;
+use crate::services::entities::workflows::wakers::{ReadyWorkflows, WakeFlag};
 use crate::telemetry::{TraceContext, TraceSpan};
 use crate::wire::{WireId, encode_body};
 
@@ -35,13 +35,17 @@ use crate::wire::{WireId, encode_body};
 pub(crate) const VALUE_BYTES_MAX: usize = 256 << 10;
 /// Steps that run at once can pass a kind's limit of bytes. Beyond this size their results are refused.
 const HISTORY_BYTES_MAX: usize = 64 << 20;
+/// Maximum number of entries that wait for a later one, with which they are stored.
+const NOTES_MAX: usize = 6;
 
 /// What an execution needs of its host.
 pub(crate) struct ExecutionEnv<'a> {
     pub(crate) workflows: &'a KindWorkflows,
     pub(crate) settings: &'a EntitySettings,
     pub(crate) node: AnyNode,
-    pub(crate) calls: &'a Arc<Semaphore>,
+    pub(crate) resources: &'a Arc<KindResources>,
+    /// Whether all hosts can run histories with observations.
+    pub(crate) is_upgrade_finished: bool,
     pub(crate) ready: Arc<ReadyWorkflows>,
     /// Milliseconds since 1970.
     pub(crate) now_ms: u64,
@@ -55,6 +59,8 @@ pub(crate) struct Execution {
     pub(crate) task: Option<WorkflowTask>,
     /// For the log. They take effect together.
     pub(crate) changes: Vec<ShardChange>,
+    /// Entries that the history has, and `changes` lacks so far.
+    notes: Vec<HistoryEntry>,
     /// Whether its record [`SideRecord::Runnable`] exists.
     pub(crate) is_runnable: bool,
     /// How many entries follow the stored state.
@@ -63,8 +69,8 @@ pub(crate) struct Execution {
     rounds: VecDeque<(u64, u64)>,
     /// The position up to which the history is committed. `None` before its start is.
     pub(super) committed: Option<u64>,
-    /// Whether nothing was stored since the last [`Execution::tick`].
-    is_idle: bool,
+    /// For how many calls of [`Execution::tick`] nothing was stored.
+    idle_ticks: usize,
 }
 
 impl Execution {
@@ -75,7 +81,7 @@ impl Execution {
         env: &ExecutionEnv<'_>,
     ) -> Result<Self, String> {
         let mut execution = Self { committed: None, ..Self::load(name, history, 0) };
-        execution.spawn(0, env)?;
+        execution.spawn(execution.history.length, env)?;
         execution.save();
         execution.mark_runnable();
         Ok(execution)
@@ -93,14 +99,15 @@ impl Execution {
             unsaved,
             rounds,
             committed,
-            is_idle: false,
+            idle_ticks: 0,
+            notes: Vec::new(),
         }
     }
 
     /// The changes so far are in this round.
     pub(crate) fn written(&mut self, round: u64) {
         self.rounds.pop_back_if(|(last, _)| *last == round);
-        self.rounds.push_back((round, self.history.length));
+        self.rounds.push_back((round, self.history.length - self.notes.len() as u64));
     }
 
     pub(crate) fn settle(&mut self, is_settled: impl Fn(u64) -> bool) {
@@ -114,12 +121,15 @@ impl Execution {
         self.rounds.back().map(|(round, _)| *round)
     }
 
-    /// Drops the function if it has only waited since the last call.
+    /// Puts the workflow to rest if its function has only waited since the last call.
     pub(crate) fn tick(&mut self) {
-        if std::mem::replace(&mut self.is_idle, true)
-            && self.task.as_ref().is_some_and(WorkflowTask::only_waits)
+        self.idle_ticks += 1;
+        if self.idle_ticks > 1
+            && self.task.as_ref().is_some_and(|task| !self.is_runnable || task.only_waits())
         {
+            let stays = self.task.take_if(|task| task.stays(&self.history, self.idle_ticks));
             self.stop();
+            self.task = stays;
         }
     }
 
@@ -149,7 +159,7 @@ impl Execution {
     pub(super) fn withdraw(&self, step: &str) -> Option<RetryPolicy> {
         let mut steps = self.task.as_ref()?.scope.steps.borrow_mut();
         let pending = steps.by_name.get_mut(step)?;
-        pending.phase = StepPhase::Idle;
+        pending.withdraw();
         Some(pending.policy.retry)
     }
 
@@ -167,11 +177,13 @@ impl Execution {
         self.stop();
     }
 
+    /// Ends a pause. A workflow that only waits is replayed, so that it meets a changed program.
     pub(crate) fn resume(&mut self) {
         if self.history.paused.is_some() {
             self.change(SideRecord::Paused, EntityAction::Delete);
             self.record(HistoryEntry::Resumed);
         }
+        self.mark_runnable();
     }
 
     /// Replaces the history by the result, which expires later.
@@ -181,26 +193,64 @@ impl Execution {
             self.change(SideRecord::Paused, EntityAction::Delete);
         }
         self.change(SideRecord::Open, EntityAction::Delete);
+        self.notes.clear();
+        self.close_signals(env);
         self.history.end(end, env.now_ms);
+        self.tell_parent();
         let (record, kept_ms) =
             (self.name.record(SideRecord::Ended), millis(env.workflows.options.results_kept));
-        self.changes.extend(kept_for(&record, encode_body(&self.history), kept_ms));
+        self.changes.extend(kept_for(&record, self.history.state(), kept_ms));
     }
 
-    /// Adds an entry to the history. The function then runs, unless the workflow is paused.
+    /// Sends the result of a child that has ended.
+    pub(super) fn tell_parent(&mut self) {
+        if let (Some(parent), Some((end, _))) = (&self.history.run.parent, &self.history.ended) {
+            let ParentStep { entity, id, nonce, step } = &**parent;
+            let ended = WorkflowOperation::ChildEnded { nonce: *nonce, step: step.clone(), end: end.clone() };
+            self.change(SideRecord::Open, EntityAction::Send(request_to(entity, id, ended)));
+        }
+    }
+
+    /// Adds an entry to the history. The function then runs, unless the workflow is paused or has dropped the step.
     pub(crate) fn record(&mut self, entry: HistoryEntry) {
-        self.change(SideRecord::Open, EntityAction::Event(encode_body(&entry)));
         match (&self.task, &entry) {
             (Some(task), HistoryEntry::Step(step, _)) => task.reconsider(step.clone()),
             (Some(task), HistoryEntry::Cancelled) => task.reconsider_all(),
-            (Some(_), HistoryEntry::Paused(_) | HistoryEntry::Resumed | HistoryEntry::ErrorSkipped)
-            | (None, _) => {}
+            _ => {}
         }
+        let is_dropped =
+            matches!(&entry, HistoryEntry::Step(step, _) if self.history.trail_of(step).is_dropped);
+        self.notes.push(entry.clone());
         self.history.apply(entry);
-        (self.unsaved, self.is_idle) = (self.unsaved + 1, false);
-        if self.history.paused.is_none() {
+        self.flush();
+        if self.history.paused.is_none() && !is_dropped {
             self.mark_runnable();
         }
+    }
+
+    /// Adds what the function did with a step, if the history has observations. It is stored with the next entry.
+    pub(super) fn note(&mut self, step: String, change: StepChange) {
+        if !self.history.run.is_observed {
+            return;
+        }
+        let entry = HistoryEntry::Step(step, change);
+        self.notes.push(entry.clone());
+        self.history.apply(entry);
+        if self.notes.len() >= NOTES_MAX {
+            self.flush();
+        }
+    }
+
+    pub(super) fn flush(&mut self) {
+        let (mut notes, run) = (std::mem::take(&mut self.notes), &self.history.run);
+        let entry = if run.is_observed && !notes.is_empty() {
+            Some(HistoryEntry::Batch(run.now_ms, notes))
+        } else {
+            notes.pop()
+        };
+        let Some(entry) = entry else { return };
+        self.change(SideRecord::Open, EntityAction::Event(encode_body(&entry)));
+        (self.unsaved, self.idle_ticks) = (self.unsaved + 1, 0);
     }
 
     pub(super) fn spawn(&mut self, doubtful_before: u64, env: &ExecutionEnv<'_>) -> Result<(), String> {
@@ -212,13 +262,15 @@ impl Execution {
             settings: env.settings.clone(),
             node: env.node.clone(),
             retry: env.workflows.options.retry,
-            calls: env.calls.clone(),
-            steps: PendingSteps { doubtful_before, ..PendingSteps::default() }.into(),
+            run: self.history.run.number,
+            resources: env.resources.clone(),
+            wake_flag: WakeFlag::new(self.name.clone(), env.ready.clone()),
+            steps: PendingSteps::of(&self.history, doubtful_before).into(),
         });
         let future = (definition.begin)(scope.clone(), input);
         let future = future.map_err(|error| format!("this program cannot read its arguments: {error}"))?;
         let future = self.in_span(future);
-        self.task = Some(WorkflowTask::new(scope, future, env.ready.clone()));
+        self.task = Some(WorkflowTask::new(scope, future, &self.history));
         Ok(())
     }
 
@@ -251,7 +303,8 @@ impl Execution {
     }
 
     pub(super) fn save(&mut self) {
-        self.change(SideRecord::Open, EntityAction::State(encode_body(&self.history)));
+        self.change(SideRecord::Open, EntityAction::State(self.history.state()));
+        self.notes.clear();
         self.unsaved = 0;
     }
 

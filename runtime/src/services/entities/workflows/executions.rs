@@ -4,26 +4,39 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::Waker;
 
+use synod_protocols::vec_map::VecMap;
 use tokio::sync::oneshot;
 
 use crate::actor::ActorSystem;
 use crate::services::entities::kinds::Kinds;
-use crate::services::entities::workflows::call_permits::CallPermits;
 use crate::services::entities::workflows::execution::Execution;
 use crate::services::entities::workflows::history::WorkflowEnd;
 use crate::services::entities::workflows::name::WorkflowName;
-use crate::services::entities::workflows::task::ReadyWorkflows;
+use crate::services::entities::workflows::resources::KindResources;
+use crate::services::entities::workflows::wakers::ReadyWorkflows;
+use crate::telemetry::{Counter, CounterFamily};
 
 /// What the workflows of all shards of one pool on a node share.
 pub(crate) struct WorkflowHost {
     pub(super) system: ActorSystem,
     pub(super) kinds: Kinds,
-    pub(super) calls: CallPermits,
+    by_kind: VecMap<String, Arc<KindResources>>,
+    /// For a kind that the program does not have, and whose workflows therefore pause.
+    other_kinds: Arc<KindResources>,
 }
 
 impl WorkflowHost {
-    pub(crate) fn new(system: ActorSystem, kinds: Kinds) -> Arc<Self> {
-        Arc::new(Self { system, calls: CallPermits::new(&kinds), kinds })
+    pub(crate) fn new(system: ActorSystem, kinds: Kinds, failures: &CounterFamily) -> Arc<Self> {
+        let resources = |kind: &str| {
+            let failures = failures.get_or_create_owned(&vec![("kind", kind.to_owned())]);
+            (kind.to_owned(), KindResources::new(kinds.workflows(kind).options.calls_max, failures))
+        };
+        let by_kind = kinds.names().map(resources).collect();
+        Arc::new(Self { system, kinds, by_kind, other_kinds: KindResources::new(0, Counter::default()) })
+    }
+
+    pub(super) fn resources(&self, kind: &str) -> &Arc<KindResources> {
+        self.by_kind.lookup(kind).unwrap_or(&self.other_kinds)
     }
 }
 

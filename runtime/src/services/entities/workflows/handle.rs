@@ -18,15 +18,15 @@ use crate::services::entities::routing::locator::ShardLocator;
 use crate::services::entities::workflows::error::{StepError, WorkflowError};
 use crate::services::entities::workflows::history::WorkflowEnd;
 use crate::services::entities::workflows::messages::{
-    AwaitReply, AwaitWorkflow, WorkflowOperation, WorkflowRequest,
+    AwaitReply, AwaitWorkflow, UNDECIDED, WorkflowOperation, WorkflowRequest,
 };
 
 /// How long one request waits for the end. The caller then learns whether the node still owns the shard.
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
 /// How much longer its answer may take.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
-/// The pause before the pool of a kind is looked for again.
-const POOL_INTERVAL: Duration = Duration::from_millis(100);
+/// The pause before the pool of a kind is looked for again, or a signal is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How a workflow stands.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,19 +93,35 @@ impl RawWorkflow {
         self.request(WorkflowOperation::Start { workflow: workflow.to_owned(), input }).await
     }
 
-    /// Stores a signal. Only the first one of a name counts.
+    /// Stores a signal. `Ok` says that this value counts, or still can. Only one value of a name counts.
     ///
     /// # Errors
-    /// [`WorkflowError::TooLate`] after the step's deadline or the workflow's end, and [`WorkflowError::SignalPending`].
+    /// [`WorkflowError::TooLate`] after the step's deadline, a lost race or the workflow's end. [`WorkflowError::SignalPending`].
+    /// An ask that fails with `Decode` if the step waits for another type.
     #[boxed]
     pub async fn signal(&self, name: &str, value: Bytes) -> Result<(), WorkflowError> {
         if !is_label(name) {
             return Err(WorkflowError::Name);
         }
-        self.request(WorkflowOperation::Signal { step: name.to_owned(), value }).await
+        let (began, (_, deadline)) = (Instant::now(), self.target()?);
+        loop {
+            let (signal, left) = (
+                WorkflowOperation::Signal { step: name.to_owned(), value: value.clone() },
+                deadline.saturating_sub(began.elapsed()),
+            );
+            match self.clone().deadline(left).request(signal).await {
+                Err(WorkflowError::Ask(error)) if error == AskError::not_executed(UNDECIDED) => {}
+                answer => return answer,
+            }
+            // The last attempt needs time for its answer.
+            if began.elapsed() + RETRY_INTERVAL >= deadline - deadline / 5 {
+                return Err(WorkflowError::TooLate);
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
     }
 
-    /// Lets the next step fail, once. A paused workflow resumes for that.
+    /// Lets running steps finish, and then fails all others that it awaits. That ends a pause, unless a changed program caused it.
     ///
     /// # Errors
     /// [`WorkflowError::TooLate`] if it has ended without a cancel.
@@ -114,7 +130,7 @@ impl RawWorkflow {
         self.request(WorkflowOperation::Cancel).await
     }
 
-    /// Lets a paused workflow go on, with fresh attempts for each step. Changes nothing about one that runs.
+    /// Lets a paused workflow go on, with fresh attempts for each step. One that waits is replayed, and so meets a changed program.
     ///
     /// # Errors
     /// [`WorkflowError::TooLate`] if it has ended.
@@ -209,6 +225,6 @@ async fn locate(entity: &EntityTarget, give_up: Instant) -> Result<(ShardLocator
         if Instant::now() >= give_up {
             return Err(AskError::not_executed(Cause::Unsupported));
         }
-        sleep(POOL_INTERVAL).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }

@@ -1,8 +1,10 @@
 //! The stored history of one workflow: its arguments, and what became of each step.
 //!
 //! It is stored as a state and the entries since. Both are positional, so add variants and fields only at the end.
+//! A history that began before `synod upgrade finish` has no observations: it lacks [`RunRecord`] and [`StepTrail`], and release 0.2.0 can run it.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -11,13 +13,15 @@ use synod_macros::Wire;
 use crate::services::entities::idempotency::equivalence::kept_request;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::workflows::error::StepError;
-use crate::wire::decode;
+use crate::services::entities::workflows::step_record::{
+    ReplayRank, StepChange, StepRecord, StepState, StepTrail,
+};
+use crate::wire::{decode, encode_body};
 
 /// About how many bytes the two entries of a dropped signal take beside it.
 const DROP_BYTES: usize = 1_024;
-
-/// The encoded value of a step, or its error. A sleep and a signal that did not come have no bytes.
-pub(crate) type StepResult = Result<Bytes, StepError>;
+/// The first byte of a state with observations, which is an array of three.
+const OBSERVED_STATE: u8 = 0x93;
 
 /// The state of one workflow. A *position* is the number of an entry, from 1 on.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,41 +53,41 @@ pub(crate) struct WorkflowHistory {
     pub(crate) dropped_bytes: usize,
     /// How it ended, and when.
     pub(crate) ended: Option<(WorkflowEnd, u64)>,
-    /// A replay may skip the errors up to this position, because the workflow has paused for them.
+    /// A replay may skip the steps up to this position, because the workflow has paused for them.
     #[serde(default)]
     pub(crate) skippable: u64,
     /// The `traceparent` of the sampled span that started it. Most histories lack it, so a further field has to store it always.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) trace: Option<Box<str>>,
+    #[serde(skip)]
+    pub(crate) run: RunRecord,
 }
 
-/// What is stored of one step.
+/// What a history with observations has beside its steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct StepRecord {
-    pub(crate) state: StepState,
-    /// How many attempts failed since the workflow was last resumed.
-    pub(crate) failures: u32,
-    /// Why the last attempt failed.
-    pub(crate) failure: Option<String>,
-    /// A signal of this name that the step has not taken, and its position.
-    pub(crate) signal: Option<(u64, Bytes)>,
+pub(crate) struct RunRecord {
+    pub(crate) is_observed: bool,
+    /// How often the workflow has continued as new.
+    pub(crate) number: u32,
+    pub(crate) parent: Option<Box<ParentStep>>,
+    /// Since when all steps that began were inserted ones.
+    pub(crate) inserted_ms: Option<u64>,
+    /// The hashes of name and value of the signals that finished runs took.
+    pub(crate) counted_signals: Vec<(u64, u64)>,
+    /// The signals that were accepted, and can no longer count.
+    pub(crate) untaken_signals: Vec<String>,
+    /// The date of the entries that are applied next.
+    #[serde(skip)]
+    pub(crate) now_ms: u64,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum StepState {
-    /// Nothing is under way in the log. A call may be running.
-    #[default]
-    Open,
-    /// A timer is set, for about this date in milliseconds since 1970.
-    Waiting(u64),
-    /// The timer has fired, at this position.
-    Due(u64),
-    /// A message to another entity is in the outbox.
-    Asked,
-    /// That entity could not handle the message, for this reason.
-    Refused(String),
-    /// The result, and its position.
-    Done(u64, StepResult),
+/// The step that waits for a child.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub(crate) struct ParentStep {
+    pub(crate) entity: String,
+    pub(crate) id: String,
+    pub(crate) nonce: u64,
+    pub(crate) step: String,
 }
 
 /// How a workflow ended.
@@ -101,32 +105,37 @@ pub(crate) enum HistoryEntry {
     Cancelled,
     Paused(String),
     Resumed,
-    /// A replay did not reach a step that has an error. A pause follows.
+    /// A replay did not reach a step that it has to. A pause follows.
     ErrorSkipped,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum StepChange {
-    Waiting(u64),
-    Due,
-    Asked,
-    Refused(String),
-    Failed(String),
-    Signalled(Bytes),
-    /// The step cannot read its signal, and waits for another.
-    SignalDropped(String),
-    Done(StepResult),
+    /// Entries with their date. It has no position itself.
+    Batch(u64, Vec<HistoryEntry>),
 }
 
 impl WorkflowHistory {
     /// Reads a record that is in memory. `None` if a later version wrote it.
     pub(crate) fn read(record: &EntityRecord) -> Option<Self> {
         let (state, entries) = record.read();
-        let mut history: Self = decode(state?, usize::MAX).ok()?;
+        let mut history = Self::of_state(state?)?;
         for entry in entries {
             history.apply(decode(entry, usize::MAX).ok()?);
         }
         Some(history)
+    }
+
+    pub(crate) fn of_state(state: &[u8]) -> Option<Self> {
+        if state.first() != Some(&OBSERVED_STATE) {
+            return decode(state, usize::MAX).ok();
+        }
+        let (mut history, run, trails): (Self, _, Vec<_>) = decode(state, usize::MAX).ok()?;
+        history.steps.values_mut().zip(trails).for_each(|(step, trail)| step.trail = trail);
+        Some(Self { run, ..history })
+    }
+
+    pub(crate) fn state(&self) -> Bytes {
+        if !self.run.is_observed {
+            return encode_body(self);
+        }
+        encode_body(&(self, &self.run, Vec::from_iter(self.steps.values().map(|step| &step.trail))))
     }
 
     /// The position of a cancel that no step has received.
@@ -134,13 +143,35 @@ impl WorkflowHistory {
         self.cancelled.filter(|_| !self.is_cancel_taken)
     }
 
+    /// An empty record if nothing is stored of the step.
+    pub(crate) fn record_of(&self, step: &str) -> &StepRecord {
+        static EMPTY: LazyLock<StepRecord> = LazyLock::new(StepRecord::default);
+        self.steps.get(step).unwrap_or(&EMPTY)
+    }
+
     pub(crate) fn state_of(&self, step: &str) -> &StepState {
-        self.steps.get(step).map_or(&StepState::Open, |record| &record.state)
+        &self.record_of(step).state
+    }
+
+    pub(crate) fn trail_of(&self, step: &str) -> &StepTrail {
+        &self.record_of(step).trail
+    }
+
+    /// Where the function took the step's result. Without observations, each stored result counts as taken.
+    pub(crate) const fn rank_taken(&self, step: &StepRecord) -> Option<ReplayRank> {
+        match step.state {
+            StepState::Done(position, _) if !self.run.is_observed => Some(ReplayRank::at(position)),
+            _ => step.trail.taken,
+        }
     }
 
     pub(crate) fn apply(&mut self, entry: HistoryEntry) {
-        self.length += 1;
+        self.length += u64::from(!matches!(entry, HistoryEntry::Batch(..)));
         match entry {
+            HistoryEntry::Batch(now_ms, entries) => {
+                self.run.now_ms = now_ms;
+                entries.into_iter().for_each(|entry| self.apply(entry));
+            }
             HistoryEntry::Step(name, change) => self.change(name, change),
             HistoryEntry::Cancelled => self.cancelled = Some(self.length),
             HistoryEntry::Paused(reason) => self.paused = Some(reason),
@@ -159,38 +190,45 @@ impl WorkflowHistory {
         self.ended = Some((end, now_ms));
     }
 
+    /// Forgets the steps. Positions go on, and the timers and replies of the last run no longer match.
+    pub(crate) fn begin_run(&mut self, input: Bytes) {
+        (self.steps, self.signals, self.dropped_bytes, self.is_cancel_taken, self.trace) = Default::default();
+        (self.bytes, self.input) = (input.len(), input);
+        (self.nonce, self.length) = (self.nonce.wrapping_add(1), self.length + 1);
+        (self.run.is_observed, self.run.number) = (true, self.run.number.wrapping_add(1));
+    }
+
     fn change(&mut self, name: String, change: StepChange) {
-        let step = self.steps.entry(name).or_insert_with_key(|name| {
+        if !self.steps.contains_key(&name) {
             self.bytes += name.len();
-            StepRecord::default()
-        });
-        if matches!(change, StepChange::Done(_) | StepChange::SignalDropped(_))
-            && let Some((_, signal)) = step.signal.take()
+            self.steps.insert(name.clone(), StepRecord::default());
+        }
+        let (step, run) = (self.steps.get_mut(&name).expect("it was added"), &mut self.run);
+        if let (StepChange::Done(_) | StepChange::SignalDropped(_), Some((_, signal))) =
+            (&change, &step.signal)
         {
             (self.signals, self.bytes) = (self.signals - 1, self.bytes - signal.len());
             if matches!(change, StepChange::SignalDropped(_)) {
                 self.dropped_bytes += signal.len() + DROP_BYTES;
             }
+            let counts =
+                !step.trail.has_effect && matches!(&change, StepChange::Done(Ok(value)) if value == signal);
+            step.trail.is_signal = counts && run.is_observed;
+            run.untaken_signals.extend((!counts).then_some(name));
         }
-        match change {
-            StepChange::Waiting(due_ms) => step.state = StepState::Waiting(due_ms),
-            StepChange::Due => step.state = StepState::Due(self.length),
-            StepChange::Asked => step.state = StepState::Asked,
-            StepChange::Refused(reason) => step.state = StepState::Refused(reason),
-            StepChange::Failed(reason) => {
-                (step.state, step.failure) = (StepState::Open, Some(reason));
-                step.failures = step.failures.saturating_add(1);
-            }
+        match &change {
             StepChange::Signalled(value) => {
-                (self.signals, self.bytes) = (self.signals + 1, self.bytes + value.len());
-                step.signal = Some((self.length, value));
+                (self.signals, self.bytes) = (self.signals + 1, self.bytes + value.len())
             }
-            StepChange::SignalDropped(reason) => step.failure = Some(reason),
             StepChange::Done(result) => {
-                self.bytes += result.as_ref().map_or_else(|error| error.reason().len(), Bytes::len);
+                self.bytes += result.as_ref().map_or_else(StepError::size, Bytes::len);
                 self.is_cancel_taken |= result.as_ref().is_err_and(StepError::is_cancelled);
-                (step.state, step.failure) = (StepState::Done(self.length, result), None);
             }
+            StepChange::Begun { is_inserted, .. } => {
+                run.inserted_ms = is_inserted.then(|| run.inserted_ms.unwrap_or(run.now_ms))
+            }
+            _ => {}
         }
+        step.apply(change, self.length, run.now_ms);
     }
 }

@@ -5,8 +5,12 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
+use crate::error::Cause;
 use crate::services::entities::workflows::error::WorkflowError;
-use crate::services::entities::workflows::history::WorkflowEnd;
+use crate::services::entities::workflows::history::{ParentStep, WorkflowEnd};
+
+/// Refuses a signal whose step was dropped, while another step runs. A loop may enter it again, so its sender repeats it.
+pub(crate) const UNDECIDED: Cause = Cause::Cancelled;
 
 /// Changes a workflow of the receiving entity. Outboxes store it by position, so add variants and fields only at the end.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
@@ -19,13 +23,44 @@ pub(crate) struct WorkflowRequest {
 
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]
 pub(crate) enum WorkflowOperation {
-    Start { workflow: String, input: Bytes },
-    Signal { step: String, value: Bytes },
+    Start {
+        workflow: String,
+        input: Bytes,
+    },
+    Signal {
+        step: String,
+        value: Bytes,
+    },
     Cancel,
     Resume,
     Kill,
-    Timer { nonce: u64, step: String },
-    Reply { nonce: u64, step: String, answer: Result<Bytes, String> },
+    Timer {
+        nonce: u64,
+        step: String,
+    },
+    Reply {
+        nonce: u64,
+        step: String,
+        answer: Result<Bytes, String>,
+    },
+    StartChild {
+        workflow: String,
+        input: Bytes,
+        parent: Box<ParentStep>,
+    },
+    CancelChild {
+        parent: Box<ParentStep>,
+    },
+    ChildEnded {
+        nonce: u64,
+        step: String,
+        end: WorkflowEnd,
+    },
+    /// Stands for a start or signal of a handler that was refused. It fails until this date, so it is listed among the failed sends.
+    Refused {
+        until_ms: u64,
+        reason: String,
+    },
 }
 
 impl WorkflowOperation {
@@ -33,7 +68,14 @@ impl WorkflowOperation {
     pub(crate) const fn is_for_clients(&self) -> bool {
         match self {
             Self::Start { .. } | Self::Signal { .. } | Self::Cancel => true,
-            Self::Resume | Self::Kill | Self::Timer { .. } | Self::Reply { .. } => false,
+            Self::Resume
+            | Self::Kill
+            | Self::Timer { .. }
+            | Self::Reply { .. }
+            | Self::StartChild { .. }
+            | Self::CancelChild { .. }
+            | Self::ChildEnded { .. }
+            | Self::Refused { .. } => false,
         }
     }
 }

@@ -3,7 +3,9 @@
 //! A workflow's `history` is a side record of the shard's journal, so it moves, pages and is backed up like an entity. An `execution` runs the
 //! function against it, and needs no region. `scheduler`, `delivery` and `waiting` connect executions to a shard, and `handle` to callers.
 
-pub(crate) mod call_permits;
+mod awaited;
+mod children;
+mod composition;
 pub(crate) mod context;
 mod decision;
 pub(crate) mod definition;
@@ -18,8 +20,13 @@ pub(crate) mod name;
 mod operations;
 pub(crate) mod options;
 pub(crate) mod pending;
+mod replay;
+pub(crate) mod resources;
 mod scheduler;
+mod signals;
+pub(crate) mod step_record;
 pub(crate) mod stepping;
 pub(crate) mod task;
 pub(crate) mod typed;
 mod waiting;
+mod wakers;

@@ -38,8 +38,11 @@ impl WorkflowName {
     }
 
     /// The idempotency key of a step: 128 bits of SHA-256, so that no caller can choose an id with the key of another.
-    pub(crate) fn key(&self, step: &str) -> String {
-        let digest = ring::digest::digest(&ring::digest::SHA256, [&self.0, "\n", step].concat().as_bytes());
+    pub(crate) fn key(&self, run: u32, step: &str) -> String {
+        // No step's name has a tab.
+        let run = if run == 0 { String::new() } else { format!("\t{run}") };
+        let digest =
+            ring::digest::digest(&ring::digest::SHA256, [&self.0, "\n", step, &run].concat().as_bytes());
         let half = digest.as_ref().first_chunk().expect("SHA-256 has 32 bytes");
         format!("{:032x}", u128::from_be_bytes(*half))
     }
@@ -58,6 +61,9 @@ mod tests {
         let name = WorkflowName::new("order/a\nb/c", "first");
         assert_eq!((name.kind(), name.entity(), name.id()), ("order", "order/a\nb/c", "first"));
         assert_eq!(WorkflowName::of_record(&name.record(SideRecord::Runnable)), name);
-        assert_eq!(WorkflowName::new("order/7", "first").key("charge"), "7062a2320c108c333f6ae40b599473ef");
+        assert_eq!(
+            WorkflowName::new("order/7", "first").key(0, "charge"),
+            "7062a2320c108c333f6ae40b599473ef"
+        );
     }
 }

@@ -1,31 +1,54 @@
 //! Applies a request to a workflow that exists: a repeated start, a signal, a timer, a reply, or the word of an operator.
 
-use bytes::Bytes;
+use synod_protocols::Outcome;
 
+use crate::error::Cause;
+use crate::services::entities::workflows::error::StepError;
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
-use crate::services::entities::workflows::history::{HistoryEntry, StepChange, StepState, WorkflowEnd};
+use crate::services::entities::workflows::history::{HistoryEntry, WorkflowEnd};
 use crate::services::entities::workflows::messages::{WorkflowOperation, WorkflowReply};
-
-/// Maximum number of signals that a workflow holds without waiting for them.
-const EARLY_SIGNALS_MAX: usize = 64;
+use crate::services::entities::workflows::step_record::{StepChange, StepResult, StepState};
+use crate::services::entities::workflows::stepping::PROGRAM_CHANGED;
 
 impl Execution {
     /// Repeating an operation changes nothing more.
-    pub(crate) fn apply(&mut self, operation: WorkflowOperation, env: &ExecutionEnv<'_>) -> WorkflowReply {
+    pub(crate) fn apply(
+        &mut self,
+        operation: WorkflowOperation,
+        env: &ExecutionEnv<'_>,
+    ) -> Result<WorkflowReply, Cause> {
+        self.history.run.now_ms = env.now_ms;
         let history = &self.history;
         match operation {
             WorkflowOperation::Start { workflow, input } => {
                 if !env.workflows.is_same_start(history, &workflow, &input) {
-                    return WorkflowReply::Conflict;
+                    return Ok(WorkflowReply::Conflict);
                 }
             }
-            WorkflowOperation::Cancel if history.cancelled.is_some() => {}
-            WorkflowOperation::Kill if matches!(history.ended, Some((WorkflowEnd::Killed, _))) => {}
-            _ if history.ended.is_some() => return WorkflowReply::TooLate,
+            WorkflowOperation::StartChild { parent, .. } | WorkflowOperation::CancelChild { parent }
+                if history.run.parent.as_ref() != Some(&parent) =>
+            {
+                return Ok(WorkflowReply::Conflict);
+            }
+            WorkflowOperation::StartChild { .. } => self.tell_parent(),
             WorkflowOperation::Signal { step, value } => return self.signal(step, value, env),
-            WorkflowOperation::Cancel => {
+            WorkflowOperation::Refused { .. } => {}
+            WorkflowOperation::Cancel | WorkflowOperation::CancelChild { .. }
+                if history.cancelled.is_some() => {}
+            WorkflowOperation::Kill if matches!(history.ended, Some((WorkflowEnd::Killed, _))) => {}
+            _ if history.ended.is_some() => return Ok(WorkflowReply::TooLate),
+            WorkflowOperation::Cancel | WorkflowOperation::CancelChild { .. } => {
                 self.record(HistoryEntry::Cancelled);
-                self.resume();
+                // A client must not let it go on with a program that does not fit.
+                if self.history.paused.as_ref().is_none_or(|reason| !reason.starts_with(PROGRAM_CHANGED)) {
+                    self.resume();
+                }
+            }
+            WorkflowOperation::ChildEnded { nonce, step, end } => {
+                if nonce == history.nonce && matches!(history.state_of(&step), StepState::Child { .. }) {
+                    let result = self.result_of_child(&step, end);
+                    self.store(step, result, env);
+                }
             }
             WorkflowOperation::Resume => self.resume(),
             WorkflowOperation::Kill => self.end(WorkflowEnd::Killed, env),
@@ -35,7 +58,9 @@ impl Execution {
                 }
             }
             WorkflowOperation::Reply { nonce, step, answer } => {
-                if nonce == history.nonce && *history.state_of(&step) == StepState::Asked {
+                if nonce == history.nonce
+                    && matches!(history.state_of(&step), StepState::Asked | StepState::Child { .. })
+                {
                     match answer {
                         Ok(answer) => self.store(step, Ok(answer), env),
                         Err(reason) => self.record(HistoryEntry::Step(step, StepChange::Refused(reason))),
@@ -43,30 +68,22 @@ impl Execution {
                 }
             }
         }
-        WorkflowReply::Accepted
+        Ok(WorkflowReply::Accepted)
     }
 
-    /// The first signal of a name counts. It is no result until a step that waits for a signal takes it.
-    fn signal(&mut self, step: String, value: Bytes, env: &ExecutionEnv<'_>) -> WorkflowReply {
-        let (history, options) = (&self.history, &env.workflows.options);
-        // The step may still drop the first one for its type, so the sender of another value has to know.
-        if let Some((_, first)) = history.steps.get(&step).and_then(|record| record.signal.as_ref()) {
-            return if *first == value { WorkflowReply::Accepted } else { WorkflowReply::SignalPending };
-        }
-        // Signals alone must not take the workflow to a limit.
-        let is_full = match history.state_of(&step) {
-            StepState::Done(_, Ok(taken)) if !taken.is_empty() => return WorkflowReply::Accepted,
-            StepState::Done(..) | StepState::Due(_) => return WorkflowReply::TooLate,
-            StepState::Waiting(_) => history.bytes > options.bytes_max,
-            StepState::Open | StepState::Asked | StepState::Refused(_) => {
-                history.signals as usize >= EARLY_SIGNALS_MAX.min(options.steps_max.div_ceil(2))
-                    || history.bytes + value.len() > options.bytes_max / 2
+    /// A child that somebody else has cancelled counts as failed.
+    fn result_of_child(&self, step: &str, end: WorkflowEnd) -> StepResult {
+        let is_passed_on = matches!(self.history.state_of(step), StepState::Child { is_cancelled: true, .. });
+        let failed = StepError::failed(step, "an operator killed the child", Outcome::Unknown);
+        match end {
+            WorkflowEnd::Done(value) => Ok(value),
+            WorkflowEnd::Failed(error)
+                if error.is_cancelled() && is_passed_on && self.history.cancelled.is_some() =>
+            {
+                Err(StepError::cancelled(step, Outcome::Unknown).caused_by(error))
             }
-        };
-        if is_full || history.dropped_bytes > options.bytes_max {
-            return WorkflowReply::TooManySignals;
+            WorkflowEnd::Failed(error) => Err(failed.caused_by(error)),
+            WorkflowEnd::Killed => Err(failed),
         }
-        self.record(HistoryEntry::Step(step, StepChange::Signalled(value)));
-        WorkflowReply::Accepted
     }
 }

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use bytes::Bytes;
-use tokio::sync::Semaphore;
+use futures_util::future::LocalBoxFuture;
+use tokio::sync::{AcquireError, OwnedSemaphorePermit};
 
 use crate::error::Cause;
 use crate::scope::AnyNode;
@@ -16,10 +17,16 @@ use crate::services::entities::entity::EntityTurn;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::workflows::error::CallError;
-use crate::services::entities::workflows::history::StepResult;
+use crate::services::entities::workflows::history::WorkflowHistory;
 use crate::services::entities::workflows::name::WorkflowName;
 use crate::services::entities::workflows::options::RetryPolicy;
+use crate::services::entities::workflows::resources::KindResources;
+use crate::services::entities::workflows::step_record::{StepResult, StepState};
+use crate::services::entities::workflows::wakers::WakeFlag;
 use crate::telemetry::{TraceContext, TraceSpan};
+
+/// How the names of the steps begin that store `Workflow::patched`.
+pub(super) const MARKER_PREFIX: &str = "patched: ";
 
 /// Changes the state of an entity, and gives the encoded result.
 pub(crate) type ChangeFn = Box<dyn FnOnce(&mut dyn Any, &mut EntityTurn) -> Result<Bytes, Cause>>;
@@ -31,8 +38,10 @@ pub(crate) struct TaskScope {
     /// The node to which references in arguments and results are bound.
     pub(crate) node: AnyNode,
     pub(crate) retry: RetryPolicy,
-    /// Limits the calls of the kind on this host.
-    pub(crate) calls: Arc<Semaphore>,
+    /// How often the workflow has continued as new.
+    pub(crate) run: u32,
+    pub(crate) resources: Arc<KindResources>,
+    pub(crate) wake_flag: Arc<WakeFlag>,
     pub(crate) steps: RefCell<PendingSteps>,
 }
 
@@ -41,18 +50,36 @@ pub(crate) type SharedScope = Rc<TaskScope>;
 #[derive(Default)]
 pub(crate) struct PendingSteps {
     pub(crate) by_name: BTreeMap<String, PendingStep>,
-    /// The steps whose results the function was given.
-    pub(crate) released: BTreeSet<String>,
-    /// The highest position among those results.
+    /// The steps whose results the function took, and the markers that it asked for.
+    pub(crate) taken: BTreeSet<String>,
+    pub(crate) has_taken_cancel: bool,
+    /// Whether an operator has let it go on without the step that got a cancel.
+    is_cancel_skipped: bool,
+    /// What it did since it last waited.
+    pub(crate) observed: Vec<Observation>,
+    /// The steps that were woken since then.
+    pub(crate) woken: Vec<String>,
+    /// Whether an earlier function may have run the code that runs now.
+    pub(crate) is_replaying: bool,
+    /// The markers that are set.
+    pub(crate) markers: BTreeSet<String>,
+    /// The highest position among the results that it was offered.
     pub(crate) position: u64,
-    /// How many steps the function has entered.
+    /// How many steps the function has entered, and how many it had when it last waited.
     pub(crate) entered: u64,
+    pub(crate) awaited: u64,
     /// Steps about which the execution has to decide again.
     pub(crate) changed: Vec<String>,
-    /// A call that the function reaches before this position may have been attempted without a trace.
+    /// Without observations: a call that the function reaches before this position may have been attempted without a trace.
     pub(crate) doubtful_before: u64,
     /// Why the workflow has to pause.
     pub(crate) fault: Option<String>,
+}
+
+pub(crate) enum Observation {
+    Taken(String),
+    Dropped(String),
+    Patched(String),
 }
 
 pub(crate) struct PendingStep {
@@ -62,7 +89,12 @@ pub(crate) struct PendingStep {
     pub(crate) reached_at: u64,
     pub(crate) action: StepAction,
     pub(crate) policy: StepPolicy,
+    pub(crate) is_cancellable: bool,
+    /// Whether the history proves that the step had not begun before it was entered this time.
+    pub(crate) is_first_attempt: bool,
     pub(crate) phase: StepPhase,
+    pub(crate) polling: PollState,
+    pub(crate) permit: CallPermit,
     pub(crate) waker: Option<Waker>,
     pub(crate) trace: Option<Box<StepTrace>>,
 }
@@ -77,7 +109,37 @@ pub(crate) enum StepTrace {
 #[derive(Clone, Copy)]
 pub(crate) struct StepPolicy {
     pub(crate) retry: RetryPolicy,
-    pub(crate) takes_cancel: bool,
+    pub(crate) cancel: CancelMode,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CancelMode {
+    /// A step gets a cancel unless the function entered it after it had learned of that.
+    Lenient,
+    Strict,
+    Never,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PollState {
+    Polled,
+    Woken,
+    /// It was woken and not polled, because the function waits elsewhere.
+    Stalled,
+}
+
+/// It is kept outside the call's future, so that a stalled call can lose it.
+#[derive(Default)]
+pub(crate) struct CallPermit {
+    pub(crate) queued: Option<LocalBoxFuture<'static, Result<OwnedSemaphorePermit, AcquireError>>>,
+    pub(crate) held: Option<OwnedSemaphorePermit>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct WorkflowStart {
+    pub(crate) entity: String,
+    pub(crate) workflow: &'static str,
+    pub(crate) input: Bytes,
 }
 
 pub(crate) enum StepAction {
@@ -85,6 +147,8 @@ pub(crate) enum StepAction {
     Change(Option<ChangeFn>),
     Ask(OutboxMessage),
     Call,
+    Child(WorkflowStart),
+    Continue(WorkflowStart),
     Sleep(StepTimer),
     /// The deadline, and the check that a signal has the step's type.
     Signal(StepTimer, fn(&Bytes) -> Result<(), String>),
@@ -108,7 +172,8 @@ pub(crate) enum StepPhase {
     Running,
     Attempted(Result<Bytes, CallError>),
     /// The function may take the result.
-    Released(StepResult),
+    Offered(StepResult),
+    Taken,
 }
 
 impl TaskScope {
@@ -132,10 +197,62 @@ impl TaskScope {
     }
 }
 
+impl PendingSteps {
+    /// For a function that begins.
+    pub(super) fn of(history: &WorkflowHistory, doubtful_before: u64) -> Self {
+        let steps = || history.steps.values();
+        let is_cancel_skipped = steps().any(|step| {
+            matches!(&step.state, StepState::Done(_, Err(error)) if error.is_cancelled())
+                && step.trail.taken.is_some_and(|rank| rank.position <= history.skippable)
+        });
+        let has_begun = if history.run.is_observed {
+            steps().any(|step| step.trail.begun > 0)
+        } else {
+            doubtful_before > 0
+        };
+        let markers = history
+            .steps
+            .iter()
+            .filter(|(name, step)| name.starts_with(MARKER_PREFIX) && history.rank_taken(step).is_some());
+        let markers = markers.map(|(name, _)| name.clone()).collect();
+        Self { doubtful_before, is_cancel_skipped, is_replaying: has_begun, markers, ..Self::default() }
+    }
+
+    /// Whether a step that is entered now gets a cancel.
+    pub(super) const fn is_cancellable(&self, mode: CancelMode) -> bool {
+        match mode {
+            CancelMode::Lenient => !self.has_taken_cancel && !self.is_cancel_skipped,
+            CancelMode::Strict => true,
+            CancelMode::Never => false,
+        }
+    }
+
+    /// The step stalls unless the function polls it before it waits again.
+    pub(super) fn wake(&mut self, name: String) {
+        let Some(step) = self.by_name.get_mut(&name) else { return };
+        step.polling = PollState::Woken;
+        step.waker.take().into_iter().for_each(Waker::wake);
+        self.woken.push(name);
+    }
+}
+
 impl PendingStep {
-    /// Enters a phase in which the function goes on.
-    pub(crate) fn wake_in(&mut self, phase: StepPhase) {
-        self.phase = phase;
-        self.waker.take().into_iter().for_each(Waker::wake);
+    /// Lets it wait for the execution again.
+    pub(super) fn withdraw(&mut self) {
+        (self.phase, self.permit) = (StepPhase::Idle, CallPermit::default());
+    }
+
+    /// Whether it has an effect under way, whose result comes without a timer or a signal.
+    pub(super) fn is_running(&self, state: &StepState) -> bool {
+        match self.phase {
+            StepPhase::Uncommitted(_) | StepPhase::Allowed | StepPhase::Running | StepPhase::Attempted(_) => {
+                self.polling != PollState::Stalled
+            }
+            StepPhase::Idle => {
+                *state == StepState::Asked
+                    || (self.is_cancellable && matches!(state, StepState::Child { .. }))
+            }
+            StepPhase::Offered(_) | StepPhase::Taken => false,
+        }
     }
 }

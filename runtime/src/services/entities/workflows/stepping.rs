@@ -1,5 +1,6 @@
 //! Runs the function of an execution, and carries out the decisions about its steps.
 
+use bytes::Bytes;
 use synod_protocols::Outcome;
 use synod_protocols::prng::Prng;
 
@@ -9,18 +10,24 @@ use crate::services::entities::persistence::annotations::trace_of_sends;
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::side_records::SideRecord;
-use crate::services::entities::workflows::decision::{StepDecision, StepStart, decide};
+use crate::services::entities::workflows::decision::{StepDecision, StepStart, cancel_for, decide};
 use crate::services::entities::workflows::error::{CallError, StepError};
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, request_to, timer_name};
-use crate::services::entities::workflows::history::{HistoryEntry, StepChange, StepResult, WorkflowEnd};
+use crate::services::entities::workflows::history::{HistoryEntry, WorkflowEnd};
 use crate::services::entities::workflows::messages::{StepAsk, WorkflowOperation};
-use crate::services::entities::workflows::pending::{ChangeFn, StepAction, StepPhase, StepTimer};
+use crate::services::entities::workflows::pending::{
+    ChangeFn, StepAction, StepPhase, StepTimer, WorkflowStart,
+};
+use crate::services::entities::workflows::replay::ReplayNote;
+use crate::services::entities::workflows::step_record::{StepChange, StepResult};
 use crate::services::entities::workflows::task::TaskPoll;
 use crate::telemetry::TraceSpan;
 use crate::wire::{WireId, encode_body};
 
-/// Maximum number of entries that failures add to a history whose state does not fit into a round.
+/// Maximum number of entries that failures and races add to a history whose state does not fit into a round.
 const ENTRIES_MAX: usize = 100_000;
+/// How the reason for a pause begins that only a resume may end, and no cancel.
+pub(super) const PROGRAM_CHANGED: &str = "the program has changed, and";
 
 /// What the host has to do before it advances the execution again.
 pub(crate) enum ExecutionNeed {
@@ -32,47 +39,50 @@ pub(crate) enum ExecutionNeed {
     Nothing,
 }
 
+/// Whether a step that waits until no other runs has its turn.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OtherSteps {
+    MayRun,
+    Ended,
+}
+
 impl Execution {
     /// Runs the function until the host has to act.
     pub(crate) fn advance(&mut self, env: &ExecutionEnv<'_>) -> ExecutionNeed {
+        self.history.run.now_ms = env.now_ms;
         while self.changes.is_empty() && self.is_runnable {
             let Some(task) = &mut self.task else {
                 // An earlier function may have begun any call that the history leads to.
                 self.spawn(self.history.length + 1, env).unwrap_or_else(|reason| self.pause(reason));
                 continue;
             };
-            let step = match task.poll() {
-                TaskPoll::Quiet => task.next_step(&self.history, self.committed),
-                TaskPoll::Busy => None,
-                TaskPoll::Ended(result) => {
-                    if !self.pauses_for_skipped_error() {
-                        self.finish(result, env);
-                    }
-                    continue;
-                }
+            let need = match task.run(&self.history) {
+                TaskPoll::Quiet => self.act(env),
+                TaskPoll::Busy => Some(ExecutionNeed::Nothing),
                 TaskPoll::Fault(reason) => {
                     self.pause(reason);
-                    continue;
+                    None
                 }
             };
-            let Some(step) = step else {
-                task.rest();
-                break;
-            };
-            if let Some(need) = self.consider(step, env) {
-                return need;
+            match need {
+                None => {}
+                Some(ExecutionNeed::Nothing) => {
+                    self.task.iter().for_each(|task| task.rest());
+                    break;
+                }
+                Some(need) => return need,
             }
         }
+        self.flush();
         if self.changes.is_empty() { ExecutionNeed::Nothing } else { ExecutionNeed::Write }
     }
 
     /// The closure of a step. After a failed attempt only a replay makes another, and this gives `None`.
     pub(crate) fn take_change(&mut self, step: &str) -> Option<ChangeFn> {
         let change = self.task.as_ref().and_then(|task| {
-            match &mut task.scope.steps.borrow_mut().by_name.get_mut(step)?.action {
-                StepAction::Change(change) => change.take(),
-                StepAction::Ask(_) | StepAction::Call | StepAction::Sleep(_) | StepAction::Signal(..) => None,
-            }
+            let mut steps = task.scope.steps.borrow_mut();
+            let StepAction::Change(change) = &mut steps.by_name.get_mut(step)?.action else { return None };
+            change.take()
         });
         self.task.take_if(|_| change.is_none());
         change
@@ -89,6 +99,9 @@ impl Execution {
         let before = self.history.steps.get(&step).map_or(0, |record| record.failures);
         let (CallError { reason, is_permanent }, is_last) =
             (error, before >= policy.attempts.saturating_sub(1));
+        let attempt = before.saturating_add(1);
+        env.resources.count_failure(&self.name, &step, attempt, &reason, env.now_ms);
+        self.step_span(&step).iter().for_each(|span| span.record_failed_attempt(attempt, &reason));
         if is_permanent || (is_last && !policy.pauses) {
             self.step_span(&step).iter().for_each(TraceSpan::record_failure);
             let error = StepError::failed(&step, reason, outcome);
@@ -96,89 +109,186 @@ impl Execution {
         }
         self.record(HistoryEntry::Step(step.clone(), StepChange::Failed(reason.clone())));
         if is_last {
-            return self.pause(format!("step {step:?} failed at attempt {}: {reason}", before + 1));
+            return self.pause(format!("step {step:?} failed at attempt {attempt}: {reason}"));
         }
         let wait = policy.backoff.wait(before, &mut Prng::fork(self.history.nonce, self.history.length));
         self.set_timer(step, StepTimer::After(millis(wait)), env);
+        self.compact(env);
+    }
+
+    /// The failures and drops of a step replace each other, so a state is smaller than their entries.
+    fn compact(&mut self, env: &ExecutionEnv<'_>) {
         let steps = self.history.steps.len();
-        // Failures replace each other, so a state is smaller than their entries.
         if self.unsaved > 64 + 4 * steps && self.history.bytes + 1_100 * steps <= 2 * env.value_bytes_max {
             self.save();
         } else if self.unsaved > ENTRIES_MAX + 8 * steps {
-            self.pause("its history is too large to drop its many failures".to_owned());
+            self.pause("its history is too large to drop its many failures and races".to_owned());
         }
     }
 
-    fn consider(&mut self, name: String, env: &ExecutionEnv<'_>) -> Option<ExecutionNeed> {
-        let scope = self.task.as_ref()?.scope.clone();
-        let (decision, takes_cancel) = {
-            let steps = scope.steps.borrow();
-            let step = steps.by_name.get(&name)?;
-            (decide((&name, step), &self.history, steps.doubtful_before), step.policy.takes_cancel)
-        };
-        if !matches!(decision, StepDecision::Nothing | StepDecision::Release(..))
-            && self.pauses_for_skipped_error()
+    /// Does one new thing for a function that has nothing to replay.
+    fn act(&mut self, env: &ExecutionEnv<'_>) -> Option<ExecutionNeed> {
+        let task = self.task.as_mut()?;
+        let left = task.replay.leave(&self.history, &task.scope.steps.borrow());
+        let has_failed = matches!(task.returned, Some(Err(_)));
+        let hidden = has_failed.then(|| task.replay.hidden_effect(&self.history)).flatten();
+        if let Some(risk) = left
+            .err()
+            .or(hidden.map(|step| format!("it fails without reaching step {step:?}, whose effect stays")))
         {
+            self.record(HistoryEntry::ErrorSkipped);
+            self.pause(format!(
+                "{PROGRAM_CHANGED} {risk}: deploy one that fits this history, or resume to go on anyway"
+            ));
+        } else if let Some((step, note)) = task.replay.unrecorded.pop_front() {
+            self.add_note(step, note, env);
+        } else if let Some(result) = task.returned.take() {
+            self.finish(result, env);
+        } else if let Some(step) = task.next_step(self.committed) {
+            return self.consider(step, OtherSteps::MayRun, env);
+        } else if task.offer_early(&self.history) {
             return None;
-        }
-        if self.history.trace.is_some()
-            && matches!(
-                decision,
-                StepDecision::Begin(StepStart::Change | StepStart::Ask(_) | StepStart::Call)
-            )
-        {
-            scope.begin_span(&name);
-        }
-        match decision {
-            StepDecision::Nothing => {}
-            StepDecision::Release(position, result) => {
-                let mut steps = scope.steps.borrow_mut();
-                steps.by_name.get_mut(&name)?.wake_in(StepPhase::Released(result));
-                steps.position = steps.position.max(position);
-                steps.released.insert(name);
-            }
-            StepDecision::Store(result) => self.store(name, result, env),
-            StepDecision::Fail(error, outcome) => self.fail(name, error, outcome, env),
-            StepDecision::DropSignal(reason) => {
-                self.record(HistoryEntry::Step(name, StepChange::SignalDropped(reason)));
-            }
-            StepDecision::Begin(start) => match (self.broken_limit(&name, &start, env), start) {
-                // A call that may have begun can be neither repeated nor passed over.
-                (Some(_), _) if takes_cancel && self.history.pending_cancel().is_some() => {
-                    let error = StepError::cancelled(&name, Outcome::Unknown);
-                    self.store(name, Err(error), env);
-                }
-                (Some(reason), _) => self.pause(format!("step {name:?}: {reason}")),
-                (None, StepStart::Change) => return Some(ExecutionNeed::Change(name)),
-                (None, StepStart::Ask(message)) => self.ask(name, message),
-                (None, StepStart::Call) => self.allow_call(name)?,
-                (None, StepStart::Timer(timer)) => self.set_timer(name, timer, env),
-            },
+        } else if let Some(step) = task.last_step(&self.history) {
+            return self.consider(step, OtherSteps::Ended, env);
+        } else if let Some(step) = task.awaited_loser() {
+            self.pause(format!("{PROGRAM_CHANGED} it waits for step {step:?}, which lost a race: deploy one that keeps the race for old runs"));
+        } else {
+            return Some(ExecutionNeed::Nothing);
         }
         None
     }
 
-    /// A program that no longer reaches a failed or cancelled step would go on as if nothing had failed, although it may have compensated.
-    fn pauses_for_skipped_error(&mut self) -> bool {
-        let Some(step) = self.task.as_mut().and_then(|task| task.end_replay(&self.history)) else {
-            return false;
+    fn add_note(&mut self, step: String, note: ReplayNote, env: &ExecutionEnv<'_>) {
+        match note {
+            ReplayNote::Taken(place) => self.note(step, StepChange::Taken(place)),
+            ReplayNote::Passed => self.note(step, StepChange::Passed),
+            ReplayNote::Patched(place) => {
+                self.note(step.clone(), StepChange::Taken(place));
+                self.store(step, Ok(Bytes::new()), env);
+            }
+            ReplayNote::Dropped(winner) => {
+                let winner = winner.and_then(|winner| self.history.trail_of(&winner).taken);
+                self.note(step.clone(), StepChange::Dropped(winner));
+                self.cancel_child(step);
+                self.compact(env);
+            }
+        }
+    }
+
+    fn consider(
+        &mut self,
+        name: String,
+        others: OtherSteps,
+        env: &ExecutionEnv<'_>,
+    ) -> Option<ExecutionNeed> {
+        let scope = self.task.as_ref()?.scope.clone();
+        let (mut decision, is_cancelled, number) = {
+            let steps = scope.steps.borrow();
+            let step = steps.by_name.get(&name)?;
+            (
+                decide((&name, step), &self.history, &steps),
+                cancel_for(step, &self.history).is_some(),
+                step.number,
+            )
         };
-        self.record(HistoryEntry::ErrorSkipped);
-        self.pause(format!(
-            "step {step:?} failed or was cancelled, and this program would go on without its error: \
-             deploy one that reaches the step first, or resume to go on anyway"
-        ));
-        true
+        if let StepDecision::Begin(start) = &decision
+            && let Some(reason) = self.broken_limit(&name, start, env)
+        {
+            if !is_cancelled {
+                self.pause(format!("step {name:?}: {reason}"));
+                return None;
+            }
+            // A call that may have begun can be neither repeated nor passed over.
+            decision = StepDecision::Store(Err(StepError::cancelled(&name, Outcome::Unknown)));
+        }
+        if is_cancelled
+            && scope.steps.borrow().taken.len() > env.workflows.options.steps_max.saturating_add(ENTRIES_MAX)
+        {
+            self.pause(format!(
+                "step {name:?}: the function ignores the errors of its cancel, and does not end"
+            ));
+            return None;
+        }
+        self.note_begin(&name, &decision)?;
+        match decision {
+            StepDecision::Nothing => {}
+            StepDecision::OfferCancel | StepDecision::Begin(StepStart::Continue(_))
+                if others == OtherSteps::MayRun =>
+            {
+                self.task.as_mut()?.last.insert((number, name));
+            }
+            StepDecision::Offer | StepDecision::OfferCancel => {
+                self.task.as_mut()?.offer_in_order(name, &self.history)
+            }
+            StepDecision::CancelChild => self.cancel_child(name),
+            StepDecision::Store(result) => self.store(name, result, env),
+            StepDecision::Fail(error, outcome) => self.fail(name, error, outcome, env),
+            StepDecision::DropSignal(reason) => {
+                self.record(HistoryEntry::Step(name, StepChange::SignalDropped(reason)))
+            }
+            // The host may postpone a change, and would then keep the notes that are due.
+            StepDecision::Begin(StepStart::Change) if !self.changes.is_empty() => self.postpone(name),
+            StepDecision::Begin(StepStart::Change) => return Some(ExecutionNeed::Change(name)),
+            StepDecision::Begin(StepStart::Ask(message)) => self.ask(name, message),
+            StepDecision::Begin(StepStart::Call) => self.allow_call(name)?,
+            StepDecision::Begin(StepStart::Timer(timer)) => self.set_timer(name, timer, env),
+            StepDecision::Begin(StepStart::Child(start)) => self.start_child(name, start),
+            StepDecision::Begin(StepStart::Continue(next)) => self.continue_as(next.input, env),
+        }
+        None
+    }
+
+    /// Notes that the function awaits a step, unless the history says so. A call begins only after that is committed.
+    fn note_begin(&mut self, name: &str, decision: &StepDecision) -> Option<()> {
+        let (task, trail) = (self.task.as_ref()?, self.history.trail_of(name));
+        let has_effect = matches!(
+            decision,
+            StepDecision::Begin(
+                StepStart::Change | StepStart::Ask(_) | StepStart::Call | StepStart::Child(_)
+            )
+        );
+        if has_effect && self.history.trace.is_some() {
+            task.scope.begin_span(name);
+        }
+        if self.history.run.is_observed
+            && (trail.begun == 0 || trail.is_dropped || (has_effect && !trail.has_effect))
+        {
+            task.scope.steps.borrow_mut().by_name.get_mut(name)?.is_first_attempt = !trail.has_effect;
+            let is_inserted = task.replay.is_behind(&self.history);
+            self.note(name.to_owned(), StepChange::Begun { has_effect, is_inserted });
+        }
+        Some(())
     }
 
     fn broken_limit(&self, step: &str, start: &StepStart, env: &ExecutionEnv<'_>) -> Option<String> {
         let (history, options, most) = (&self.history, &env.workflows.options, env.value_bytes_max);
         let awaited = self.task.as_ref().map_or(0, |task| task.scope.steps.borrow().by_name.len());
         let stored = history.steps.len() + usize::from(!history.steps.contains_key(step));
-        let cure = "split the workflow, or raise WorkflowOptions";
+        let cure = "use continue_as or children, or raise WorkflowOptions";
         match start {
-            StepStart::Ask(message) if message.body.len() > most => {
-                Some(format!("its message has {} bytes, and the maximum is {most}", message.body.len()))
+            StepStart::Ask(OutboxMessage { body, .. })
+            | StepStart::Child(WorkflowStart { input: body, .. })
+            | StepStart::Continue(WorkflowStart { input: body, .. })
+                if body.len() > most =>
+            {
+                Some(format!("its message has {} bytes, and the maximum is {most}", body.len()))
+            }
+            StepStart::Child(_) | StepStart::Continue(_)
+                if !history.run.is_observed && !env.is_upgrade_finished =>
+            {
+                Some("children and continuations need `synod upgrade finish`".to_owned())
+            }
+            StepStart::Continue(next) => {
+                (next.entity != self.name.entity() || next.workflow != history.workflow).then(|| {
+                    format!(
+                        "it has to be {} of {} again: run another one as a child",
+                        history.workflow,
+                        self.name.entity()
+                    )
+                })
+            }
+            StepStart::Timer(_) if history.counted_signal(step).is_some() => {
+                Some("an earlier run took a signal of this name: add the number of the round".to_owned())
             }
             _ if stored.max(awaited) > options.steps_max => {
                 Some(format!("the maximum is {} steps: {cure}::steps_max", options.steps_max))
@@ -186,7 +296,11 @@ impl Execution {
             _ if history.bytes > options.bytes_max => {
                 Some(format!("the results exceed {} bytes: {cure}::bytes_max", options.bytes_max))
             }
-            StepStart::Change | StepStart::Ask(_) | StepStart::Call | StepStart::Timer(_) => None,
+            StepStart::Change
+            | StepStart::Ask(_)
+            | StepStart::Call
+            | StepStart::Timer(_)
+            | StepStart::Child(_) => None,
         }
     }
 
@@ -211,7 +325,8 @@ impl Execution {
         let position =
             if let StepPhase::Uncommitted(position) = step.phase { position } else { self.history.length };
         if self.committed >= Some(position) {
-            step.wake_in(StepPhase::Allowed);
+            step.phase = StepPhase::Allowed;
+            steps.wake(name);
         } else {
             step.phase = StepPhase::Uncommitted(position);
             task.uncommitted.insert((position, name));
@@ -234,13 +349,10 @@ impl Execution {
     }
 
     fn finish(&mut self, result: StepResult, env: &ExecutionEnv<'_>) {
+        let (bytes, most) = (result.as_ref().map_or_else(StepError::size, Bytes::len), env.value_bytes_max);
         match result {
-            Ok(value) if value.len() > env.value_bytes_max => {
-                self.pause(format!(
-                    "its result has {} bytes, and the maximum is {}",
-                    value.len(),
-                    env.value_bytes_max
-                ));
+            _ if bytes > most => {
+                self.pause(format!("its result has {bytes} bytes, and the maximum is {most}"))
             }
             Ok(value) => self.end(WorkflowEnd::Done(value), env),
             Err(error) => self.end(WorkflowEnd::Failed(error), env),

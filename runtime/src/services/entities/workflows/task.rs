@@ -1,64 +1,70 @@
 //! A workflow's function in memory: polls it, and chooses the step about which its execution decides next.
 //!
-//! Stored results are given out one at a time, the oldest awaited one first, and the function runs until it waits again in between. So a replay
-//! sees them in their original order, and each race has the same winner.
+//! Results are offered one at a time, the oldest first, and the function runs until it waits again in between. An offer that it does not take is
+//! withdrawn. So the order in which a `select!` polls never matters, and a replay sees what the first run saw.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Wake, Waker};
 
 use futures_util::FutureExt;
-use futures_util::task::AtomicWaker;
-use parking_lot::Mutex;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::unconstrained;
 
 use crate::services::entities::workflows::definition::WorkflowFuture;
-use crate::services::entities::workflows::history::{StepResult, StepState, WorkflowHistory};
-use crate::services::entities::workflows::name::WorkflowName;
-use crate::services::entities::workflows::pending::{SharedScope, StepPhase};
+use crate::services::entities::workflows::history::WorkflowHistory;
+use crate::services::entities::workflows::pending::{
+    CallPermit, PendingStep, PollState, SharedScope, StepPhase,
+};
+use crate::services::entities::workflows::replay::Replay;
+use crate::services::entities::workflows::step_record::{ReplayRank, StepResult, StepState};
 
 /// How often a function that wakes itself is polled before others get their turn.
 const POLLS_MAX: usize = 16;
-
-/// The workflows of a shard that can go on.
-#[derive(Default)]
-pub(crate) struct ReadyWorkflows {
-    pub(crate) names: Mutex<VecDeque<WorkflowName>>,
-    /// Wakes the shard's scheduler.
-    pub(crate) waker: AtomicWaker,
-}
+/// How long older results wait for the timers of inserted steps.
+const INSERTED_WAIT_MS: u64 = 60_000;
+/// A function with fewer steps is replayed after each wait.
+const CACHED_STEPS_MIN: usize = 8;
+/// For how many ticks each step keeps a waiting function in memory.
+const TICKS_PER_STEP: usize = 60;
 
 pub(crate) struct WorkflowTask {
     pub(crate) scope: SharedScope,
     future: WorkflowFuture,
-    wake_flag: Arc<WakeFlag>,
-    /// The steps to decide about, each with its position or number.
-    agenda: BTreeSet<(StepUrgency, u64, String)>,
+    /// What the function returned.
+    pub(super) returned: Option<StepResult>,
+    pub(super) replay: Replay,
+    /// The length of the history when the function began.
+    spawned_at: u64,
+    /// The steps to decide about.
+    agenda: BTreeSet<(StepUrgency, String)>,
+    /// Results that wait for inserted steps.
+    early: BTreeSet<(StepUrgency, String)>,
+    /// The errors of a cancel, and a continuation. They wait until no step runs.
+    pub(super) last: BTreeSet<(u64, String)>,
     /// Calls that wait for a commit.
-    pub(crate) uncommitted: BTreeSet<(u64, String)>,
-    /// Whether the function has only been given stored results so far.
-    is_replaying: bool,
+    pub(super) uncommitted: BTreeSet<(u64, String)>,
+    cached: Option<OwnedSemaphorePermit>,
 }
 
-pub(crate) enum TaskPoll {
-    /// It waits.
+pub(super) enum TaskPoll {
+    /// It waits for something new, or has returned.
     Quiet,
-    /// It has woken itself, and is in the queue.
+    /// It has woken itself.
     Busy,
-    Ended(StepResult),
     /// The workflow has to pause.
     Fault(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum StepUrgency {
-    /// Its result is stored.
-    Stored,
-    /// Its signal or timer has come.
-    Arrived,
-    Other,
+    /// An earlier function took its result.
+    Recorded(ReplayRank),
+    /// Its result, signal or timer has come at this position.
+    Arrived(u64),
+    /// With its number.
+    Other(u64),
 }
 
 impl Drop for WorkflowTask {
@@ -69,119 +75,105 @@ impl Drop for WorkflowTask {
     }
 }
 
-struct WakeFlag {
-    name: WorkflowName,
-    is_woken: AtomicBool,
-    is_queued: AtomicBool,
-    ready: Arc<ReadyWorkflows>,
-}
-
-impl Wake for WakeFlag {
-    fn wake(self: Arc<Self>) {
-        self.is_woken.store(true, Ordering::SeqCst);
-        if !self.is_queued.swap(true, Ordering::SeqCst) {
-            self.ready.names.lock().push_back(self.name.clone());
-            self.ready.waker.wake();
-        }
-    }
-}
-
 impl WorkflowTask {
-    pub(crate) fn new(scope: SharedScope, future: WorkflowFuture, ready: Arc<ReadyWorkflows>) -> Self {
-        let (name, is_woken, is_queued) = (scope.name.clone(), true.into(), true.into());
-        let wake_flag = Arc::new(WakeFlag { name, is_woken, is_queued, ready });
-        Self {
-            scope,
-            future,
-            wake_flag,
-            agenda: BTreeSet::new(),
-            uncommitted: BTreeSet::new(),
-            is_replaying: true,
-        }
+    pub(super) fn new(scope: SharedScope, future: WorkflowFuture, history: &WorkflowHistory) -> Self {
+        let (returned, agenda, early, last, uncommitted, cached) = Default::default();
+        let (replay, spawned_at) = (Replay::of(history), history.length);
+        Self { scope, future, returned, replay, spawned_at, agenda, early, last, uncommitted, cached }
     }
 
-    /// Runs the function until it waits.
-    pub(crate) fn poll(&mut self) -> TaskPoll {
-        let waker = Waker::from(self.wake_flag.clone());
-        for _ in 0..POLLS_MAX {
-            if !self.wake_flag.is_woken.swap(false, Ordering::SeqCst) {
+    /// Runs the function, with all recorded results that it takes. This has no effect on the history.
+    pub(super) fn run(&mut self, history: &WorkflowHistory) -> TaskPoll {
+        loop {
+            match self.poll() {
+                TaskPoll::Quiet => self.review(history),
+                other @ (TaskPoll::Busy | TaskPoll::Fault(_)) => return other,
+            }
+            if !matches!(self.agenda.first(), Some((StepUrgency::Recorded(_), _))) {
                 return TaskPoll::Quiet;
             }
-            // With a spent budget of tokio, `select!` would wait although it has a result.
-            let poll = || unconstrained(&mut self.future).poll_unpin(&mut Context::from_waker(&waker));
-            let polled = catch_unwind(AssertUnwindSafe(poll));
-            if let Some(fault) = self.scope.steps.borrow_mut().fault.take() {
-                return TaskPoll::Fault(fault);
-            }
-            match polled {
-                Ok(Poll::Pending) => {}
-                Ok(Poll::Ready(result)) => return result.map_or_else(TaskPoll::Fault, TaskPoll::Ended),
-                Err(panic) => {
-                    let text = panic.downcast_ref::<String>().map(String::as_str);
-                    let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or_default();
-                    return TaskPoll::Fault(format!("its code panicked: {text}"));
-                }
-            }
+            let (_, step) = self.agenda.pop_first().expect("there is one");
+            self.offer_in_order(step, history);
         }
-        self.wake_flag.is_woken.store(true, Ordering::SeqCst);
-        TaskPoll::Busy
+    }
+
+    /// Offers a stored result, unless it has to wait for inserted steps.
+    pub(super) fn offer_in_order(&mut self, step: String, history: &WorkflowHistory) {
+        if self.replay.is_early(&step, history, &self.scope.steps.borrow()) {
+            self.early.insert((urgency_of(&step, 0, history), step));
+        } else {
+            self.offer(step, history);
+        }
+    }
+
+    /// Offers the oldest result that waits for inserted steps, unless one of them ends soon. Says whether there was one.
+    pub(super) fn offer_early(&mut self, history: &WorkflowHistory) -> bool {
+        let until_ms = history.run.inserted_ms.unwrap_or(0) + INSERTED_WAIT_MS;
+        let ends_soon = |(name, step): (&String, &PendingStep)| {
+            let is_due = matches!(history.state_of(name), StepState::Waiting(due_ms) if *due_ms <= until_ms);
+            history.trail_of(name).is_inserted && (is_due || step.is_running(history.state_of(name)))
+        };
+        if self.early.is_empty() || self.scope.steps.borrow().by_name.iter().any(ends_soon) {
+            return false;
+        }
+        let (_, step) = self.early.pop_first().expect("there is one");
+        self.replay.is_offer_early = true;
+        self.offer(step, history);
+        true
+    }
+
+    /// The step to decide about next. The history is committed up to `committed`.
+    pub(super) fn next_step(&mut self, committed: Option<u64>) -> Option<String> {
+        self.agenda.pop_first().map(|(_, name)| name).or_else(|| {
+            self.uncommitted.first().filter(|(position, _)| Some(*position) <= committed)?;
+            self.uncommitted.pop_first().map(|(_, name)| name)
+        })
+    }
+
+    /// One of the steps that wait until no other runs.
+    pub(super) fn last_step(&mut self, history: &WorkflowHistory) -> Option<String> {
+        self.last.first()?;
+        let steps = self.scope.steps.borrow();
+        let is_busy = steps.by_name.iter().any(|(name, step)| step.is_running(history.state_of(name)));
+        if is_busy { None } else { self.last.pop_first().map(|(_, name)| name) }
+    }
+
+    /// The loser of a race, if the function polls only such steps.
+    pub(super) fn awaited_loser(&self) -> Option<String> {
+        let steps = self.scope.steps.borrow();
+        let polled = || steps.by_name.iter().filter(|(_, step)| step.polling != PollState::Stalled);
+        polled()
+            .next()
+            .filter(|_| polled().all(|(name, _)| self.replay.is_loser(name)))
+            .map(|(name, _)| name.clone())
     }
 
     pub(crate) fn is_woken(&self) -> bool {
-        self.wake_flag.is_woken.load(Ordering::SeqCst)
+        self.scope.wake_flag.is_woken.load(Ordering::SeqCst)
     }
 
     /// The execution stops advancing it. From here on, a wake-up puts it into the queue.
-    pub(crate) fn rest(&self) {
-        self.wake_flag.is_queued.store(false, Ordering::SeqCst);
+    pub(super) fn rest(&self) {
+        self.scope.wake_flag.is_queued.store(false, Ordering::SeqCst);
         if self.is_woken() {
-            self.wake_flag.clone().wake();
+            self.scope.wake_flag.wake_by_ref();
         }
     }
 
     /// The execution has to decide about a step again.
-    pub(crate) fn reconsider(&self, step: String) {
+    pub(super) fn reconsider(&self, step: String) {
         self.scope.steps.borrow_mut().changed.push(step);
     }
 
-    pub(crate) fn reconsider_all(&self) {
+    /// After a cancel. No call begins before the execution has decided about it again.
+    pub(super) fn reconsider_all(&self) {
         let steps = &mut *self.scope.steps.borrow_mut();
         steps.changed.extend(steps.by_name.keys().cloned());
-    }
-
-    /// The step to decide about next. The history is committed up to `committed`.
-    pub(crate) fn next_step(&mut self, history: &WorkflowHistory, committed: Option<u64>) -> Option<String> {
-        let steps = &mut *self.scope.steps.borrow_mut();
-        while self.uncommitted.first().is_some_and(|(position, _)| Some(*position) <= committed) {
-            steps.changed.extend(self.uncommitted.pop_first().map(|(_, name)| name));
-        }
-        for name in steps.changed.drain(..) {
-            let Some(step) = steps.by_name.get(&name) else { continue };
-            let signal = history.steps.get(&name).and_then(|record| record.signal.as_ref());
-            let (urgency, order) = match (history.state_of(&name), signal) {
-                (StepState::Done(position, _), _) => (StepUrgency::Stored, *position),
-                (_, Some((position, _))) | (StepState::Due(position), None) => {
-                    (StepUrgency::Arrived, *position)
-                }
-                (
-                    StepState::Open | StepState::Waiting(_) | StepState::Asked | StepState::Refused(_),
-                    None,
-                ) => (StepUrgency::Other, step.number),
-            };
-            self.agenda.insert((urgency, order, name));
-        }
-        self.agenda.pop_first().map(|(.., name)| name)
-    }
-
-    /// The function does something new. The first time, this gives a step with a stored error that the replay has not reached.
-    pub(crate) fn end_replay(&mut self, history: &WorkflowHistory) -> Option<String> {
-        std::mem::take(&mut self.is_replaying).then_some(())?;
-        let released = &self.scope.steps.borrow().released;
-        let skipped = history.steps.iter().find(|(name, step)| {
-            matches!(step.state, StepState::Done(position, Err(_)) if position > history.skippable)
-                && !released.contains(*name)
-        });
-        skipped.map(|(name, _)| name.clone())
+        steps
+            .by_name
+            .values_mut()
+            .filter(|step| step.phase == StepPhase::Allowed)
+            .for_each(PendingStep::withdraw);
     }
 
     /// The calls that have an attempt under way.
@@ -197,12 +189,106 @@ impl WorkflowTask {
     }
 
     /// Whether the function waits for entries of the history and for no call, so that it can be dropped.
-    pub(crate) fn only_waits(&self) -> bool {
+    pub(super) fn only_waits(&self) -> bool {
         let steps = self.scope.steps.borrow();
-        let has_work = self.is_woken() || !steps.changed.is_empty() || !self.agenda.is_empty();
+        let is_undecided =
+            !steps.changed.is_empty() || !self.agenda.is_empty() || !self.replay.unrecorded.is_empty();
         let phases = || steps.by_name.values().map(|step| &step.phase);
-        !has_work
+        !self.scope.wake_flag.is_queued.load(Ordering::SeqCst)
+            && !is_undecided
             && phases().any(|phase| *phase == StepPhase::Idle)
-            && phases().all(|phase| matches!(phase, StepPhase::Idle | StepPhase::Released(_)))
+            && phases().all(|phase| matches!(phase, StepPhase::Idle | StepPhase::Offered(_)))
     }
+
+    /// Whether a function that has waited for so many ticks stays in memory. Otherwise a loop would replay all its rounds in each.
+    pub(super) fn stays(&mut self, history: &WorkflowHistory, ticks: usize) -> bool {
+        let steps = history.steps.len();
+        if steps < CACHED_STEPS_MIN || ticks > steps * TICKS_PER_STEP {
+            return false;
+        }
+        let bytes = u32::try_from(4_096 + 512 * steps + 2 * history.bytes).unwrap_or(u32::MAX);
+        self.cached.take_if(|permit| permit.num_permits() != bytes as usize);
+        if self.cached.is_none() {
+            self.cached = self.scope.resources.cache.clone().try_acquire_many_owned(bytes).ok();
+        }
+        self.cached.is_some()
+    }
+
+    fn poll(&mut self) -> TaskPoll {
+        let flag = &self.scope.wake_flag;
+        flag.is_queued.store(true, Ordering::SeqCst);
+        for _ in 0..POLLS_MAX {
+            if self.returned.is_some() || !flag.is_woken.swap(false, Ordering::SeqCst) {
+                return TaskPoll::Quiet;
+            }
+            let calls = std::mem::take(&mut *flag.calls.lock());
+            calls.into_iter().for_each(|call| self.scope.steps.borrow_mut().wake(call));
+            let waker = Waker::from(flag.clone());
+            // With a spent budget of tokio, `select!` would wait although it has a result.
+            let poll = || unconstrained(&mut self.future).poll_unpin(&mut Context::from_waker(&waker));
+            let polled = catch_unwind(AssertUnwindSafe(poll));
+            if let Some(fault) = self.scope.steps.borrow_mut().fault.take() {
+                return TaskPoll::Fault(fault);
+            }
+            match polled {
+                Ok(Poll::Pending) => {}
+                Ok(Poll::Ready(Ok(result))) => self.returned = Some(result),
+                Ok(Poll::Ready(Err(reason))) => return TaskPoll::Fault(reason),
+                Err(panic) => {
+                    let text = panic.downcast_ref::<String>().map(String::as_str);
+                    let text = text.or(panic.downcast_ref::<&str>().copied()).unwrap_or_default();
+                    return TaskPoll::Fault(format!("its code panicked: {text}"));
+                }
+            }
+        }
+        flag.is_woken.store(true, Ordering::SeqCst);
+        TaskPoll::Busy
+    }
+
+    /// Looks at what the function has done since it last waited.
+    fn review(&mut self, history: &WorkflowHistory) {
+        let steps = &mut *self.scope.steps.borrow_mut();
+        steps.awaited = steps.entered;
+        for name in steps.woken.drain(..) {
+            let step = steps.by_name.get_mut(&name).filter(|step| step.polling == PollState::Woken);
+            let Some(step) = step else { continue };
+            (step.polling, step.permit) = (PollState::Stalled, CallPermit::default());
+            if history.run.is_observed && matches!(step.phase, StepPhase::Offered(_)) {
+                step.withdraw();
+            }
+        }
+        if !steps.observed.is_empty() {
+            self.agenda.append(&mut self.early);
+        }
+        self.replay.observe(steps.observed.drain(..), history);
+        for name in steps.changed.drain(..) {
+            let Some(step) = steps.by_name.get(&name).filter(|_| !self.replay.is_loser(&name)) else {
+                continue;
+            };
+            self.replay.enter(history, history.record_of(&name));
+            self.agenda.insert((urgency_of(&name, step.number, history), name));
+        }
+    }
+
+    fn offer(&mut self, name: String, history: &WorkflowHistory) {
+        let (steps, record) = (&mut *self.scope.steps.borrow_mut(), history.record_of(&name));
+        let (Some(step), StepState::Done(position, result)) = (steps.by_name.get_mut(&name), &record.state)
+        else {
+            return;
+        };
+        step.phase = StepPhase::Offered(result.clone());
+        steps.position = steps.position.max(*position);
+        let is_recorded = history.rank_taken(record).is_some_and(|rank| rank.position <= self.spawned_at);
+        steps.is_replaying = is_recorded || self.replay.is_behind(history);
+        if !history.run.is_observed {
+            self.replay.reach(history, record);
+        }
+        steps.wake(name);
+    }
+}
+
+fn urgency_of(name: &str, number: u64, history: &WorkflowHistory) -> StepUrgency {
+    let record = history.record_of(name);
+    let arrived = || record.arrival().map_or(StepUrgency::Other(number), StepUrgency::Arrived);
+    history.rank_taken(record).map_or_else(arrived, StepUrgency::Recorded)
 }

@@ -1,13 +1,18 @@
 //! The typed calls that start a workflow and follow it.
 
+use std::borrow::Cow;
+use std::fmt::Display;
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use bytes::Bytes;
 use serde::Serialize;
 
 use crate::actor::{ActorRef, Interface, RemoteMessage};
 use crate::error::{AskError, Cause};
-use crate::services::entities::entity::{Entity, Live, encoded, id_of, kind_of, name_of, stored};
+use crate::services::entities::entity::{
+    Entity, EntityName, EntityTurn, Live, encoded, id_of, kind_of, name_of, stored,
+};
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::side_records::is_label;
 use crate::services::entities::workflows::error::WorkflowError;
@@ -27,6 +32,32 @@ pub struct WorkflowCall<I, M> {
 pub struct WorkflowHandle<M> {
     raw: RawWorkflow,
     message: PhantomData<fn() -> M>,
+}
+
+/// The name of a signal, with the type of its value: `const PAID: WorkflowSignal<u64> = WorkflowSignal::new("paid")`.
+pub struct WorkflowSignal<T> {
+    name: Cow<'static, str>,
+    value: PhantomData<fn(T) -> T>,
+}
+
+impl<T> WorkflowSignal<T> {
+    /// The signal for the step of this name.
+    #[must_use]
+    pub const fn new(name: &'static str) -> Self {
+        Self { name: Cow::Borrowed(name), value: PhantomData }
+    }
+
+    /// The signal for one round of a loop: `paid 3`.
+    #[must_use]
+    pub fn numbered(&self, round: impl Display) -> Self {
+        Self { name: format!("{} {round}", self.name).into(), value: PhantomData }
+    }
+
+    /// The name of its step.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        &self.name
+    }
 }
 
 impl<I: Interface, M: RemoteMessage> WorkflowCall<I, M> {
@@ -54,22 +85,12 @@ impl<I: Interface, M: RemoteMessage> WorkflowCall<I, M> {
         self.start(id).await?.result().await
     }
 
-    /// Starts it together with the events of `from`, as [`Live::send`] sends. If the id is taken, nothing starts.
+    /// Starts it together with the events of `from`, as [`Live::send`] sends. If other work has the id, that is logged and listed among the failed sends.
     ///
     /// Callers can wait at once for a workflow that an entity starts on itself. One of another entity is not found until the start has arrived.
     pub fn send<E: Entity>(self, id: &str, from: &mut Live<'_, E>) {
-        let to = self.to.entity_name().ok_or(Cause::NoSuchActor);
-        let posted = to.and_then(|to| {
-            let (input, _) = stored(&self.message)?;
-            let to =
-                name_of(kind_of(to), id_of(to)).filter(|_| is_label(id) && input.len() <= VALUE_BYTES_MAX);
-            let operation = WorkflowOperation::Start { workflow: M::ID.to_owned(), input };
-            Ok(request_to(&to.ok_or(Cause::TooLarge)?, id, operation))
-        });
-        match posted {
-            Ok(posted) => from.turn.actions.push(EntityAction::Send(posted)),
-            Err(cause) => from.turn.fault = Some(cause),
-        }
+        let start = |input| WorkflowOperation::Start { workflow: M::ID.to_owned(), input };
+        post(from.turn, self.to.entity_name(), id, stored(&self.message).map(|(input, _)| input), &start);
     }
 }
 
@@ -124,7 +145,26 @@ impl<M: RemoteMessage> WorkflowHandle<M> {
         self.raw.signal(name, value).await
     }
 
-    /// Lets the next step fail, once.
+    /// As [`WorkflowHandle::signal`], with the type that the workflow waits for.
+    ///
+    /// # Errors
+    /// As [`RawWorkflow::signal`].
+    pub async fn notify<T: Serialize>(
+        &self,
+        signal: WorkflowSignal<T>,
+        value: T,
+    ) -> Result<(), WorkflowError> {
+        self.signal(signal.name(), value).await
+    }
+
+    /// Sends a signal together with the events of `from`. If it cannot count, that is logged and listed among the failed sends.
+    pub fn send<T: Serialize, E: Entity>(&self, signal: WorkflowSignal<T>, value: T, from: &mut Live<'_, E>) {
+        let value = if is_label(signal.name()) { encoded(&value) } else { Err(Cause::TooLarge) };
+        let signal = |value| WorkflowOperation::Signal { step: signal.name().to_owned(), value };
+        post(from.turn, self.raw.entity.as_ref().map(|to| &to.name), self.raw.id(), value, &signal);
+    }
+
+    /// Lets running steps finish, and then fails all others that the workflow awaits.
     ///
     /// # Errors
     /// As [`RawWorkflow::cancel`].
@@ -142,5 +182,24 @@ impl<M: RemoteMessage> WorkflowHandle<M> {
 impl<M> Clone for WorkflowHandle<M> {
     fn clone(&self) -> Self {
         Self { raw: self.raw.clone(), message: PhantomData }
+    }
+}
+
+/// Adds a request with a value to the sends of a turn, or fails the turn.
+fn post(
+    turn: &mut EntityTurn,
+    to: Option<&EntityName>,
+    id: &str,
+    value: Result<Bytes, Cause>,
+    operation: &dyn Fn(Bytes) -> WorkflowOperation,
+) {
+    let posted = to.ok_or(Cause::NoSuchActor).and_then(|to| {
+        let value = value?;
+        let to = name_of(kind_of(to), id_of(to)).filter(|_| is_label(id) && value.len() <= VALUE_BYTES_MAX);
+        Ok(request_to(&to.ok_or(Cause::TooLarge)?, id, operation(value)))
+    });
+    match posted {
+        Ok(posted) => turn.actions.push(EntityAction::Send(posted)),
+        Err(cause) => turn.fault = Some(cause),
     }
 }

@@ -1,0 +1,169 @@
+//! The function's side of a step: enters it, takes its result, and reports its drop.
+
+use std::any::type_name;
+use std::future::{pending, poll_fn};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker, ready};
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use serde::de::DeserializeOwned;
+
+use crate::scope::DecodeGuard;
+use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
+use crate::services::entities::workflows::error::{CallError, StepError};
+use crate::services::entities::workflows::pending::{
+    CallPermit, Observation, PendingStep, PollState, SharedScope, StepAction, StepPhase, StepPolicy,
+    StepTrace,
+};
+use crate::services::entities::workflows::step_record::StepResult;
+use crate::services::entities::workflows::wakers::CallWaker;
+use crate::telemetry::TraceContext;
+use crate::wire::decode;
+
+/// A step for as long as the function awaits it.
+pub(super) struct AwaitedStep<'a> {
+    scope: &'a SharedScope,
+    pub(super) name: String,
+}
+
+impl<'a> AwaitedStep<'a> {
+    pub(super) fn enter(
+        scope: &'a SharedScope,
+        name: String,
+        action: StepAction,
+        policy: StepPolicy,
+    ) -> Self {
+        let mut steps = scope.steps.borrow_mut();
+        if !is_label(&name) {
+            steps.fault.get_or_insert(format!("a step's name has {LABEL_RULE}, unlike {name:?}"));
+        } else if steps.taken.contains(&name) || steps.by_name.contains_key(&name) {
+            steps.fault.get_or_insert(format!("two steps are called {name:?}: in a loop, add the index"));
+        } else {
+            steps.entered += 1;
+            let step = PendingStep {
+                number: steps.entered,
+                reached_at: steps.position,
+                action,
+                policy,
+                is_cancellable: steps.is_cancellable(policy.cancel),
+                is_first_attempt: false,
+                phase: StepPhase::Idle,
+                polling: PollState::Polled,
+                permit: CallPermit::default(),
+                waker: None,
+                trace: TraceContext::current().map(|parent| Box::new(StepTrace::Entered(parent))),
+            };
+            steps.by_name.insert(name.clone(), step);
+            steps.changed.push(name.clone());
+        }
+        Self { scope, name }
+    }
+
+    pub(super) fn result(&self) -> impl Future<Output = StepResult> {
+        poll_fn(|context| self.poll_result(context))
+    }
+
+    pub(super) async fn value<T: DeserializeOwned>(self) -> Result<T, StepError> {
+        Ok(self.decoded(&self.result().await?).await)
+    }
+
+    pub(super) async fn decoded<T: DeserializeOwned>(&self, bytes: &[u8]) -> T {
+        let mut node = Some(self.scope.node.clone());
+        let bound = DecodeGuard::enter(&mut node, None);
+        let value = decode(bytes, usize::MAX);
+        drop(bound);
+        match value {
+            Ok(value) => value,
+            Err(error) => {
+                let reason = format!("its stored result is no {}: {error}", type_name::<T>());
+                pause(self.scope, &self.name, &reason).await
+            }
+        }
+    }
+
+    /// Ready once an attempt may begin, with the waker for it. `None` once the step has a result.
+    pub(super) fn poll_permit(&self, context: &Context<'_>) -> Poll<Option<Waker>> {
+        self.poll(context, |step| {
+            if matches!(step.phase, StepPhase::Offered(_)) {
+                return Poll::Ready(None);
+            }
+            if step.phase != StepPhase::Allowed {
+                return Poll::Pending;
+            }
+            let waker =
+                Arc::new(CallWaker { step: self.name.clone(), task: self.scope.wake_flag.clone() }).into();
+            let acquire = || self.scope.resources.calls.clone().acquire_owned().boxed_local();
+            let queued = step.permit.queued.get_or_insert_with(acquire);
+            let held = ready!(queued.poll_unpin(&mut Context::from_waker(&waker))).ok();
+            (step.permit, step.phase) = (CallPermit { queued: None, held }, StepPhase::Running);
+            Poll::Ready(Some(waker))
+        })
+    }
+
+    /// Call it before each poll of an attempt. One that had stalled goes on even without a permit, because it may have its result.
+    pub(super) fn poll_attempt(&self, context: &Context<'_>) -> Poll<()> {
+        self.poll(context, |step| {
+            if step.permit.held.is_none() {
+                step.permit.held = self.scope.resources.calls.clone().try_acquire_owned().ok();
+            }
+            Poll::Ready(())
+        })
+    }
+
+    pub(super) fn attempted(&self, result: Result<Bytes, CallError>) {
+        let mut steps = self.scope.steps.borrow_mut();
+        if let Some(step) = steps.by_name.get_mut(&self.name) {
+            (step.phase, step.permit) = (StepPhase::Attempted(result), CallPermit::default());
+        }
+        steps.changed.push(self.name.clone());
+    }
+
+    fn poll_result(&self, context: &Context<'_>) -> Poll<StepResult> {
+        let result = ready!(self.poll(context, |step| {
+            let StepPhase::Offered(result) = &step.phase else { return Poll::Pending };
+            let result = result.clone();
+            step.phase = StepPhase::Taken;
+            Poll::Ready(result)
+        }));
+        let mut steps = self.scope.steps.borrow_mut();
+        steps.has_taken_cancel |= result.as_ref().is_err_and(StepError::is_cancelled);
+        steps.taken.insert(self.name.clone());
+        steps.observed.push(Observation::Taken(self.name.clone()));
+        Poll::Ready(result)
+    }
+
+    /// Notes that the function polls the step. After a fault it is never ready.
+    fn poll<T>(&self, context: &Context<'_>, find: impl FnOnce(&mut PendingStep) -> Poll<T>) -> Poll<T> {
+        let steps = &mut *self.scope.steps.borrow_mut();
+        let step = steps.by_name.get_mut(&self.name).filter(|_| steps.fault.is_none());
+        let Some(step) = step else { return Poll::Pending };
+        step.waker = Some(context.waker().clone());
+        if std::mem::replace(&mut step.polling, PollState::Polled) == PollState::Stalled {
+            steps.changed.push(self.name.clone());
+        }
+        find(step)
+    }
+}
+
+impl Drop for AwaitedStep<'_> {
+    fn drop(&mut self) {
+        // The step's closure is dropped after the borrows, because it may hold anything.
+        let step = self.scope.steps.borrow_mut().by_name.remove(&self.name);
+        let Some(step) = step.filter(|step| step.phase != StepPhase::Taken) else { return };
+        let mut steps = self.scope.steps.borrow_mut();
+        if matches!(step.phase, StepPhase::Running | StepPhase::Attempted(_)) {
+            // The function may enter the call again.
+            steps.doubtful_before = u64::MAX;
+        }
+        if step.number <= steps.awaited {
+            steps.observed.push(Observation::Dropped(std::mem::take(&mut self.name)));
+        }
+    }
+}
+
+/// Pauses the workflow, which drops its function.
+pub(super) async fn pause<T>(scope: &SharedScope, step: &str, reason: &str) -> T {
+    scope.steps.borrow_mut().fault.get_or_insert(format!("step {step:?}: {reason}"));
+    pending().await
+}

@@ -1,0 +1,71 @@
+//! Starts and cancels child workflows, and continues a workflow with an empty history.
+
+use bytes::Bytes;
+
+use crate::services::entities::persistence::annotations::trace_of_sends;
+use crate::services::entities::persistence::change::EntityAction;
+use crate::services::entities::persistence::side_records::SideRecord;
+use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, request_to};
+use crate::services::entities::workflows::history::{HistoryEntry, ParentStep};
+use crate::services::entities::workflows::messages::WorkflowOperation;
+use crate::services::entities::workflows::pending::WorkflowStart;
+use crate::services::entities::workflows::step_record::{StepChange, StepState};
+
+impl Execution {
+    /// The child's id is the step's key. So its calls keep their keys after a restore.
+    pub(super) fn start_child(
+        &mut self,
+        step: String,
+        WorkflowStart { entity, workflow, input }: WorkflowStart,
+    ) {
+        let start = WorkflowOperation::StartChild {
+            workflow: workflow.to_owned(),
+            input,
+            parent: self.parent_step(&step),
+        };
+        self.send_to_child(&entity, &step, start);
+        let trace = self.step_span(&step).and_then(|span| trace_of_sends(1, span.context()));
+        self.changes.extend(trace);
+        self.record(HistoryEntry::Step(step, StepChange::Child { entity, is_cancelled: false }));
+    }
+
+    /// Does nothing unless the step has a child that runs.
+    pub(super) fn cancel_child(&mut self, step: String) {
+        let StepState::Child { entity, is_cancelled: false } = self.history.state_of(&step) else { return };
+        let (entity, parent) = (entity.clone(), self.parent_step(&step));
+        self.send_to_child(&entity, &step, WorkflowOperation::CancelChild { parent });
+        self.record(HistoryEntry::Step(step, StepChange::Child { entity, is_cancelled: true }));
+    }
+
+    /// Begins the next run. It gets a cancel that has come, and as many early signals as fit beside its arguments.
+    pub(super) fn continue_as(&mut self, input: Bytes, env: &ExecutionEnv<'_>) {
+        let (mut room, mut early) = (env.value_bytes_max, Vec::new());
+        for (name, step) in &mut self.history.steps {
+            let size = |value: &Bytes| name.len() + value.len() + 64;
+            if let Some((position, value)) = step.signal.take_if(|(_, value)| size(value) <= room) {
+                room -= size(&value);
+                early.push((position, name.clone(), value));
+            }
+        }
+        early.sort();
+        self.close_signals(env);
+        self.history.begin_run(input);
+        for (_, name, value) in early {
+            self.history.apply(HistoryEntry::Step(name, StepChange::Signalled(value)));
+        }
+        self.task = None;
+        // That removes its timers.
+        self.change(SideRecord::Open, EntityAction::Delete);
+        self.save();
+    }
+
+    fn send_to_child(&mut self, entity: &str, step: &str, operation: WorkflowOperation) {
+        let id = self.name.key(self.history.run.number, step);
+        self.change(SideRecord::Open, EntityAction::Send(request_to(entity, &id, operation)));
+    }
+
+    fn parent_step(&self, step: &str) -> Box<ParentStep> {
+        let (entity, id) = (self.name.entity().to_owned(), self.name.id().to_owned());
+        Box::new(ParentStep { entity, id, nonce: self.history.nonce, step: step.to_owned() })
+    }
+}

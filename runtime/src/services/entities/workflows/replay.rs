@@ -1,0 +1,212 @@
+//! Compares what a function observes with its history, and finds the changes of a program that are unsafe for this workflow.
+//!
+//! A function is *behind* until it has repeated all of its history, and a step that it begins meanwhile is *inserted*. An added step looks
+//! like the first step of another branch. So a new error or a newly decided race is a *doubt*, after which a function that is behind
+//! may only replay.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use crate::services::entities::workflows::history::WorkflowHistory;
+use crate::services::entities::workflows::pending::{MARKER_PREFIX, Observation, PendingSteps};
+use crate::services::entities::workflows::step_record::{ReplayRank, StepRecord, StepState};
+
+#[derive(Default)]
+pub(super) struct Replay {
+    /// The results that the function has yet to take, and the steps with an effect that it has yet to enter.
+    unreached: BTreeMap<ReplayRank, String>,
+    /// Those of them that the program has removed, or moved behind the place where it waits.
+    passed: BTreeMap<ReplayRank, String>,
+    /// The losers of races, with how often the function has yet to drop them. Until then they neither begin nor get a result.
+    losers: BTreeMap<String, u32>,
+    /// The highest place among the results that were replayed.
+    place: u64,
+    doubt: Option<Doubt>,
+    has_checked_errors: bool,
+    /// Whether the result on offer comes before others that the history has first.
+    pub(super) is_offer_early: bool,
+    /// For the history, once no doubt is left.
+    pub(super) unrecorded: VecDeque<(String, ReplayNote)>,
+}
+
+/// What the history has to learn about a step.
+pub(super) enum ReplayNote {
+    /// With its place, if it belongs before results that are recorded.
+    Taken(Option<u64>),
+    /// With the step whose result caused that.
+    Dropped(Option<String>),
+    Patched(Option<u64>),
+    Passed,
+}
+
+struct Doubt {
+    step: String,
+    /// Whether the step's result is new, and so may have decided a recorded race again.
+    is_new: bool,
+    /// Whether it has.
+    is_certain: bool,
+}
+
+impl Replay {
+    pub(super) fn of(history: &WorkflowHistory) -> Self {
+        let mut replay = Self::default();
+        for (name, step) in &history.steps {
+            if let Some(rank) = rank_of(history, step).filter(|rank| rank.position > history.skippable) {
+                let steps = if step.trail.is_passed { &mut replay.passed } else { &mut replay.unreached };
+                steps.insert(rank, name.clone());
+            }
+            replay.losers.extend((step.trail.losses > 0).then(|| (name.clone(), step.trail.losses)));
+        }
+        replay
+    }
+
+    pub(super) fn is_loser(&self, step: &str) -> bool {
+        self.losers.contains_key(step)
+    }
+
+    pub(super) fn is_behind(&self, history: &WorkflowHistory) -> bool {
+        history.run.is_observed && (!self.unreached.is_empty() || self.open_races(history).next().is_some())
+    }
+
+    /// Whether a result should wait for inserted steps, behind which the function may find an older one.
+    pub(super) fn is_early(&self, step: &str, history: &WorkflowHistory, steps: &PendingSteps) -> bool {
+        if !self.is_behind(history) {
+            return false;
+        }
+        let trail = history.trail_of(step);
+        let Some(rank) = trail.taken else { return !trail.is_inserted };
+        let is_new = |name: &String| {
+            let trail = history.trail_of(name);
+            !trail.is_established() && trail.taken.is_none() && !self.is_loser(name)
+        };
+        self.unreached.range(..rank).next().is_some() && steps.by_name.keys().any(is_new)
+    }
+
+    /// The function has entered a step. Without observations, a stored value may be that of a loser, which it never takes.
+    pub(super) fn enter(&mut self, history: &WorkflowHistory, step: &StepRecord) {
+        if step.trail.taken.is_none() && (history.run.is_observed || !step.has_failed()) {
+            self.reach(history, step);
+        }
+    }
+
+    pub(super) fn reach(&mut self, history: &WorkflowHistory, step: &StepRecord) {
+        if let Some(rank) = rank_of(history, step) {
+            self.unreached.remove(&rank);
+            self.passed.remove(&rank);
+        }
+    }
+
+    /// Takes what the function did between two waits.
+    pub(super) fn observe(&mut self, observed: impl Iterator<Item = Observation>, history: &WorkflowHistory) {
+        let (mut winner, mut is_doubtful) = (None, std::mem::take(&mut self.is_offer_early));
+        let (mut has_old_loser, mut has_new_loser) = (false, false);
+        for observation in observed {
+            match observation {
+                Observation::Taken(_) if !history.run.is_observed => {}
+                Observation::Taken(name) => {
+                    let step = history.record_of(&name);
+                    is_doubtful |= step.trail.taken.is_none() && step.has_failed();
+                    self.take(name.clone(), ReplayNote::Taken, history);
+                    winner = Some(name);
+                }
+                Observation::Patched(name) => self.take(name, ReplayNote::Patched, history),
+                Observation::Dropped(name) => match self.losers.remove(&name) {
+                    None => {
+                        has_new_loser = true;
+                        self.unrecorded.push_back((name, ReplayNote::Dropped(winner.clone())));
+                    }
+                    Some(left) => {
+                        has_old_loser = true;
+                        is_doubtful |=
+                            left == 1 && self.unreached.contains_key(&history.trail_of(&name).lost_to);
+                        self.losers.extend((left > 1).then_some((name, left - 1)));
+                    }
+                },
+            }
+        }
+        if let Some(step) = winner.filter(|_| is_doubtful || has_new_loser) {
+            let trail = history.trail_of(&step);
+            let is_new = trail.taken.is_none();
+            let is_certain = is_new && has_old_loser && has_new_loser && trail.arrived > history.skippable;
+            self.doubt.get_or_insert(Doubt { step, is_new, is_certain });
+        }
+    }
+
+    /// The function has nothing more to replay for now. Fails with what it would skip by going on.
+    pub(super) fn leave(&mut self, history: &WorkflowHistory, steps: &PendingSteps) -> Result<(), String> {
+        if !std::mem::replace(&mut self.has_checked_errors, true) {
+            let is_taken = |step: &StepRecord| step.has_failed() && history.rank_taken(step).is_some();
+            if let Some(step) = self.unreached.values().find(|name| is_taken(history.record_of(name))) {
+                return Err(format!("it would go on without the error of step {step:?}"));
+            }
+        }
+        let is_marker = |name: &&String| name.starts_with(MARKER_PREFIX);
+        let unreached = self.unreached.values().find(|name| !is_marker(name));
+        if let (Some(marker), Some(step)) = (self.unreached.values().next().filter(is_marker), unreached) {
+            return Err(format!("it reaches neither {marker:?} nor step {step:?}"));
+        }
+        if let Some(Doubt { step, is_new, is_certain }) = self.doubt.take() {
+            if let Some(missed) = unreached.or_else(|| self.open_races(history).next().filter(|_| is_new)) {
+                return Err(format!(
+                    "step {step:?} fails or wins a race before the replay has reached step {missed:?}"
+                ));
+            }
+            if is_certain {
+                return Err(format!("step {step:?} would win a race that was decided before"));
+            }
+        }
+        if self.is_behind(history) && self.has_caught_up(history, steps) {
+            let names: Vec<_> = self.unreached.values().chain(self.open_races(history)).cloned().collect();
+            self.unrecorded.extend(names.into_iter().map(|name| (name, ReplayNote::Passed)));
+            self.passed.append(&mut self.unreached);
+        }
+        Ok(())
+    }
+
+    /// A step that may have had an effect of which the function does not know.
+    pub(super) fn hidden_effect(&self, history: &WorkflowHistory) -> Option<&String> {
+        let has_effect = |step: &StepRecord| !history.run.is_observed || step.may_have_had_effect();
+        self.unreached.values().chain(self.passed.values()).find(|name| has_effect(history.record_of(name)))
+    }
+
+    fn take(&mut self, name: String, note: fn(Option<u64>) -> ReplayNote, history: &WorkflowHistory) {
+        let step = history.record_of(&name);
+        if let Some(rank) = history.rank_taken(step) {
+            self.place = self.place.max(rank.place);
+            self.reach(history, step);
+        } else {
+            self.unrecorded.push_back((name, note(self.is_behind(history).then_some(self.place))));
+        }
+    }
+
+    fn open_races<'a>(&'a self, history: &'a WorkflowHistory) -> impl Iterator<Item = &'a String> {
+        self.losers.keys().filter(|name| {
+            let trail = history.trail_of(name);
+            !trail.is_passed && trail.lost_to.position > history.skippable
+        })
+    }
+
+    /// Whether the function waits where an earlier one did. A loser that was pinned, and so never dropped, is no such place.
+    fn has_caught_up(&self, history: &WorkflowHistory, steps: &PendingSteps) -> bool {
+        let entered = || steps.by_name.keys();
+        if steps.by_name.is_empty()
+            || entered().any(|name| self.is_loser(name) || !history.trail_of(name).is_established())
+        {
+            return false;
+        }
+        let last_begun = entered().map(|name| history.trail_of(name).begun).max();
+        let is_left = |(name, step): (&String, &StepRecord)| {
+            step.trail.is_awaited() && !step.trail.is_passed && !steps.by_name.contains_key(name)
+        };
+        self.unreached.keys().all(|rank| Some(rank.position) < last_begun)
+            || !history.steps.iter().any(is_left)
+    }
+}
+
+/// Where the replay has to reach a step, if it has to.
+fn rank_of(history: &WorkflowHistory, step: &StepRecord) -> Option<ReplayRank> {
+    if !history.run.is_observed && matches!(&step.state, StepState::Done(_, Ok(value)) if value.is_empty()) {
+        return None;
+    }
+    let is_under_way = step.trail.is_awaited() && step.trail.has_effect;
+    history.rank_taken(step).or(is_under_way.then_some(ReplayRank::at(step.trail.begun)))
+}

@@ -1,0 +1,238 @@
+//! Races, cancels and failures of one workflow whose program changes, in the test kit.
+
+use std::cell::Cell;
+use std::pin::pin;
+use std::time::Duration;
+
+use futures_util::future::{Either, LocalBoxFuture, join, select, try_join};
+use synod::prelude::*;
+use synod::services::entities::{TestEntity, TestWorkflow, WorkflowStatus};
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+type Flow = Workflow<Script>;
+type Program = fn(Flow) -> LocalBoxFuture<'static, Result<(), StepError>>;
+type Run = TestWorkflow<Script, ScriptWork>;
+
+thread_local! {
+    static PROGRAM: Cell<Option<Program>> = const { Cell::new(None) };
+    static EDIT: Cell<&'static str> = const { Cell::new("") };
+}
+
+#[derive(Default, Serialize, Deserialize)]
+struct Script(Vec<String>);
+
+#[entity("script")]
+impl Script {
+    fn apply(&mut self, effect: String) {
+        self.0.push(effect);
+    }
+
+    async fn work(flow: Workflow<Self>) -> Result<(), StepError> {
+        PROGRAM.get().unwrap()(flow).await
+    }
+}
+
+fn start(program: Program) -> Run {
+    PROGRAM.set(Some(program));
+    EDIT.set("");
+    TestEntity::<Script>::new("1").start(|it| it.work())
+}
+
+fn deploy(run: &mut Run, edit: &'static str) {
+    EDIT.set(edit);
+    run.restart();
+}
+
+fn effects(run: &mut Run) -> String {
+    run.entity().state().0.join(" ")
+}
+
+async fn effect(flow: &Flow, name: &'static str) -> Result<(), StepError> {
+    flow.change(name, move |it| it.persist(name.to_owned())).await
+}
+
+async fn call(flow: &Flow, name: &str) -> Result<(), StepError> {
+    flow.call(name, async |_| Ok(())).await
+}
+
+/// Payment and deadline race, after a mail during which both may come. The deadline is polled first.
+async fn order(flow: Flow, is_loser_kept: bool) -> Result<(), StepError> {
+    let mut paid = pin!(async {
+        match EDIT.get() {
+            "call before" => call(&flow, "new").await?,
+            "wait before" => flow.sleep("new", 9 * HOUR).await?,
+            "no winner" => std::future::pending().await,
+            _ => {}
+        }
+        flow.signal::<()>("paid", 9 * HOUR).await?;
+        if EDIT.get() == "call after" { call(&flow, "new").await } else { Ok(()) }
+    });
+    let mut deadline = Box::pin(flow.sleep("deadline", HOUR));
+    select(select(&mut deadline, &mut paid), std::future::ready(())).await;
+    call(&flow, "mail").await?;
+    let is_paid = matches!(select(&mut deadline, paid).await, Either::Right(_));
+    let _kept = is_loser_kept.then_some(deadline);
+    effect(&flow, if is_paid { "ship" } else { "refund" }).await?;
+    flow.sleep("rest", 20 * HOUR).await
+}
+
+#[test]
+fn a_race_keeps_its_winner_or_the_workflow_pauses() {
+    let (dropped, kept): (Program, Program) =
+        (|it| Box::pin(order(it, false)), |it| Box::pin(order(it, true)));
+    for (edit, pauses) in [
+        ("", [false; 2]),
+        ("call before", [false; 2]),
+        ("call after", [false; 2]),
+        ("wait before", [false, true]),
+        ("no winner", [true; 2]),
+    ] {
+        for (program, pauses) in [dropped, kept].into_iter().zip(pauses) {
+            let mut run = start(program);
+            run.signal("paid", ()).unwrap();
+            run.advance(2 * HOUR).unwrap();
+            run.complete("mail", ());
+            deploy(&mut run, edit);
+            if edit.starts_with("call") {
+                run.complete("new", ());
+                run.restart();
+            }
+            run.advance(30 * HOUR).unwrap();
+            assert_eq!(run.pause_reason().is_some(), pauses, "{edit}: {:?}", run.pause_reason());
+            deploy(&mut run, "");
+            let _ended = run.resume();
+            assert_eq!(
+                (effects(&mut run).as_str(), run.status()),
+                ("ship", WorkflowStatus::Done(())),
+                "{edit}"
+            );
+        }
+    }
+}
+
+async fn saga(flow: Flow) -> Result<(), StepError> {
+    let (flow, undo) = (flow.strict(), flow.without_cancel());
+    let has_check = EDIT.get() == "check" || (EDIT.get() == "patched" && flow.patched("check"));
+    if has_check && let Err(error) = call(&flow, "check").await {
+        effect(&undo, "reject").await?;
+        return Err(error);
+    }
+    if EDIT.get() != "no charge" {
+        effect(&flow, "charge").await?;
+    }
+    flow.sleep("cool off", HOUR).await?;
+    select(pin!(flow.sleep("soon", HOUR)), pin!(flow.sleep("late", 2 * HOUR))).await;
+    effect(&flow, "ship").await
+}
+
+#[test]
+fn a_failure_never_hides_a_finished_effect() {
+    let mut run = start(|it| Box::pin(saga(it)));
+    deploy(&mut run, "check");
+    run.fail("check", CallError::permanent("refused"));
+    run.cancel().unwrap();
+    assert_eq!((effects(&mut run).as_str(), run.status()), ("charge", WorkflowStatus::Paused));
+
+    let mut run = start(|it| Box::pin(saga(it)));
+    deploy(&mut run, "no charge");
+    run.cancel().unwrap();
+    assert!(run.pause_reason().unwrap().contains("fails without reaching step \"charge\""));
+    run.resume().unwrap();
+    assert!(matches!(run.status(), WorkflowStatus::Failed(error) if error.is_cancelled()));
+}
+
+#[test]
+fn a_removed_step_and_a_patch_do_not_pause() {
+    for edit in ["no charge", "patched"] {
+        let mut run = start(|it| Box::pin(saga(it)));
+        for _ in 0..3 {
+            deploy(&mut run, edit);
+            run.advance(HOUR).unwrap();
+        }
+        assert_eq!((effects(&mut run).as_str(), run.status()), ("charge ship", WorkflowStatus::Done(())));
+    }
+    let mut new = TestEntity::<Script>::new("2").start(|it| it.work());
+    for edit in ["patched", "check"] {
+        deploy(&mut new, edit);
+        assert_eq!(new.waiting_for(), ["check"], "{edit}");
+    }
+    EDIT.set("patched");
+    let mut new = TestEntity::<Script>::new("3").start(|it| it.work());
+    deploy(&mut new, "");
+    assert_eq!(new.status(), WorkflowStatus::Paused, "a roll-back takes the old path too");
+}
+
+#[test]
+fn a_cancel_fails_every_wait_after_running_steps_have_ended() {
+    let mut run = start(|flow| {
+        Box::pin(async move {
+            let is_charged = Cell::new(false);
+            let charge = async {
+                call(&flow, "charge").await?;
+                is_charged.set(true);
+                effect(&flow, "ship").await
+            };
+            let (first, second) = join(try_join(flow.sleep("a", HOUR), charge), flow.sleep("b", HOUR)).await;
+            assert!(is_charged.get() && first.is_err() && second.is_err());
+            effect(&flow.strict(), "strict").await.unwrap_err();
+            effect(&flow, "refund").await
+        })
+    });
+    run.cancel().unwrap();
+    run.restart();
+    run.complete("charge", ());
+    assert_eq!((effects(&mut run).as_str(), run.status()), ("refund", WorkflowStatus::Done(())));
+}
+
+#[test]
+fn a_fan_out_keeps_its_limit_and_starts_nothing_after_a_cancel() {
+    let mut run = start(|flow| {
+        Box::pin(async move {
+            let results = flow.fan_out(0..9, 2, async |n| call(&flow, &n.to_string()).await).await;
+            let outcomes = results
+                .iter()
+                .map(|it| it.as_ref().map_or_else(|it| if it.is_cancelled() { 'c' } else { 'f' }, |()| 'o'));
+            Err(StepError::new(String::from_iter(outcomes)))
+        })
+    });
+    run.fail("1", CallError::permanent("declined"));
+    assert_eq!(run.waiting_for(), ["0", "2"]);
+    run.cancel().unwrap();
+    run.complete("2", ());
+    run.restart();
+    run.complete("0", ());
+    assert_eq!(run.status(), WorkflowStatus::Failed(StepError::new("ofocccccc")));
+}
+
+#[test]
+fn a_dropped_step_keeps_its_deadline_and_takes_signals_only_while_it_is_entered() {
+    let program: Program = |flow| {
+        Box::pin(async move {
+            for round in 0.. {
+                let (paid, tick) =
+                    (flow.signal::<u64>("paid", 5 * HOUR), flow.sleep(format!("tick {round}"), 2 * HOUR));
+                if matches!(select(pin!(paid), pin!(tick)).await, Either::Left(_)) {
+                    break;
+                }
+                call(&flow, &format!("mail {round}")).await?;
+            }
+            Ok(())
+        })
+    };
+    let (mut paid, mut late) = (start(program), start(program));
+    for run in [&mut paid, &mut late] {
+        for mail in ["mail 0", "mail 1"] {
+            run.advance(2 * HOUR).unwrap();
+            assert_eq!(run.signal("paid", 1), Err(WorkflowError::TooLate));
+            run.complete(mail, ());
+            run.restart();
+        }
+    }
+    late.advance(HOUR).unwrap();
+    assert_eq!(
+        [2, 2, 3].map(|value| paid.signal("paid", value)),
+        [Ok(()), Ok(()), Err(WorkflowError::TooLate)]
+    );
+    assert_eq!([paid.status(), late.status()], [WorkflowStatus::Done(()), WorkflowStatus::Done(())]);
+}
