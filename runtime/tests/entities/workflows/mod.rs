@@ -3,6 +3,7 @@
 mod composition;
 mod deploys;
 mod failures;
+mod generated;
 pub(crate) mod job;
 mod steps;
 mod sweep;

@@ -1,0 +1,280 @@
+//! Checks the record of one case against the guarantees of workflows.
+//!
+//! Results count as committed if the workflow ended with them, an operator saw them, or a durable effect came after them.
+
+use synod::prelude::Outcome;
+use synod::services::entities::StepReport;
+
+use super::cancel_rules::{broken_cancel_rule, earliest_end_ms};
+use super::generator::{DEPLOY_MS, Scenario};
+use super::interpreter::{Interpreter, Path};
+use super::program::{Action, Attempts, Case, Edit, Form, Statement, statements};
+use super::record::{End, Inspection, Record, Run, Seen, SentSignal, is_exhaustion, is_limit};
+
+#[derive(Clone, Debug)]
+pub(super) struct Violation {
+    pub(super) rule: &'static str,
+    pub(super) details: String,
+}
+
+type Verdict = Result<(), Violation>;
+
+/// Gives what the workflow did, unless an edit has paused it for good.
+pub(super) fn check(scenario: Scenario, case: &Case, record: &Record) -> Result<Option<Path>, Violation> {
+    let is_patch = statements(&case.version(1)).iter().any(|it| matches!(it.form, Form::Patched));
+    let has_both = (0..2).all(|version| record.runs.iter().any(|run| run.version == version));
+    let checker =
+        Checker { scenario, case, record, is_edited: has_both && !case.edits.is_empty() && !is_patch };
+    let old = checker.committed_before_deploy();
+    checker.pauses(&old)?;
+    checker.repeats()?;
+    require(record.end != End::Hangs, "no workflow hangs", &"")?;
+    let (End::Done(last) | End::Failed(last)) = record.end else { return Ok(None) };
+    let last = &record.runs[last];
+    let path = checker.interpret(last, last.taken.len());
+    let taken = path.visits.iter().filter(|visit| visit.seen.is_some()).count();
+    let ending = (last.taken.len(), last.taken.len(), matches!(record.end, End::Failed(_)));
+    require((taken, path.end, path.fails) == ending, "the interpreter ends alike", &path.visits)?;
+    checker.effects(last, &path)?;
+    checker.results(&path)?;
+    if scenario.is_upgrading {
+        return Ok(Some(path));
+    }
+    checker.deploy(&old, &path)?;
+    if !checker.is_edited {
+        let noticed = Interpreter::new(last, last.taken.len()).cancelled;
+        for visit in path.visits.iter().filter_map(|visit| path.last_visit(&visit.name)) {
+            broken_cancel_rule(record, visit, noticed).map_or(Ok(()), |rule| require(false, rule, visit))?;
+        }
+    }
+    record.signals.iter().try_for_each(|sent| checker.signal(sent, last, &path))?;
+    if !checker.is_edited && !case.continues {
+        record.inspections.iter().try_for_each(|it| checker.inspection(it, last, &path))?;
+    }
+    let is_new = record.runs.iter().all(|run| run.version == 1) && case.start_ms > DEPLOY_MS;
+    require(!is_new || last.patches.values().all(|it| *it), "a new workflow is patched", &"")?;
+    require(!record.has_open_child, "no child outlasts its step", &"")?;
+    Ok(Some(path))
+}
+
+fn require(holds: bool, rule: &'static str, details: &dyn std::fmt::Debug) -> Verdict {
+    if holds { Ok(()) } else { Err(Violation { rule, details: format!("{details:?}") }) }
+}
+
+struct Checker<'a> {
+    scenario: Scenario,
+    case: &'a Case,
+    record: &'a Record,
+    /// Whether two different programs ran. Edits behind `patched` keep all guarantees of unchanged code.
+    is_edited: bool,
+}
+
+impl Checker<'_> {
+    fn interpret(&self, run: &Run, count: usize) -> Path {
+        let (interpreter, program) = (Interpreter::new(run, count), self.case.version(run.version));
+        let path = interpreter.block(&program, "", 0);
+        if self.case.continues { path.then(|now| interpreter.block(&program, "+", now)) } else { path }
+    }
+
+    /// What the first version did with the results that are known to be committed.
+    fn committed_before_deploy(&self) -> Path {
+        let Record { runs, effects, inspections, .. } = self.record;
+        let by_effects = effects.iter().filter(|it| it.is_durable).map(|it| (&runs[it.run], it.after));
+        let by_operator = inspections.iter().filter_map(|inspection| {
+            runs.iter().find_map(|run| Some((run, shown_results(inspection, run)?)))
+        });
+        if !self.is_edited {
+            return Path::default();
+        }
+        let most = by_operator.chain(by_effects).filter(|(run, _)| run.version == 0).max_by_key(|it| it.1);
+        most.map(|(run, count)| self.interpret(run, count)).unwrap_or_default()
+    }
+
+    fn pauses(&self, old: &Path) -> Verdict {
+        let Self { case, record, .. } = self;
+        let is_unfinished = |id: u32| {
+            let mut names =
+                record.entered_ms.keys().filter(|it| it.split('.').next() == Some(&id.to_string()));
+            names.any(|name| old.last_visit(name).is_none_or(|visit| visit.seen.is_none()))
+        };
+        let removes_unfinished = matches!(case.edits[..], [(id, Edit::Remove)] if is_unfinished(id));
+        let may_pause = self.is_edited && (!case.is_harmless || removes_unfinished);
+        let rule =
+            if self.is_edited { "a harmless edit never pauses" } else { "unchanged code never pauses" };
+        for reason in &record.pauses {
+            let is_due = (is_limit(reason) && self.scenario.has_small_histories)
+                || (is_exhaustion(reason) && record.effects.iter().any(|effect| effect.fails));
+            require(is_due || may_pause, rule, reason)?;
+        }
+        require(record.end != End::StaysPaused || record.pause_for_edit().is_some(), "a resume goes on", &"")
+    }
+
+    fn repeats(&self) -> Verdict {
+        let durable = Vec::from_iter(self.record.effects.iter().filter(|effect| effect.is_durable));
+        for (at, effect) in durable.iter().enumerate() {
+            require(effect.key.is_some() || !effect.fails, "a panic changes no entity", effect)?;
+            for earlier in &durable[..at] {
+                let is_same_key = effect.key.is_some() && effect.key == earlier.key;
+                require(
+                    is_same_key == (effect.name == earlier.name),
+                    "a step has one effect or key",
+                    effect,
+                )?;
+                // A host that has lost its shard may still begin an attempt.
+                let finished = &self.record.runs[earlier.run].taken[..earlier.after];
+                let repeats = effect.action == Action::Call
+                    && effect.run >= earlier.run
+                    && finished.iter().any(|(name, _)| *name == effect.name);
+                require(!repeats, "no finished step repeats", effect)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Each effect is one of the interpreter's, and depends only on results that lasted.
+    fn effects(&self, last: &Run, path: &Path) -> Verdict {
+        for effect in self.record.effects.iter().filter(|effect| effect.is_durable) {
+            let run = &self.record.runs[effect.run];
+            if self.is_edited && run.version != last.version {
+                continue;
+            }
+            require(last.taken.starts_with(&run.taken[..effect.after]), "each replay sees the same", effect)?;
+            let is_entered =
+                path.visits.iter().any(|it| it.name == effect.name && it.entered == effect.after);
+            require(is_entered, "the interpreter has each effect", effect)?;
+        }
+        Ok(())
+    }
+
+    /// Each result tells the truth about its step.
+    fn results(&self, path: &Path) -> Verdict {
+        let record = self.record;
+        for visit in &path.visits {
+            match visit.seen {
+                None => {}
+                Some(Seen::Value(0)) if visit.step.action.is_wait() => {
+                    let was_signalled =
+                        record.runs.iter().any(|run| matches!(run.seen(&visit.name), Some(Seen::Value(1..))));
+                    let is_due = record.taken_ms[&visit.name] >= earliest_end_ms(record, visit);
+                    require(is_due || was_signalled, "no wait ends early", visit)?;
+                }
+                Some(Seen::Value(value)) if visit.step.action.is_wait() => {
+                    let sent = record.signals.iter().find(|sent| sent.signal.value == Some(value));
+                    require(
+                        sent.is_some_and(|it| it.signal.name == visit.name),
+                        "a signal has a sender",
+                        visit,
+                    )?;
+                }
+                Some(Seen::Value(value)) => {
+                    let effect = record.effects.get(value as usize).filter(|it| it.is_durable && !it.fails);
+                    require(
+                        effect.is_some_and(|it| it.name == visit.name),
+                        "a result has its effect",
+                        visit,
+                    )?;
+                }
+                Some(seen @ (Seen::Failed(outcome) | Seen::Cancelled(outcome))) => {
+                    let has_effect = record.effects_of(&visit.name).next().is_some();
+                    require(outcome == Outcome::Unknown || !has_effect, "NotExecuted has no effect", visit)?;
+                    // A child that is entered again was cancelled by the drop.
+                    let may_fail = visit.step.attempts == Attempts::FailAlways
+                        || (visit.step.action == Action::Child && visit.is_reentry);
+                    require(may_fail || seen != Seen::Failed(outcome), "a sound step does not fail", visit)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn deploy(&self, old: &Path, new: &Path) -> Verdict {
+        let was_resumed = self.record.pause_for_edit().is_some();
+        for visit in old.visits.iter().filter(|visit| visit.seen.is_some()) {
+            let again = new.last_visit(&visit.name);
+            let is_same = again.is_none_or(|it| it.seen.is_none() || it.seen == visit.seen);
+            require(is_same, "a deploy changes no result", visit)?;
+            let is_effect = matches!(visit.seen, Some(Seen::Value(_))) && !visit.step.action.is_wait();
+            let is_hidden = new.fails && is_effect && again.is_none();
+            require(was_resumed || !is_hidden, "no failure hides a finished effect", visit)?;
+        }
+        for (race, winner, _) in &old.winners {
+            let Some((.., time)) = new.winners.iter().find(|it| it.0 == *race && it.1 != *winner) else {
+                continue;
+            };
+            require(was_resumed || self.is_edited_pinned_race(race), "a deploy changes no winner", race)?;
+            let deciding = new.visits.iter().find(|visit| visit.left == *time && visit.seen.is_some());
+            let had_lost = deciding.and_then(|it| old.last_visit(&it.name)).is_some_and(|it| it.is_dropped());
+            require(!had_lost, "a recorded loser never wins", race)?;
+        }
+        Ok(())
+    }
+
+    /// A pinned future is not dropped when it loses. So a host cannot tell such a race with other steps from a join that replaced it.
+    fn is_edited_pinned_race(&self, race: &str) -> bool {
+        let is_it = |it: &&Statement| {
+            matches!(it.form, Form::Pinned(_)) && race.split(['.', ' ']).next() == Some(&it.id.to_string())
+        };
+        let race = statements(&self.case.program).into_iter().find(is_it);
+        let mut inner = race.iter().flat_map(|it| &it.blocks).flat_map(|it| statements(it));
+        inner.any(|it| self.case.edits.iter().any(|(id, edit)| *id == it.id && matches!(edit, Edit::Remove)))
+    }
+
+    fn signal(&self, sent: &SentSignal, last: &Run, path: &Path) -> Verdict {
+        let (record, name) = (self.record, &sent.signal.name);
+        let takes = |run: &Run| sent.signal.value.is_some_and(|it| run.seen(name) == Some(Seen::Value(it)));
+        if takes(last) {
+            require(sent.answer.is_ok(), "a refused signal never counts", sent)?;
+            return require(sent.repeat == Some(Ok(())), "a signal that counted can be repeated", sent);
+        }
+        if sent.answer.is_err() || (self.is_edited && record.runs.iter().any(takes)) {
+            return Ok(());
+        }
+        require(record.untaken_signals.contains(name), "an accepted signal is taken or listed", sent)?;
+        // After `continue_as` the history is empty, so a name that took no value counts as one that is still to come.
+        let has_continued =
+            record.entered_ms.iter().any(|(it, ms)| it.contains('+') && *ms <= sent.answered_ms);
+        if has_continued && !name.contains('+') && !matches!(last.seen(name), Some(Seen::Value(1..))) {
+            return Ok(());
+        }
+        let is_passed_over = sent.signal.value.is_some() && matches!(last.seen(name), Some(Seen::Value(_)));
+        require(!is_passed_over, "an accepted signal beats other values and the deadline", sent)?;
+        if self.is_edited || path.last_visit(name).is_some_and(|visit| visit.is_reentry) {
+            return Ok(());
+        }
+        let earlier = record.inspections.iter().filter(|it| it.at_ms <= sent.sent_ms);
+        for step in earlier.flat_map(|it| &it.steps).filter(|step| step.name == *name) {
+            require(step.state != "dropped", "a dropped step refuses signals", sent)?;
+            let is_wrong = step.state == "waiting" && sent.signal.value.is_none();
+            require(!is_wrong, "a waiting step refuses a wrong type", sent)?;
+        }
+        Ok(())
+    }
+
+    fn inspection(&self, inspection: &Inspection, last: &Run, path: &Path) -> Verdict {
+        let count = shown_results(inspection, last);
+        require(count.is_some(), "an operator sees the results in their order", &inspection.at_ms)?;
+        for step in &inspection.steps {
+            let visit = path.visits.iter().rfind(|it| it.name == step.name && Some(it.entered) <= count);
+            let is_dropped = visit.is_some_and(|it| it.is_dropped() && Some(it.left) <= count);
+            let details = (inspection.at_ms, &step.name);
+            require(is_dropped == (step.state == "dropped"), "an operator sees what is dropped", &details)?;
+            if step.due_ms.is_some() && visit.is_some_and(|it| it.step.action.is_wait()) {
+                let mut all = self.record.inspections.iter().flat_map(|it| &it.steps);
+                let moves = all.any(|it| it.name == step.name && it.due_ms > step.due_ms);
+                require(!moves, "a wait keeps its timer", &details)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The number of results that an operator saw, if the run began with exactly those.
+fn shown_results(inspection: &Inspection, run: &Run) -> Option<usize> {
+    let is_result = |step: &&StepReport| step.is_finished() && !step.name.starts_with("patched: ");
+    let shown = Vec::from_iter(inspection.steps.iter().filter(is_result));
+    let is_same = |((name, seen), step): (&(String, Seen), &&StepReport)| {
+        let value = (step.state == "done").then(|| step.result.as_u64().unwrap_or_default());
+        *name == step.name && value == if let Seen::Value(it) = seen { Some(*it) } else { None }
+    };
+    run.taken.get(..shown.len())?.iter().zip(&shown).all(is_same).then_some(shown.len())
+}
