@@ -156,6 +156,9 @@ impl FoundWorkflow {
         let mut steps: Vec<_> = last_first.map(|(name, step)| step_report(name, step, &mut room)).collect();
         steps.reverse();
         for step in &mut steps {
+            if step.is_finished() && history.rank_taken(history.record_of(&step.name)).is_none() {
+                "ready".clone_into(&mut step.state);
+            }
             if let StepState::Child { entity, .. } = history.state_of(&step.name) {
                 step.result =
                     json!({ "entity": entity, "id": self.name.key(history.run.number, &step.name) });
