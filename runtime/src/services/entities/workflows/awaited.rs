@@ -47,6 +47,7 @@ impl<'a> AwaitedStep<'a> {
                 action,
                 policy,
                 is_cancellable: steps.is_cancellable(policy.cancel),
+                follows_cancel: steps.has_taken_cancel,
                 is_first_attempt: false,
                 phase: StepPhase::Idle,
                 polling: PollState::Polled,

@@ -66,7 +66,8 @@ pub(crate) fn decide(
             StepState::Open | StepState::Waiting(_) | StepState::Due(_),
         ) => {}
     }
-    if let Some((_, decision)) = arrival(step, record).filter(|(at, _)| cancel.is_none_or(|it| *at < it)) {
+    let is_in_time = |at: u64| cancel.is_none_or(|cancel| at < cancel && !step.follows_cancel);
+    if let Some((_, decision)) = arrival(step, record).filter(|(at, _)| is_in_time(*at)) {
         return decision;
     }
     if let Some(outcome) = cancel.and_then(|cancel| cancellable((name, step), history, steps, cancel)) {

@@ -90,6 +90,8 @@ pub(crate) struct PendingStep {
     pub(crate) action: StepAction,
     pub(crate) policy: StepPolicy,
     pub(crate) is_cancellable: bool,
+    /// Whether the function had taken the error of a cancel when it entered the step.
+    pub(crate) follows_cancel: bool,
     /// Whether the history proves that the step had not begun before it was entered this time.
     pub(crate) is_first_attempt: bool,
     pub(crate) phase: StepPhase,
