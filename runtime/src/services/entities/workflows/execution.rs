@@ -165,6 +165,10 @@ impl Execution {
 
     /// Drops the function, and waits for an operator.
     pub(crate) fn pause(&mut self, reason: String) {
+        // They accept signals during the pause.
+        for step in self.task.as_ref().map(|task| task.entered_again(&self.history)).unwrap_or_default() {
+            self.note(step, StepChange::Begun { has_effect: false, is_inserted: false });
+        }
         let (entity, id, reason) = (self.name.entity(), self.name.id(), shortened(reason));
         tracing::warn!(
             entity,

@@ -94,14 +94,16 @@ impl Execution {
         value: &Bytes,
         env: &ExecutionEnv<'_>,
     ) -> Result<WorkflowReply, Cause> {
+        let is_paused = self.history.paused.is_some();
         if self.task.is_none()
-            && self.history.paused.is_none()
+            && (!is_paused || matches!(self.history.state_of(step), StepState::Waiting(_)))
             && self.spawn(self.history.length + 1, env).is_ok()
         {
             // The next replay meets the fault again, and pauses.
             self.task.take_if(|task| matches!(task.run(&self.history), TaskPoll::Fault(_)));
         }
-        let steps = self.task.as_ref().map(|task| task.scope.steps.borrow());
+        let temporary = self.task.take_if(|_| is_paused);
+        let steps = temporary.as_ref().or(self.task.as_ref()).map(|task| task.scope.steps.borrow());
         match steps.as_ref().and_then(|steps| steps.by_name.get(step)).map(|step| &step.action) {
             Some(StepAction::Signal(_, check)) => {
                 check(value).map(|()| WorkflowReply::Accepted).map_err(|_| Cause::Decode)

@@ -138,6 +138,17 @@ impl WorkflowTask {
         if is_busy { None } else { self.last.pop_first().map(|(_, name)| name) }
     }
 
+    /// The steps that the function awaits again, and that the history still has as dropped.
+    pub(super) fn entered_again(&self, history: &WorkflowHistory) -> Vec<String> {
+        let steps = self.scope.steps.borrow();
+        if !steps.observed.is_empty() || !self.replay.unrecorded.is_empty() || self.replay.is_behind(history)
+        {
+            return Vec::new();
+        }
+        let is_again = |name: &&String| history.trail_of(name).is_dropped && !self.replay.is_loser(name);
+        steps.by_name.keys().filter(is_again).cloned().collect()
+    }
+
     /// The loser of a race, if the function polls only such steps.
     pub(super) fn awaited_loser(&self) -> Option<String> {
         let steps = self.scope.steps.borrow();
