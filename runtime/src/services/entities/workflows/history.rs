@@ -143,6 +143,12 @@ impl WorkflowHistory {
         self.cancelled.filter(|_| !self.is_cancel_taken)
     }
 
+    /// A step whose child has neither ended nor been cancelled.
+    pub(crate) fn running_child(&self) -> Option<String> {
+        let runs = |step: &StepRecord| matches!(step.state, StepState::Child { is_cancelled: false, .. });
+        self.steps.iter().find(|(_, step)| runs(step)).map(|(name, _)| name.clone())
+    }
+
     /// An empty record if nothing is stored of the step.
     pub(crate) fn record_of(&self, step: &str) -> &StepRecord {
         static EMPTY: LazyLock<StepRecord> = LazyLock::new(StepRecord::default);

@@ -142,6 +142,9 @@ impl Execution {
             ));
         } else if let Some((step, note)) = task.replay.unrecorded.pop_front() {
             self.add_note(step, note, env);
+        } else if let Some(step) = task.returned.as_ref().and_then(|_| self.history.running_child()) {
+            // A changed program has not reached the step, and so has not dropped it.
+            self.cancel_child(step);
         } else if let Some(result) = task.returned.take() {
             self.finish(result, env);
         } else if let Some(step) = task.next_step(self.committed) {
