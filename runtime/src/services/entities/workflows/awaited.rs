@@ -48,7 +48,7 @@ impl<'a> AwaitedStep<'a> {
                 policy,
                 is_cancellable: steps.is_cancellable(policy.cancel),
                 follows_cancel: steps.has_taken_cancel,
-                is_first_attempt: false,
+                is_first_attempt: steps.unattempted.remove(&name),
                 phase: StepPhase::Idle,
                 polling: PollState::Polled,
                 permit: CallPermit::default(),
@@ -156,6 +156,8 @@ impl Drop for AwaitedStep<'_> {
         if matches!(step.phase, StepPhase::Running | StepPhase::Attempted(_)) {
             // The function may enter the call again.
             steps.doubtful_before = u64::MAX;
+        } else if step.is_first_attempt && matches!(step.action, StepAction::Call) {
+            steps.unattempted.insert(self.name.clone());
         }
         if step.number <= steps.awaited {
             steps.observed.push(Observation::Dropped(std::mem::take(&mut self.name)));

@@ -15,7 +15,9 @@ use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label}
 use crate::services::entities::workflows::awaited::pause;
 use crate::services::entities::workflows::context::Workflow;
 use crate::services::entities::workflows::error::StepError;
-use crate::services::entities::workflows::pending::{MARKER_PREFIX, Observation, StepAction, WorkflowStart};
+use crate::services::entities::workflows::pending::{
+    CancelMode, MARKER_PREFIX, Observation, StepAction, WorkflowStart,
+};
 use crate::services::entities::workflows::typed::{WorkflowCall, WorkflowSignal};
 
 /// The name of the step of [`Workflow::continue_as`].
@@ -31,7 +33,11 @@ impl<E: Entity> Workflow<E> {
         limit: usize,
         branch: impl AsyncFn(I) -> Result<T, F>,
     ) -> Vec<Result<T, F>> {
-        let is_cancellable = self.scope.steps.borrow().is_cancellable(self.policy.cancel);
+        let is_cancellable = match self.policy.cancel {
+            CancelMode::Lenient => !self.scope.steps.borrow().has_taken_cancel,
+            CancelMode::Strict => true,
+            CancelMode::Never => false,
+        };
         let run = async |(index, item)| {
             if is_cancellable && self.scope.steps.borrow().has_taken_cancel {
                 return (index, Err(StepError::cancelled("", Outcome::NotExecuted).into()));

@@ -52,6 +52,8 @@ pub(crate) struct PendingSteps {
     pub(crate) by_name: BTreeMap<String, PendingStep>,
     /// The steps whose results the function took, and the markers that it asked for.
     pub(crate) taken: BTreeSet<String>,
+    /// The calls that it dropped before their first attempt.
+    pub(crate) unattempted: BTreeSet<String>,
     pub(crate) has_taken_cancel: bool,
     /// Whether an operator has let it go on without the step that got a cancel.
     is_cancel_skipped: bool,

@@ -256,7 +256,7 @@ impl Execution {
         if self.history.run.is_observed
             && (trail.begun == 0 || trail.is_dropped || (has_effect && !trail.has_effect))
         {
-            task.scope.steps.borrow_mut().by_name.get_mut(name)?.is_first_attempt = !trail.has_effect;
+            task.scope.steps.borrow_mut().by_name.get_mut(name)?.is_first_attempt |= !trail.has_effect;
             let is_inserted = task.replay.is_behind(&self.history);
             self.note(name.to_owned(), StepChange::Begun { has_effect, is_inserted });
         }
@@ -293,6 +293,8 @@ impl Execution {
             StepStart::Timer(_) if history.counted_signal(step).is_some() => {
                 Some("an earlier run took a signal of this name: add the number of the round".to_owned())
             }
+            // A cancel waits for the result of a call that may have begun.
+            StepStart::Call if history.cancelled.is_some() && history.trail_of(step).has_effect => None,
             _ if stored.max(awaited) > options.steps_max => {
                 Some(format!("the maximum is {} steps: {cure}::steps_max", options.steps_max))
             }
