@@ -20,6 +20,8 @@ pub(super) struct Replay {
     losers: BTreeMap<String, u32>,
     /// The highest place among the results that were replayed.
     place: u64,
+    /// The lowest place among the recorded results that wait for inserted steps.
+    pub(super) held_place: Option<u64>,
     doubt: Option<Doubt>,
     has_checked_errors: bool,
     /// Whether the result on offer comes before others that the history has first.
@@ -174,7 +176,10 @@ impl Replay {
             self.place = self.place.max(rank.place);
             self.reach(history, step);
         } else {
-            self.unrecorded.push_back((name, note(self.is_behind(history).then_some(self.place))));
+            // After a reordering, a result that waits may be older than one that was replayed.
+            let held = self.held_place.filter(|held| *held < self.place);
+            let place = held.map_or(self.place, |held| held.saturating_sub(1));
+            self.unrecorded.push_back((name, note(self.is_behind(history).then_some(place))));
         }
     }
 

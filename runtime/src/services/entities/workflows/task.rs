@@ -269,6 +269,8 @@ impl WorkflowTask {
             }
         }
         if !steps.observed.is_empty() {
+            self.replay.held_place =
+                self.early.first().and_then(|(_, name)| Some(history.trail_of(name).taken?.place));
             self.agenda.append(&mut self.early);
         }
         self.replay.observe(steps.observed.drain(..), history);
