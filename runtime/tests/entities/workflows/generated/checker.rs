@@ -98,13 +98,17 @@ impl Checker<'_> {
             names.any(|name| old.last_visit(name).is_none_or(|visit| visit.seen.is_none()))
         };
         let removes_unfinished = matches!(case.edits[..], [(id, Edit::Remove)] if is_unfinished(id));
-        let may_pause = self.is_edited && (!case.is_harmless || removes_unfinished);
+        let has_error =
+            record.runs.iter().flat_map(|run| &run.taken).any(|it| !matches!(it.1, Seen::Value(_)));
+        let may_pause = self.is_edited && (!case.is_harmless || removes_unfinished || has_error);
+        // A history lacks the steps that a limit kept from beginning, so they look as if the edit had added them to their race.
+        let met_limit = self.is_edited && record.pauses.iter().any(|reason| is_limit(reason));
         let rule =
             if self.is_edited { "a harmless edit never pauses" } else { "unchanged code never pauses" };
         for reason in &record.pauses {
             let is_due = (is_limit(reason) && self.scenario.has_small_histories)
                 || (is_exhaustion(reason) && record.effects.iter().any(|effect| effect.fails));
-            require(is_due || may_pause, rule, reason)?;
+            require(is_due || may_pause || (met_limit && reason.contains("wins a race")), rule, reason)?;
         }
         require(record.end != End::StaysPaused || record.pause_for_edit().is_some(), "a resume goes on", &"")
     }

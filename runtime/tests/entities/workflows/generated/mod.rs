@@ -10,6 +10,7 @@ mod function;
 mod generator;
 mod interpreter;
 mod program;
+mod rare_cases;
 mod record;
 mod shrinker;
 mod sweep;
