@@ -50,15 +50,15 @@ struct Plan;
 impl Plan {
     fn apply(&mut self, (): ()) {}
 
-    fn pay(plan: &mut Live<Self>, id: String, round: u32, cents: u64) {
+    pub(crate) fn pay(plan: &mut Live<Self>, id: String, round: u32, cents: u64) {
         plan.this().workflow::<PlanBill>(&id).send(PAID.numbered(round), cents, plan);
     }
 
-    fn begin(plan: &mut Live<Self>, rounds: u32) {
+    pub(crate) fn begin(plan: &mut Live<Self>, rounds: u32) {
         plan.this().poll(rounds).send("w", plan);
     }
 
-    async fn bill(flow: Workflow<Self>, round: u32, sum: u64) -> Result<u64, PlanError> {
+    pub(crate) async fn bill(flow: Workflow<Self>, round: u32, sum: u64) -> Result<u64, PlanError> {
         let flow = flow.strict();
         call(&flow, "invoice", 0).await?;
         match flow.wait_for(PAID.numbered(round), HOUR).await {
@@ -74,16 +74,16 @@ impl Plan {
         }
     }
 
-    async fn parent(flow: Workflow<Self>) -> Result<u64, StepError> {
+    pub(crate) async fn parent(flow: Workflow<Self>) -> Result<u64, StepError> {
         flow.child("child", Self::at("other").bill(1, 0)).await
     }
 
-    async fn impatient(flow: Workflow<Self>) -> Result<(), StepError> {
+    pub(crate) async fn impatient(flow: Workflow<Self>) -> Result<(), StepError> {
         select(pin!(Self::parent(flow.clone())), pin!(flow.sleep("deadline", SECOND))).await;
         Ok(())
     }
 
-    async fn batch(flow: Workflow<Self>) -> Result<(), StepError> {
+    pub(crate) async fn batch(flow: Workflow<Self>) -> Result<(), StepError> {
         let pay = async |n: u32| call(&flow, &format!("pay {n}"), 1 + n % 3).await.map(|()| n);
         let mut paid: FuturesUnordered<_> = (0..6).map(&pay).collect();
         while let Some(n) = paid.next().await {
@@ -92,7 +92,7 @@ impl Plan {
         Ok(())
     }
 
-    async fn poll(flow: Workflow<Self>, rounds: u32) -> Result<(), StepError> {
+    pub(crate) async fn poll(flow: Workflow<Self>, rounds: u32) -> Result<(), StepError> {
         for round in 0..rounds {
             ROUNDS.set(ROUNDS.get() + 1);
             flow.sleep(format!("wait {round}"), 3 * SECOND).await?;
@@ -100,7 +100,7 @@ impl Plan {
         Ok(())
     }
 
-    async fn review(flow: Workflow<Self>) -> Result<(), StepError> {
+    pub(crate) async fn review(flow: Workflow<Self>) -> Result<(), StepError> {
         for page in 0..3 {
             flow.change(format!("page {page}"), |_| "x".repeat(200_000)).await?;
         }

@@ -28,7 +28,7 @@ impl Script {
         self.0.push(effect);
     }
 
-    async fn work(flow: Workflow<Self>) -> Result<(), StepError> {
+    pub(crate) async fn work(flow: Workflow<Self>) -> Result<(), StepError> {
         PROGRAM.get().unwrap()(flow).await
     }
 }
