@@ -78,7 +78,8 @@ impl Replay {
         let Some(rank) = trail.taken else { return !trail.is_inserted };
         let is_new = |name: &String| {
             let trail = history.trail_of(name);
-            !trail.is_established() && trail.taken.is_none() && !self.is_loser(name)
+            let is_later = trail.begun == 0 || trail.begun > rank.position;
+            is_later && !trail.is_established() && trail.taken.is_none() && !self.is_loser(name)
         };
         self.unreached.range(..rank).next().is_some() && steps.by_name.keys().any(is_new)
     }
