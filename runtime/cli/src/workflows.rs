@@ -1,6 +1,7 @@
 //! `synod workflows`: lists and shows workflows, and resumes, cancels or kills them.
 
 use std::num::NonZeroUsize;
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
@@ -9,6 +10,7 @@ use synod::services::entities::{StepReport, WorkflowPage, WorkflowReport, Workfl
 use ureq::http::Method;
 
 use crate::client::Path;
+use crate::duration::readable;
 use crate::failure::Failure;
 use crate::nodes::{ago, wall_ms};
 use crate::output::{Form, note, print, print_json, warn};
@@ -250,22 +252,26 @@ fn show(client: &PoolClient<'_>, workflow: &WorkflowArguments) -> Result<(), Fai
 fn described(report: &WorkflowReport) -> String {
     let (it, has_ended) = (&report.summary, report.summary.end.is_some());
     let state = it.end.clone().unwrap_or_else(|| it.state.to_string());
+    let untaken = report.untaken_signals.join(", ");
     let facts = [
         ("Workflow", it.workflow.clone()),
         ("State", Some(if report.cancelled { state + ", after a cancel" } else { state })),
         ("Reason", it.reason.clone()),
         ("Started", it.started_ms.map(relative)),
         ("Ended", it.ended_ms.map(relative)),
+        ("Continued", (report.run > 0).then(|| report.run.to_string())),
+        ("Signals", (!untaken.is_empty()).then(|| format!("never taken: {untaken}"))),
         ("Shard", Some(format!("{} on {}", report.shard, report.host))),
         ("Arguments", (!has_ended).then(|| report.arguments.to_string())),
         ("Result", (it.end.as_deref() == Some("done")).then(|| report.result.to_string())),
     ];
     let line = |(name, value): (&str, Option<String>)| Some(format!("{name:<11}{}\n", printable(&value?)));
     let text: String = facts.into_iter().filter_map(line).collect();
-    let mut table = columns(&["step", "state", "result", "due", "failures", "last failure"], &[]);
+    let mut table =
+        columns(&["step", "state", "result", "due", "failures", "last failure", "began", "took"], &[]);
     report.steps.iter().for_each(|step| table.row(cells(step)));
     match (report.step_count, report.steps.len()) {
-        _ if has_ended => text,
+        (_, 0) if has_ended => text,
         (0, _) => text + "\nSteps: none stored\n",
         (count, listed) if count == listed as u64 => format!("{text}\nSteps: {count}\n{}", table.render()),
         (count, listed) => {
@@ -280,7 +286,18 @@ fn cells(step: &StepReport) -> Vec<String> {
         result => Some(shortened(&result.to_string(), RESULT_CHARS_MAX)),
     };
     let (due, failure) = (or_dash(step.due_ms.map(relative)), or_dash(step.failure.clone()));
-    vec![step.name.clone(), step.state.clone(), or_dash(result), due, step.failures.to_string(), failure]
+    let took = step.ended_ms.zip(step.began_ms).map(|(ended, began)| ended.saturating_sub(began));
+    let took = took.map(|ms| if ms < 60_000 { readable(Duration::from_millis(ms)) } else { ago(ms) });
+    vec![
+        step.name.clone(),
+        step.state.clone(),
+        or_dash(result),
+        due,
+        step.failures.to_string(),
+        failure,
+        or_dash(step.began_ms.map(relative)),
+        or_dash(took),
+    ]
 }
 
 /// `say` gives the text for people, from the workflow's name and the answer.

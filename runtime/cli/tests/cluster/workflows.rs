@@ -94,7 +94,9 @@ fn an_operator_lists_shows_resumes_cancels_and_kills_workflows() {
         ("list --kind odrer", false, "there is no kind of entities called \"odrer\""),
         ("list --state asleep", false, "use running, waiting, paused or ended"),
         ("show order -5 a", true, "State paused Reason step \"charge\" failed at attempt 2: No such file"),
-        ("show order x/y b", true, "reserve done 7 - 0 - charge open - - 2 No such file"),
+        ("show order x/y b", true, "reserve done 7 - 0 - "),
+        // The unit of the time that the step before took.
+        ("show order x/y b", true, "s charge open - - 2 No such file"),
         ("show order x/y b --json", true, &format!(r#""arguments":{arguments}"#)),
         ("show order x y/b", false, "no workflow with this id"),
         ("resume", false, "required"),
