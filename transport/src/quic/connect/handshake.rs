@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use quinn::{Connection, ReadExactError, RecvStream, SendStream, WriteError};
+use tokio::time::timeout;
 
 use crate::contract::TransportError;
 use crate::duplicate_links::Admission;
@@ -122,7 +123,8 @@ impl<'a> Exchange<'a> {
         if let Err(refusal) = self.check_greeting(&peer, &greeting) {
             // The dialer needs this end's greeting to refuse as well, and then hangs up.
             self.say_hello(&mut send, None).await?;
-            self.connection.closed().await;
+            // An earlier version may not know the rule. It gets the reason before its attempt times out.
+            let _open = timeout(self.shared.config.connect_timeout / 2, self.connection.closed()).await;
             return Err(refusal);
         }
         let number = self.shared.table.params();
