@@ -57,6 +57,7 @@ impl Execution {
         // That removes its timers.
         self.change(SideRecord::Open, EntityAction::Delete);
         self.save();
+        self.prepare_for_erasure();
     }
 
     fn send_to_child(&mut self, entity: &str, step: &str, operation: WorkflowOperation) {

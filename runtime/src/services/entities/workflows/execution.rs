@@ -14,6 +14,7 @@ use crate::scope::AnyNode;
 use crate::services::entities::entity::millis;
 use crate::services::entities::persistence::annotations::changes_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::erasure::AT_ERASURE;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::side_records::{SideRecord, kept_for};
 use crate::services::entities::settings::EntitySettings;
@@ -37,6 +38,7 @@ pub(crate) const VALUE_BYTES_MAX: usize = 256 << 10;
 const HISTORY_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of entries that wait for a later one, with which they are stored.
 const NOTES_MAX: usize = 6;
+const CENTURY_MS: u64 = 36_525 * 86_400_000;
 
 /// What an execution needs of its host.
 pub(crate) struct ExecutionEnv<'a> {
@@ -83,6 +85,7 @@ impl Execution {
         let mut execution = Self { committed: None, ..Self::load(name, history, 0) };
         execution.spawn(execution.history.length, env)?;
         execution.save();
+        execution.prepare_for_erasure();
         execution.mark_runnable();
         Ok(execution)
     }
@@ -208,11 +211,29 @@ impl Execution {
 
     /// Sends the result of a child that has ended.
     pub(super) fn tell_parent(&mut self) {
-        if let (Some(parent), Some((end, _))) = (&self.history.run.parent, &self.history.ended) {
-            let ParentStep { entity, id, nonce, step } = &**parent;
-            let ended = WorkflowOperation::ChildEnded { nonce: *nonce, step: step.clone(), end: end.clone() };
-            self.change(SideRecord::Open, EntityAction::Send(request_to(entity, id, ended)));
+        if let Some(ended) = self.history.ended.as_ref().and_then(|(end, _)| self.to_parent(end)) {
+            self.change(SideRecord::Open, EntityAction::Send(ended));
         }
+    }
+
+    /// The journal erases a history without reading it, so a child leaves the word for its parent there.
+    pub(super) fn prepare_for_erasure(&mut self) {
+        if let Some(posted) = self.to_parent(&WorkflowEnd::Killed) {
+            let name = AT_ERASURE.to_owned();
+            self.change(
+                SideRecord::Open,
+                EntityAction::Remind { name, after_ms: CENTURY_MS, posted, date_ms: None },
+            );
+        }
+    }
+
+    fn to_parent(&self, end: &WorkflowEnd) -> Option<OutboxMessage> {
+        let ParentStep { entity, id, nonce, step } = self.history.run.parent.as_deref()?;
+        Some(request_to(
+            entity,
+            id,
+            WorkflowOperation::ChildEnded { nonce: *nonce, step: step.clone(), end: end.clone() },
+        ))
     }
 
     /// Adds an entry to the history. The function then runs, unless the workflow is paused or has dropped the step.

@@ -4,7 +4,6 @@
 //! A history that began before `synod upgrade finish` has no observations: it lacks [`RunRecord`] and [`StepTrail`], and release 0.2.0 can run it.
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -151,8 +150,7 @@ impl WorkflowHistory {
 
     /// An empty record if nothing is stored of the step.
     pub(crate) fn record_of(&self, step: &str) -> &StepRecord {
-        static EMPTY: LazyLock<StepRecord> = LazyLock::new(StepRecord::default);
-        self.steps.get(step).unwrap_or(&EMPTY)
+        self.steps.get(step).unwrap_or(StepRecord::EMPTY)
     }
 
     pub(crate) fn state_of(&self, step: &str) -> &StepState {

@@ -75,7 +75,7 @@ impl Execution {
     fn result_of_child(&self, step: &str, end: WorkflowEnd) -> StepResult {
         let is_passed_on = matches!(self.history.state_of(step), StepState::Child { is_cancelled: true, .. })
             && self.history.trail_of(step).losses == 0;
-        let failed = StepError::failed(step, "an operator killed the child", Outcome::Unknown);
+        let failed = StepError::failed(step, "the child was killed or erased", Outcome::Unknown);
         match end {
             WorkflowEnd::Done(value) => Ok(value),
             WorkflowEnd::Failed(error)

@@ -1,4 +1,4 @@
-//! Compares what a function observes with its history, and finds the changes of a program that are unsafe for this workflow.
+//! Compares a function's observations with its history, and finds the changes of a program that are unsafe for this workflow.
 //!
 //! A function is *behind* until it has repeated all of its history, and a step that it begins meanwhile is *inserted*. An added step looks
 //! like the first step of another branch. So a new error or a newly decided race is a *doubt*, after which a function that is behind
@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use crate::services::entities::workflows::history::WorkflowHistory;
-use crate::services::entities::workflows::pending::{MARKER_PREFIX, Observation, PendingSteps};
+use crate::services::entities::workflows::pending::{MARKER_PREFIX, Observation, PendingSteps, PollState};
 use crate::services::entities::workflows::step_record::{ReplayRank, StepRecord, StepState};
 
 #[derive(Default)]
@@ -86,6 +86,10 @@ impl Replay {
 
     /// The function has entered a step. Without observations, a stored value may be that of a loser, which it never takes.
     pub(super) fn enter(&mut self, history: &WorkflowHistory, step: &StepRecord) {
+        // The passed steps were moved and not removed, so their order and their races count again.
+        if rank_of(history, step).is_some_and(|rank| self.passed.contains_key(&rank)) {
+            self.unreached.append(&mut self.passed);
+        }
         if step.trail.taken.is_none() && (history.run.is_observed || !step.has_failed()) {
             self.reach(history, step);
         }
@@ -157,9 +161,17 @@ impl Replay {
                 return Err(format!("step {step:?} would win a race that was decided before"));
             }
         }
+        // A pinned step is not dropped when its rival wins, but it is no longer polled.
+        if let Some((rank, winner)) = self.unreached.first_key_value()
+            && steps.by_name.get(winner).is_some_and(|step| step.polling == PollState::Stalled)
+            && self.losers.keys().any(|loser| history.trail_of(loser).lost_to == *rank)
+        {
+            return Err(format!("it goes on without step {winner:?}, which won a race"));
+        }
         if self.is_behind(history) && self.has_caught_up(history, steps) {
             let names: Vec<_> = self.unreached.values().chain(self.open_races(history)).cloned().collect();
-            self.unrecorded.extend(names.into_iter().map(|name| (name, ReplayNote::Passed)));
+            let names = names.into_iter().filter(|name| !history.trail_of(name).is_passed);
+            self.unrecorded.extend(names.map(|name| (name, ReplayNote::Passed)));
             self.passed.append(&mut self.unreached);
         }
         Ok(())

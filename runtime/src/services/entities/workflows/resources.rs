@@ -1,4 +1,4 @@
-//! What the workflows of one kind share on a host: permits for calls, memory for waiting functions, and the count of failures.
+//! The resources that the workflows of one kind share on a host: permits for calls, memory for waiting functions, and the count of failures.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

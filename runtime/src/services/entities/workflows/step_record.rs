@@ -1,4 +1,4 @@
-//! What a history stores of one step. It is positional, so add variants and fields only at the end.
+//! The stored record of one step. It is positional, so add variants and fields only at the end.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -99,6 +99,27 @@ pub(crate) enum StepChange {
 }
 
 impl StepRecord {
+    pub(super) const EMPTY: &'static Self = &Self {
+        state: StepState::Open,
+        failures: 0,
+        failure: None,
+        signal: None,
+        trail: StepTrail {
+            begun: 0,
+            has_effect: false,
+            is_inserted: false,
+            arrived: 0,
+            is_signal: false,
+            taken: None,
+            is_dropped: false,
+            losses: 0,
+            lost_to: ReplayRank::at(0),
+            is_passed: false,
+            began_ms: None,
+            ended_ms: None,
+        },
+    };
+
     pub(crate) const fn has_failed(&self) -> bool {
         matches!(self.state, StepState::Done(_, Err(_)))
     }
