@@ -204,7 +204,7 @@ impl Order {
 
     /// Takes the credit, the payment and the stock. After a refusal, a failure or a cancel, it gives back what it took.
     pub async fn checkout(flow: Workflow<Self>, order: Order, has_provider: bool) -> Result<(), StepError> {
-        let (user, cost) = (User::at(&order.user), order.total_cost);
+        let (flow, user, cost) = (flow.strict(), User::at(&order.user), order.total_cost);
         let payment = Payment::new(&flow, &order.user, cost, has_provider);
         let enter = |phase| move |order: &mut Live<Self>| order.persist(OrderEvent::Entered(phase));
         let refused = |refusal: Refusal| StepError::new(refusal.0);

@@ -46,6 +46,7 @@ impl Account {
     }
 
     pub async fn payout(flow: Workflow<Self>, amount: u32) -> Result<String, StepError> {
+        let flow = flow.strict(); // after a cancel, all its steps fail
         let withdrawn = flow.change("withdraw", move |it| Self::withdraw(it, amount));
         if let Err(reason) = withdrawn.await? {
             return Ok(format!("refused: {reason}"));

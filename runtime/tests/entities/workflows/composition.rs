@@ -211,6 +211,20 @@ fn a_cancel_and_a_lost_race_reach_a_child() {
 }
 
 #[test]
+fn the_parent_of_an_erased_child_goes_on() {
+    run(async |cluster| {
+        let parent = plan(&cluster, "1").await.parent().start("w").await.unwrap();
+        cluster.sleep(3 * SECOND).await;
+        cluster.node("n1").await.entities().unwrap().erase("plan", "other", 9 * SECOND).await.unwrap();
+        let status = parent.status(9 * SECOND).await.unwrap();
+        assert!(
+            matches!(&status, WorkflowStatus::Failed(it) if it.reason().contains("erased")),
+            "{status:?}"
+        );
+    });
+}
+
+#[test]
 fn calls_that_nobody_polls_block_no_others() {
     run(async |cluster| {
         let one = plan(&cluster, "1").await;

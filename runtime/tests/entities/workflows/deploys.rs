@@ -111,6 +111,29 @@ fn a_race_keeps_its_winner_or_the_workflow_pauses() {
     }
 }
 
+#[test]
+fn a_replay_takes_results_in_their_first_order_and_no_shortened_rival_wins() {
+    let mut run = start(|flow| {
+        Box::pin(async move {
+            let mut paid = pin!(flow.signal::<()>("paid", HOUR));
+            let rival = async {
+                call(&flow, "hold").await?;
+                effect(&flow, "remind").await?;
+                if EDIT.get().is_empty() { flow.sleep("grace", HOUR).await } else { Ok(()) }
+            };
+            let is_paid = matches!(select(&mut paid, pin!(rival)).await, Either::Left(_));
+            effect(&flow, if is_paid { "ship" } else { "refund" }).await?;
+            flow.sleep("rest", HOUR).await
+        })
+    });
+    run.complete("hold", ());
+    run.signal("paid", ()).unwrap();
+    for (edit, status) in [("", WorkflowStatus::Running), ("no grace", WorkflowStatus::Paused)] {
+        deploy(&mut run, edit);
+        assert_eq!((effects(&mut run).as_str(), run.status()), ("remind ship", status));
+    }
+}
+
 async fn saga(flow: Flow) -> Result<(), StepError> {
     let (flow, undo) = (flow.strict(), flow.without_cancel());
     let has_check = EDIT.get() == "check" || (EDIT.get() == "patched" && flow.patched("check"));
