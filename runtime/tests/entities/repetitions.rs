@@ -133,9 +133,10 @@ fn different_requests_are_conflicts() {
         [{"counts": {}}, {"counts": {"a": 0}}],
         [{"lines": [{"item": 1}, {"item": 2}]}, {"lines": [{"item": 2}, {"item": 1}]}],
         [{"of_a_later_version": true}, {"of_a_later_version": false}],
+        [{"lines": [{"item": 1, "is_gift": true}]}, {"lines": [{"item": 1, "is_gift": false}]}],
         [{"renamed_cents": 5}, {}],
     ]);
     for padding in [0, 600] {
-        assert_eq!(repeated(&pairs, padding), [false; 7], "{padding}");
+        assert_eq!(repeated(&pairs, padding), [false; 8], "{padding}");
     }
 }

@@ -3,6 +3,8 @@
 //! A short request is kept, and compared. Of a long one, and of those that release 0.2.0 handled, only the fingerprint is known. For them
 //! the host searches the other encodings of the repetition. Neither happens if the fingerprints are equal.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use crate::services::entities::idempotency::fingerprint::fingerprint;
@@ -49,12 +51,20 @@ fn read(request: &[u8], rewriter: Rewriter) -> Option<Bytes> {
 
 /// Whether both requests have a field that is not in `written`, with different values. A later version may read it.
 fn differ_in_ignored(one: &[u8], other: &[u8], written: &[u8]) -> bool {
-    if ![one, other, written].into_iter().all(is_map) {
+    let all = [one, other, written];
+    if !all.into_iter().any(is_map) {
+        // The elements of a set come in any order.
+        let sum = |list: &[u8]| parts(list).map(fingerprint).fold(0, u64::wrapping_add);
+        let mut elements = parts(one).zip(parts(other)).zip(parts(written));
+        return elements.any(|((one, other), written)| differ_in_ignored(one, other, written))
+            && sum(one) != sum(other);
+    }
+    if !all.into_iter().all(is_map) {
         return false;
     }
-    entries(one).take(NAMES_MAX).any(|(key, value)| {
-        let find = |map| entries(map).find(|(found, _)| *found == key).map(|(_, value)| value);
-        find(other).is_some_and(|second| match find(written) {
+    let [one, other, written] = all.map(|map| entries(map).collect::<BTreeMap<_, _>>());
+    one.iter().any(|(key, value)| {
+        other.get(key).is_some_and(|second| match written.get(key) {
             Some(written) => differ_in_ignored(value, second, written),
             None => fingerprint(value) != fingerprint(second),
         })
