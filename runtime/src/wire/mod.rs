@@ -25,7 +25,7 @@ pub use encoding::codec_error::{DecodeError, EncodeError};
 pub(crate) use encoding::decoder::Decoder;
 pub(crate) use encoding::gather::{FIELD_BYTES_MIN, Gathered};
 pub(crate) use encoding::probe::{Edit, Rewriter, Rewritten, edited, entries, is_map, rename, text};
-pub(crate) use encoding::renamed_fields::check_names;
+pub(crate) use encoding::renamed_fields::{check_names, check_names_within};
 pub use encoding::scan::DEPTH_LIMIT;
 pub(crate) use encoding::scan::{check_nesting, has_hollow, parts};
 pub(crate) use encoding::unknown_fields::{unknown_in, unknown_name};

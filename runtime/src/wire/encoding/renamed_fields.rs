@@ -22,8 +22,22 @@ type Suspects<'a> = BTreeMap<(&'a str, Vec<&'a str>), Vec<(&'a [u8], &'a [u8])>>
 /// # Errors
 /// Both names, and what to do.
 pub(crate) fn check_names(stored: &[u8], removed: &[&str], rewriter: Rewriter) -> Result<(), String> {
+    check_names_within(stored, removed, rewriter, usize::MAX)
+}
+
+/// As [`check_names`], for a value from a client. It also fails if its probes could read or write more than `bytes_max`.
+pub(crate) fn check_names_within(
+    stored: &[u8],
+    removed: &[&str],
+    rewriter: Rewriter,
+    bytes_max: usize,
+) -> Result<(), String> {
     let (Some(read), mut suspects) = (rewriter.rewrite(stored), Suspects::new()) else { return Ok(()) };
     collect(stored, &read.bytes, (&read, removed), &mut suspects);
+    let probes: usize = suspects.keys().map(|(_, missing)| missing.len() + 1).sum();
+    if probes.saturating_mul(stored.len().max(read.bytes.len())) > bytes_max {
+        return Err("it has too many unknown fields".to_owned());
+    }
     let is_unchanged_by =
         |edits| Some(is_alike(&rewriter.rewrite(&edited(stored, edits))?.bytes, &read.bytes));
     for ((name, missing), found) in suspects {

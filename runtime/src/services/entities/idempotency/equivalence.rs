@@ -9,7 +9,8 @@ use bytes::Bytes;
 
 use crate::services::entities::idempotency::fingerprint::fingerprint;
 use crate::wire::{
-    Edit, Rewriter, Rewritten, check_names, check_nesting, edited, entries, is_map, parts, rename, text,
+    Edit, Rewriter, Rewritten, check_names_within, check_nesting, edited, entries, is_map, parts, rename,
+    text,
 };
 
 /// Maximum size of a request that is kept beside its answer.
@@ -45,8 +46,9 @@ pub(crate) fn is_repetition(
 
 /// The request as the type writes it, unless the type may misread it.
 fn read(request: &[u8], rewriter: Rewriter) -> Option<Bytes> {
-    check_names(request, &[], rewriter).ok()?;
-    Some(rewriter.rewrite(request)?.bytes).filter(|bytes| check_nesting(bytes).is_ok())
+    check_names_within(request, &[], rewriter, COPIES_MAX.1).ok()?;
+    Some(rewriter.rewrite(request)?.bytes)
+        .filter(|bytes| bytes.len() <= COPIES_MAX.1 && check_nesting(bytes).is_ok())
 }
 
 /// Whether both requests have a field that is not in `written`, with different values. A later version may read it.
@@ -120,7 +122,8 @@ fn has_encoding(request: &[u8], stored: u64, rewriter: Rewriter) -> bool {
     collect_names(request, &read, &mut names);
     let value = fingerprint(&read.bytes);
     let is_equal = |copy: &[u8]| rewriter.rewrite(copy).is_some_and(|it| fingerprint(&it.bytes) == value);
-    let mut probes = 0..copies_of(request);
+    // Defaults can make the written value much longer than the request.
+    let mut probes = 0..copies_of(request).min(copies_of(&read.bytes));
     // New fields usually stand last, so those are varied first.
     let choices: Vec<Vec<Vec<Edit>>> = (names.iter().rev())
         .map(|name| {
