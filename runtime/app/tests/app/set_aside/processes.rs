@@ -126,7 +126,9 @@ fn a_step_that_aborts_three_times_waits_for_its_release() {
     host.until("it pauses", |it| {
         it.get("/admin/workflows?state=paused").filter(|it| it.contains("set aside"))
     });
-    assert!(host.get("/status").unwrap().contains("is set aside, because a workflow aborted"));
+    let status = host.get("/status").unwrap();
+    assert!(status.contains("is set aside, because a workflow aborted"));
+    assert!(!status.contains("item/bad") && !status.contains("workflow/import"), "{status}");
     assert!(host.get("/metrics").unwrap().contains("synod_set_aside_work{state=\"set_aside\"} 1\n"));
     host.command.env("IS_MENDED", "1");
     host.restart(Signal::KILL);

@@ -56,6 +56,7 @@ fn a_projection_names_its_bad_item_and_skips_only_that() {
         let skip = async |id| {
             cluster.sleep(SETTLING).await;
             let error = node.statuses().await["projections"]["seen"]["error"].to_string();
+            assert!(!error.contains("item/"), "{error}");
             let work = error.split(' ').find(|word| word.starts_with("projection/")).expect(&error);
             node.entities().unwrap().skip("item", id, work).await.unwrap();
             cluster.sleep(SETTLING).await;

@@ -239,7 +239,9 @@ impl FeedReader {
             match self.quarantine.admit(&name, UserWork::WAKE) {
                 Ok(_running) => entries.push(self.state_of(id, &record, saved)?),
                 Err(Cause::Cancelled) => {}
-                Err(_) => return Err(FeedFailure::Failed(format!("{name} cannot wake: it is set aside"))),
+                Err(_) => {
+                    return Err(FeedFailure::Failed("an entity cannot wake: it is set aside".to_owned()));
+                }
             }
         }
         Ok(Some(EncodedBatch { reset, offset: to, entries }))

@@ -165,7 +165,13 @@ impl ProjectionRunner {
             Err(_late) => format!("it took longer than {} s", TIMEOUT.as_secs()),
         };
         if matches!(sort, WorkSort::Item(..)) {
-            let item = format!("at {work} of {entity:?}, which `synod entities skip` leaves out");
+            // Any client reads the failure in the status, so only the log has the id.
+            let item = format!("at {work} of the entity in this node's log: see `synod entities skip`");
+            let is_logged = self.progress.lock().failure.as_ref().is_some_and(|last| last.contains(&item));
+            if !is_logged {
+                let (node, work) = (self.reader.system.name(), work.to_string());
+                tracing::warn!(%node, entity, work, "a projection waits at an item");
+            }
             return Err(FeedFailure::Failed(format!("{reason} ({item})")));
         }
         Err(FeedFailure::Failed(reason))

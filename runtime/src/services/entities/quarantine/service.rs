@@ -11,6 +11,7 @@ use synod_macros::boxed;
 use tokio::time::{sleep, timeout};
 
 use crate::node::{Node, Problem, Service};
+use crate::services::entities::entity::kind_of;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::quarantine::list::{SetAsideState, SetAsideWork};
 use crate::services::entities::quarantine::state::{WatchedKind, WorkQuarantine};
@@ -132,19 +133,20 @@ impl WorkQuarantine {
     }
 }
 
+// Any client reads these reports. Ids of entities and workflows need the right to inspect, so they have none.
 impl Service for WorkQuarantine {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
-        // Anybody may ask for the readiness, so it names no entity.
         let problem = || Problem::new("entities", "code of an entity blocks a thread: restart this node");
         Box::pin(ready(if self.stuck.borrow().is_some() { Err(problem()) } else { Ok(()) }))
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
-        let problem = |SetAsideWork { entity, work, reason, .. }| {
+        let problem = |SetAsideWork { entity, reason, .. }| {
+            let kind = kind_of(&entity);
             let advice = "see `synod entities set-aside`, then release or skip it";
             Problem::new(
                 "entities",
-                format!("{work:?} of {entity:?} is set aside, because {reason}: {advice}"),
+                format!("work of the kind {kind:?} is set aside, because {reason}: {advice}"),
             )
         };
         let held = self.entries().into_iter().filter(|it| it.state == SetAsideState::SetAside);
@@ -152,7 +154,8 @@ impl Service for WorkQuarantine {
     }
 
     fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
-        let entries = self.entries();
+        let summary = |it: &SetAsideWork| json!({ "kind": kind_of(&it.entity), "state": it.state, "reason": it.reason });
+        let entries: Vec<Value> = self.entries().iter().map(summary).collect();
         Box::pin(ready((!entries.is_empty()).then(|| ("set_aside", json!(entries)))))
     }
 
