@@ -3,6 +3,7 @@
 //! Work is charged for its processor time, and for each tick at which its thread sleeps. No clock is read.
 //! So a paused process, a thread that waits for a core, and one that waits for swapped memory are not charged.
 
+use std::cmp::Reverse;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::thread;
@@ -84,8 +85,12 @@ fn judge(quarantine: &WorkQuarantine, observed: &mut [ObservedWork]) {
         // Later work may only wait for a lock that the first one holds.
         return;
     }
-    let is_over = |it: &&mut ObservedWork| it.charged > quarantine.limit_of(kind_of(&it.note.entity));
-    let Some(first) = observed.iter_mut().filter(is_over).max_by_key(|it| it.ticks) else {
+    let limit_of = |it: &ObservedWork| quarantine.limit_of(kind_of(&it.note.entity));
+    let passed = observed.iter().filter(|it| it.charged > limit_of(it)).map(limit_of).max();
+    // Work that waits for a lock is charged faster than its holder, which competes for a core. So the oldest work is judged first.
+    let suspects = observed.iter_mut().filter(|it| Some(limit_of(it)) <= passed);
+    let oldest = suspects.max_by_key(|it| (it.ticks, Reverse(it.charged)));
+    let Some(first) = oldest.filter(|it| it.charged > limit_of(it)) else {
         quarantine.stuck.send_if_modified(|stuck| stuck.take().is_some());
         return;
     };
