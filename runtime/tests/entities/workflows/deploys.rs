@@ -187,6 +187,34 @@ fn a_removed_step_and_a_patch_do_not_pause() {
 }
 
 #[test]
+fn an_added_continuation_repeats_no_finished_step() {
+    for (edit, waits_for) in [("earlier", None), ("no fee", Some("rest"))] {
+        let mut run = start(|flow| {
+            Box::pin(async move {
+                call(&flow, "open").await?;
+                if EDIT.get().is_empty() {
+                    effect(&flow, "fee").await?;
+                }
+                if EDIT.get() != "earlier" {
+                    flow.sleep("rest", HOUR).await?;
+                }
+                flow.continue_as(Script::at(flow.entity_id()).work()).await
+            })
+        });
+        run.complete("open", ());
+        deploy(&mut run, edit);
+        if let Some(step) = waits_for {
+            assert_eq!(run.waiting_for(), [step]);
+            run.advance(HOUR).unwrap();
+        } else {
+            assert!(run.pause_reason().unwrap().contains("continues as new before step \"fee\""));
+            run.resume().unwrap();
+        }
+        assert_eq!(run.waiting_for(), ["open"], "{edit}");
+    }
+}
+
+#[test]
 fn a_cancel_fails_every_wait_after_running_steps_have_ended() {
     let mut run = start(|flow| {
         Box::pin(async move {

@@ -179,8 +179,12 @@ impl Replay {
 
     /// A step that may have had an effect of which the function does not know.
     pub(super) fn hidden_effect(&self, history: &WorkflowHistory) -> Option<&String> {
-        let has_effect = |step: &StepRecord| !history.run.is_observed || step.may_have_had_effect();
-        self.unreached.values().chain(self.passed.values()).find(|name| has_effect(history.record_of(name)))
+        self.unreached.values().chain(self.passed.values()).find(|name| has_effect(history, name))
+    }
+
+    /// The same without the steps that the program has removed.
+    pub(super) fn unreached_effect(&self, history: &WorkflowHistory) -> Option<&String> {
+        self.unreached.values().find(|name| has_effect(history, name))
     }
 
     fn take(&mut self, name: String, note: fn(Option<u64>) -> ReplayNote, history: &WorkflowHistory) {
@@ -218,6 +222,10 @@ impl Replay {
         self.unreached.keys().all(|rank| Some(rank.position) < last_begun)
             || !history.steps.iter().any(is_left)
     }
+}
+
+fn has_effect(history: &WorkflowHistory, step: &str) -> bool {
+    !history.run.is_observed || history.record_of(step).may_have_had_effect()
 }
 
 /// Where the replay has to reach a step, if it has to.

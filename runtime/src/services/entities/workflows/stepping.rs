@@ -136,10 +136,7 @@ impl Execution {
             .err()
             .or(hidden.map(|step| format!("it fails without reaching step {step:?}, whose effect stays")))
         {
-            self.record(HistoryEntry::ErrorSkipped);
-            self.pause(format!(
-                "{PROGRAM_CHANGED} {risk}: deploy one that fits this history, or resume to go on anyway"
-            ));
+            self.pause_for_risk(&risk);
         } else if let Some((step, note)) = task.replay.unrecorded.pop_front() {
             self.add_note(step, note, env);
         } else if let Some(step) = task.returned.as_ref().and_then(|_| self.history.running_child()) {
@@ -159,6 +156,32 @@ impl Execution {
             return Some(ExecutionNeed::Nothing);
         }
         None
+    }
+
+    fn pause_for_risk(&mut self, risk: &str) {
+        self.record(HistoryEntry::ErrorSkipped);
+        self.pause(format!(
+            "{PROGRAM_CHANGED} {risk}: deploy one that fits this history, or resume to go on anyway"
+        ));
+    }
+
+    /// The next run has new keys, so it would repeat the steps that a changed program has not replayed.
+    fn begin_continuation(&mut self, name: String, input: Bytes, env: &ExecutionEnv<'_>) -> Option<()> {
+        let task = self.task.as_ref()?;
+        let unreached = task.replay.unreached_effect(&self.history).cloned();
+        let removed =
+            self.history.running_child().filter(|step| !task.scope.steps.borrow().by_name.contains_key(step));
+        if let Some(step) = unreached {
+            self.pause_for_risk(&format!(
+                "it continues as new before step {step:?}, which the next run may repeat"
+            ));
+        } else if let Some(step) = removed {
+            self.cancel_child(step);
+            self.postpone(name);
+        } else {
+            self.continue_as(input, env);
+        }
+        Some(())
     }
 
     fn add_note(&mut self, step: String, note: ReplayNote, env: &ExecutionEnv<'_>) {
@@ -236,7 +259,9 @@ impl Execution {
             StepDecision::Begin(StepStart::Call) => self.allow_call(name)?,
             StepDecision::Begin(StepStart::Timer(timer)) => self.set_timer(name, timer, env),
             StepDecision::Begin(StepStart::Child(start)) => self.start_child(name, start),
-            StepDecision::Begin(StepStart::Continue(next)) => self.continue_as(next.input, env),
+            StepDecision::Begin(StepStart::Continue(next)) => {
+                self.begin_continuation(name, next.input, env)?
+            }
         }
         None
     }
