@@ -42,7 +42,9 @@ impl Execution {
             }
             StepState::Done(..) | StepState::Due(_) => return Ok(WorkflowReply::TooLate),
             // A loop may enter the step again after the one that runs.
-            _ if record.trail.is_dropped && history.steps.values().any(is_running) => return Err(UNDECIDED),
+            _ if record.trail.is_dropped && history.steps.values().any(|step| is_running(step, self)) => {
+                return Err(UNDECIDED);
+            }
             _ if record.trail.is_dropped => return Ok(WorkflowReply::TooLate),
             StepState::Waiting(_) => history.bytes > options.bytes_max,
             StepState::Open | StepState::Asked | StepState::Refused(_) | StepState::Child { .. } => {
@@ -122,8 +124,16 @@ impl WorkflowHistory {
     }
 }
 
-fn is_running(step: &StepRecord) -> bool {
-    step.trail.has_effect
-        && step.trail.is_awaited()
-        && matches!(step.state, StepState::Open | StepState::Asked)
+/// That includes the wait for its next attempt, and a result that the function is about to take.
+fn is_running(step: &StepRecord, execution: &Execution) -> bool {
+    let goes_on = match step.state {
+        StepState::Open
+        | StepState::Asked
+        | StepState::Waiting(_)
+        | StepState::Due(_)
+        | StepState::Refused(_) => true,
+        StepState::Done(..) => execution.is_runnable,
+        StepState::Child { .. } => false,
+    };
+    goes_on && step.trail.has_effect && step.trail.is_awaited() && !step.trail.is_passed
 }
