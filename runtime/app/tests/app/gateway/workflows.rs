@@ -22,6 +22,9 @@ use super::node::Served;
 const HOUR: Duration = Duration::from_secs(3_600);
 const TIMEOUT: Duration = Duration::from_secs(20);
 
+/// JSON has neither bytes nor such keys.
+type Receipt = (Bytes, BTreeMap<u8, Option<u8>>, BTreeMap<[u8; 2], u8>);
+
 #[derive(Default, Serialize, Deserialize)]
 struct Order(u64);
 
@@ -36,7 +39,7 @@ impl Order {
         order.0
     }
 
-    pub(crate) fn receipt(&self) -> (Bytes, BTreeMap<u8, Option<u8>>, BTreeMap<[u8; 2], u8>) {
+    pub(crate) fn receipt(&self) -> Receipt {
         (Bytes::from_static(&[1, 255]), [(1, None)].into(), [([1, 2], 3)].into())
     }
 

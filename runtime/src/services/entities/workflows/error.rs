@@ -77,6 +77,10 @@ impl StepError {
         Self { reason: shortened(reason), custom: Some(Box::new(encoded)), ..self }
     }
 
+    pub(crate) fn without_custom(self) -> Self {
+        Self { custom: None, ..self }
+    }
+
     /// This error of a step, with the reason and the value of its child's error.
     pub(crate) fn caused_by(self, child: Self) -> Self {
         Self { reason: shortened(&child), custom: child.custom, ..self }

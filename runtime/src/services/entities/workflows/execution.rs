@@ -38,6 +38,8 @@ pub(crate) const VALUE_BYTES_MAX: usize = 256 << 10;
 const HISTORY_BYTES_MAX: usize = 64 << 20;
 /// Maximum number of entries that wait for a later one, with which they are stored.
 const NOTES_MAX: usize = 6;
+/// Maximum number of them that a pause adds, all in one round.
+const PAUSE_NOTES_MAX: usize = 64;
 const CENTURY_MS: u64 = 36_525 * 86_400_000;
 
 /// What an execution needs of its host.
@@ -138,14 +140,14 @@ impl Execution {
 
     /// Stores the result of a step, and removes its timer.
     pub(crate) fn store(&mut self, step: String, result: StepResult, env: &ExecutionEnv<'_>) {
+        let is_full = self.history.bytes > HISTORY_BYTES_MAX;
+        let result = result.map_err(|error| if is_full { error.without_custom() } else { error });
         let result = result.and_then(|value| {
             let (bytes, most) = (value.len(), env.value_bytes_max);
             let reason = match bytes {
                 0 => return Ok(value),
                 _ if bytes > most => format!("its result has {bytes} bytes, and the maximum is {most}"),
-                _ if self.history.bytes > HISTORY_BYTES_MAX => {
-                    "the workflow's results exceed 64 MiB".to_owned()
-                }
+                _ if is_full => "the workflow's results exceed 64 MiB".to_owned(),
                 _ => return Ok(value),
             };
             Err(StepError::failed(&step, reason, Outcome::Unknown))
@@ -169,7 +171,8 @@ impl Execution {
     /// Drops the function, and waits for an operator.
     pub(crate) fn pause(&mut self, reason: String) {
         // They accept signals during the pause.
-        for step in self.task.as_ref().map(|task| task.entered_again(&self.history)).unwrap_or_default() {
+        let entered = self.task.as_ref().map(|task| task.entered_again(&self.history)).unwrap_or_default();
+        for step in entered.into_iter().take(PAUSE_NOTES_MAX) {
             self.note(step, StepChange::Begun { has_effect: false, is_inserted: false });
         }
         let (entity, id, reason) = (self.name.entity(), self.name.id(), shortened(reason));

@@ -169,13 +169,11 @@ impl Execution {
     fn begin_continuation(&mut self, name: String, input: Bytes, env: &ExecutionEnv<'_>) -> Option<()> {
         let task = self.task.as_ref()?;
         let unreached = task.replay.unreached_effect(&self.history).cloned();
-        let removed =
-            self.history.running_child().filter(|step| !task.scope.steps.borrow().by_name.contains_key(step));
         if let Some(step) = unreached {
             self.pause_for_risk(&format!(
                 "it continues as new before step {step:?}, which the next run may repeat"
             ));
-        } else if let Some(step) = removed {
+        } else if let Some(step) = self.history.running_child() {
             self.cancel_child(step);
             self.postpone(name);
         } else {
