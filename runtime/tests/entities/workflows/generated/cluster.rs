@@ -144,7 +144,7 @@ impl Trial<'_> {
     }
 
     fn script(&self, case: usize) -> ScriptRef {
-        self.writer.entities_of::<Script>().unwrap().get(&entity_of(case))
+        self.writer.entities_of::<Script>().unwrap().get(entity_of(case))
     }
 
     async fn until(&self, ms: u64) {
