@@ -134,6 +134,27 @@ fn a_replay_takes_results_in_their_first_order_and_no_shortened_rival_wins() {
     }
 }
 
+#[test]
+fn a_loser_that_was_awaited_later_does_not_overtake_a_longer_winner() {
+    let mut run = start(|flow| {
+        Box::pin(async move {
+            let mut job = pin!(call(&flow, "job"));
+            let late = async {
+                flow.sleep("late", HOUR).await?;
+                if EDIT.get().is_empty() { Ok(()) } else { call(&flow, "warn").await }
+            };
+            if matches!(select(&mut job, pin!(late)).await, Either::Right(_)) {
+                job.await?;
+            }
+            flow.sleep("rest", HOUR).await
+        })
+    });
+    run.advance(HOUR).unwrap();
+    run.complete("job", ());
+    deploy(&mut run, "warning");
+    assert_eq!(run.status(), WorkflowStatus::Paused);
+}
+
 async fn saga(flow: Flow) -> Result<(), StepError> {
     let (flow, undo) = (flow.strict(), flow.without_cancel());
     let has_check = EDIT.get() == "check" || (EDIT.get() == "patched" && flow.patched("check"));

@@ -44,6 +44,7 @@ impl<'a> AwaitedStep<'a> {
             let step = PendingStep {
                 number: steps.entered,
                 reached_at: steps.position,
+                cause: steps.causes.len(),
                 action,
                 policy,
                 is_cancellable: steps.is_cancellable(policy.cancel),
@@ -121,14 +122,15 @@ impl<'a> AwaitedStep<'a> {
     }
 
     fn poll_result(&self, context: &Context<'_>) -> Poll<StepResult> {
-        let result = ready!(self.poll(context, |step| {
+        let (result, cause) = ready!(self.poll(context, |step| {
             let StepPhase::Offered(result) = &step.phase else { return Poll::Pending };
             let result = result.clone();
             step.phase = StepPhase::Taken;
-            Poll::Ready(result)
+            Poll::Ready((result, step.cause))
         }));
         let mut steps = self.scope.steps.borrow_mut();
         steps.has_taken_cancel |= result.as_ref().is_err_and(StepError::is_cancelled);
+        steps.causes.push(cause);
         steps.taken.insert(self.name.clone());
         steps.observed.push(Observation::Taken(self.name.clone()));
         Poll::Ready(result)
@@ -160,7 +162,8 @@ impl Drop for AwaitedStep<'_> {
             steps.unattempted.insert(self.name.clone());
         }
         if step.number <= steps.awaited {
-            steps.observed.push(Observation::Dropped(std::mem::take(&mut self.name)));
+            let is_sibling = !steps.is_replaying || steps.descends_from(step.cause);
+            steps.observed.push(Observation::Dropped(std::mem::take(&mut self.name), is_sibling));
         }
     }
 }

@@ -57,6 +57,8 @@ pub(crate) struct PendingSteps {
     pub(crate) has_taken_cancel: bool,
     /// Whether an operator has let it go on without the step that got a cancel.
     is_cancel_skipped: bool,
+    /// For each result that it took, the `cause` of its step.
+    pub(crate) causes: Vec<usize>,
     /// What it did since it last waited.
     pub(crate) observed: Vec<Observation>,
     /// The steps that were woken since then.
@@ -80,7 +82,8 @@ pub(crate) struct PendingSteps {
 
 pub(crate) enum Observation {
     Taken(String),
-    Dropped(String),
+    /// With whether the winner's branch may have begun together with this step.
+    Dropped(String, bool),
     Patched(String),
 }
 
@@ -89,6 +92,8 @@ pub(crate) struct PendingStep {
     pub(crate) number: u64,
     /// The position of the last result that precedes it.
     pub(crate) reached_at: u64,
+    /// How many results the function had taken when it entered the step.
+    pub(crate) cause: usize,
     pub(crate) action: StepAction,
     pub(crate) policy: StepPolicy,
     pub(crate) is_cancellable: bool,
@@ -229,6 +234,13 @@ impl PendingSteps {
             CancelMode::Strict => true,
             CancelMode::Never => false,
         }
+    }
+
+    /// Whether the last result is of a step with this cause, or of one that followed from such a step.
+    pub(super) fn descends_from(&self, cause: usize) -> bool {
+        let mut chain =
+            std::iter::successors(self.causes.last(), |later| self.causes.get(later.checked_sub(1)?));
+        chain.find(|it| **it <= cause) == Some(&cause)
     }
 
     /// The step stalls unless the function polls it before it waits again.

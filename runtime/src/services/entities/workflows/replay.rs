@@ -105,7 +105,7 @@ impl Replay {
     /// Takes what the function did between two waits.
     pub(super) fn observe(&mut self, observed: impl Iterator<Item = Observation>, history: &WorkflowHistory) {
         let (mut winner, mut is_doubtful) = (None, std::mem::take(&mut self.is_offer_early));
-        let (mut has_old_loser, mut has_new_loser) = (false, false);
+        let (mut has_old_loser, mut has_new_loser, mut is_overturned) = (false, false, false);
         for observation in observed {
             match observation {
                 Observation::Taken(_) if !history.run.is_observed => {}
@@ -116,9 +116,15 @@ impl Replay {
                     winner = Some(name);
                 }
                 Observation::Patched(name) => self.take(name, ReplayNote::Patched, history),
-                Observation::Dropped(name) => match self.losers.remove(&name) {
+                Observation::Dropped(name, is_sibling) => match self.losers.remove(&name) {
                     None => {
                         has_new_loser = true;
+                        is_overturned |= history
+                            .trail_of(&name)
+                            .taken
+                            .is_some_and(|rank| rank.position > history.skippable);
+                        is_overturned |= !is_sibling
+                            && winner.as_ref().is_some_and(|it: &String| had_no_rival(history, it));
                         self.unrecorded.push_back((name, ReplayNote::Dropped(winner.clone())));
                     }
                     Some(left) => {
@@ -134,6 +140,8 @@ impl Replay {
             let trail = history.trail_of(&step);
             let is_new = trail.taken.is_none();
             let is_certain = is_new && has_old_loser && has_new_loser && trail.arrived > history.skippable;
+            let is_certain = is_certain || is_overturned;
+            self.doubt.take_if(|_| is_certain);
             self.doubt.get_or_insert(Doubt { step, is_new, is_certain });
         }
     }
@@ -222,6 +230,16 @@ impl Replay {
         self.unreached.keys().all(|rank| Some(rank.position) < last_begun)
             || !history.steps.iter().any(is_left)
     }
+}
+
+/// Whether an earlier function took the step's result, dropped nothing for it, and went on. Any rival had finished by then.
+fn had_no_rival(history: &WorkflowHistory, step: &str) -> bool {
+    let trails = || history.steps.values().map(|step| &step.trail);
+    history.trail_of(step).taken.is_some_and(|rank| {
+        // A step that lost several races keeps only its last winner.
+        let may_have_won = trails().any(|it| it.lost_to == rank || (it.losses > 1 && it.lost_to > rank));
+        rank.position > history.skippable && !may_have_won && trails().any(|it| it.begun > rank.position)
+    })
 }
 
 fn has_effect(history: &WorkflowHistory, step: &str) -> bool {

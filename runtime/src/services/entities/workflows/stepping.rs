@@ -137,8 +137,13 @@ impl Execution {
             .or(hidden.map(|step| format!("it fails without reaching step {step:?}, whose effect stays")))
         {
             self.pause_for_risk(&risk);
-        } else if let Some((step, note)) = task.replay.unrecorded.pop_front() {
-            self.add_note(step, note, env);
+        } else if !task.replay.unrecorded.is_empty() {
+            // A result and the drops that it causes go into one round, unless they are many.
+            while self.changes.len() < 8
+                && let Some((step, note)) = self.task.as_mut()?.replay.unrecorded.pop_front()
+            {
+                self.add_note(step, note, env);
+            }
         } else if let Some(step) = task.returned.as_ref().and_then(|_| self.history.running_child()) {
             // A changed program has not reached the step, and so has not dropped it.
             self.cancel_child(step);

@@ -111,7 +111,10 @@ impl WorkflowTask {
         let until_ms = history.run.inserted_ms.unwrap_or(0) + INSERTED_WAIT_MS;
         let ends_soon = |(name, step): (&String, &PendingStep)| {
             let is_due = matches!(history.state_of(name), StepState::Waiting(due_ms) if *due_ms <= until_ms);
-            history.trail_of(name).is_inserted && (is_due || step.is_running(history.state_of(name)))
+            let is_child = matches!(history.state_of(name), StepState::Child { .. });
+            history.trail_of(name).is_inserted
+                && !is_child
+                && (is_due || step.is_running(history.state_of(name)))
         };
         if self.early.is_empty() || self.scope.steps.borrow().by_name.iter().any(ends_soon) {
             return false;

@@ -99,6 +99,20 @@ impl Trial<'_> {
         for after_ms in [1_400, 4_000, 7_000] {
             self.fault(DEPLOY_MS + after_ms, &mut rng).await;
         }
+        self.resume_children().await;
+    }
+
+    /// The small limits of the first version can also pause a child, which has no caller to resume it.
+    async fn resume_children(&self) {
+        let (entities, mut paused) = (self.writer.entities().unwrap(), WorkflowQuery::default());
+        paused.state = Some(WorkflowState::Paused);
+        for it in entities.workflows(&paused, TIMEOUT).await.unwrap().workflows {
+            if it.workflow.as_deref() == Some("script.Assist") && it.reason.is_some_and(|it| is_limit(&it)) {
+                // A cancel may have ended it meanwhile.
+                let _ =
+                    answer_of(async || entities.workflow("script", &it.entity, &it.id).resume().await).await;
+            }
+        }
     }
 
     async fn fault(&self, from_ms: u64, rng: &mut Prng) {
