@@ -80,8 +80,8 @@ fn export(pool: &PoolClient<'_>) -> Result<(), Failure> {
 fn erase_again(client: &PoolClient<'_>, file: &std::path::Path) -> Result<(), Failure> {
     let name = file.display();
     let bytes = std::fs::read(file).map_err(|error| Failure::new(format!("cannot read {name}: {error}")))?;
-    let erasures: Result<Vec<Erasure>, _> =
-        serde_json::Deserializer::from_slice(&bytes).into_iter().collect();
+    let text = crate::text::decode(&bytes).map_err(|error| error.in_file(file))?;
+    let erasures: Result<Vec<Erasure>, _> = serde_json::Deserializer::from_str(&text).into_iter().collect();
     let erasures =
         erasures.map_err(|error| Failure::new(format!("{name} is no list of erasures: {error}")))?;
     let mut erased = 0;

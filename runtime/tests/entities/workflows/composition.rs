@@ -101,7 +101,7 @@ impl Plan {
     }
 
     pub(crate) async fn review(flow: Workflow<Self>) -> Result<(), StepError> {
-        for page in 0..3 {
+        for page in u8::from(!HAS_APPROVAL.get())..3 {
             flow.change(format!("page {page}"), |_| "x".repeat(200_000)).await?;
         }
         if HAS_APPROVAL.get() {
@@ -268,7 +268,9 @@ fn an_export_and_a_resume_replay_a_history_against_a_new_program() {
         let replay =
             || TestEntity::<Plan>::new("1").replay::<PlanReview>(&serde_json::to_string(&export).unwrap());
         assert_eq!(replay().waiting_for(), ["approved"]);
+        assert!(replay().unreached().is_empty());
         HAS_APPROVAL.set(false);
+        assert_eq!(replay().unreached(), ["page 0"]);
         assert_eq!(replay().status(), WorkflowStatus::Done(()));
         review.raw().resume().await.unwrap();
         assert_eq!(review.status(SECOND).await, Ok(WorkflowStatus::Done(())));

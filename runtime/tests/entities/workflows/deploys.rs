@@ -177,6 +177,12 @@ fn a_failure_never_hides_a_finished_effect() {
     run.fail("check", CallError::permanent("refused"));
     run.cancel().unwrap();
     assert_eq!((effects(&mut run).as_str(), run.status()), ("charge", WorkflowStatus::Paused));
+    deploy(&mut run, "no charge");
+    run.resume().unwrap();
+    assert_eq!(run.status(), WorkflowStatus::Paused, "a resume accepts only the risk that was shown");
+    deploy(&mut run, "patched");
+    run.resume().unwrap();
+    assert!(matches!(run.status(), WorkflowStatus::Failed(error) if error.step() == "cool off"));
 
     let mut run = start(|it| Box::pin(saga(it)));
     deploy(&mut run, "no charge");

@@ -46,6 +46,8 @@ pub struct TestWorkflow<E: HostedEntity, M> {
     record: EntityRecord,
     /// The last message of each step that asks.
     asks: BTreeMap<String, SentMessage>,
+    /// The finished steps of an exported history that the function has not reached.
+    unreached: Vec<String>,
     message: PhantomData<fn() -> M>,
 }
 
@@ -82,7 +84,8 @@ impl<E: HostedEntity> TestEntity<E> {
             "the export is of another workflow"
         );
         // A resume would go on anyway, but the test asks whether the program fits.
-        if history.paused.take().is_some() {
+        history.run.resumed_from = None;
+        if history.paused.take().is_some() && !history.run.is_observed {
             history.skippable = 0;
         }
         let date = UNIX_EPOCH + Duration::from_millis(history.run.now_ms.max(history.started_ms));
@@ -101,12 +104,14 @@ impl<E: HostedEntity> TestEntity<E> {
     ) -> TestWorkflow<E, M> {
         let mut workflows = KindWorkflows::default();
         workflows.add(<E as HostedEntity>::workflows());
+        let finished = history.steps.iter().filter(|(_, step)| history.rank_taken(step).is_some());
         let mut workflow = TestWorkflow {
             entity: self,
             execution: Execution::load(name.clone(), WorkflowHistory::default(), 0),
             workflows: Arc::new(workflows),
             record: EntityRecord::default(),
             asks: BTreeMap::new(),
+            unreached: finished.map(|(name, _)| name.clone()).collect(),
             message: PhantomData,
         };
         workflow.act(|execution, env| {
@@ -150,6 +155,12 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
     pub fn waiting_for(&self) -> Vec<String> {
         let task = self.execution.task.as_ref();
         task.map(|task| task.scope.steps.borrow().by_name.keys().cloned().collect()).unwrap_or_default()
+    }
+
+    /// After [`TestEntity::replay`], the finished steps that this program has not reached. A renamed one is among them, and runs again.
+    #[must_use]
+    pub fn unreached(&self) -> &[String] {
+        &self.unreached
     }
 
     /// The message that a step has sent. Compare it with an invocation: `Stock::at("apple").take(2).into()`.
@@ -274,7 +285,11 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
         };
         let result = action(&mut self.execution, &env);
         loop {
-            match self.execution.advance(&env) {
+            let scope = self.execution.task.as_ref().map(|task| task.scope.clone());
+            let need = self.execution.advance(&env);
+            self.unreached
+                .retain(|step| scope.as_ref().is_none_or(|it| !it.steps.borrow().taken.contains(step)));
+            match need {
                 ExecutionNeed::Write => self.write(),
                 ExecutionNeed::Change(step) => self.change(step, &env),
                 ExecutionNeed::Nothing

@@ -40,6 +40,8 @@ const HISTORY_BYTES_MAX: usize = 64 << 20;
 const NOTES_MAX: usize = 6;
 /// Maximum number of them that a pause adds, all in one round.
 const PAUSE_NOTES_MAX: usize = 64;
+/// How the reason for a pause begins that only a resume may end, and no cancel.
+pub(super) const PROGRAM_CHANGED: &str = "the program has changed, and";
 const CENTURY_MS: u64 = 36_525 * 86_400_000;
 
 /// What an execution needs of its host.
@@ -185,6 +187,21 @@ impl Execution {
         self.record(HistoryEntry::Paused(reason));
         self.change(SideRecord::Paused, EntityAction::State(Bytes::new()));
         self.stop();
+    }
+
+    /// Pauses, unless an operator has just resumed it from a pause for this same risk. It then replays without the checks.
+    pub(super) fn pause_for_risk(&mut self, risk: &str) {
+        let cure = "deploy one that fits this history, or resume to go on anyway";
+        let reason = shortened(format!("{PROGRAM_CHANGED} {risk}: {cure}"));
+        let is_observed = self.history.run.is_observed;
+        if is_observed && self.history.run.resumed_from.as_ref() == Some(&reason) {
+            self.task = None;
+            return self.record(HistoryEntry::ErrorSkipped);
+        }
+        if !is_observed {
+            self.record(HistoryEntry::ErrorSkipped);
+        }
+        self.pause(reason);
     }
 
     /// Ends a pause. A workflow that only waits is replayed, so that it meets a changed program.

@@ -75,6 +75,8 @@ pub(crate) struct RunRecord {
     pub(crate) counted_signals: Vec<(u64, u64)>,
     /// The signals that were accepted, and can no longer count.
     pub(crate) untaken_signals: Vec<String>,
+    /// The reason for the last pause, until a step begins.
+    pub(crate) resumed_from: Option<String>,
     /// The date of the entries that are applied next.
     #[serde(skip)]
     pub(crate) now_ms: u64,
@@ -104,7 +106,7 @@ pub(crate) enum HistoryEntry {
     Cancelled,
     Paused(String),
     Resumed,
-    /// A replay did not reach a step that it has to. A pause follows.
+    /// A replay did not reach a step that it has to, and an operator accepts that. Without observations, the pause follows.
     ErrorSkipped,
     /// Entries with their date. It has no position itself.
     Batch(u64, Vec<HistoryEntry>),
@@ -179,9 +181,9 @@ impl WorkflowHistory {
             HistoryEntry::Step(name, change) => self.change(name, change),
             HistoryEntry::Cancelled => self.cancelled = Some(self.length),
             HistoryEntry::Paused(reason) => self.paused = Some(reason),
-            HistoryEntry::ErrorSkipped => self.skippable = self.length,
+            HistoryEntry::ErrorSkipped => (self.skippable, self.run.resumed_from) = (self.length, None),
             HistoryEntry::Resumed => {
-                self.paused = None;
+                self.run.resumed_from = self.paused.take();
                 self.steps.values_mut().for_each(|step| step.failures = 0);
             }
         }
@@ -229,6 +231,7 @@ impl WorkflowHistory {
                 self.is_cancel_taken |= result.as_ref().is_err_and(StepError::is_cancelled);
             }
             StepChange::Begun { is_inserted, .. } => {
+                run.resumed_from = None;
                 run.inserted_ms = is_inserted.then(|| run.inserted_ms.unwrap_or(run.now_ms))
             }
             _ => {}

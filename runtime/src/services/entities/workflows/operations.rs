@@ -4,11 +4,10 @@ use synod_protocols::Outcome;
 
 use crate::error::Cause;
 use crate::services::entities::workflows::error::StepError;
-use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
+use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, PROGRAM_CHANGED};
 use crate::services::entities::workflows::history::{HistoryEntry, WorkflowEnd};
 use crate::services::entities::workflows::messages::{WorkflowOperation, WorkflowReply};
 use crate::services::entities::workflows::step_record::{StepChange, StepResult, StepState};
-use crate::services::entities::workflows::stepping::PROGRAM_CHANGED;
 
 impl Execution {
     /// Repeating an operation changes nothing more.

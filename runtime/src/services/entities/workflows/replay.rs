@@ -251,6 +251,8 @@ fn rank_of(history: &WorkflowHistory, step: &StepRecord) -> Option<ReplayRank> {
     if !history.run.is_observed && matches!(&step.state, StepState::Done(_, Ok(value)) if value.is_empty()) {
         return None;
     }
-    let is_under_way = step.trail.is_awaited() && step.trail.has_effect;
+    // An inserted step whose error caused a pause is no part of the history that a repaired program has to reach.
+    let is_under_way =
+        step.trail.is_awaited() && step.trail.has_effect && !(step.trail.is_inserted && step.has_failed());
     history.rank_taken(step).or(is_under_way.then_some(ReplayRank::at(step.trail.begun)))
 }

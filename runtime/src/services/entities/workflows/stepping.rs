@@ -12,7 +12,9 @@ use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::workflows::decision::{StepDecision, StepStart, cancel_for, decide};
 use crate::services::entities::workflows::error::{CallError, StepError};
-use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, request_to, timer_name};
+use crate::services::entities::workflows::execution::{
+    Execution, ExecutionEnv, PROGRAM_CHANGED, request_to, timer_name,
+};
 use crate::services::entities::workflows::history::{HistoryEntry, WorkflowEnd};
 use crate::services::entities::workflows::messages::{StepAsk, WorkflowOperation};
 use crate::services::entities::workflows::pending::{
@@ -26,8 +28,6 @@ use crate::wire::{WireId, encode_body};
 
 /// Maximum number of entries that failures and races add to a history whose state does not fit into a round.
 const ENTRIES_MAX: usize = 100_000;
-/// How the reason for a pause begins that only a resume may end, and no cancel.
-pub(super) const PROGRAM_CHANGED: &str = "the program has changed, and";
 
 /// What the host has to do before it advances the execution again.
 pub(crate) enum ExecutionNeed {
@@ -161,13 +161,6 @@ impl Execution {
             return Some(ExecutionNeed::Nothing);
         }
         None
-    }
-
-    fn pause_for_risk(&mut self, risk: &str) {
-        self.record(HistoryEntry::ErrorSkipped);
-        self.pause(format!(
-            "{PROGRAM_CHANGED} {risk}: deploy one that fits this history, or resume to go on anyway"
-        ));
     }
 
     /// The next run has new keys, so it would repeat the steps that a changed program has not replayed.
