@@ -83,6 +83,12 @@ impl Plan {
         Ok(())
     }
 
+    pub(crate) async fn postponed(flow: Workflow<Self>) -> Result<(), StepError> {
+        select(pin!(call(&flow, "charge", 0)), pin!(flow.change("at once", |_| ()))).await;
+        flow.without_cancel().sleep("delay", SECOND / 2).await?;
+        call(&flow, "charge", 0).await
+    }
+
     pub(crate) async fn batch(flow: Workflow<Self>) -> Result<(), StepError> {
         let pay = async |n: u32| call(&flow, &format!("pay {n}"), 1 + n % 3).await.map(|()| n);
         let mut paid: FuturesUnordered<_> = (0..6).map(&pay).collect();
@@ -221,6 +227,16 @@ fn the_parent_of_an_erased_child_goes_on() {
             matches!(&status, WorkflowStatus::Failed(it) if it.reason().contains("erased")),
             "{status:?}"
         );
+    });
+}
+
+#[test]
+fn a_call_that_was_dropped_before_its_attempt_does_not_begin_after_a_cancel() {
+    run(async |cluster| {
+        let postponed = plan(&cluster, "1").await.postponed().start("w").await.unwrap();
+        postponed.cancel().await.unwrap();
+        let Err(WorkflowError::Failed(error)) = postponed.result().await else { panic!("{:?}", calls()) };
+        assert_eq!((error.outcome(), calls()), (Outcome::NotExecuted, Vec::new()));
     });
 }
 
