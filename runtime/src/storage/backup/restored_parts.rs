@@ -48,10 +48,10 @@ impl RestoredParts {
         self.sections.lock().is_empty()
     }
 
-    /// The number of sections of a part.
+    /// The number of sections of a part. It holds while the part is deleted, because the last one goes last.
     pub(crate) fn count(&self, part: &str) -> usize {
         let part = hash(part);
-        self.sections.lock().range((part, 0)..=(part, u32::MAX)).count()
+        self.sections.lock().range((part, 0)..=(part, u32::MAX)).next_back().map_or(0, |it| it.1 as usize + 1)
     }
 
     /// Writes a section, durably once [`RestoredParts::sync`] has returned.
