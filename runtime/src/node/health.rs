@@ -12,12 +12,91 @@ pub struct Problem {
     pub service: String,
     /// What is wrong, and what to do.
     pub text: String,
+    /// Which alert it raises.
+    #[serde(default)]
+    pub kind: ProblemKind,
+}
+
+/// The kinds of problem, causes before their effects. Each has an alert and a row in the manual.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum ProblemKind {
+    /// Too few copies of something work, so it takes no requests.
+    NoQuorum,
+    /// A group has a quorum and no leader.
+    NoLeader,
+    /// A member does not answer.
+    NodeDown,
+    /// A sync of the node's disk does not end. None of the node's copies counts.
+    DiskHung,
+    /// The node's disk has no room.
+    DiskFull,
+    /// A member lost its copy, and has no vote until it is replaced.
+    CopyLost,
+    /// Something has its quorum, but a copy is absent or has stopped.
+    CopyMissing,
+    /// A copy is catching up.
+    CopyBehind,
+    /// No member can take over the copies of a member that is down.
+    NoSpareHost,
+    /// Two running members have no link.
+    Network,
+    /// The clock of a member differs from the others.
+    ClockOffset,
+    /// A certificate expires soon, or cannot be read.
+    Certificate,
+    /// A scheduled backup failed, or the last one is too old.
+    Backup,
+    /// Many requests to a port fail.
+    FailingRequests,
+    /// Steps of workflows keep failing, or workflows are paused.
+    FailingSteps,
+    /// A member runs, but the state of its copies is unknown.
+    NoFacts,
+    /// The members run different versions.
+    MixedVersions,
+    /// Any other problem of a service.
+    #[default]
+    #[serde(other)]
+    Service,
+}
+
+impl ProblemKind {
+    /// All kinds, with their names in metrics and JSON.
+    pub(crate) const NAMED: &[(Self, &str)] = &[
+        (Self::NoQuorum, "no_quorum"),
+        (Self::NoLeader, "no_leader"),
+        (Self::NodeDown, "node_down"),
+        (Self::DiskHung, "disk_hung"),
+        (Self::DiskFull, "disk_full"),
+        (Self::CopyLost, "copy_lost"),
+        (Self::CopyMissing, "copy_missing"),
+        (Self::CopyBehind, "copy_behind"),
+        (Self::NoSpareHost, "no_spare_host"),
+        (Self::Network, "network"),
+        (Self::ClockOffset, "clock_offset"),
+        (Self::Certificate, "certificate"),
+        (Self::Backup, "backup"),
+        (Self::FailingRequests, "failing_requests"),
+        (Self::FailingSteps, "failing_steps"),
+        (Self::NoFacts, "no_facts"),
+        (Self::MixedVersions, "mixed_versions"),
+        (Self::Service, "service"),
+    ];
 }
 
 impl Problem {
     /// A problem of `service`.
     pub fn new(service: impl Into<String>, text: impl Into<String>) -> Self {
-        Self { service: service.into(), text: text.into() }
+        Self { service: service.into(), text: text.into(), kind: ProblemKind::Service }
+    }
+
+    /// Sets the kind. Default: [`ProblemKind::Service`].
+    #[must_use]
+    pub const fn of_kind(mut self, kind: ProblemKind) -> Self {
+        self.kind = kind;
+        self
     }
 }
 

@@ -6,6 +6,7 @@ mod backup_part;
 mod config;
 mod drivers;
 mod error;
+mod facts;
 mod file;
 mod founders;
 mod gauges;
@@ -39,9 +40,10 @@ pub use config::{
     RedisConfig, TlsConfig,
 };
 pub use error::NodeFailure;
+pub use facts::{CopySet, CopyState};
 pub use founders::Founders;
 pub use handle::Node;
-pub use health::Problem;
+pub use health::{Problem, ProblemKind};
 pub use machine::Machine;
 pub use profile::Profile;
 pub use service::{Drain, Service};

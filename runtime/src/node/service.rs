@@ -12,6 +12,7 @@ use synod_protocols::NodeId;
 use tokio::time::{Instant, timeout};
 
 use crate::node::backup_part::{BackupError, BackupPart};
+use crate::node::facts::CopySet;
 use crate::node::health::Problem;
 
 /// How long a service may take to report its problems or its status.
@@ -42,6 +43,11 @@ pub trait Service: Any + Send + Sync {
 
     /// What else is wrong with the service, for `synod status` and the metrics. Answer within two seconds.
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        Box::pin(ready(Vec::new()))
+    }
+
+    /// The replicated data that the service keeps or knows of, for the cluster's verdict. Answer within a second, and ask no other node.
+    fn facts(&self) -> BoxFuture<'_, Vec<CopySet>> {
         Box::pin(ready(Vec::new()))
     }
 

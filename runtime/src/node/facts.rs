@@ -1,0 +1,64 @@
+//! What a service reports about the data that it keeps in several copies. The verdict is computed from these facts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+/// What one node knows about one replicated thing, such as a group, a shard or a store.
+///
+/// A copy counts only if its own node reports it as [`CopyState::Current`], and no other node reports worse of it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct CopySet {
+    /// The service, as in [`Problem::service`](crate::node::Problem::service).
+    pub service: String,
+    /// What a sentence calls it, such as `the store carts`. It must be the same on all nodes.
+    pub name: String,
+    /// Orders the reports of the nodes. `quorums`, `witnesses` and `others` count only in those of the highest epoch.
+    pub epoch: (u64, u64),
+    /// Sets of members, each with the number of them that reads and writes need. Empty if this node does not know them.
+    pub quorums: BTreeSet<(BTreeSet<String>, usize)>,
+    /// The members that vote and hold no data.
+    pub witnesses: BTreeSet<String>,
+    /// The state of this node's copy, if it has one.
+    pub own: Option<CopyState>,
+    /// What this node knows against the copies of other members, as a leader does.
+    pub others: BTreeMap<String, CopyState>,
+    /// Whether this node may hold acknowledged writes that no other node has. It must then keep its disk.
+    pub has_last_copy: bool,
+    /// The command that makes a [`CopyState::Lost`] copy count again. `NODE` stands for the member.
+    pub replace_command: Option<String>,
+    /// A sentence on what to do if a quorum is lost for good.
+    pub recovery_advice: Option<String>,
+}
+
+/// The state of one copy, from the best to the worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum CopyState {
+    /// It has caught up, and counts for its quorums.
+    Current,
+    /// It counts for its quorums, but its group has no leader.
+    Leaderless,
+    /// It is starting, lagging or being filled, and will count without an operator.
+    Behind,
+    /// Its node lost the data. It counts again only after [`CopySet::replace_command`].
+    Lost,
+    /// It has stopped, or cannot write.
+    #[serde(other)]
+    Failed,
+}
+
+impl CopySet {
+    /// The thing `name` of `service`, of which nothing is known yet.
+    pub fn new(service: impl Into<String>, name: impl Into<String>) -> Self {
+        Self { service: service.into(), name: name.into(), ..Self::default() }
+    }
+
+    /// Adds a set of members of which `needed` must work. A joint configuration has two, a ring one for each set of owners.
+    pub fn add_quorum(&mut self, members: impl IntoIterator<Item = impl ToString>, needed: usize) {
+        self.quorums.insert((members.into_iter().map(|member| member.to_string()).collect(), needed));
+    }
+}
