@@ -154,16 +154,16 @@ tests:
       - eval_time: 4m
         alertname: SynodNoLeader
         exp_alerts:
-          - exp_labels: { severity: critical, instance: "b:8080", service: kv }
+          - exp_labels: { severity: critical }
             exp_annotations:
-              summary: "b:8080 knows no leader of kv"
+              summary: "Services or shards with a replica that knows no leader: 1"
               action: "Run synod status at several nodes: is a majority of the voters up, do they reach each other, and do their disks have room?"
       - eval_time: 4m
         alertname: SynodReplicaStopped
         exp_alerts:
-          - exp_labels: { severity: critical, instance: "c:8080", service: kv }
+          - exp_labels: { severity: critical, instance: "c:8080" }
             exp_annotations:
-              summary: "The replica of kv on c:8080 has stopped"
+              summary: "Stopped replicas on c:8080: 1"
               action: "The log of the node says why: a version that cannot read a committed command, a panic of the state machine, or a failed disk."
       - eval_time: 8m
         alertname: SynodDiskAlmostFull
@@ -229,3 +229,94 @@ tests:
               summary: "The service dead has no healthy instance"
               action: "synod service show dead says why each instance is critical."
       - { eval_time: 15m, alertname: SynodServiceUnavailable, exp_alerts: [] }
+  # Several shards and nodes give one alert.
+  - interval: 1m
+    input_series:
+      - { series: 'synod_service_has_leader{job="synod", instance="a", service="s1"}', values: "0x12" }
+      - { series: 'synod_service_has_leader{job="synod", instance="a", service="s2"}', values: "0x12" }
+      - { series: 'synod_service_has_leader{job="synod", instance="b", service="s1"}', values: "0x12" }
+      - { series: 'synod_service_stopped{job="synod", instance="a", service="s1"}', values: "0x12" }
+      - { series: 'synod_service_stopped{job="synod", instance="a", service="s2"}', values: "0x12" }
+      - { series: 'synod_service_stopped{job="synod", instance="b", service="s1"}', values: "0x12" }
+      - { series: 'synod_service_term{job="synod", instance="a", service="s1"}', values: "0x6 1+1x5" }
+      - { series: 'synod_service_term{job="synod", instance="a", service="s2"}', values: "0x6 1+1x5" }
+      - { series: 'synod_service_term{job="synod", instance="b", service="s1"}', values: "0x6 1+1x5" }
+      - { series: 'synod_service_member_lag_entries{job="synod", instance="a", service="s1", member="c"}', values: "200000x12" }
+      - { series: 'synod_service_member_lag_entries{job="synod", instance="a", service="s2", member="c"}', values: "200000x12" }
+      - { series: 'synod_service_commit_index{job="synod", instance="a", service="s1"}', values: "200000x12" }
+      - { series: 'synod_service_commit_index{job="synod", instance="a", service="s2"}', values: "200000x12" }
+      - { series: 'synod_service_applied_index{job="synod", instance="a", service="s1"}', values: "0x12" }
+      - { series: 'synod_service_applied_index{job="synod", instance="a", service="s2"}', values: "0x12" }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: SynodNoLeader
+        exp_alerts:
+          - exp_labels: { severity: critical, job: synod }
+            exp_annotations:
+              summary: "Services or shards with a replica that knows no leader: 2"
+              action: "Run synod status at several nodes: is a majority of the voters up, do they reach each other, and do their disks have room?"
+      - eval_time: 12m
+        alertname: SynodLeaderChangesOften
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod }
+            exp_annotations:
+              summary: "A service or shard had 6 terms in 15 minutes"
+              action: "Look for a slow disk or network, or raise raft.election_timeout_ms."
+      - eval_time: 12m
+        alertname: SynodMemberLags
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, member: c }
+            exp_annotations:
+              summary: "c lacks 200000 entries of a service or shard"
+              action: "It is down, out of reach, slow or on a new disk: synod member list says which."
+      - eval_time: 12m
+        alertname: SynodReplicaBehind
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, instance: a }
+            exp_annotations:
+              summary: "a has yet to apply 200000 entries of a service or shard"
+              action: "Its state machine is slower than the writes that reach it."
+  # Requests and snapshots. The node b and the route "calm" are healthy.
+  - interval: 1m
+    input_series:
+      - { series: 'synod_app_requests_total{job="synod", instance="a", status="5xx"}', values: "0+25x12" }
+      - { series: 'synod_app_requests_total{job="synod", instance="a", status="2xx"}', values: "0+75x12" }
+      - { series: 'synod_app_requests_total{job="synod", instance="b", status="5xx"}', values: "0+1x12" }
+      - { series: 'synod_app_requests_total{job="synod", instance="b", status="4xx"}', values: "0+99x12" }
+      - { series: 'synod_proxy_requests_total{job="synod", route="orders", status="5xx"}', values: "0+25x12" }
+      - { series: 'synod_proxy_requests_total{job="synod", route="orders", status="2xx"}', values: "0+75x12" }
+      - { series: 'synod_proxy_requests_total{job="synod", route="calm", status="5xx"}', values: "0+1x12" }
+      - { series: 'synod_proxy_requests_total{job="synod", route="calm", status="4xx"}', values: "0+99x12" }
+      - { series: 'synod_proxy_connections_refused_total{job="synod", instance="a"}', values: "0+5x12" }
+      - { series: 'synod_proxy_connections_refused_total{job="synod", instance="b"}', values: "0x9 5x2" }
+      - { series: 'synod_snapshot_corruptions_total{job="synod", instance="a"}', values: "1x12" }
+      - { series: 'synod_snapshot_corruptions_total{job="synod", instance="b"}', values: "0x12" }
+    alert_rule_test:
+      - eval_time: 12m
+        alertname: SynodAppRequestsFail
+        exp_alerts:
+          - exp_labels: { severity: critical, job: synod, instance: a }
+            exp_annotations:
+              summary: "25% of the requests to the program on a fail"
+              action: "Run synod status. If it shows no cause, read the log of the node, and check what your handlers call."
+      - eval_time: 12m
+        alertname: SynodRouteFails
+        exp_alerts:
+          - exp_labels: { severity: critical, job: synod, route: orders }
+            exp_annotations:
+              summary: "25% of the requests to the gateway's route orders fail"
+              action: "synod_proxy_errors_total has the gateway's own causes. Without one, the service behind the route returns the errors."
+      - eval_time: 12m
+        alertname: SynodGatewayRefusesConnections
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, instance: a }
+            exp_annotations:
+              summary: "The gateway on a keeps refusing connections"
+              action: "Look for a client that opens too many. Otherwise add a gateway, or raise the limits in the section proxy."
+      - eval_time: 12m
+        alertname: SynodDiskFails
+        exp_alerts:
+          - exp_labels: { severity: critical, job: synod, instance: a }
+            exp_annotations:
+              summary: "a found damaged data, or could not write"
+              action: "The log of the node names the file. Check the disk, and run synod status."

@@ -11,12 +11,16 @@ groups:
           summary: "{{ $labels.instance }} does not answer"
           action: "Look at the log of the node. The cluster serves as long as a majority of its voters is up."
 
+      # Each shard is a service. So the alerts on services count them, and one cause gives one alert.
       - alert: SynodNoLeader
-        expr: synod_service_has_leader == 0 and on (instance, service) synod_service_stopped == 0
+        expr: >-
+          count by (job) (count by (job, service) (
+            synod_service_has_leader == 0 and on (job, instance, service) synod_service_stopped == 0
+          ))
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }} knows no leader of {{ $labels.service }}"
+          summary: "Services or shards with a replica that knows no leader: {{ $value }}"
           action: "Run synod status at several nodes: is a majority of the voters up, do they reach each other, and do their disks have room?"
 
       # Paused workflows have an alert of their own.
@@ -29,34 +33,34 @@ groups:
           action: "Run synod status. It says what is wrong and what to do."
 
       - alert: SynodReplicaStopped
-        expr: synod_service_stopped == 1
+        expr: count without (service) (synod_service_stopped == 1)
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The replica of {{ $labels.service }} on {{ $labels.instance }} has stopped"
+          summary: "Stopped replicas on {{ $labels.instance }}: {{ $value }}"
           action: "The log of the node says why: a version that cannot read a committed command, a panic of the state machine, or a failed disk."
 
       - alert: SynodLeaderChangesOften
-        expr: changes(synod_service_term[15m]) > 5
+        expr: max by (job) (changes(synod_service_term[15m])) > 5
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.service }} had {{ $value }} terms in 15 minutes"
+          summary: "A service or shard had {{ $value }} terms in 15 minutes"
           action: "Look for a slow disk or network, or raise raft.election_timeout_ms."
 
       - alert: SynodMemberLags
-        expr: synod_service_member_lag_entries > 100000
+        expr: max by (job, member) (synod_service_member_lag_entries) > 100000
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.member }} lacks {{ $value }} entries of {{ $labels.service }}"
+          summary: "{{ $labels.member }} lacks {{ $value }} entries of a service or shard"
           action: "It is down, out of reach, slow or on a new disk: synod member list says which."
 
       - alert: SynodReplicaBehind
-        expr: synod_service_commit_index - synod_service_applied_index > 100000
+        expr: max without (service) (synod_service_commit_index - synod_service_applied_index) > 100000
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has yet to apply {{ $value }} entries of {{ $labels.service }}"
+          summary: "{{ $labels.instance }} has yet to apply {{ $value }} entries of a service or shard"
           action: "Its state machine is slower than the writes that reach it."
 
       - alert: SynodPeerOutOfReach
@@ -149,6 +153,34 @@ groups:
           summary: "{{ $value }} workflows in pool {{ $labels.pool }} are paused"
           action: "synod workflows list --state paused says why. Remove the cause, then resume them."
 
+      - alert: SynodAppRequestsFail
+        expr: >-
+          sum without (status) (rate(synod_app_requests_total{status="5xx"}[5m]))
+          / sum without (status) (rate(synod_app_requests_total[5m])) > 0.05
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests to the program on {{ $labels.instance }} fail"
+          action: "Run synod status. If it shows no cause, read the log of the node, and check what your handlers call."
+
+      - alert: SynodRouteFails
+        expr: >-
+          sum by (job, route) (rate(synod_proxy_requests_total{status="5xx"}[5m]))
+          / sum by (job, route) (rate(synod_proxy_requests_total[5m])) > 0.05
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the requests to the gateway's route {{ $labels.route }} fail"
+          action: "synod_proxy_errors_total has the gateway's own causes. Without one, the service behind the route returns the errors."
+
+      - alert: SynodGatewayRefusesConnections
+        expr: rate(synod_proxy_connections_refused_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The gateway on {{ $labels.instance }} keeps refusing connections"
+          action: "Look for a client that opens too many. Otherwise add a gateway, or raise the limits in the section proxy."
+
       # The registry removes dead instances, and a service's series end with its last one. So the last value counts for ten minutes.
       - alert: SynodServiceUnavailable
         expr: >-
@@ -181,6 +213,7 @@ groups:
         expr: >-
           synod_log_corruptions_total > 0 or synod_log_failures_total > 0
           or synod_keys_corruptions_total > 0 or synod_keys_failures_total > 0
+          or synod_snapshot_corruptions_total > 0
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} found damaged data, or could not write"
