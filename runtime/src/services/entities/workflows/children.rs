@@ -11,6 +11,9 @@ use crate::services::entities::workflows::messages::WorkflowOperation;
 use crate::services::entities::workflows::pending::WorkflowStart;
 use crate::services::entities::workflows::step_record::{StepChange, StepState};
 
+/// How long older results wait for an inserted child. It may never end without them.
+const INSERTED_CHILD_WAIT_MS: u64 = 10_000;
+
 impl Execution {
     /// The child's id is the step's key. So its calls keep their keys after a restore.
     pub(super) fn start_child(
@@ -26,6 +29,9 @@ impl Execution {
         self.send_to_child(&entity, &step, start);
         let trace = self.step_span(&step).and_then(|span| trace_of_sends(1, span.context()));
         self.changes.extend(trace);
+        if self.history.trail_of(&step).is_inserted {
+            self.remind(&step, INSERTED_CHILD_WAIT_MS, None);
+        }
         self.record(HistoryEntry::Step(step, StepChange::Child { entity, is_cancelled: false }));
     }
 

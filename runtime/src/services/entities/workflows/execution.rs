@@ -162,6 +162,16 @@ impl Execution {
         self.record(HistoryEntry::Step(step, StepChange::Done(result)));
     }
 
+    /// Sets the timer of a step.
+    pub(super) fn remind(&mut self, step: &str, after_ms: u64, date_ms: Option<u64>) {
+        let operation = WorkflowOperation::Timer { nonce: self.history.nonce, step: step.to_owned() };
+        let posted = request_to(self.name.entity(), self.name.id(), operation);
+        self.change(
+            SideRecord::Open,
+            EntityAction::Remind { name: timer_name(step), after_ms, posted, date_ms },
+        );
+    }
+
     /// Lets a step wait for the execution again. Gives its policy, if the function awaits it.
     pub(super) fn withdraw(&self, step: &str) -> Option<RetryPolicy> {
         let mut steps = self.task.as_ref()?.scope.steps.borrow_mut();

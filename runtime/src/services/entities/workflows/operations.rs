@@ -51,11 +51,12 @@ impl Execution {
             }
             WorkflowOperation::Resume => self.resume(),
             WorkflowOperation::Kill => self.end(WorkflowEnd::Killed, env),
-            WorkflowOperation::Timer { nonce, step } => {
-                if nonce == history.nonce && matches!(history.state_of(&step), StepState::Waiting(_)) {
-                    self.record(HistoryEntry::Step(step, StepChange::Due));
-                }
-            }
+            WorkflowOperation::Timer { nonce, .. } if nonce != history.nonce => {}
+            WorkflowOperation::Timer { step, .. } => match history.state_of(&step) {
+                StepState::Waiting(_) => self.record(HistoryEntry::Step(step, StepChange::Due)),
+                StepState::Child { .. } => self.record(HistoryEntry::Step(step, StepChange::Overdue)),
+                _ => {}
+            },
             WorkflowOperation::Reply { nonce, step, answer } => {
                 if nonce == history.nonce
                     && matches!(history.state_of(&step), StepState::Asked | StepState::Child { .. })

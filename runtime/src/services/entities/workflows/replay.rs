@@ -81,7 +81,8 @@ impl Replay {
             let is_later = trail.begun == 0 || trail.begun > rank.position;
             is_later && !trail.is_established() && trail.taken.is_none() && !self.is_loser(name)
         };
-        self.unreached.range(..rank).next().is_some() && steps.by_name.keys().any(is_new)
+        let is_result = |(_, name): (_, &String)| history.trail_of(name).taken.is_some();
+        self.unreached.range(..rank).any(is_result) && steps.by_name.keys().any(is_new)
     }
 
     /// The function has entered a step. Without observations, a stored value may be that of a loser, which it never takes.
@@ -172,7 +173,7 @@ impl Replay {
         // A pinned step is not dropped when its rival wins, but it is no longer polled.
         if let Some((rank, winner)) = self.unreached.first_key_value()
             && steps.by_name.get(winner).is_some_and(|step| step.polling == PollState::Stalled)
-            && self.losers.keys().any(|loser| history.trail_of(loser).lost_to == *rank)
+            && self.may_have_other_winner(*rank, history, steps)
         {
             return Err(format!("it goes on without step {winner:?}, which won a race"));
         }
@@ -206,6 +207,23 @@ impl Replay {
             let place = held.map_or(self.place, |held| held.saturating_sub(1));
             self.unrecorded.push_back((name, note(self.is_behind(history).then_some(place))));
         }
+    }
+
+    /// Whether the result of this rank has won a race, which a new result or a removed loser may have decided again.
+    fn may_have_other_winner(
+        &self,
+        rank: ReplayRank,
+        history: &WorkflowHistory,
+        steps: &PendingSteps,
+    ) -> bool {
+        let has_new_result = || {
+            !self.unrecorded.is_empty()
+                || history.steps.values().any(|step| step.trail.is_inserted && step.trail.taken.is_some())
+        };
+        let mut losers =
+            self.losers.keys().filter(|loser| history.trail_of(loser).lost_to == rank).peekable();
+        losers.peek().is_some()
+            && (losers.any(|loser| !steps.by_name.contains_key(loser)) || has_new_result())
     }
 
     fn open_races<'a>(&'a self, history: &'a WorkflowHistory) -> impl Iterator<Item = &'a String> {

@@ -96,6 +96,8 @@ pub(crate) enum StepChange {
     /// With the result that caused it.
     Dropped(Option<ReplayRank>),
     Passed,
+    /// The timer of an inserted child has fired, so older results no longer wait for it.
+    Overdue,
 }
 
 impl StepRecord {
@@ -172,6 +174,7 @@ impl StepRecord {
                 trail.losses += u32::from(winner.is_some());
                 trail.lost_to = winner.unwrap_or(trail.lost_to);
             }
+            StepChange::Overdue => trail.arrived = position,
             StepChange::Passed => trail.is_passed = true,
         }
     }

@@ -12,11 +12,9 @@ use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::workflows::decision::{StepDecision, StepStart, cancel_for, decide};
 use crate::services::entities::workflows::error::{CallError, StepError};
-use crate::services::entities::workflows::execution::{
-    Execution, ExecutionEnv, PROGRAM_CHANGED, request_to, timer_name,
-};
+use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, PROGRAM_CHANGED};
 use crate::services::entities::workflows::history::{HistoryEntry, WorkflowEnd};
-use crate::services::entities::workflows::messages::{StepAsk, WorkflowOperation};
+use crate::services::entities::workflows::messages::StepAsk;
 use crate::services::entities::workflows::pending::{
     ChangeFn, StepAction, StepPhase, StepTimer, WorkflowStart,
 };
@@ -365,12 +363,7 @@ impl Execution {
             StepTimer::After(after_ms) => (after_ms, None),
             StepTimer::At(date_ms) => (date_ms.saturating_sub(env.now_ms), Some(date_ms)),
         };
-        let operation = WorkflowOperation::Timer { nonce: self.history.nonce, step: step.clone() };
-        let posted = request_to(self.name.entity(), self.name.id(), operation);
-        self.change(
-            SideRecord::Open,
-            EntityAction::Remind { name: timer_name(&step), after_ms, posted, date_ms },
-        );
+        self.remind(&step, after_ms, date_ms);
         self.record(HistoryEntry::Step(step, StepChange::Waiting(env.now_ms.saturating_add(after_ms))));
     }
 

@@ -110,11 +110,13 @@ impl WorkflowTask {
     pub(super) fn offer_early(&mut self, history: &WorkflowHistory) -> bool {
         let until_ms = history.run.inserted_ms.unwrap_or(0) + INSERTED_WAIT_MS;
         let ends_soon = |(name, step): (&String, &PendingStep)| {
-            let is_due = matches!(history.state_of(name), StepState::Waiting(due_ms) if *due_ms <= until_ms);
-            let is_child = matches!(history.state_of(name), StepState::Child { .. });
-            history.trail_of(name).is_inserted
-                && !is_child
-                && (is_due || step.is_running(history.state_of(name)))
+            let (trail, state) = (history.trail_of(name), history.state_of(name));
+            trail.is_inserted
+                && match state {
+                    StepState::Waiting(due_ms) if *due_ms <= until_ms => true,
+                    StepState::Child { is_cancelled, .. } => !is_cancelled && trail.arrived == 0,
+                    _ => step.is_running(state),
+                }
         };
         if self.early.is_empty() || self.scope.steps.borrow().by_name.iter().any(ends_soon) {
             return false;

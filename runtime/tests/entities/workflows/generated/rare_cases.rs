@@ -55,7 +55,15 @@ fn deploys_keep_the_guarantees() {
     let join = group(1, Form::Join, [one(2, Call, 30), one(3, Change, 0)]);
     let added = |id| one(id, Call, 0).remove(0);
     let edits = vec![(1, Edit::SwapWithNext), (3, Edit::AddBefore(added(6))), (5, Edit::AddBefore(added(7)))];
+    let branches = group(1, Form::Join, [one(2, Change, 0), one(3, Call, 30)]);
+    let before = |mut added: Block| {
+        case(&[branches.clone(), one(4, Sleep, 9_000)], vec![(2, Edit::AddBefore(added.remove(0)))])
+    };
     let cases = [
+        // Older results of another branch wait for an added child.
+        Case { is_harmless: true, ..before(one(5, Child, 200)) },
+        // They go on without one that takes long.
+        before(one(5, Child, 20_000)),
         // The child of a removed step is cancelled.
         case(&[timeout], vec![(1, Edit::Remove)]),
         // A cancelled fan-out starts nothing after a resume.
