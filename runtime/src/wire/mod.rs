@@ -29,6 +29,7 @@ pub(crate) use encoding::renamed_fields::{check_names, check_names_within};
 pub use encoding::scan::DEPTH_LIMIT;
 pub(crate) use encoding::scan::{check_nesting, has_hollow, parts};
 pub(crate) use encoding::unknown_fields::{unknown_in, unknown_name};
+pub(crate) use encoding::wide_header::{has_wide_header, widen_header};
 #[doc(hidden)]
 pub use envelope::{Call, Grant, Head, Reserved};
 #[doc(hidden)]

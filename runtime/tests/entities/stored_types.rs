@@ -85,6 +85,19 @@ fn a_field_that_may_be_renamed_is_refused_in_events_and_states() {
     }
 }
 
+#[test]
+fn a_record_of_a_release_opens_with_a_field_that_was_removed_and_never_listed() {
+    let mut other = TestEntity::<Holder<Value>>::with_interface::<Holders>("holder", "1");
+    other.ask(Hold(json!({"points": 5}).to_string())).unwrap();
+    let mut own = TestEntity::<Holder<Known>>::with_interface::<Holders>("holder", "1");
+    let mut stored = other.stored();
+    assert!(own.restore(&stored).is_err());
+    // The event as releases wrote it. A longer name keeps its length.
+    let at = stored.windows(10).position(|event| event == b"\xDE\0\x01\xA6points").unwrap();
+    stored[at..at + 10].copy_from_slice(b"\x81\xA8mypoints");
+    own.restore(&stored).unwrap();
+}
+
 /// Versions whose bytes look alike. Each counts in a unit that is ten times smaller.
 macro_rules! version {
     ($module:ident $(after $previous:ident)?) => {

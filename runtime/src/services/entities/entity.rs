@@ -17,7 +17,7 @@ use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::state_version::StateVersion;
 use crate::services::entities::unique_ids::UniqueIds;
-use crate::wire::{Form, Unwritten, decode, encode_within};
+use crate::wire::{Form, Unwritten, decode, encode_within, widen_header};
 
 /// Maximum size of an encoded event, and of the encoded state of an entity, in bytes. One message may change three times as much.
 pub const EVENT_BYTES_MAX: usize = 1 << 20;
@@ -159,7 +159,7 @@ impl<E: Entity> Live<'_, E> {
     /// message fails and changes nothing.
     pub fn persist(&mut self, event: E::Event) {
         let bound = DecodeGuard::enter(&mut self.turn.node, None);
-        let stored = stored(&event);
+        let stored = stored_record(&event);
         drop(bound);
         self.turn.event_number += 1;
         match stored {
@@ -345,7 +345,17 @@ pub(crate) fn kind_of(name: &str) -> &str {
 
 /// The bytes of a value that is to be stored, and the value that they read back as.
 pub(crate) fn stored<T: Serialize + DeserializeOwned>(value: &T) -> Result<(Bytes, T), Cause> {
-    let bytes = encoded(value)?;
+    read_back(encoded(value)?)
+}
+
+/// The same for a state or an event. Its wide header tells readers to check it for renamed fields.
+pub(super) fn stored_record<T: Serialize + DeserializeOwned>(value: &T) -> Result<(Bytes, T), Cause> {
+    let mut bytes = buffer_of(value)?;
+    widen_header(&mut bytes);
+    read_back(bytes.freeze())
+}
+
+fn read_back<T: DeserializeOwned>(bytes: Bytes) -> Result<(Bytes, T), Cause> {
     let read = decode(&bytes, usize::MAX).map_err(|error| {
         tracing::error!(
             r#type = type_name::<T>(), %error,
@@ -358,9 +368,13 @@ pub(crate) fn stored<T: Serialize + DeserializeOwned>(value: &T) -> Result<(Byte
 
 /// An event or a state as it is kept: with the names of its fields, which later versions may add to.
 pub(crate) fn encoded<T: Serialize>(value: &T) -> Result<Bytes, Cause> {
+    buffer_of(value).map(BytesMut::freeze)
+}
+
+fn buffer_of<T: Serialize>(value: &T) -> Result<BytesMut, Cause> {
     let mut out = BytesMut::new();
     match encode_within(value, Form::Named, &mut out, EVENT_BYTES_MAX) {
-        Ok(()) => Ok(out.freeze()),
+        Ok(()) => Ok(out),
         Err(Unwritten::TooLarge) => Err(Cause::TooLarge),
         Err(Unwritten::Refused(_)) => Err(Cause::Encode),
     }

@@ -11,7 +11,9 @@ use synod_protocols::vec_map::VecMap;
 
 use crate::actor::{Interface, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
-use crate::services::entities::entity::{Entity, EntityTurn, KIND_RULE, Live, Receive, is_kind, stored};
+use crate::services::entities::entity::{
+    Entity, EntityTurn, KIND_RULE, Live, Receive, is_kind, stored_record,
+};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::rebuild::rebuilt;
 use crate::services::entities::settings::{EntitySettings, LiveSettings};
@@ -317,7 +319,7 @@ impl<E: Entity> ErasedEntity for TypedEntity<E> {
     }
 
     fn state(&self) -> Result<Bytes, Cause> {
-        let stored = catch_unwind(AssertUnwindSafe(|| stored(&self.state).map(|(bytes, _)| bytes)));
+        let stored = catch_unwind(AssertUnwindSafe(|| stored_record(&self.state).map(|(bytes, _)| bytes)));
         stored.unwrap_or(Err(Cause::Panicked)).map(|bytes| E::STATE_VERSION.tagged(bytes))
     }
 

@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 
 use crate::services::entities::entity::{Entity, encoded};
 use crate::services::entities::state_version::{PreviousVersion, Rebuilt, StateVersion, untagged};
-use crate::wire::{Rewriter, check_names, decode, unknown_in};
+use crate::wire::{Rewriter, check_names, decode, has_wide_header, unknown_in};
 
 impl<E: Entity> StateVersion<E> {
     /// The version that follows `P`. Maximum 255 versions.
@@ -71,7 +71,8 @@ fn read<T: Serialize + DeserializeOwned>(stored: &[u8], own: u8, removed: &[&str
     let bytes = of_version(stored, own)?;
     let value = decode(bytes, usize::MAX).map_err(|error| error.to_string())?;
     let unknown = unknown_in(bytes, &value, removed);
-    if unknown.is_some() {
+    // Releases up to 0.2.0 wrote no wide header. Their records may hold fields that were removed long ago, and have to open.
+    if unknown.is_some() && has_wide_header(bytes) {
         check_names(bytes, removed, Rewriter::of::<T>())?;
     }
     Ok((value, unknown))

@@ -10,3 +10,4 @@ pub(crate) mod probe;
 pub(crate) mod renamed_fields;
 pub(crate) mod scan;
 pub(crate) mod unknown_fields;
+pub(crate) mod wide_header;

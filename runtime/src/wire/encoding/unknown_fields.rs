@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 use super::codec::{decode, encode};
 use super::probe::{entries, is_map, text};
 use super::scan::{check, parts};
+use super::wide_header::{has_wide_header, widen_header};
 use crate::wire::form::Form;
 
 /// Maximum number of fields that are probed. Each probe reads and writes the whole value.
@@ -31,7 +32,11 @@ pub(crate) fn unknown_in<T: Serialize + DeserializeOwned>(
 ) -> Option<String> {
     let write = |value: &T| {
         let mut bytes = BytesMut::with_capacity(stored.len());
-        encode(value, Form::Named, &mut bytes).ok().map(|()| bytes.freeze())
+        encode(value, Form::Named, &mut bytes).ok()?;
+        if has_wide_header(stored) {
+            widen_header(&mut bytes);
+        }
+        Some(bytes.freeze())
     };
     let rewrite = |bytes: &[u8]| catch_unwind(|| decode(bytes, usize::MAX).ok()).ok().flatten();
     unknown_name(stored, removed, &write(value)?, |bytes| write(&rewrite(bytes)?))

@@ -104,7 +104,7 @@ impl Saving {
         }
         let state = (is_due && self.unknown.is_none()).then(|| entity.state());
         let size = if let Some(Ok(state)) = &state { state.len() } else { entity.size() };
-        if size > EVENT_BYTES_MAX && size > self.size {
+        if size > EVENT_BYTES_MAX && size > self.size && !matches!(state, Some(Ok(_))) {
             let reason = format!("its state would have {size} bytes, and the maximum is {EVENT_BYTES_MAX}");
             return Err(Failed::at_limit(Cause::TooLarge, reason));
         }
