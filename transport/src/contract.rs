@@ -52,6 +52,13 @@ pub trait Transport: Send + Sync + 'static {
         Err(RenewError::NoCertificates)
     }
 
+    /// Makes a handshake under this identity with linked members, and changes nothing. Call it before [`Transport::renew`].
+    ///
+    /// It fails if most of them would have no link with this process afterwards. The default accepts every identity.
+    fn try_identity(&self, _identity: &Identity) -> BoxFuture<'static, Result<(), RenewError>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
     /// Goes on as a later incarnation of this process, as if it had started again: every link ends ([`CloseReason::GivenUp`]), and a
     /// handshake that began before leads to none. Peers are dialled and accepted anew. Completes when the links have ended.
     ///

@@ -64,11 +64,9 @@ impl Certificate {
             .collect();
         let authority_of =
             if x509.is_ca() { dns_names.iter().find_map(|name| parse_cluster(name)) } else { None };
-        // Exactly one name: a certificate that names two nodes would let one speak as the other.
-        let subject = match &dns_names[..] {
-            [name] if !x509.is_ca() => Subject::parse(name),
-            _ => None,
-        };
+        // Other names do not count. A certificate that names two nodes would let one speak as the other.
+        let mut subjects = dns_names.iter().filter_map(|name| Subject::parse(&name.to_ascii_lowercase()));
+        let subject = subjects.next().filter(|first| !x509.is_ca() && subjects.all(|other| other == *first));
         let instant =
             |seconds: i64| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds.max(0).unsigned_abs());
         Ok(Self {

@@ -5,11 +5,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rcgen::KeyPair;
+use rustls::crypto::ring::sign::any_supported_type;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::CertifiedKey;
+use rustls::{Error, InconsistentKeys};
 
-use super::authority::{Authority, Credential, KeyAndSerial, Validity, key_of, owns};
+use super::authority::{Authority, Credential, KeyAndSerial, Validity, key_of};
 use super::certificate::{Certificate, read_chain};
 use super::error::IdentityError;
 use super::files::read_text;
@@ -103,16 +105,17 @@ impl Identity {
             let reason = pem::why_no_key(key.0, key.1);
             malformed(key.1, "key", reason.unwrap_or_else(|| error.to_string()))
         };
-        let pair = KeyPair::from_pem(key.0).map_err(|error| unusable(&error))?;
-        if !owns(&chain[0], &pair, certificate.1)? {
-            return Err(IdentityError::KeyMismatch {
-                certificate: certificate.1.to_owned(),
-                key: key.1.to_owned(),
-            });
-        }
-        let key = PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| unusable(&error))?;
+        let private = PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| unusable(&error))?;
+        let supported = "use RSA of 2048 to 4096 bits, ECDSA on P-256 or P-384, or Ed25519";
+        let signer = any_supported_type(&private).map_err(|_| unusable(&supported))?;
+        CertifiedKey::new(chain.clone(), signer).keys_match().map_err(|error| match error {
+            Error::InconsistentKeys(InconsistentKeys::KeyMismatch) => {
+                IdentityError::KeyMismatch { certificate: certificate.1.to_owned(), key: key.1.to_owned() }
+            }
+            other => malformed(certificate.1, "certificate", other.to_string()),
+        })?;
         let (trusted, revoked) = (Trusted::parse(authority.0, authority.1)?, Arc::default());
-        Ok(Self { subject, certificate: contents, chain, key, trusted, revoked })
+        Ok(Self { subject, certificate: contents, chain, key: private, trusted, revoked })
     }
 
     /// The same, accepting none of these certificates, whoever issued them.

@@ -40,7 +40,7 @@ pub enum IdentityError {
     },
     /// The certificate names nobody of a synod cluster.
     #[error(
-        "{origin} is a certificate for {found:?}, which is neither <node>.<cluster>.synod nor <client>.client.<cluster>.synod"
+        "{origin} is a certificate for {found:?}, which is neither <node>.<cluster>.synod nor <client>.client.<cluster>.synod: it needs exactly one such name"
     )]
     Name {
         /// The file, or what the text was.

@@ -1,7 +1,7 @@
 //! The identity of a process: a cluster's authority, the certificates it issues, and the process's own certificate and key.
 //!
-//! The peer's name is the one DNS name in its certificate: `<node>.<cluster>.synod` for members,
-//! `<client>.client.<cluster>.synod` for clients. Keys are Ed25519. Verification during the handshake is `quic::tls::verify`.
+//! The peer's name is the one DNS name below `synod` in its certificate: `<node>.<cluster>.synod` for members,
+//! `<client>.client.<cluster>.synod` for clients. Keys are RSA, ECDSA or Ed25519. Verification during the handshake is `quic::tls::verify`.
 
 mod authority;
 mod certificate;

@@ -19,6 +19,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, LocalSet, spawn_local};
 
 use super::connect::dial::{accept_all, keep};
+use super::connect::trial::IdentityTrial;
 use super::goodbye::Goodbyes;
 use super::handshake_limiter::HandshakeLimiter;
 use super::link_table::Table;
@@ -52,6 +53,7 @@ pub struct QuicTransport {
 enum EndpointCommand {
     Connect(Address),
     Forget(Address),
+    Try(IdentityTrial),
     Renew(u64, oneshot::Sender<()>),
     Close(CloseReason, Duration, oneshot::Sender<()>),
 }
@@ -182,6 +184,10 @@ impl Transport for QuicTransport {
         add(&self.counters.renewals, 1);
         self.table.links().iter().for_each(|link| self.tls.review(link));
         Ok(())
+    }
+
+    fn try_identity(&self, identity: &Identity) -> BoxFuture<'static, Result<(), RenewError>> {
+        IdentityTrial::begin(self.tls.prepare(identity), |trial| self.order(EndpointCommand::Try(trial)))
     }
 
     fn renew_incarnation(&self, incarnation: u64) -> BoxFuture<'static, ()> {
@@ -347,6 +353,7 @@ async fn serve(
                 names.extend(address.name);
                 names.iter().for_each(|name| forget(&shared, name));
             }
+            EndpointCommand::Try(trial) => drop(shared.tasks.spawn(trial.run(shared.clone()))),
             EndpointCommand::Renew(incarnation, done) => {
                 shared.table.renew(incarnation);
                 end_all(&shared, &CloseReason::GivenUp);

@@ -193,3 +193,40 @@ fn an_identity_that_all_would_refuse_is_known_before_it_is_shown() {
         assert_eq!(of(late), Err(reason));
     }
 }
+
+#[test]
+fn keys_and_certificates_of_openssl_make_links() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let openssl = |line: &str| {
+        let output =
+            std::process::Command::new("openssl").args(line.split(' ')).current_dir(&directory).output();
+        assert!(output.as_ref().is_ok_and(|it| it.status.success()), "openssl {line}: {output:?}");
+    };
+    openssl("req -x509 -newkey rsa:2048 -nodes -subj /CN=company -keyout ca.key -out ca.pem");
+    let issue = |key: &str, names: &str| {
+        openssl(key);
+        let extensions = format!("-addext basicConstraints=CA:FALSE -addext subjectAltName={names}");
+        openssl(&format!("req -x509 -key k -subj /CN=x -CA ca.pem -CAkey ca.key -out c {extensions}"));
+        let [certificate, key, ca] = ["c", "k", "ca.pem"].map(|file| directory.path().join(file));
+        Identity::load(&certificate, &key, &ca).map_err(|error| error.to_string())
+    };
+    let edwards = "genpkey -algorithm ed25519 -out k";
+    assert!(issue(edwards, "DNS:a.shop.synod,DNS:b.shop.synod").unwrap_err().contains("exactly one"));
+    assert!(
+        issue("ecparam -genkey -name secp521r1 -out k", "DNS:a.shop.synod").unwrap_err().contains("P-384")
+    );
+    let [first, others @ ..] = [
+        (edwards, "DNS:a.shop.synod"),
+        ("rsa -traditional -in ca.key -out k", "DNS:b.shop.svc,DNS:b.shop.synod,IP:127.0.0.1"),
+        ("ecparam -genkey -name prime256v1 -out k", "DNS:C.shop.synod,DNS:c.shop.synod"),
+        ("ecparam -genkey -noout -name secp384r1 -out k", "DNS:d.shop.synod,DNS:*.example"),
+    ]
+    .map(|(key, names)| issue(key, names).expect(key));
+    run(async {
+        let first = start(first);
+        for other in others.map(start) {
+            other.transport.connect(seed(&first));
+            other.recorder.link(0).await;
+        }
+    });
+}

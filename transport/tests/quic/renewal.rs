@@ -166,6 +166,7 @@ fn one_certificate_is_shut_out_at_run_time_and_nobody_else() {
         a.transport.connect(address(&c));
         let stays = a.recorder.link(1).await;
 
+        a.transport.try_identity(&revoking(&own, &[&stolen])).await.expect("it ends a link on purpose");
         a.transport.renew(&revoking(&own, &[&stolen])).expect("taken");
         a.recorder.interrupted(1).await;
         a.recorder.refused("what it shows when dialled", |error| *error == TransportError::Revoked).await;
@@ -183,5 +184,29 @@ fn one_certificate_is_shut_out_at_run_time_and_nobody_else() {
         // Nobody shuts himself out.
         let itself = RenewError::Unacceptable(TransportError::Revoked);
         assert_eq!(a.transport.renew(&revoking(&own, &[&own])), Err(itself));
+    });
+}
+
+#[test]
+fn a_trial_refuses_each_step_of_a_change_of_authority_that_comes_too_early() {
+    run(async {
+        let (old, new) = (authority(), authority());
+        let (a, b) = (member(&old, "a"), member(&old, "b"));
+        let steps: [(&Authority, &[&Authority]); 4] =
+            [(&old, &[&old]), (&old, &[&old, &new]), (&new, &[&old, &new]), (&new, &[&new])];
+        let at = |node, step: usize| identity(node, steps[step].0, steps[step].1);
+        a.transport.try_identity(&at("a", 3)).await.expect("it has no link to lose");
+        a.transport.connect(address(&b));
+        let mut traffic = Traffic { ends: [&a, &b], sent: 0 };
+        for peer in 0..3 {
+            traffic.send().await;
+            b.transport.renew(&at("b", peer)).expect("taken");
+            for own in 0..4 {
+                let result = a.transport.try_identity(&at("a", own)).await;
+                assert_eq!(result.is_ok(), own.abs_diff(peer) <= 1, "{own} beside {peer}: {result:?}");
+            }
+        }
+        traffic.has_arrived().await;
+        assert_eq!((a.metrics)().connections, 1);
     });
 }

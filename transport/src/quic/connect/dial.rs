@@ -215,7 +215,7 @@ async fn dial_one(
 }
 
 /// The typed reason, when this end refused the peer; else what the connection says.
-fn tls_error(verifier: &PeerVerifier, error: &ConnectionError) -> TransportError {
+pub(super) fn tls_error(verifier: &PeerVerifier, error: &ConnectionError) -> TransportError {
     verifier.reason().or_else(|| handshake_error(error)).unwrap_or_else(|| {
         // A peer that says "duplicate" before it knows who we are.
         TransportError::Handshake("the peer hung up".to_owned())

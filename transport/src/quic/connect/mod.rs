@@ -3,3 +3,4 @@
 pub(crate) mod dial;
 pub(crate) mod handshake;
 pub(crate) mod name_lookup;
+pub(crate) mod trial;

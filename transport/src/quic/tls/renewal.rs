@@ -38,6 +38,12 @@ impl Renewal {
 
     /// Lets this identity take the place of the one before.
     pub(crate) fn renew(&self, identity: &Identity) -> Result<(), RenewError> {
+        *self.current.write() = Arc::new(self.prepare(identity)?);
+        Ok(())
+    }
+
+    /// The TLS of an identity that may replace the present one.
+    pub(crate) fn prepare(&self, identity: &Identity) -> Result<Tls, RenewError> {
         if *identity.subject() != self.subject {
             let (expected, found) = (self.subject.dns_name(), identity.subject().dns_name());
             return Err(RenewError::Another { expected, found });
@@ -45,8 +51,7 @@ impl Renewal {
         let tls = Tls::new(identity, self.world.clone()).map_err(RenewError::Unusable)?;
         // Whoever trusts what this process does refuses it otherwise, which would be found out one link after the other.
         tls.judge(&identity.chain).map_err(RenewError::Unacceptable)?;
-        *self.current.write() = Arc::new(tls);
-        Ok(())
+        Ok(tls)
     }
 
     /// Ends a connection whose peer would be refused now. Whoever opens one asks after it is known to all, and whoever renews asks for
