@@ -36,7 +36,7 @@ pub(crate) struct ReadSide {
     pub(crate) faults: Option<Prng>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct ShardRows {
     offset: Option<FeedOffset>,
     /// All offsets so far.
@@ -72,6 +72,12 @@ impl ReadSide {
 
     pub(crate) fn notes(&self) -> BTreeMap<String, Vec<Note>> {
         self.shards.values().flat_map(|rows| rows.notes.clone()).collect()
+    }
+
+    /// Takes a backup. The function restores it.
+    pub(crate) fn backup(&self) -> impl FnOnce(&mut Self) + use<> {
+        let shards = self.shards.clone();
+        move |side| side.shards = shards
     }
 
     /// The reasons of the resets of one shard.

@@ -316,3 +316,23 @@ fn an_offset_from_before_a_recovery_gets_a_reset() {
         assert_eq!(side.lock().notes()[&ids[0]].len(), 4);
     });
 }
+
+#[test]
+fn a_sink_that_went_back_catches_up_without_a_further_event() {
+    run_cluster(&NAMES, 1, |world| async move {
+        world.restart(with_feed(64)).await;
+        let (ids, side) = (ids_in(0, 3), ReadSide::start(&world, "list", ExactlyOnce));
+        let mut backups = Vec::new();
+        for notes in 1..3 {
+            backups.push(side.lock().backup());
+            write(&world, &ids, notes).await;
+            assert_equal(&world, &ids, &[&side]).await;
+        }
+        for restore in backups.into_iter().rev() {
+            restore(&mut side.lock());
+            sleep(PAUSE).await;
+            assert_equal(&world, &ids, &[&side]).await;
+        }
+        assert_eq!(side.lock().resets_of(0), [New, New], "only the empty database begins from the states");
+    });
+}

@@ -10,9 +10,11 @@ use tokio_postgres::{Client, Config, NoTls};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The timeout ends the transaction of a frozen node. The lock lets one node at a time create the tables.
+/// Ends the transaction of a frozen node.
+const SESSION: &str = "SET idle_in_transaction_session_timeout = '10s'";
+
+/// The lock lets one node at a time create the tables.
 const SETUP: &str = r#"
-    SET idle_in_transaction_session_timeout = '10s';
     SELECT pg_advisory_xact_lock(hashtext('shop'));
     CREATE TABLE IF NOT EXISTS shop_offsets (shard bigint PRIMARY KEY, position text NOT NULL);
     CREATE TABLE IF NOT EXISTS shop_orders (
@@ -65,7 +67,13 @@ impl Connection {
     async fn connect(&self) -> Result<Client, tokio_postgres::Error> {
         let (client, connection) = self.config.connect(NoTls).await?;
         spawn(connection);
-        client.batch_execute(SETUP).await.map(|()| client)
+        client.batch_execute(SESSION).await?;
+        // A read-only database refuses CREATE, also of what exists.
+        let is_new = "SELECT to_regclass('shop_orders') IS NULL OR to_regclass('shop_offsets') IS NULL";
+        if client.query_one(is_new, &[]).await?.get(0) {
+            client.batch_execute(SETUP).await?;
+        }
+        Ok(client)
     }
 }
 

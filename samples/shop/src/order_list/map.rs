@@ -29,7 +29,11 @@ pub async fn page(map: &Kv, user: &str, after: &str) -> Result<Vec<Row>, Box<dyn
 }
 
 pub async fn offset(map: &Kv, shard: u32) -> Result<Option<FeedOffset>, Box<dyn Error>> {
-    let create = Put { expect: Expect::Absent, ..Put::new(format!("shop/offsets/{shard}"), "") };
+    let key = format!("shop/offsets/{shard}");
+    if let Some(stored) = map.get(&key, Consistency::Linearizable).await?.value {
+        return Ok(str::from_utf8(&stored.value)?.parse().ok());
+    }
+    let create = Put { expect: Expect::Absent, ..Put::new(key, "") };
     Ok(match map.put(create, Call::default()).await? {
         PutOutcome::Conflict { present: Some(stored), .. } => str::from_utf8(&stored.value)?.parse().ok(),
         _ => None,

@@ -105,4 +105,10 @@ fn each_event_counts_once_while_nodes_and_the_database_crash() {
     sql(folder, "UPDATE shop_orders SET total_cost = 0 WHERE id = '99'; DELETE FROM shop_offsets").unwrap();
     shop.ok("POST /orders/addItem/99/0/1");
     agrees(&shop);
+
+    // A read-only database still gives the lists.
+    sql(folder, "ALTER ROLE shop SET default_transaction_read_only = on").unwrap();
+    let others = "FROM pg_stat_activity WHERE datname = 'postgres' AND pid <> pg_backend_pid()";
+    sql(folder, &format!("SELECT pg_terminate_backend(pid) {others}")).unwrap();
+    agrees(&shop);
 }

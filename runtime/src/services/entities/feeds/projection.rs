@@ -47,6 +47,7 @@ pub trait Projection: Send + Sync + 'static {
     /// The offset from which a shard goes on. `None` begins from the states. The default is the one that synod has `recorded`.
     ///
     /// To apply each change exactly once, store [`FeedBatch::offset`] atomically with the batch's effect, and return it here.
+    /// An idle shard calls it every 10 s, so a database that went back catches up.
     fn offset(
         &self,
         _shard: u32,

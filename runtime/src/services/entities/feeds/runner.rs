@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::env::spawn_boxed;
 use crate::retry::{Backoff, Pauses};
@@ -26,6 +26,8 @@ use crate::services::entities::quarantine::work::{UserWork, WorkSort};
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(5));
 /// How long one call of a sink may take.
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// When an idle projection first reads the offset of its sink again, and how often after that.
+const CHECK_INTERVALS: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 
 /// The region's handle. Dropping it ends the task.
 pub(crate) struct RunningProjection {
@@ -41,6 +43,8 @@ struct ProjectionRunner {
     progress: Arc<Mutex<ShardProgress>>,
     pauses: Pauses,
     size: BatchSize,
+    /// Whether the sink has ever returned an offset. One that never does begins from the states once a tenure.
+    keeps_offsets: bool,
 }
 
 impl RunningProjection {
@@ -55,6 +59,7 @@ impl RunningProjection {
             progress: progress.clone(),
             pauses,
             size: BatchSize::new(),
+            keeps_offsets: false,
         };
         Self { task: spawn_boxed(runner.run()), progress, record }
     }
@@ -90,16 +95,26 @@ impl ProjectionRunner {
         let (projection, reader) = (self.projection.clone(), self.reader.clone());
         let taken = self.progress.lock().offset.clone();
         let recorded = if taken.is_some() { taken } else { reader.recorded(&projection.name).await? };
-        let resume = projection.sink.resume(reader.shard, recorded);
-        let mut offset = self.guarded(&reader.name_of(""), WorkSort::Offset, resume).await?;
+        let mut offset = self.sink_offset(recorded).await?;
         reader.confirm().await?;
+        let mut next_check = Instant::now() + CHECK_INTERVALS.0;
         loop {
             let mut news = reader.news.watch();
             let batch = self.size.read(&reader, &projection.name, offset.as_ref()).await?;
             if Some(&batch.offset) == offset.as_ref() {
                 *self.progress.lock() = ShardProgress { offset: offset.clone(), ..ShardProgress::default() };
                 self.pauses.reset();
-                news.changed().await;
+                if timeout_at(next_check, news.changed()).await.is_err() {
+                    // The database may have been restored, or replaced by a replica that was behind.
+                    let stored = self.sink_offset(offset.clone()).await?;
+                    if stored != offset && self.keeps_offsets {
+                        reader.confirm().await?;
+                        let (projection, shard) = (&projection.name, reader.shard);
+                        tracing::warn!(projection, shard, "the sink has another offset: continuing there");
+                        offset = stored;
+                    }
+                    next_check = Instant::now() + CHECK_INTERVALS.1;
+                }
                 continue;
             }
             let oldest_ms = batch.entries.first().map_or_else(|| reader.now_ms(), |entry| entry.time_ms);
@@ -117,6 +132,13 @@ impl ProjectionRunner {
             // A sink that never waits must not hold up the shard.
             tokio::task::yield_now().await;
         }
+    }
+
+    async fn sink_offset(&mut self, recorded: Option<FeedOffset>) -> Result<Option<FeedOffset>, FeedFailure> {
+        let resume = self.projection.sink.resume(self.reader.shard, recorded);
+        let offset = self.guarded(&self.reader.name_of(""), WorkSort::Offset, resume).await?;
+        self.keeps_offsets |= offset.is_some();
+        Ok(offset)
     }
 
     fn advance(&mut self, reset: Option<ResetReason>, offset: &FeedOffset) {
