@@ -10,6 +10,8 @@ use synod::services::registers::{
     Condition, Register, RegisterCause, RegisterError, Registers, Standing, StoreStatus, Written,
 };
 
+use crate::auth::authenticator;
+use crate::auth::clients::Need;
 use crate::fault::Fault;
 use crate::request::body;
 use crate::request::deadline::Deadline;
@@ -130,10 +132,12 @@ pub(crate) fn right_prefix(request: &HttpRequest) -> Result<String, Fault> {
 
 /// The conditions of which one has to hold. A version never comes back, so they may be tried one after another.
 fn conditions(request: &HttpRequest) -> Result<Vec<Condition>, Fault> {
-    let expected = match Preconditions::of(request)?.plan() {
-        None => return Ok(vec![Condition::Always]),
-        Some(Plan::OneOf(expected)) => expected,
-        Some(Plan::NoneOf(excluded)) => match excluded[..] {
+    let Some(plan) = Preconditions::of(request)?.plan() else { return Ok(vec![Condition::Always]) };
+    // The answer to a condition shows the version.
+    authenticator::check(request, [Need::Read(&right_key(request)?)])?;
+    let expected = match plan {
+        Plan::OneOf(expected) => expected,
+        Plan::NoneOf(excluded) => match excluded[..] {
             [] => return Ok(vec![Condition::Always]),
             [Expect::Absent] => return Ok(vec![Condition::Present]),
             _ => {

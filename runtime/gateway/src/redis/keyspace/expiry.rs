@@ -33,8 +33,12 @@ impl Expiry {
 
 /// The time since 1970 in whole milliseconds, as dates are given.
 pub(crate) fn since_1970() -> Duration {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    let now = exactly_since_1970();
     Duration::new(now.as_secs(), now.subsec_millis() * 1_000_000)
+}
+
+pub(crate) fn exactly_since_1970() -> Duration {
+    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }
 
 /// How a number tells when a key ends.

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::slice;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{join_all, try_join_all};
@@ -14,7 +15,7 @@ use synod::services::kv::{LeaseId, LeaseState, Leased};
 use tokio::time::Instant;
 
 use crate::redis::commands::command::{Invocation, Keys};
-use crate::redis::keyspace::expiry::{Expiry, since_1970};
+use crate::redis::keyspace::expiry::{Expiry, exactly_since_1970};
 use crate::redis::keyspace::read_set::{Listings, ReadSet, Rows};
 use crate::redis::keyspace::scope::Scope;
 use crate::redis::keyspace::view::{Change, View};
@@ -29,6 +30,8 @@ use crate::redis::storage::key_queues::KeyQueues;
 pub(crate) const AT_ONCE: usize = 32;
 /// Maximum size of the values that one command or transaction reads.
 const READ_BYTES_MAX: usize = 32 << 20;
+/// Maximum time to live, 500 years. The owner's clock takes a much longer one for none.
+const LIFE_MAX: Duration = Duration::from_secs(500 * 365 * 86_400);
 
 /// A cluster's cache as a database.
 #[derive(Clone)]
@@ -235,7 +238,7 @@ impl CacheDatabase {
         let mutations = view.changes.iter().map(|(key, change)| {
             let (value, life) = match change {
                 Change::Put(value, Expiry::AsBefore) => (Some(value), Life::AsBefore),
-                Change::Put(value, expiry) => (Some(value), expiry.left(view.now()).into()),
+                Change::Put(value, expiry) => (Some(value), life_of(*expiry)),
                 Change::Hash(_) => unreachable!("a finished view has values only"),
                 Change::Delete => (None, Life::Unlimited),
             };
@@ -251,9 +254,15 @@ pub(crate) fn is_of_whole_step(refusal: &Refusal) -> bool {
     [Refusal::SEVERAL_OWNERS, Refusal::TOO_MUCH_FOR_CACHE, Refusal::REPLY_TOO_LARGE].contains(refusal)
 }
 
+/// An owner keeps only the time that is left. It is not rounded, so that a date reads back as it was given.
+fn life_of(expiry: Expiry) -> Life {
+    expiry.left(exactly_since_1970()).map(|left| left.min(LIFE_MAX)).into()
+}
+
 /// Runs jobs on what is known.
 fn look(jobs: &[Job], rows: Rows, listings: Listings) -> Result<(View<'_>, Vec<Executed>), Refusal> {
-    let known = ReadSet { rows, listings, has_clock: true, value_bytes: VALUE_BYTES_MAX, now: since_1970() };
+    let known =
+        ReadSet { rows, listings, has_clock: true, value_bytes: VALUE_BYTES_MAX, now: exactly_since_1970() };
     let mut view = View::new(&jobs[0].scope, known);
     let executed = jobs.iter().map(|job| job.run(&mut view, false)).collect();
     if view.excess().is_some() { Err(Refusal::REPLY_TOO_LARGE) } else { Ok((view, executed)) }

@@ -67,7 +67,7 @@ impl Scan<'_> {
         Ok(Reply::Array(vec![Reply::bulk(next.to_string()), list(keys)]))
     }
 
-    /// `RANDOMKEY`: one of the first page that has any.
+    /// `RANDOMKEY`: one of about the first 1,000 keys.
     pub(crate) async fn random(&self) -> CommandResult {
         self.scope.check(Need::Read(""))?;
         let keys: Vec<Bytes> = match self.database {
@@ -75,7 +75,7 @@ impl Scan<'_> {
                 let page = database.page("", None, PAGE_KEYS, Instant::now() + DEADLINE).await?;
                 page.into_iter().map(|row| row.key.into()).collect()
             }
-            Selected::Cache(database) => database.collect(&everything(), 1).await?,
+            Selected::Cache(database) => database.collect(&everything(), PAGE_KEYS).await?,
         };
         Ok(Reply::maybe(keys.get(RandomState::new().hash_one(0) as usize % keys.len().max(1)).cloned()))
     }

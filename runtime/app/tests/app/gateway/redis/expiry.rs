@@ -116,3 +116,25 @@ async fn info_counts_the_keys_of_every_database() {
     client.ask("FLUSHALL\r\nINFO KEYSPACE", "+OK\r\n$12\r\n# Keyspace\r\n\r\n").await;
     served.stop().await;
 }
+
+#[actix_web::test]
+async fn a_cache_keeps_dates_and_draws_among_all_its_keys() {
+    let directory = tempfile::tempdir().unwrap();
+    let served = with_both(directory.path()).await;
+    let mut client = served.connect().await;
+    client.ask("SELECT 3\r\nSET a 1 EXAT 253402300799\r\nPERSIST a", "+OK\r\n+OK\r\n:1\r\n").await;
+    let mut undrawn = Vec::from_iter('a'..='t');
+    for key in &undrawn {
+        client.ask(&format!("SET {key} 1 PXAT 4102444800123"), "+OK\r\n").await;
+        // Only the duration of the commands adds to it.
+        assert!(*client.line(&format!("PEXPIRETIME {key}")).await >= *":4102444800123");
+    }
+    for _ in 0..500 {
+        client.ask("RANDOMKEY", "$1\r\n").await;
+        let mut line = [0; 3];
+        client.0.read_exact(&mut line).await.unwrap();
+        undrawn.retain(|key| *key != char::from(line[0]));
+    }
+    assert!(undrawn.is_empty(), "{undrawn:?}");
+    served.stop().await;
+}
