@@ -37,6 +37,8 @@ enum Meaning {
     /// With the result that the labels of a series stand for.
     Requests(fn(&MetricLine<'_>) -> RequestResult),
     Errors,
+    /// Errors by cause. A request whose client left has no status of 5xx, though it got no answer.
+    Abandoned,
     Durations,
     /// Durations of all requests, which nothing else counts.
     TimedRequests,
@@ -53,12 +55,14 @@ const COUNTERS: &[(Subject, &str, Meaning)] = &[
     (Subject::App, "synod_app_requests", Meaning::Requests(of_http)),
     (Subject::App, "synod_app_request_seconds", Meaning::Durations),
     (Subject::Proxy, "synod_proxy_requests", Meaning::Requests(of_http)),
+    (Subject::Proxy, "synod_proxy_errors", Meaning::Abandoned),
     (Subject::Proxy, "synod_proxy_duration_seconds", Meaning::Durations),
     (Subject::Entities, "synod_entity_message_seconds", Meaning::TimedRequests),
     (Subject::Entities, "synod_entity_message_failures", Meaning::Errors),
     (Subject::Data, "synod_http_requests", Meaning::Requests(of_data_route)),
     (Subject::Data, "synod_http_put_seconds", Meaning::Durations),
     (Subject::Calls, "synod_calls", Meaning::Requests(of_call)),
+    (Subject::Calls, "synod_call_seconds", Meaning::Durations),
     (Subject::Stores, "synod_store_requests", Meaning::Requests(of_store)),
     (Subject::Caches, "synod_cache_reads", Meaning::Requests(of_cache)),
     (Subject::Caches, "synod_cache_failures", Meaning::Errors),
@@ -166,6 +170,8 @@ impl Meaning {
                 counts.add(&Counts { requests, errors, misses, ..Counts::default() });
             }
             Self::Errors => counts.errors += line.count(),
+            Self::Abandoned if line.label("cause") == "client_left" => counts.errors += line.count(),
+            Self::Abandoned => {}
             Self::Durations => add_durations(line, counts),
             Self::TimedRequests => {
                 add_durations(line, counts);

@@ -1,6 +1,8 @@
 //! The metrics of calls. Their labels are the callee's name and fixed words, never an instance.
 
-use synod::telemetry::{Counter, CounterFamily, Gauge, GaugeFamily, Labels, Metrics};
+use synod::telemetry::{
+    Counter, CounterFamily, Gauge, GaugeFamily, Histogram, HistogramFamily, Labels, Metrics,
+};
 
 use crate::calls::error::CallCause;
 
@@ -16,12 +18,14 @@ const RESULTS: [&str; 9] = [
     "no_instance",
     "cancelled",
 ];
+const BOUNDS_SECONDS: [f64; 9] = [0.001, 0.005, 0.025, 0.1, 0.25, 1.0, 2.5, 10.0, 30.0];
 const DECISIONS: [&str; 2] = ["made", "refused"];
 const STATES: [&str; 2] = ["open", "half_open"];
 
 /// The families of one node.
 pub(super) struct CallFamilies {
     calls: CounterFamily,
+    durations: HistogramFamily,
     retries: CounterFamily,
     openings: CounterFamily,
     ejections: CounterFamily,
@@ -34,6 +38,7 @@ pub(super) struct CallFamilies {
 #[derive(Clone)]
 pub(super) struct CalleeMetrics {
     results: [Counter; RESULTS.len()],
+    pub(super) duration: Histogram,
     pub(super) retries_made: Counter,
     pub(super) retries_refused: Counter,
     pub(super) openings: Counter,
@@ -48,6 +53,11 @@ impl CallFamilies {
     pub(super) fn register(metrics: &Metrics) -> Self {
         Self {
             calls: metrics.counters("synod_calls", "Calls under a policy, by callee and result"),
+            durations: metrics.histograms(
+                "synod_call_seconds",
+                "Time of admitted calls, with their retries",
+                || Histogram::new(BOUNDS_SECONDS),
+            ),
             retries: metrics.counters(
                 "synod_call_retries",
                 "Retries that were made, or refused by budget, breaker or rate limit",
@@ -68,6 +78,7 @@ impl CallFamilies {
             STATES.map(|word| self.breakers.get_or_create_owned(&labels(callee, "state", word)));
         CalleeMetrics {
             results: RESULTS.map(|word| self.calls.get_or_create_owned(&labels(callee, "result", word))),
+            duration: self.durations.get_or_create_owned(&plain),
             retries_made,
             retries_refused,
             openings: self.openings.get_or_create_owned(&plain),
@@ -88,6 +99,7 @@ impl CallFamilies {
             self.retries.remove(&labels(callee, "decision", decision));
             self.breakers.remove(&labels(callee, "state", state));
         }
+        self.durations.remove(&plain);
         self.openings.remove(&plain);
         self.ejections.remove(&plain);
         self.ejected.remove(&plain);

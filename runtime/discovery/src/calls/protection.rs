@@ -39,6 +39,7 @@ pub(super) struct Protection {
 pub(super) struct Admission<'a> {
     protection: &'a Protection,
     permit: Option<Permit>,
+    started: Timestamp,
 }
 
 struct CallLimits {
@@ -80,7 +81,11 @@ impl Protection {
                 limits.budget.deposit(now);
                 self.metrics.in_progress.inc();
                 let pauses = self.policy.backoff.pauses(limits.rng.next_u64());
-                Ok((CallSlot(self.clone()), Admission { protection: self, permit: Some(permit) }, pauses))
+                Ok((
+                    CallSlot(self.clone()),
+                    Admission { protection: self, permit: Some(permit), started: now },
+                    pauses,
+                ))
             }
             Err((cause, retry_after)) => {
                 self.metrics.result(Err(cause)).inc();
@@ -201,6 +206,7 @@ impl Admission<'_> {
     fn report(&mut self, result: CallResult) {
         let Some(permit) = self.permit.take() else { return };
         let (now, mut limits) = (self.protection.clock.now(), self.protection.limits.lock());
+        self.protection.metrics.duration.observe(now.since(self.started).as_secs_f64());
         self.protection.with_breaker(&mut limits, |breaker| breaker.report(now, permit, result));
     }
 }

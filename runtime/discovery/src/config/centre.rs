@@ -183,6 +183,17 @@ impl ConfigCentre {
         move || reports.borrow().get(name).is_some_and(|report| report.is_loaded)
     }
 
+    /// Whether a document that this node follows did not exist when the node last knew, also before its restart.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_known_absent(&self, name: &str) -> bool {
+        self.reports
+            .all
+            .borrow()
+            .get(name)
+            .is_some_and(|it| it.is_loaded && it.version.is_none() && it.refused.is_none())
+    }
+
     pub(super) async fn synced(&self) -> Result<(), DocumentError> {
         let mut mirror = self.mirror.clone();
         match timeout(LOAD_TIMEOUT, mirror.wait_for(|mirror| mirror.is_synced)).await {

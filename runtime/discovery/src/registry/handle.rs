@@ -15,7 +15,7 @@ use crate::registry::instance::Instance;
 use crate::registry::list::{CatalogFollower, InstanceList, RegisteredInstance, ServiceFollower};
 use crate::registry::local::LocalRegistry;
 use crate::registry::mirror::Mirror;
-use crate::registry::{heartbeats, monitor, presence, registration, validation};
+use crate::registry::{heartbeats, monitor, presence, registration, saved, validation};
 
 /// How long a search waits for an instance that was just registered at another node.
 const FIND_TIMEOUT: Duration = Duration::from_millis(250);
@@ -67,6 +67,22 @@ impl Registry {
         Ok(registry)
     }
 
+    /// Saves the available instances from now on. After a restart without a majority, calls use the saved ones. Call it once.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn keep_on_disk(&self) {
+        saved::restore(&self.local).await;
+        self.local.cluster.spawn_task(saved::keep(self.local.clone()));
+    }
+
+    /// Whether the node has the present instances, or saved ones.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_lists(&self) -> bool {
+        let mirror = self.local.mirror.lock();
+        mirror.is_synced() || mirror.restored.is_some()
+    }
+
     /// The registry that was started on this node.
     #[must_use]
     pub fn of(node: &Node) -> Option<Self> {
@@ -90,6 +106,9 @@ impl Registry {
         let instance = validation::checked(instance, self.local.system.name().as_str())?;
         if !self.may_change(&instance.service) {
             return Err(RegistryError::Invalid(format!("this handle cannot change {:?}", instance.service)));
+        }
+        if instance.binding.is_some() && instance.port != 0 && self.only.is_none() {
+            presence::displace(&self.local, &instance).await?;
         }
         registration::register(&self.local, &instance).await
     }

@@ -12,13 +12,13 @@ use synod::protocols::prng::Prng;
 use synod::services::members::View;
 use synod::services::names::NameChange;
 use synod::services::rows::RowChange;
-use synod::telemetry::Gauge;
 use tokio::sync::watch;
 
 use crate::registry::check::Health;
 use crate::registry::instance::{ActorId, Instance, MemberProcess};
 use crate::registry::list::{CatalogFollower, InstanceList, RegisteredInstance, ServiceFollower};
 use crate::registry::metrics::RegistryMetrics;
+use crate::registry::mirrored_service::MirroredService;
 use crate::registry::row::{INSTANCES, InstanceRow, MONITORS, MonitorRow, RegistryRow};
 use crate::registry::validation::is_service_name;
 
@@ -55,9 +55,11 @@ pub(super) struct Mirror {
     instances: BTreeMap<String, Arc<RegisteredInstance>>,
     /// The ids of checks and of their instances. Concurrent registrations may share a check's id, and then the first instance has it.
     checks: BTreeSet<(String, String)>,
-    services: BTreeMap<String, MirroredService>,
+    pub(super) services: BTreeMap<String, MirroredService>,
     followers: BTreeMap<String, watch::Sender<Arc<InstanceList>>>,
     catalog: watch::Sender<u64>,
+    /// Keeps the lists from the disk in `followers`, until the mirror is synced.
+    pub(super) restored: Option<Vec<ServiceFollower>>,
     /// The index of every service without an instance: the highest that one had when it lost its last.
     empty_index: u64,
     /// The services that the present input changed, each with the highest log index.
@@ -76,14 +78,6 @@ pub(super) struct Mirror {
     pub(super) unreadable: BTreeSet<String>,
 }
 
-struct MirroredService {
-    instances: BTreeMap<String, Arc<RegisteredInstance>>,
-    index: u64,
-    /// `None` from a change until it is read.
-    list: Option<Arc<InstanceList>>,
-    gauges: [Gauge; 3],
-}
-
 impl Mirror {
     pub(super) fn new(system: ActorSystem, metrics: RegistryMetrics) -> Self {
         Self {
@@ -98,6 +92,7 @@ impl Mirror {
             followers: BTreeMap::new(),
             catalog: watch::Sender::new(1),
             empty_index: 1,
+            restored: None,
             changed: BTreeMap::new(),
             registered: 0,
             by_health: [0; 3],
@@ -171,6 +166,23 @@ impl Mirror {
         let (followed, follower) = watch::channel(self.list(service));
         self.followers.insert(service.to_owned(), followed);
         ServiceFollower(follower)
+    }
+
+    /// Serves saved instances until the mirror is synced. `rows` were available, and are in the order of their services.
+    pub(super) fn restore(&mut self, rows: &[InstanceRow]) {
+        let mut restored = Vec::new();
+        for rows in rows.chunk_by(|a, b| a.instance.service == b.instance.service) {
+            let passing = |row: &InstanceRow| {
+                Arc::new(RegisteredInstance { health: Health::Passing, ..self.instance_of(row.clone(), 0) })
+            };
+            let (service, instances) = (&rows[0].instance.service, rows.iter().map(passing).collect());
+            let list = InstanceList { service: service.clone(), index: self.empty_index, instances };
+            restored.push(self.follow(service));
+            if !self.services.contains_key(service) {
+                self.followers[service].send_replace(Arc::new(list));
+            }
+        }
+        self.restored = Some(restored);
     }
 
     pub(super) fn follow_catalog(&self) -> CatalogFollower {
@@ -263,6 +275,7 @@ impl Mirror {
     /// The first lists do not show deletions. Without a floor, a shorter list could have the index that a client holds from before.
     fn apply_floor(&mut self, floor: u64) {
         (self.is_synced, self.empty_index) = (true, self.empty_index.max(floor));
+        self.restored = None;
         for service in self.services.values_mut().filter(|service| service.index < floor) {
             (service.index, service.list) = (floor, None);
         }
@@ -316,10 +329,7 @@ impl Mirror {
         self.registered += usize::from(!is_name(&new.id));
         self.checks.extend(new.checks.iter().map(|check| (check.id.clone(), new.id.clone())));
         let label = if self.services.len() < LABELLED_MAX { new.service.as_str() } else { "" };
-        let first = || {
-            let gauges = self.metrics.instances(label);
-            MirroredService { instances: BTreeMap::new(), index: self.empty_index, list: None, gauges }
-        };
+        let first = || MirroredService::new(self.empty_index, self.metrics.instances(label));
         let service = self.services.entry(new.service.clone()).or_insert_with(first);
         service.gauges[new.health as usize].inc();
         service.instances.insert(new.id.clone(), new.clone());
@@ -353,7 +363,7 @@ impl Mirror {
         let mut highest = 0;
         for (name, index) in take(&mut self.changed) {
             let Some(service) = self.services.get_mut(&name) else { continue };
-            (service.index, service.list) = (index.max(service.index + 1), None);
+            service.advance(index);
             highest = highest.max(service.index);
             match self.followers.get(&name) {
                 Some(followed) if !followed.is_closed() => drop(followed.send_replace(service.list(&name))),
@@ -369,16 +379,6 @@ impl Mirror {
         if highest > 0 {
             self.catalog.send_modify(|index| *index = highest.max(*index + 1));
         }
-    }
-}
-
-impl MirroredService {
-    fn list(&mut self, name: &str) -> Arc<InstanceList> {
-        let build = || {
-            let instances = self.instances.values().cloned().collect();
-            Arc::new(InstanceList { service: name.to_owned(), index: self.index, instances })
-        };
-        self.list.get_or_insert_with(build).clone()
     }
 }
 

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use synod::actor::Reason;
 use synod::address::stable_hash;
 use synod::protocols::prng::Prng;
+use synod::services::members::MemberState;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -211,8 +212,12 @@ impl Monitor {
         let instance = shared.lock().instance.clone();
         self.confirm(&instance).await;
         let (since, now) = (self.tick(), Instant::now());
+        let is_kept = self.shows_dead_service(&instance);
         let (instance, decision) = {
             let mut tracker = shared.lock();
+            if is_kept {
+                tracker.member_gone_since = now;
+            }
             tracker.forgive(since);
             let Some(decision) = tracker.decide(now) else { return };
             tracker.is_writing = true;
@@ -239,6 +244,18 @@ impl Monitor {
                 sleep(PAUSE).await;
             }
         }
+    }
+
+    /// Whether its member is down and its service has no running process. It stays then, or the service would vanish with its problem.
+    fn shows_dead_service(&self, instance: &RegisteredInstance) -> bool {
+        let mirror = self.local.mirror.lock();
+        let member = instance.process.as_ref().and_then(|process| process.member(&mirror.view));
+        instance.actor.is_none()
+            && member.is_some_and(|member| member.state == MemberState::Down)
+            && mirror
+                .services
+                .get(&instance.service)
+                .is_some_and(|it| it.instances.values().all(|it| it.is_member_gone))
     }
 
     /// Completes when a linearizable read shows the members by which this node is the instance's monitor.

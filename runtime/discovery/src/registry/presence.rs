@@ -10,7 +10,7 @@ use synod::services::rows::RowsError;
 use tokio::time::{sleep, timeout};
 
 use crate::registry::error::RegistryError;
-use crate::registry::instance::MemberProcess;
+use crate::registry::instance::{Instance, MemberProcess};
 use crate::registry::local::LocalRegistry;
 use crate::registry::mirror::Mirror;
 use crate::registry::registration;
@@ -53,6 +53,32 @@ pub(super) async fn leave(local: &LocalRegistry) {
     let instances = join_all(owned.keys().map(|id| local.delete_if(id, is_own)));
     // What stays is critical once this process is no member, and is deleted later.
     let _late = timeout(LEAVE_TIMEOUT, join(instances, delete_monitor(local, &process))).await;
+}
+
+/// Deletes the instances of other services and members at the address of `new`. Their process has most likely ended.
+///
+/// It also deletes the monitor's row of that process. So one that still runs, as behind a shared address, registers its instances again.
+pub(super) async fn displace(local: &LocalRegistry, new: &Instance) -> Result<(), RegistryError> {
+    local.await_sync().await?;
+    let is_there = |old: &Instance| old.port == new.port && old.address.eq_ignore_ascii_case(&new.address);
+    let (lists, mut displaced) = (local.mirror.lock().lists(), Vec::new());
+    for list in lists.iter().filter(|list| list.service != new.service && !new.address.is_empty()) {
+        displaced.extend(
+            list.available()
+                .filter(|old| is_there(old))
+                .filter_map(|old| Some((old.id.clone(), old.process.clone()?))),
+        );
+    }
+    displaced.retain(|(_, process)| process.node != local.system.name().as_str());
+    for (id, process) in displaced {
+        tracing::info!(instance = ?id, by = ?new.id, "another service has the address of an instance");
+        let deleted = local
+            .delete_if(&id, |row| row.process.as_ref() == Some(&process) && is_there(&row.instance))
+            .await;
+        delete_monitor(local, &process).await?;
+        deleted?;
+    }
+    Ok(())
 }
 
 fn next_step(local: &LocalRegistry, mirror: &Mirror, server: u64) -> Option<PresenceStep> {

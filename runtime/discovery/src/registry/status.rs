@@ -14,6 +14,8 @@ use crate::registry::presence;
 const NAME: &str = "registry";
 /// A node that has not read the registry so long after its start reports a problem.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(30);
+/// A service without a healthy instance is a problem after so long.
+const DEAD_AFTER: Duration = Duration::from_secs(10);
 
 impl Service for Registry {
     fn hand_over(&self) -> BoxFuture<'_, ()> {
@@ -30,6 +32,14 @@ impl Service for Registry {
             let count = mirror.unreadable.len();
             let text =
                 format!("cannot read {count} of the registry's rows, such as {first:?}: upgrade this node");
+            problems.push(Problem::new(NAME, text));
+        }
+        let dead = mirror.services.values().filter_map(|service| service.dead_since);
+        if let count @ 1.. = dead.filter(|since| since.elapsed() >= DEAD_AFTER).count() {
+            // It names none, because every client may read problems.
+            let text = format!(
+                "no instance is healthy in {count} of the registered services: see `synod service list`"
+            );
             problems.push(Problem::new(NAME, text));
         }
         Box::pin(ready(problems))

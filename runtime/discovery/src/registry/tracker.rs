@@ -36,7 +36,7 @@ pub(super) struct Tracker {
     checks: Vec<CheckTracker>,
     /// No time before this counts against the instance.
     since: Instant,
-    member_gone_since: Instant,
+    pub(super) member_gone_since: Instant,
     rng: Prng,
 }
 

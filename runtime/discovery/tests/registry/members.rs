@@ -97,3 +97,62 @@ fn a_member_that_does_not_run_the_registry_gets_no_work() {
         until("all expire", seconds(15), async || e.available("web") == 0).await;
     });
 }
+
+fn at_one_address(service: &str) -> Instance {
+    Instance::new(service, service).at("10.0.0.1", 80).bound_to_process()
+}
+
+#[test]
+fn a_reused_address_displaces_the_instance_of_a_dead_process_but_not_of_a_running_one() {
+    run(1, &NODES, async |world| {
+        let (a, b, d) = (world.node("a").await, world.node("b").await, world.node("d").await);
+        d.registry.register(at_one_address("stock")).await.unwrap();
+        a.becomes("stock", Some(Health::Passing), seconds(1)).await;
+        world.kill("d");
+        a.registry.register(at_one_address("payment")).await.unwrap();
+        assert_eq!(a.available("stock"), 0);
+        b.becomes("payment", Some(Health::Passing), seconds(1)).await;
+        b.registry.register(at_one_address("mail")).await.unwrap();
+        world.sleep(seconds(1)).await;
+        assert_eq!((b.available("payment"), b.available("mail")), (1, 1));
+    });
+}
+
+#[test]
+fn a_dead_service_stays_a_problem_until_it_runs_again() {
+    run(1, &NODES, async |world| {
+        let a = world.node("a").await;
+        let is_reported =
+            async || a.node.problems().await.iter().any(|it| it.text.contains("no instance is"));
+        world.node("d").await.registry.register(at_one_address("stock")).await.unwrap();
+        world.kill("d");
+        world.sleep(seconds(80)).await;
+        assert!(a.health("stock") == Some(Health::Critical) && is_reported().await);
+        a.registry.register(Instance::new("stock", "next")).await.unwrap();
+        assert!(!is_reported().await);
+        a.becomes("stock", None, seconds(61)).await;
+    });
+}
+
+#[test]
+fn saved_instances_serve_after_a_restart_until_a_majority_answers() {
+    for name in ["a", "d"] {
+        run(1, &["a", "b", "c", "d"], async |world| {
+            let b = world.node("b").await;
+            world.node(name).await.registry.keep_on_disk().await;
+            b.registry.register(at_one_address("stock")).await.unwrap();
+            world.sleep(seconds(3)).await;
+            world.partition(&[name]);
+            world.restart(name);
+            let gateway = world.node(name).await;
+            gateway.registry.keep_on_disk().await;
+            let follower = gateway.registry.follow("stock");
+            world.sleep(seconds(5)).await;
+            assert!(gateway.registry.has_lists() && !gateway.registry.is_synced());
+            assert_eq!(follower.present().available().count(), 1);
+            b.registry.deregister("stock").await.unwrap();
+            world.heal();
+            until("the saved list ends", seconds(30), async || follower.present().instances.is_empty()).await;
+        });
+    }
+}
