@@ -39,10 +39,19 @@ impl TraceSpan {
         })
     }
 
+    /// Records the method of an HTTP request, and the pattern of its route.
+    pub fn record_request(&self, method: &str, route: Option<&str>) {
+        const KNOWN: [&str; 9] =
+            ["GET", "HEAD", "POST", "PUT", "DELETE", "CONNECT", "OPTIONS", "TRACE", "PATCH"];
+        let method = if KNOWN.contains(&method) { method } else { "_OTHER" };
+        self.span.record("http.request.method", method).record("http.route", route);
+    }
+
     /// Records the status of an HTTP response.
     pub fn record_status(&self, status: u16) {
         self.span.record("http.response.status_code", i64::from(status));
         if status >= 500 {
+            self.span.record("error.type", status.to_string().as_str());
             self.record_failure();
         }
     }
@@ -92,6 +101,9 @@ impl TraceSpan {
             otel.name = name,
             otel.kind = kind,
             otel.status_code = Empty,
+            http.request.method = Empty,
+            http.route = Empty,
+            "error.type" = Empty,
             http.response.status_code = Empty,
             synod.failed_attempts = Empty,
             synod.failure = Empty,

@@ -1,10 +1,16 @@
-//! Posts batches of spans to the collector as OTLP's protobuf, on the exporter's own thread. A batch that fails is dropped.
+//! Posts batches of spans to the collector as OTLP's protobuf, on the exporter's own thread.
+//!
+//! It repeats a request as OTLP specifies: without an answer, and after 429, 502, 503 or 504.
 
 use std::future::ready;
+use std::hash::{BuildHasher, RandomState};
+use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant, SystemTime};
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use opentelemetry_proto::tonic::collector::trace::v1::{
     ExportTraceServiceRequest, ExportTraceServiceResponse,
 };
@@ -14,13 +20,20 @@ use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{SpanData, SpanExporter};
 use prost::Message;
+use synod::retry::Backoff;
 use ureq::Agent;
 use ureq::http::{HeaderMap, Uri};
+use ureq::tls::{RootCerts, TlsConfig};
 
 use crate::options::{ExportOptions, OptionError};
 use crate::queue::{SpanBudget, bytes_of};
 
-/// Maximum time of one request.
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(500), Duration::from_secs(5));
+/// Maximum time for which a batch is repeated.
+const RETRY_TIME: Duration = Duration::from_secs(120);
+/// How often a pause checks whether the program ends.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Default maximum time of one request.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum size of an answer that is read.
 const ANSWER_BYTES_MAX: u64 = 64 << 10;
@@ -31,18 +44,29 @@ pub(crate) struct CollectorClient {
     agent: Agent,
     url: Uri,
     headers: HeaderMap,
+    is_compressed: bool,
     resource: ResourceAttributesWithSchema,
     budget: Arc<SpanBudget>,
     /// Whether the last request failed. Only changes are logged.
     is_failing: AtomicBool,
 }
 
+struct PostFailure {
+    reason: String,
+    /// The minimum pause before a retry. `None` if the request must not be repeated.
+    retry_after: Option<Duration>,
+}
+
 impl CollectorClient {
     pub(crate) fn new(options: &ExportOptions, budget: Arc<SpanBudget>) -> Result<Self, OptionError> {
         // A redirect would take the headers to another host.
         let config = Agent::config_builder().http_status_as_error(false).max_redirects(0).proxy(None);
+        let requests = &options.requests;
+        let roots = requests.authorities.as_deref().map_or(RootCerts::WebPki, RootCerts::new_with_certs);
+        let tls = TlsConfig::builder().root_certs(roots).client_cert(requests.client.clone()).build();
         Ok(Self {
-            agent: config.timeout_global(Some(TIMEOUT)).build().into(),
+            agent: config.tls_config(tls).timeout_global(requests.timeout.or(Some(TIMEOUT))).build().into(),
+            is_compressed: requests.is_compressed,
             url: options.url()?,
             headers: options.header_map()?,
             resource: ResourceAttributesWithSchema::default(),
@@ -51,15 +75,48 @@ impl CollectorClient {
         })
     }
 
-    /// Gives the number of spans that the collector has rejected.
-    fn post(&self, batch: Vec<SpanData>) -> Result<u64, String> {
+    fn encode(&self, batch: Vec<SpanData>) -> Vec<u8> {
         let resource_spans = group_spans_by_resource_and_scope(batch, &self.resource);
         let body = ExportTraceServiceRequest { resource_spans }.encode_to_vec();
+        if !self.is_compressed {
+            return body;
+        }
+        let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
+        encoder.write_all(&body).and_then(|()| encoder.finish()).expect("writing to memory does not fail")
+    }
+
+    /// Gives the number of spans that the collector has rejected, or `None` if the batch is lost.
+    fn deliver(&self, body: &[u8]) -> Option<u64> {
+        let (started, mut pauses) = (Instant::now(), BACKOFF.pauses(RandomState::new().hash_one(0)));
+        let is_closing = || self.budget.is_closing.load(Ordering::Relaxed);
+        loop {
+            let is_last = is_closing() || started.elapsed() >= RETRY_TIME;
+            let posted = self.post(body);
+            self.report(posted.as_ref().err().map(|failure| failure.reason.as_str()));
+            let pause = match posted {
+                Ok(rejected) => return Some(rejected),
+                Err(_) if is_last => return None,
+                Err(failure) => failure.retry_after?.max(pauses.take()).min(RETRY_TIME),
+            };
+            let until = Instant::now() + pause;
+            while Instant::now() < until && !is_closing() {
+                std::thread::sleep(POLL_INTERVAL);
+            }
+        }
+    }
+
+    fn post(&self, body: &[u8]) -> Result<u64, PostFailure> {
         let request = self.agent.post(&self.url).content_type("application/x-protobuf");
+        let request = if self.is_compressed { request.header("content-encoding", "gzip") } else { request };
         let request = self.headers.iter().fold(request, |request, (name, value)| request.header(name, value));
-        let mut answer = request.send(&body[..]).map_err(|error| error.to_string())?;
+        let mut answer = request
+            .send(body)
+            .map_err(|error| PostFailure { reason: error.to_string(), retry_after: Some(Duration::ZERO) })?;
         if !answer.status().is_success() {
-            return Err(format!("it answered with status {}", answer.status().as_u16()));
+            let (status, pause) =
+                (answer.status().as_u16(), retry_after(answer.headers()).unwrap_or_default());
+            let retry_after = matches!(status, 429 | 502..=504).then_some(pause);
+            return Err(PostFailure { reason: format!("it answered with status {status}"), retry_after });
         }
         let body = answer.body_mut().with_config().limit(ANSWER_BYTES_MAX).read_to_vec().unwrap_or_default();
         let partial = ExportTraceServiceResponse::decode(&body[..]).ok().and_then(|it| it.partial_success);
@@ -75,7 +132,7 @@ impl CollectorClient {
             Some(reason) => tracing::warn!(
                 collector,
                 reason,
-                "spans are dropped until the collector takes them again: check that traces.endpoint is its port for OTLP over HTTP"
+                "the collector takes no spans: check that the endpoint is its port for OTLP over HTTP"
             ),
             None => tracing::info!(collector, "the collector takes spans again"),
         }
@@ -85,9 +142,8 @@ impl CollectorClient {
 impl SpanExporter for CollectorClient {
     fn export(&self, batch: Vec<SpanData>) -> impl Future<Output = OTelSdkResult> + Send {
         let (count, bytes) = (batch.len() as u64, batch.iter().map(bytes_of).sum());
-        let posted = self.post(batch);
+        let posted = self.deliver(&self.encode(batch));
         self.budget.release(bytes);
-        self.report(posted.as_ref().err().map(String::as_str));
         let dropped = posted.unwrap_or(count).min(count);
         self.budget.count(count - dropped, dropped);
         ready(Ok(()))
@@ -96,4 +152,10 @@ impl SpanExporter for CollectorClient {
     fn set_resource(&mut self, resource: &Resource) {
         self.resource = resource.into();
     }
+}
+
+fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    let text = headers.get("retry-after")?.to_str().ok()?;
+    let until_date = || httpdate::parse_http_date(text).ok()?.duration_since(SystemTime::now()).ok();
+    text.parse().ok().map(Duration::from_secs).or_else(until_date)
 }

@@ -25,6 +25,8 @@ mod exporter;
 mod options;
 mod queue;
 mod tracer;
+mod variables;
 
 pub use exporter::Exporter;
 pub use options::{ExportOptions, OptionError};
+pub use variables::OtelVariables;

@@ -1,11 +1,13 @@
 //! The settings of an exporter, and their checks.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use ureq::http::{HeaderMap, HeaderName, HeaderValue, Uri};
+use ureq::tls::{Certificate, ClientCert};
 
 /// The path at which OTLP takes traces.
-const TRACES_PATH: &str = "/v1/traces";
+pub(crate) const TRACES_PATH: &str = "/v1/traces";
 /// The exporter sets these itself.
 const OWN_HEADERS: [&str; 5] =
     ["content-type", "content-length", "content-encoding", "transfer-encoding", "connection"];
@@ -26,6 +28,19 @@ pub struct ExportOptions {
     pub trust_callers: bool,
     /// Headers of each request to the collector.
     pub headers: BTreeMap<String, String>,
+    pub(crate) requests: RequestOptions,
+}
+
+/// The options that only variables set.
+#[derive(Clone, Default)]
+pub(crate) struct RequestOptions {
+    /// Whether an endpoint without a path stays so.
+    pub(crate) is_exact_url: bool,
+    pub(crate) is_compressed: bool,
+    pub(crate) timeout: Option<Duration>,
+    /// `None` for the public ones.
+    pub(crate) authorities: Option<Vec<Certificate<'static>>>,
+    pub(crate) client: Option<ClientCert>,
 }
 
 /// An option with an impossible value. Nothing was started.
@@ -43,7 +58,15 @@ impl ExportOptions {
     /// The defaults for a collector and a program.
     pub fn new(endpoint: impl Into<String>, service: impl Into<String>) -> Self {
         let (endpoint, service, headers) = (endpoint.into(), service.into(), BTreeMap::new());
-        Self { endpoint, service, instance: None, share: 1.0, trust_callers: false, headers }
+        Self {
+            endpoint,
+            service,
+            instance: None,
+            share: 1.0,
+            trust_callers: false,
+            headers,
+            requests: RequestOptions::default(),
+        }
     }
 
     /// Checks the options without starting anything.
@@ -71,7 +94,7 @@ impl ExportOptions {
         {
             return Err(bad());
         }
-        let path = if url.path() == "/" { TRACES_PATH } else { url.path() };
+        let path = if url.path() == "/" && !self.requests.is_exact_url { TRACES_PATH } else { url.path() };
         let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
         format!("{scheme}://{authority}{path}{query}").parse().map_err(|_| bad())
     }

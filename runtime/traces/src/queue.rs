@@ -1,6 +1,6 @@
 //! Bounds the spans that wait for the collector, in number and in bytes, and counts those that are lost.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -29,6 +29,8 @@ const BATCH_DELAY: Duration = Duration::from_secs(1);
 #[derive(Debug, Default)]
 pub(crate) struct SpanBudget {
     bytes: AtomicUsize,
+    /// Whether the program ends, so that no batch waits for a retry.
+    pub(crate) is_closing: AtomicBool,
     counters: OnceLock<SpanCounters>,
 }
 
@@ -98,6 +100,7 @@ impl SpanProcessor for SpanQueue {
     }
 
     fn shutdown_with_timeout(&self, timeout: Duration) -> OTelSdkResult {
+        self.budget.is_closing.store(true, Ordering::Relaxed);
         self.batches.shutdown_with_timeout(timeout)
     }
 

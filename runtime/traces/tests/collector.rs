@@ -29,8 +29,8 @@ pub(crate) struct Received {
     pub(crate) requests: usize,
     /// While it is set, the collector reads a request and does not answer.
     pub(crate) is_stalled: bool,
-    /// While it is set, the collector answers 503.
-    pub(crate) refuses: bool,
+    /// While it is set, the collector answers with this status.
+    pub(crate) refusal: Option<u16>,
 }
 
 impl Collector {
@@ -85,17 +85,20 @@ impl Collector {
         if length.is_none() || reader.read_exact(&mut body).is_err() {
             return;
         }
-        let refuses = self.change(|received| {
+        if head.contains("content-encoding: gzip") {
+            flate2::read::GzDecoder::new(&std::mem::take(&mut body)[..]).read_to_end(&mut body).unwrap();
+        }
+        let refusal = self.change(|received| {
             (received.head, received.requests) = (head, received.requests + 1);
-            received.refuses
+            received.refusal
         });
         self.wait(|received| !received.is_stalled);
-        if !refuses {
+        if refusal.is_none() {
             let resources = ExportTraceServiceRequest::decode(&body[..]).unwrap().resource_spans;
             let spans = resources.into_iter().flat_map(|it| it.scope_spans).flat_map(|it| it.spans);
             self.change(|received| received.spans.extend(spans));
         }
-        let status = if refuses { 503 } else { 200 };
+        let status = refusal.unwrap_or(200);
         // The exporter may have given up.
         let _ = write!(&stream, "HTTP/1.1 {status} -\r\nconnection: close\r\ncontent-length: 0\r\n\r\n");
     }

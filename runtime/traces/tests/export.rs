@@ -4,7 +4,7 @@ use synod::prelude::*;
 use synod::sim::simulate;
 use synod::telemetry::Metrics;
 use synod_testkit::until;
-use synod_traces::{ExportOptions, Exporter};
+use synod_traces::{ExportOptions, Exporter, OtelVariables};
 use tracing::info_span;
 
 use crate::collector::{Collector, exporting};
@@ -71,12 +71,12 @@ fn a_collector_that_does_not_answer_costs_bounded_memory_and_blocks_no_span() {
 #[test]
 fn spans_that_a_collector_refuses_are_counted_and_later_ones_arrive() {
     let collector = Collector::start();
-    collector.change(|received| received.refuses = true);
+    collector.change(|received| received.refusal = Some(400));
     let metrics = exporting(&collector.options(1.0), |exporter| {
         let metrics = metrics_of(exporter);
         drop(info_span!("refused"));
         wait_for_counts(&metrics, 1);
-        collector.change(|received| received.refuses = false);
+        collector.change(|received| received.refusal = None);
         drop(info_span!("accepted"));
         metrics
     });
@@ -106,5 +106,57 @@ fn impossible_options_are_refused_by_name_and_without_their_secrets() {
     }
     for header in [("x-key: secret", ""), ("x-key", "secret\r\nx: y"), ("Content-Type", "secret")] {
         assert_eq!(refusal(url, 1.0, header), Some("headers"));
+    }
+}
+
+#[test]
+fn a_batch_is_repeated_while_the_collector_is_busy() {
+    let collector = Collector::start();
+    exporting(&collector.options(1.0), |_| {
+        collector.change(|received| received.refusal = Some(503));
+        drop(info_span!("kept"));
+        collector.wait(|received| received.requests > 0);
+        collector.change(|received| received.refusal = None);
+        collector.wait(|received| !received.spans.is_empty());
+    });
+    assert_eq!(collector.change(|received| received.spans.len()), 1);
+}
+
+/// `~` stands for `EXPORTER_OTLP_`.
+fn from_variables(line: &str) -> (Option<ExportOptions>, String) {
+    let pairs = line.split(' ').filter_map(|it| it.split_once('='));
+    let whole = |name: &str| format!("OTEL_{}", name.replace('~', "EXPORTER_OTLP_"));
+    let mut variables = OtelVariables::new(pairs.map(|(name, value)| (whole(name).into(), value.into())));
+    (variables.options(None, "test"), variables.into_warnings().concat())
+}
+
+#[test]
+fn the_standard_variables_configure_the_export() {
+    for (line, in_head) in [
+        ("~ENDPOINT=URL/otlp/", "post /otlp/v1/traces "),
+        ("~ENDPOINT=URL/other ~TRACES_ENDPOINT=URL", "post / "),
+        ("~ENDPOINT=URL ~HEADERS=a=b,key=x%20y==", "key: x y==\r\n"),
+        ("~ENDPOINT=URL ~COMPRESSION=gzip ~TIMEOUT=0 ~TRACES_ENDPOINT=", "content-encoding: gzip"),
+    ] {
+        let collector = Collector::start();
+        let (options, warnings) = from_variables(&line.replace("URL", &collector.options(1.0).endpoint));
+        exporting(&options.unwrap(), |_| drop(info_span!("span")));
+        collector.assert_paths(&["span"]);
+        assert!(
+            warnings.is_empty() && collector.change(|it| it.head.contains(in_head)),
+            "{line}: {warnings}"
+        );
+    }
+    let with = |line| from_variables(&format!("~ENDPOINT=http://127.0.0.1 {line}"));
+    assert!(with("SDK_DISABLED=TRUE").0.is_none() && with("TRACES_EXPORTER=none").0.is_none());
+    assert_eq!(with("RESOURCE_ATTRIBUTES=service.name=a").0.unwrap().service, "a");
+    assert_eq!(with("RESOURCE_ATTRIBUTES=service.name=a SERVICE_NAME=b").0.unwrap().service, "b");
+    let sampled = with("TRACES_SAMPLER=parentbased_traceidratio TRACES_SAMPLER_ARG=0.25").0.unwrap();
+    assert_eq!((sampled.share, sampled.trust_callers), (0.25, true));
+    for bad in
+        ["~PROTOCOL=grpc", "~HEADERS=secret", "~CERTIFICATE=Cargo.toml", "~TIMEOUT=1s", "PROPAGATORS=b3"]
+    {
+        let (options, warnings) = with(bad);
+        assert!(options.is_some() && warnings.contains("no effect") && !warnings.contains("secret"), "{bad}");
     }
 }

@@ -92,6 +92,8 @@ fn the_gateway_continues_the_trace_of_a_trusted_caller_and_names_its_span_in_the
     assert_eq!(continued, format!("00-{TRACE}-{}-01", hexadecimal(&span.span_id)));
     assert_eq!(hexadecimal(&span.parent_span_id), "00f067aa0ba902b7");
     assert_eq!(attribute(&span, "http.response.status_code").unwrap(), "200");
+    assert_eq!(attribute(&span, "http.request.method").unwrap(), "GET");
+    assert_eq!(attribute(&span, "http.route").unwrap(), "/look/{id}");
     assert!(!begun.contains(TRACE));
 }
 

@@ -15,11 +15,13 @@ pub fn request_span(node: &Node, request: &ServiceRequest) -> Option<TraceSpan> 
     let sampler = node.system().trace_sampler()?;
     let mut headers = request.headers().get_all(TRACEPARENT);
     let header = headers.next().filter(|_| headers.next().is_none());
-    sampler.request(header.map(HeaderValue::as_bytes), || {
+    let span = sampler.request(header.map(HeaderValue::as_bytes), || {
         let method = Some(request.method().as_str()).filter(|it| it.len() <= METHOD_BYTES_MAX);
         let method = method.unwrap_or("HTTP");
         request.match_pattern().map_or_else(|| method.to_owned(), |route| format!("{method} {route}"))
-    })
+    })?;
+    span.record_request(request.method().as_str(), request.match_pattern().as_deref());
+    Some(span)
 }
 
 /// Records the status in the span, and tells the caller under which context its request was traced.
