@@ -1,9 +1,13 @@
-//! The metrics of the program's routes on `listen.app`.
+//! The metrics and failures of the program's routes on `listen.app`.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use actix_web::dev::ServiceResponse;
-use synod::telemetry::{Counter, Histogram, Metrics};
+use futures_util::future::BoxFuture;
+use synod::node::{Node, Problem, Service, Serving};
+use synod::telemetry::{Counter, Histogram};
+use synod_gateway::{FailingRoutes, HttpError};
 use tokio::time::Instant;
 
 const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
@@ -15,13 +19,28 @@ const BOUNDS_SECONDS: [f64; 15] =
 pub(crate) struct RequestMetrics {
     requests: [Counter; CLASSES.len()],
     seconds: Histogram,
+    failures: Arc<FailingRoutes>,
+}
+
+/// Only its answers show whether a program needs the first map.
+struct ProgramPort(Arc<FailingRoutes>);
+
+impl Service for ProgramPort {
+    fn serving(&self) -> BoxFuture<'_, Result<Serving, Problem>> {
+        Box::pin(async {
+            Ok(if self.0.problems().await.is_empty() { Serving::Independent } else { Serving::Neutral })
+        })
+    }
 }
 
 impl RequestMetrics {
-    pub(crate) fn register(metrics: &Metrics) -> Self {
+    pub(crate) fn register(node: &Node) -> Self {
+        let (metrics, failures) = (node.metrics(), FailingRoutes::start(node, "the program"));
+        node.add_service(Arc::new(ProgramPort(failures.clone())));
         let requests =
             metrics.counters("synod_app_requests", "Requests to the program's routes, by class of status");
         Self {
+            failures,
             requests: CLASSES.map(|class| requests.get_or_create_owned(&vec![("status", class.to_owned())])),
             seconds: metrics.histogram(
                 "synod_app_request_seconds",
@@ -42,6 +61,21 @@ impl RequestMetrics {
             answer.as_ref().map_or_else(|it| it.as_response_error().status_code(), ServiceResponse::status);
         self.requests[usize::from(status.as_u16() / 100).clamp(1, CLASSES.len()) - 1].inc();
         self.seconds.observe(start.elapsed().as_secs_f64());
+        let route = || {
+            let request = answer.as_ref().ok().map(ServiceResponse::request);
+            let route =
+                request.and_then(|it| Some(format!("{:.7} {}", it.method().as_str(), it.match_pattern()?)));
+            route.unwrap_or_else(|| "(none)".to_owned())
+        };
+        if status.is_server_error() {
+            let error = answer.as_ref().map_or_else(Some, |it| it.response().error());
+            // Other types of error may hide their text from the caller.
+            let error = error.and_then(actix_web::Error::as_error::<HttpError>);
+            let reason = error.map(|error| format!(", {error}")).unwrap_or_default();
+            self.failures.failed(&route(), &format!("status {}{reason}", status.as_u16()));
+        } else {
+            self.failures.succeeded(route);
+        }
         answer
     }
 }

@@ -77,7 +77,7 @@ impl Server {
                 return Ok(Serving { task: Some(task), handle: None });
             }
         };
-        let (metrics, node) = (RequestMetrics::register(node.metrics()), Data::new(node.clone()));
+        let (metrics, node) = (RequestMetrics::register(node), Data::new(node.clone()));
         let app = move || application(&routes, node.clone(), &*settings, metrics.clone());
         let workers = std::thread::available_parallelism().map_or(1, usize::from);
         let server = HttpServer::new(app)

@@ -158,7 +158,7 @@ pub(crate) fn serve(node: &Node, routes: Vec<Routes>, settings: Arc<dyn Settings
     actix_rt::spawn(async move {
         // A test that calls no route does not pay for building them.
         let mut next = requests.recv().await;
-        let metrics = RequestMetrics::register(node.metrics());
+        let metrics = RequestMetrics::register(&node);
         let service = init_service(application(&routes, node, &*settings, metrics)).await;
         while let Some(SimRequest { method, uri, headers, body, reply }) = next {
             let request = TestRequest::with_uri(&uri.to_string()).method(method.clone());

@@ -28,6 +28,7 @@ mod routing;
 mod server;
 mod state;
 mod tls;
+mod tls_reload;
 
 #[cfg(test)]
 mod tests;
@@ -66,9 +67,13 @@ pub use routes::shards::{Shard, Shards};
 #[doc(hidden)]
 pub use routes::workflows::shown as workflow_status_json;
 pub use routing::{HttpError, HttpResult, Right, Route, RouteRequest};
+#[doc(hidden)]
+pub use server::failing_routes::FailingRoutes;
 pub use server::lifecycle::{Gateway, GatewayError};
 #[doc(hidden)]
 pub use server::request_span::{end_request_span, request_span};
 pub use tls::TlsError;
 #[doc(hidden)]
 pub use tls::server_tls;
+#[doc(hidden)]
+pub use tls_reload::ReloadingTls;

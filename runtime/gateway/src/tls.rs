@@ -7,8 +7,9 @@ use std::time::SystemTime;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::ClientCertVerifier;
+use rustls::server::{ResolvesServerCert, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{RootCertStore, ServerConfig};
 use synod::transport::{Certificate, TransportError, pem};
 
@@ -23,8 +24,10 @@ pub struct TlsError {
 }
 
 /// What a credential is good for.
+#[derive(Debug)]
 pub(crate) struct Https {
-    pub(crate) config: ServerConfig,
+    pub(crate) key: Arc<CertifiedKey>,
+    pub(crate) clients: Arc<dyn ClientCertVerifier>,
     /// The server's own certificate: the first one of its chain.
     pub(crate) certificate: Certificate,
     /// The authorities of clients' certificates.
@@ -37,10 +40,20 @@ pub(crate) struct Https {
 /// [`TlsError`].
 pub fn server_tls(certificate: &Path, key: &Path) -> Result<(ServerConfig, Certificate), TlsError> {
     let credential = Credential { certificate: certificate.into(), key: key.into(), client_authority: None };
-    server(&credential).map(|https| (https.config, https.certificate))
+    let Https { key, clients, certificate, .. } = server(&credential)?;
+    Ok((config(Arc::new(SingleCertAndKey::from(key)), clients), certificate))
 }
 
-/// TLS 1.2 and 1.3 with the credential's certificate.
+/// TLS 1.2 and 1.3.
+pub(crate) fn config(own: Arc<dyn ResolvesServerCert>, clients: Arc<dyn ClientCertVerifier>) -> ServerConfig {
+    ServerConfig::builder_with_provider(Arc::new(default_provider()))
+        .with_safe_default_protocol_versions()
+        .expect("the provider has the default versions")
+        .with_client_cert_verifier(clients)
+        .with_cert_resolver(own)
+}
+
+/// Reads and checks the files.
 pub(crate) fn server(credential: &Credential) -> Result<Https, TlsError> {
     let Credential { certificate: file, key, client_authority } = credential;
     let (chain, contents) = certificates(file)?;
@@ -51,13 +64,10 @@ pub(crate) fn server(credential: &Credential) -> Result<Https, TlsError> {
         .map(clients_of)
         .transpose()?
         .unwrap_or_else(WebPkiClientVerifier::no_client_auth);
-    let config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
-        .with_safe_default_protocol_versions()
-        .and_then(|builder| builder.with_client_cert_verifier(clients).with_single_cert(chain, private))
-        .map_err(|error| at(key, error))?;
+    let key = CertifiedKey::from_der(chain, private, &default_provider()).map_err(|error| at(key, error))?;
     let authorities = client_authority.as_deref().map(certificates).transpose()?;
     let client_authorities = authorities.map(|(_, contents)| contents).unwrap_or_default();
-    Ok(Https { config, certificate, client_authorities })
+    Ok(Https { key: Arc::new(key), clients, certificate, client_authorities })
 }
 
 /// The certificates of a file, and what they say; at least one.

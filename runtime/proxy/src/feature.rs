@@ -3,16 +3,14 @@
 use std::error::Error;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use futures_util::future::{BoxFuture, ready};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use synod::Node;
 use synod::node::{Problem, Service};
-use synod::telemetry::Certificates;
 use synod_app::Feature;
 use synod_gateway::Route;
 use synod_macros::boxed;
@@ -22,11 +20,7 @@ use crate::routing::handler::RouteHandler;
 use crate::routing::service::{Routing, check_writes};
 use crate::server::lifecycle::{BoundPort, ProxyServer};
 use crate::server::metrics::ServerMetrics;
-use crate::server::tls::ReloadingTls;
 use crate::settings::{ProxySettings, SettingFault};
-
-/// How often the certificate's file is read.
-const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The API gateway. Add it with `App::feature::<Proxy>()`. A node with `proxy.listen` has it as a service.
 pub struct Proxy {
@@ -89,7 +83,7 @@ async fn start(node: Node, section: ProxySection) -> Result<(), Box<dyn Error>> 
     let server = port.serve(settings, &metrics, handler)?;
     tracing::info!(address = %server.address(), "serving the API gateway");
     if let Some(tls) = &server.tls {
-        actix_rt::spawn(reload(Arc::downgrade(tls), node.metrics().certificates().cloned()));
+        tls.files.watch(node.metrics(), Some(&node));
     }
     node.add_service(Arc::new(Proxy { server, metrics }));
     Ok(())
@@ -106,16 +100,11 @@ impl Service for Proxy {
         Box::pin(ready(self.server.is_serving().then_some(()).ok_or_else(stopped)))
     }
 
-    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
-        let problem = self.server.tls.as_ref().and_then(|tls| tls.problem());
-        Box::pin(ready(problem.into_iter().map(|text| Problem::new(Self::NAME, text)).collect()))
-    }
-
     fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
         let status = json!({
             "address": self.address(),
             "connections": self.metrics.connections.get(),
-            "certificate_serial": self.server.tls.as_ref().map(|tls| tls.certificate().serial),
+            "certificate_serial": self.server.tls.as_ref().map(|tls| tls.files.certificate().serial),
         });
         Box::pin(ready(Some(("proxy_port", status))))
     }
@@ -128,19 +117,5 @@ impl Service for Proxy {
 impl From<ProxySettings> for ProxySection {
     fn from(settings: ProxySettings) -> Self {
         Self { settings, port: None }
-    }
-}
-
-async fn reload(tls: Weak<ReloadingTls>, certificates: Option<Certificates>) {
-    let mut is_reported = false;
-    while let Some(tls) = tls.upgrade() {
-        if (tls.reload() || !is_reported)
-            && let Some(certificates) = &certificates
-        {
-            certificates.hold_reloaded("proxy.certificate", "proxy", &tls.certificate());
-            is_reported = true;
-        }
-        drop(tls);
-        tokio::time::sleep(RELOAD_INTERVAL).await;
     }
 }

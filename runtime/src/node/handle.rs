@@ -28,7 +28,7 @@ use crate::node::drivers::Drivers;
 use crate::node::error::NodeFailure;
 use crate::node::gauges::NodeGauges;
 use crate::node::health::Problem;
-use crate::node::service::{Service, Services};
+use crate::node::service::{Service, Services, Serving};
 use crate::telemetry::Metrics;
 
 /// One node of the cluster. Clones are the same node.
@@ -219,6 +219,15 @@ impl Node {
     #[boxed]
     pub async fn readiness(&self) -> Result<(), Problem> {
         self.inner.services.readiness().await
+    }
+
+    /// Whether all services of this node can serve callers now.
+    ///
+    /// # Errors
+    /// The problem of the first one that cannot.
+    #[boxed]
+    pub async fn serving(&self) -> Result<Serving, Problem> {
+        self.inner.services.serving().await
     }
 
     /// What is wrong with the services of this node now, in the order in which they were added.

@@ -46,4 +46,4 @@ pub use handle::Node;
 pub use health::{Problem, ProblemKind};
 pub use machine::Machine;
 pub use profile::Profile;
-pub use service::{Drain, Service};
+pub use service::{Drain, Service, Serving};

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::node::backup_part::{BackupError, BackupPart};
 use crate::node::facts::CopySet;
-use crate::node::health::Problem;
+use crate::node::health::{Problem, ProblemKind};
 
 /// How long a service may take to report its problems or its status.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -39,6 +39,13 @@ pub trait Service: Any + Send + Sync {
     /// Why the node is not ready for requests, if this service is the reason. Probes ask often, so answer from what the service knows.
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         Box::pin(ready(Ok(())))
+    }
+
+    /// Whether callers may come now, for `/servingz`. By default they may if the service is [ready](Service::readiness).
+    ///
+    /// A copy that is behind and a bad disk keep no caller away, because other nodes answer.
+    fn serving(&self) -> BoxFuture<'_, Result<Serving, Problem>> {
+        Box::pin(async { self.readiness().await.map(|()| Serving::Neutral) })
     }
 
     /// What else is wrong with the service, for `synod status` and the metrics. Answer within two seconds.
@@ -85,6 +92,18 @@ pub trait Service: Any + Send + Sync {
 
     /// The node has ended, by a shutdown or without one. The service releases everybody who waits for it.
     fn end(&self) {}
+}
+
+/// How a service serves callers. The highest answer of a node's services counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Serving {
+    /// It keeps no caller away. The node serves if it reaches the first map.
+    Neutral,
+    /// It serves without a majority of the first map.
+    Independent,
+    /// It only passes requests on, so the node is also ready before it has joined its cluster again.
+    Gateway,
 }
 
 /// The members that leave the cluster, for [`Service::drain`]. A drain can be called off, so the sets may shrink.
@@ -136,6 +155,19 @@ impl Services {
             timeout(REPORT_TIMEOUT, service.readiness()).await.map_err(|_late| silent())??;
         }
         Ok(())
+    }
+
+    pub(super) async fn serving(&self) -> Result<Serving, Problem> {
+        const OWN_COPY: [ProblemKind; 3] =
+            [ProblemKind::CopyBehind, ProblemKind::DiskHung, ProblemKind::DiskFull];
+        let mut highest = Serving::Neutral;
+        for service in self.all() {
+            match timeout(REPORT_TIMEOUT, service.serving()).await.map_err(|_late| silent())? {
+                Err(problem) if OWN_COPY.contains(&problem.kind) => {}
+                other => highest = highest.max(other?),
+            }
+        }
+        Ok(highest)
     }
 
     pub(super) async fn problems(&self) -> Vec<Problem> {

@@ -19,7 +19,7 @@ use crate::env::{Env, NetworkError};
 use crate::node::{Drivers, KV, LinkConfig, Node, NodeConfig, OpenedDisk, RaftConfig};
 use crate::services::start_all;
 use crate::start::error::StartError;
-use crate::start::identity::watch_certificates;
+use crate::start::identity::{reporting_expiry, watch_certificates};
 use crate::start::incarnation::next;
 use crate::start::link_thread::LinkThread;
 use crate::start::network::{QuicNetwork, check_identity};
@@ -285,7 +285,7 @@ impl NodeBuilder {
         }
         let node = Node::new(system, drivers, directory, self.raft);
         start_all(&node, self.open).await;
-        Ok(node)
+        Ok(reporting_expiry(node))
     }
 
     fn production(&mut self, name: &PeerName, metrics: &Metrics) -> Result<Env, StartError> {

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use futures_util::future::{BoxFuture, ready};
 use synod_transport::quic::acceptable;
 use synod_transport::{Identity, RenewError, Revoked};
 
 use crate::env::{Clock, Spawner};
-use crate::node::Node;
-use crate::node::TlsConfig;
+use crate::node::{Node, Problem, ProblemKind, Service, TlsConfig};
 use crate::start::error::StartError;
 use crate::telemetry::{CERTIFICATES_PERIOD, Certificates, Metrics, Purpose};
 
@@ -42,6 +42,23 @@ impl Node {
         }
         Ok(())
     }
+}
+
+struct CertificateExpiry(Certificates);
+
+impl Service for CertificateExpiry {
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        let problem = |text| Problem::new("certificates", text).of_kind(ProblemKind::Certificate);
+        Box::pin(ready(self.0.overdue().into_iter().map(problem).collect()))
+    }
+}
+
+/// Lets the node report certificates near their end as problems.
+pub(crate) fn reporting_expiry(node: Node) -> Node {
+    if let Some(certificates) = node.metrics().certificates() {
+        node.add_service(Arc::new(CertificateExpiry(certificates.clone())));
+    }
+    node
 }
 
 /// Tells in the log and the metrics from here on how long the certificates of a node last.

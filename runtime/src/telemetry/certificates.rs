@@ -47,6 +47,8 @@ struct HeldCertificate {
     serial: String,
     /// In seconds since the Unix epoch.
     end: i64,
+    /// From when it is a problem. Issuers renew earlier, usually with a third of the validity left.
+    overdue: i64,
 }
 
 /// What a held certificate is for.
@@ -85,19 +87,33 @@ impl Certificates {
     /// The same for a file that the node reads again when it changes.
     #[doc(hidden)]
     pub fn hold_reloaded(&self, key: &'static str, label: &'static str, certificate: &Certificate) {
-        self.replace(Usage::Setting { key, label, advice: "put another one there" }, [certificate]);
+        self.hold_all_reloaded(key, label, std::slice::from_ref(certificate));
+    }
+
+    /// The same for a file with several certificates.
+    #[doc(hidden)]
+    pub fn hold_all_reloaded(&self, key: &'static str, label: &'static str, certificates: &[Certificate]) {
+        self.replace(Usage::Setting { key, label, advice: "put another one there" }, certificates);
     }
 
     fn replace<'a>(&self, usage: Usage, certificates: impl IntoIterator<Item = &'a Certificate>) {
         let hold = |certificate: &Certificate| {
-            let end = certificate.not_after.duration_since(UNIX_EPOCH).unwrap_or_default();
-            HeldCertificate { usage, serial: certificate.serial.clone(), end: seconds(end) }
+            let end = seconds(certificate.not_after.duration_since(UNIX_EPOCH).unwrap_or_default());
+            let validity = certificate.not_after.duration_since(certificate.not_before).unwrap_or_default();
+            let overdue = end - WARNED.min(seconds(validity) / 4);
+            HeldCertificate { usage, serial: certificate.serial.clone(), end, overdue }
         };
         let new: Vec<HeldCertificate> = certificates.into_iter().map(hold).collect();
         self.warn_of(&new);
         let mut held = self.held.lock();
         held.retain(|held| held.usage != usage);
         held.extend(new);
+    }
+
+    /// The warnings of the certificates that should have been renewed by now.
+    pub(crate) fn overdue(&self) -> Vec<String> {
+        let now = self.now();
+        self.held().iter().filter(|it| now >= it.overdue).filter_map(|it| it.warning(now)).collect()
     }
 
     /// Warns of every certificate that ends soon or has ended.
@@ -146,10 +162,9 @@ impl HeldCertificate {
             }
         };
         let (what, way) = match purpose {
-            Purpose::Node => (
-                "the node's certificate",
-                "issue another one with `synod ca issue`, and send the node SIGUSR1",
-            ),
+            Purpose::Node => {
+                ("the node's certificate", "issue another one with `synod ca issue`, and replace its files")
+            }
             Purpose::Authority if left < 0 => (
                 "an authority in tls.authority",
                 "peers with its certificates are refused; take it out once all have others",
@@ -180,7 +195,7 @@ impl Collector for Certificates {
         let help = "Time until a certificate expires; below zero when it has";
         let mut left =
             encoder.encode_descriptor("synod_certificate_left_seconds", help, None, MetricType::Gauge)?;
-        for HeldCertificate { usage, serial, end } in self.held() {
+        for HeldCertificate { usage, serial, end, .. } in self.held() {
             let labels = [("purpose", usage.word()), ("serial", serial.as_str())];
             ConstGauge::new(end - self.now()).encode(left.encode_family(&labels)?)?;
         }
@@ -204,8 +219,13 @@ mod tests {
     #[test]
     fn the_end_of_a_certificate_is_told_a_month_before() {
         let warning = |purpose, left| {
-            HeldCertificate { usage: Usage::Purpose(purpose), serial: "1".into(), end: 1_000 * DAY + left }
-                .warning(1_000 * DAY)
+            HeldCertificate {
+                usage: Usage::Purpose(purpose),
+                serial: "1".into(),
+                end: 1_000 * DAY + left,
+                overdue: 0,
+            }
+            .warning(1_000 * DAY)
         };
         assert_eq!(warning(Purpose::Node, 30 * DAY + 1), None);
         for (purpose, left, words) in [

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join, join_all, ready};
 use serde_json::{Value, json};
 use synod::Node;
-use synod::node::{BackupError, BackupPart, Problem};
+use synod::node::{BackupError, BackupPart, Problem, Serving};
 use synod::protocols::NodeId;
 use synod::protocols::prng::Prng;
 use synod::retry::{Backoff, Pauses};
@@ -325,6 +325,12 @@ impl Service for Stores {
             own.into_iter().chain(members_down(&self.0, name, &it.row))
         });
         Box::pin(ready(texts.map(|text| Problem::new(SERVICE, text)).collect()))
+    }
+
+    fn serving(&self) -> BoxFuture<'_, Result<Serving, Problem>> {
+        let has_ring = self.0.entries.read().values().any(|it| it.row.definition.level != Level::Strong);
+        let serving = if has_ring { Serving::Independent } else { Serving::Neutral };
+        Box::pin(async move { self.readiness().await.map(|()| serving) })
     }
 
     fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {

@@ -18,23 +18,22 @@ pub(super) const FEATURE: BuiltInFeature =
 struct TraceSettings {
     endpoint: Option<String>,
     share: Option<f64>,
-    trust_callers: bool,
+    trust_callers: Option<bool>,
     /// Of any type, because serde's refusal of another one would quote the secret.
     headers: Option<toml::Value>,
 }
 
-/// The checked options of a program's exporter. `None` without `traces.endpoint`.
+/// The checked options of a program's exporter. The file overrides the `variables`. `None` without an endpoint.
 #[cfg(feature = "otlp")]
 pub(crate) fn options(
     source: Source<'_>,
     program: &str,
+    variables: &mut synod_traces::OtelVariables,
 ) -> Result<Option<synod_traces::ExportOptions>, ConfigError> {
-    let TraceSettings { endpoint: Some(endpoint), share, trust_callers, headers } = read(source)? else {
-        return Ok(None);
-    };
-    let mut options = synod_traces::ExportOptions::new(endpoint, program);
+    let TraceSettings { endpoint, share, trust_callers, headers } = read(source)?;
+    let Some(mut options) = variables.options(endpoint, program) else { return Ok(None) };
     options.share = share.unwrap_or(options.share);
-    options.trust_callers = trust_callers;
+    options.trust_callers = trust_callers.unwrap_or(options.trust_callers);
     if let Some(headers) = headers {
         let reason = "has to be a table of texts, such as { authorization = \"Bearer TOKEN\" }";
         options.headers = headers.try_into().map_err(|_| source.refusal("traces.headers", reason))?;
@@ -45,7 +44,7 @@ pub(crate) fn options(
 
 #[cfg(feature = "otlp")]
 fn prepare(source: Source<'_>) -> Result<Option<Step>, ConfigError> {
-    options(source, "").map(|_| None)
+    options(source, "", &mut synod_traces::OtelVariables::default()).map(|_| None)
 }
 
 #[cfg(not(feature = "otlp"))]

@@ -1,6 +1,7 @@
 //! The process of one node: its file, log, signals and listeners. `synod node` uses it. Not a supported API.
 
 mod file_limit;
+mod identity_reload;
 mod listeners;
 mod log_queue;
 mod logging;

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Deserialize;
-use synod::node::{Node, NodeBuilder, NodeConfig, TlsConfig};
+use synod::node::{Node, NodeBuilder, NodeConfig};
 
 use crate::app::App;
 use crate::built_in::BUILT_IN;
 use crate::cli::ends::{Ends, Input};
 use crate::cli::failure::Failure;
 use crate::cli::signals::ReloadSignals;
+use crate::process::identity_reload::IdentityFiles;
 use crate::process::listeners::Listeners;
 use crate::process::logging::{self, Log};
 use crate::process::options::{NodeFile, NodeOptions};
@@ -40,7 +41,9 @@ const LINGER: Duration = Duration::from_secs(2);
 /// One sentence on what is wrong with the configuration, an address, the directory, or how the node ended.
 pub fn run_node(app: App, config: PathBuf, options: NodeOptions) -> Result<(), Failure> {
     let (name, input, file) = (app.name, options.input(), NodeFile { path: config, set: options.set });
-    let log = logging::start(name, TraceExport::start(&app, &file))?;
+    let mut warnings = Vec::new();
+    let log = logging::start(name, TraceExport::start(&app, &file, &mut warnings))?;
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let ended = run_logged(app, file, input, &log);
     log.end(name, ended)
 }
@@ -58,6 +61,7 @@ fn run_logged(mut app: App, file: NodeFile, input: Input, log: &Log) -> Result<(
     actix_rt::System::with_tokio_rt(|| runtime).block_on(async {
         let uncaught = |error| Failure::new(format!("cannot catch signals: {error}"));
         let mut ends = Ends::listen(input).map_err(uncaught)?;
+        let identity = IdentityFiles::read(config.tls.clone());
         let builder = (app.configure)(builder(&file, &config)?);
         let reloads = ReloadSignals::catch().map_err(uncaught)?;
         let node = tokio::select! {
@@ -68,7 +72,7 @@ fn run_logged(mut app: App, file: NodeFile, input: Input, log: &Log) -> Result<(
             }
         };
         log.attach(&node);
-        actix_rt::spawn(renew(node.clone(), config.tls.clone(), reloads));
+        actix_rt::spawn(identity.follow(node.clone(), reloads));
         let served = tokio::select! {
             served = serve(app.program, &node, &config, settings, &mut listeners) => served,
             reason = ends.next() => {
@@ -131,21 +135,6 @@ async fn serve(
             tracing::info!("shutting down: this node is no member of the cluster any more");
             tokio::time::sleep(LINGER).await;
             Ok(())
-        }
-    }
-}
-
-/// Reads the node's identity from its files whenever a signal comes; one that is not taken leaves everything as it was.
-async fn renew(node: Node, files: TlsConfig, mut signals: ReloadSignals) {
-    loop {
-        signals.next().await;
-        let renewed = files.read().map_err(Failure::of).and_then(|identity| {
-            node.renew_identity(&identity).map_err(Failure::of)?;
-            Ok(identity.certificate().serial.clone())
-        });
-        match renewed {
-            Ok(serial) => tracing::info!(node = %node.name(), %serial, "the identity was renewed"),
-            Err(failure) => tracing::error!(node = %node.name(), %failure, "the identity was not renewed"),
         }
     }
 }

@@ -17,14 +17,17 @@ pub(crate) struct TraceExport(
 
 #[cfg(feature = "otlp")]
 impl TraceExport {
-    /// `None` without `traces.endpoint`. Also if the file has a mistake, which the start of the node reports once there is a log.
-    pub(crate) fn start(app: &App, file: &NodeFile) -> Option<Self> {
+    /// `None` without an endpoint. Also if the file has a mistake, which the start of the node reports once there is a log.
+    pub(crate) fn start(app: &App, file: &NodeFile, warnings: &mut Vec<String>) -> Option<Self> {
         use crate::built_in::traces;
         use crate::settings::Source;
 
         let source =
             Some(Source::File(&file.path, &file.set)).filter(|_| !app.has_feature(traces::SECTION))?;
-        let mut options = traces::options(source, app.name).ok()??;
+        let mut variables = synod_traces::OtelVariables::new(std::env::vars_os());
+        let options = traces::options(source, app.name, &mut variables);
+        warnings.extend(variables.into_warnings());
+        let mut options = options.ok()??;
         options.instance = Some(file.config(&app.sections()).ok()?.node.to_string());
         synod_traces::Exporter::start(&options).ok().map(Self)
     }
@@ -40,7 +43,12 @@ impl TraceExport {
 
 #[cfg(not(feature = "otlp"))]
 impl TraceExport {
-    pub(crate) const fn start(_: &App, _: &NodeFile) -> Option<Self> {
+    pub(crate) fn start(_: &App, _: &NodeFile, warnings: &mut Vec<String>) -> Option<Self> {
+        for name in ["OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"] {
+            if std::env::var_os(name).is_some_and(|value| !value.is_empty()) {
+                warnings.push(format!("{name} has no effect: build with the feature `otlp` of synod-app"));
+            }
+        }
         None
     }
 

@@ -73,6 +73,9 @@ fn app() -> App {
         .post("/fee", async |fee: Json<Fee>| fee.cents.to_string())
         .get("/query", async |fee: web::Query<Fee>| fee.cents.to_string())
         .post("/publish", publish)
+        .get("/divide/{n}", async |n: Path<u8>| {
+            1_u8.checked_div(*n).map(Json).ok_or_else(|| HttpError::unknown("no\nquotient"))
+        })
         .get("/never", std::future::pending::<String>)
         .get("/own/{id}", echo)
         .routes(|config| {
@@ -201,4 +204,23 @@ fn a_message_fails_without_effect_until_its_settings_are_loaded() {
             );
         },
     );
+}
+
+#[test]
+fn a_route_that_keeps_failing_is_a_problem_with_its_cause() {
+    run(async |cluster| {
+        let node = cluster.node("n1").await;
+        let failing = "most requests to the route GET /divide/{n} of the program fail: the last had status 503, no quotient";
+        for (paths, expected) in [
+            (["/divide/0", "/divide/1", "/items/x"], None),
+            (["/divide/0", "/items/1", "/items/2"], Some(failing)),
+            (["/divide/1"; 3], None),
+        ] {
+            for path in paths.repeat(8) {
+                SimClient::of(&node).request("GET", path, b"").await.unwrap();
+                cluster.sleep(SECOND / 3).await;
+            }
+            assert_eq!(node.problems().await.first().map(|it| &*it.text), expected);
+        }
+    });
 }

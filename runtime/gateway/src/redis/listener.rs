@@ -15,7 +15,6 @@ use synod::node::{Groups, Node, RedisConfig};
 use synod::services::ServiceError;
 use synod::services::caches::CacheOptions;
 use synod::services::kv::Kv;
-use synod::transport::Certificate;
 use synod_macros::boxed;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -25,7 +24,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::auth::authenticator;
 use crate::auth::authenticator::{Authenticator, TokensError};
-use crate::config::Credential;
 use crate::redis::backend::Backend;
 use crate::redis::broker::Broker;
 use crate::redis::client::connection::serve;
@@ -36,7 +34,8 @@ use crate::redis::protocol::parser::RequestLimits;
 use crate::redis::script::Scripts;
 use crate::redis::storage::cache_database::CacheDatabase;
 use crate::state::shutdown::{ShutdownSender, ShutdownSignal};
-use crate::tls::{self, TlsError};
+use crate::tls::TlsError;
+use crate::tls_reload::ReloadingTls;
 
 /// How many threads serve clients, as many as HTTP has.
 const THREADS: usize = 2;
@@ -100,7 +99,7 @@ impl RedisListener {
     /// # Errors
     /// [`RedisError`], as [`RedisListener::start`] would give it.
     pub fn check(config: &RedisConfig) -> Result<(), RedisError> {
-        acceptor(config)?;
+        tls_of(config)?;
         config.tokens.as_deref().map(authenticator::read).transpose()?;
         Ok(())
     }
@@ -130,11 +129,9 @@ impl RedisListener {
         kv: Kv,
         groups: Groups,
     ) -> Result<Self, RedisError> {
-        let acceptor = acceptor(config)?.map(|(acceptor, certificate)| {
-            if let Some(certificates) = node.metrics().certificates() {
-                certificates.hold_setting("redis.certificate", "redis", [&certificate]);
-            }
-            acceptor
+        let acceptor = tls_of(config)?.map(|tls| {
+            tls.watch(node.metrics(), Some(node));
+            Acceptor::new(tls.config())
         });
         let authenticator = match config.tokens.clone() {
             Some(tokens) => Authenticator::start(tokens, authenticator::POLL_INTERVAL)?,
@@ -288,12 +285,11 @@ async fn turn_away(mut stream: TcpStream) {
 }
 
 /// The TLS of a port, if it has any. Beyond loopback it must, and clients have to prove themselves.
-fn acceptor(config: &RedisConfig) -> Result<Option<(Acceptor, Certificate)>, RedisError> {
+fn tls_of(config: &RedisConfig) -> Result<Option<Arc<ReloadingTls>>, RedisError> {
     let is_protected = config.tls.is_some() && config.tokens.is_some();
     if !config.address.ip().is_loopback() && !is_protected {
         return Err(RedisError::Unprotected(config.address));
     }
     let Some((certificate, key)) = config.tls.clone() else { return Ok(None) };
-    let https = tls::server(&Credential { certificate, key, client_authority: None })?;
-    Ok(Some((Acceptor::new(https.config), https.certificate)))
+    Ok(Some(ReloadingTls::load("redis.certificate", certificate, key)?))
 }

@@ -1,4 +1,4 @@
-//! The handlers of `/healthz`, `/readyz`, `/status` and `/metrics`.
+//! The handlers of `/healthz`, `/readyz`, `/servingz`, `/status` and `/metrics`.
 //!
 //! Probes and scrapers may write into the query what they like.
 
@@ -9,6 +9,7 @@ use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use futures_util::future::join;
+use synod::node::Serving;
 use synod::services::kv::Consistency;
 
 use crate::backend::status::{Role, Status, StatusReport};
@@ -41,14 +42,9 @@ pub(crate) async fn readyz(state: Data<GatewayState>) -> Result<HttpResponse, Fa
     }
     // A voter that was removed while it was down never learns that from a leader.
     if (status.role == Role::Outsider || status.leader.is_none()) && !is_voter(&state, &status).await {
-        // It holds nothing, and serves requests by asking the others.
-        let read = state.first.map().get(
-            "ready".to_owned(),
-            Consistency::Linearizable,
-            deadline.left().min(PROBE_TIMEOUT),
-        );
-        let reason = |error| format!("it does not reach the leader: {error}");
-        deadline.wait(read).await?.map_err(|error| Fault::NotReady(reason(error)))?;
+        if !is_ready_without_first_map(&state).await {
+            reach_leader(&state, deadline).await?;
+        }
         return Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })));
     }
     if let Some(reason) = state.caught_up.missing(&status) {
@@ -65,6 +61,42 @@ pub(crate) async fn readyz(state: Data<GatewayState>) -> Result<HttpResponse, Fa
         state.caught_up.know();
     }
     Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })))
+}
+
+/// `GET /servingz`: callers may come. Replicas need not have caught up, and some services need no first map.
+pub(crate) async fn servingz(state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
+    if state.stopping.has_begun() {
+        return Err(Fault::NotReady("the node shuts down".to_owned()));
+    }
+    let serving = match state.first.node() {
+        Some(node) => node.serving().await.map_err(|problem| Fault::NotReady(problem.text))?,
+        None => Serving::Neutral,
+    };
+    if serving == Serving::Neutral {
+        reach_leader(&state, Deadline::new(state.config.timeout)).await?;
+    }
+    Ok(HttpResponse::Ok().json(serde_json::json!({ "serving": true })))
+}
+
+async fn reach_leader(state: &GatewayState, deadline: Deadline) -> Result<(), Fault> {
+    let read = state.first.map().get(
+        "ready".to_owned(),
+        Consistency::Linearizable,
+        deadline.left().min(PROBE_TIMEOUT),
+    );
+    let reason = |error| Fault::NotReady(format!("it does not reach the leader: {error}"));
+    deadline.wait(read).await?.map(drop).map_err(reason)
+}
+
+/// For a node without a vote. A rollout must not pass a process that has never joined, unless it is a gateway.
+async fn is_ready_without_first_map(state: &GatewayState) -> bool {
+    let Some(node) = state.first.node() else { return false };
+    let has_joined = node.cluster().is_ok_and(|cluster| {
+        let view = cluster.views().borrow().clone();
+        view.members.get(node.name()).is_some_and(|own| own.incarnation == node.system().incarnation())
+    });
+    let needed = if has_joined { Serving::Independent } else { Serving::Gateway };
+    node.serving().await.is_ok_and(|serving| serving >= needed)
 }
 
 /// Whether the cluster may count on a node's vote. A voter that lost its disk takes itself for an outsider, and is not ready.

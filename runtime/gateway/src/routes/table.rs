@@ -107,7 +107,7 @@ fn of_groups() -> [Route; 4] {
     ]
 }
 
-fn of_the_cluster() -> [Route; 18] {
+fn of_the_cluster() -> [Route; 19] {
     let (drain, remove) = (Right::admin("lets nodes be drained"), Right::admin("lets nodes be removed"));
     let drop_send = Right::admin("lets sends be dropped");
     [
@@ -129,6 +129,7 @@ fn of_the_cluster() -> [Route; 18] {
         Route::new(POST, "/admin/upgrade/finish", Right::admin("finishes upgrades"), nodes::finish_upgrade),
         Route::new(GET, "/healthz", Right::OPEN, health::healthz),
         Route::new(GET, "/readyz", Right::OPEN, health::readyz),
+        Route::new(GET, "/servingz", Right::OPEN, health::servingz),
         Route::new(GET, "/metrics", Right::client(), health::metrics),
     ]
 }

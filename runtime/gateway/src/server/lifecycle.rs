@@ -18,7 +18,6 @@ use actix_web::rt::net::{TcpSocket, TcpStream};
 use actix_web::web::Data;
 use actix_web::{App, rt};
 use rustls::ServerConfig;
-use synod::telemetry::Purpose;
 use synod_macros::boxed;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
@@ -38,6 +37,7 @@ use crate::state::metrics::HttpMetrics;
 use crate::state::readiness::CaughtUp;
 use crate::state::shutdown::ShutdownSender;
 use crate::tls::{self, TlsError};
+use crate::tls_reload::ReloadingTls;
 
 /// Maximum number of connections that wait to be accepted.
 const BACKLOG: u32 = 1024;
@@ -114,14 +114,11 @@ impl Gateway {
         let router =
             Router::new(built_in(), routes).map_err(|reason| GatewayError::Serve { address, reason })?;
         let bind = |source| GatewayError::Bind { address, source };
-        let tls = config.credential.as_ref().map(tls::server).transpose()?;
-        let tls = tls.map(|tls| {
-            if let Some(certificates) = service.metrics().certificates() {
-                certificates.hold(Purpose::Http, [&tls.certificate]);
-                certificates.hold_setting("http.client_authority", "http_clients", &tls.client_authorities);
-            }
-            config.names.extend(tls.certificate.dns_names);
-            tls.config
+        let tls = config.credential.clone().map(|files| ReloadingTls::of("http.certificate", files));
+        let tls = tls.transpose()?.map(|tls| {
+            tls.watch(service.metrics(), service.node().as_ref());
+            config.names.extend(tls.certificate().dns_names);
+            tls.config()
         });
         let authenticator = match config.tokens.clone() {
             Some(tokens) => Authenticator::start(tokens, authenticator::POLL_INTERVAL)?,

@@ -22,7 +22,7 @@ use crate::state::gateway_state::GatewayState;
 /// The challenge for a known client that is refused (RFC 6750 §3.1).
 const INSUFFICIENT_SCOPE: &str = r#"Bearer realm="synod", error="insufficient_scope""#;
 /// The first segments of the paths that probes and dashboards poll. They would crowd out other traces.
-const UNTRACED: [&str; 6] = ["healthz", "readyz", "metrics", "status", "topology", "ui"];
+const UNTRACED: [&str; 7] = ["healthz", "readyz", "servingz", "metrics", "status", "topology", "ui"];
 
 /// Checks a request, and completes its answer.
 pub(crate) async fn complete(

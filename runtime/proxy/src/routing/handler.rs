@@ -170,7 +170,7 @@ impl Handler for RouteHandler {
         let mut routed =
             RoutedRequest { route, live, address: facts.client, record, response_values: None, target: None };
         let origin = route.cors.as_ref().and_then(|_| head.headers.get(ORIGIN).cloned());
-        let span = trace_headers::begin(&self.node, &route.name, &mut head);
+        let span = trace_headers::begin(&self.node, route, &mut head);
         let result = match route.cors.as_ref().filter(|_| preflight.is_some()) {
             Some(cors) => cors.preflight(&head.headers),
             None => TraceSpan::around(span.as_ref(), pin!(self.serve(&mut routed, head, body))).await,

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use synod::telemetry::{Counter, CounterFamily, Histogram, HistogramFamily, Labels, Metrics};
+use synod::Node;
+use synod::telemetry::{Counter, CounterFamily, Histogram, HistogramFamily, Labels};
+use synod_gateway::FailingRoutes;
 
 use crate::document::route::ProxyRoute;
 
@@ -14,9 +16,12 @@ pub(super) const NO_ROUTE: &str = "(none)";
 const CLASSES: [&str; 5] = ["1xx", "2xx", "3xx", "4xx", "5xx"];
 const TARGET_CHARS_MAX: usize = 200;
 const BOUNDS_SECONDS: [f64; 9] = [0.001, 0.005, 0.025, 0.1, 0.25, 1.0, 2.5, 10.0, 30.0];
+/// A request has failed if its client leaves after waiting so long.
+const ABANDONED_AFTER: Duration = Duration::from_millis(500);
 
 /// The families of one node, and the series of its present routes.
 pub(super) struct RouteFamilies {
+    failures: Arc<FailingRoutes>,
     requests: CounterFamily,
     errors: CounterFamily,
     durations: HistogramFamily,
@@ -32,6 +37,7 @@ pub(super) struct TargetMetrics([Counter; CLASSES.len()]);
 /// The series of one route. They go on through a change of the document.
 pub(super) struct RouteMetrics {
     name: String,
+    failures: Arc<FailingRoutes>,
     requests: [Counter; CLASSES.len()],
     duration: Histogram,
     errors: CounterFamily,
@@ -39,8 +45,10 @@ pub(super) struct RouteMetrics {
 }
 
 impl RouteFamilies {
-    pub(super) fn register(metrics: &Metrics) -> Self {
+    pub(super) fn register(node: &Node) -> Self {
+        let metrics = node.metrics();
         Self {
+            failures: FailingRoutes::start(node, "the API gateway"),
             requests: metrics.counters("synod_proxy_requests", "Requests by route and class of status"),
             errors: metrics
                 .counters("synod_proxy_errors", "Errors that the gateway answered, by route and cause"),
@@ -61,6 +69,7 @@ impl RouteFamilies {
     pub(super) fn of(&mut self, route: &str) -> Arc<RouteMetrics> {
         let new = || RouteMetrics {
             name: route.to_owned(),
+            failures: self.failures.clone(),
             requests: CLASSES.map(|class| self.requests.get_or_create_owned(&labels(route, "status", class))),
             duration: self.durations.get_or_create_owned(&vec![("route", route.to_owned())]),
             errors: self.errors.clone(),
@@ -113,6 +122,12 @@ impl RouteMetrics {
     pub(super) fn record(&self, status: u16, cause: Option<&'static str>, time: Duration) {
         self.requests[class_of(status)].inc();
         self.duration.observe(time.as_secs_f64());
+        if status >= 500 || (cause == Some("client_left") && time >= ABANDONED_AFTER) {
+            self.failures
+                .failed(&self.name, &format!("status {status}, {}", cause.unwrap_or("from the instance")));
+        } else if cause.is_none() {
+            self.failures.succeeded(|| &self.name);
+        }
         if let Some(cause) = cause {
             let new = || self.errors.get_or_create_owned(&labels(&self.name, "cause", cause));
             self.causes.lock().entry(cause).or_insert_with(new).inc();

@@ -12,8 +12,9 @@ use parking_lot::Mutex;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use synod::Node;
-use synod::node::{Problem, Service};
+use synod::node::{Problem, Service, Serving};
 use synod_discovery::config::{ConfigCentre, DocumentError, LiveConfig};
+use synod_discovery::registry::Registry;
 use synod_gateway::{HttpError, HttpResult, TokenFile};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -34,6 +35,7 @@ pub(crate) struct Routing {
     pub(super) limiter: ClientLimiter,
     pub(super) tokens: Option<TokenFile>,
     inputs: Mutex<TableInputs>,
+    registry: Registry,
 }
 
 /// The lock around it also orders changes of the table.
@@ -93,12 +95,14 @@ impl Routing {
     pub(crate) async fn start(node: &Node, tokens: Option<PathBuf>) -> Result<Arc<Self>, Box<dyn Error>> {
         let tokens = tokens.map(|path| TokenFile::start(path, node)).transpose()?;
         let limiter = ClientLimiter::start(node).await?;
+        let registry = Registry::start(node).await?;
+        registry.keep_on_disk().await;
         let centre = ConfigCentre::start(node).await?;
         let mut stored = centre.subscribe(ROUTES_DOCUMENT).await?;
-        let (source, mut families) = (RouteSource::Unknown, RouteFamilies::register(node.metrics()));
+        let (source, mut families) = (RouteSource::Unknown, RouteFamilies::register(node));
         let tables = watch::Sender::new(Arc::new(LiveTable::new(source, Arc::default(), &mut families)));
         let inputs = TableInputs { source, stored: Arc::default(), defaults: Arc::default(), families };
-        let routing = Arc::new(Self { tables, limiter, tokens, inputs: Mutex::new(inputs) });
+        let routing = Arc::new(Self { tables, limiter, tokens, registry, inputs: Mutex::new(inputs) });
         routing.follow(&centre, &stored).now_or_never();
         let follower = routing.clone();
         node.cluster()?.spawn_task(async move {
@@ -122,7 +126,12 @@ impl Routing {
             return self
                 .change(|inputs| (inputs.source, inputs.stored) = (RouteSource::Version(version), table));
         }
-        let Ok(documents) = centre.list().await else { return };
+        let Ok(documents) = centre.list().await else {
+            if centre.is_known_absent(ROUTES_DOCUMENT) && self.inputs.lock().source == RouteSource::Unknown {
+                self.change(|inputs| inputs.source = RouteSource::Defaults);
+            }
+            return;
+        };
         let source = match documents.get(ROUTES_DOCUMENT).and_then(|state| state.released.as_ref()) {
             None => RouteSource::Defaults,
             Some(version) if RouteTable::parse(&version.document).is_err() => RouteSource::Unreadable,
@@ -150,6 +159,11 @@ impl Service for Routing {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         let obstacle = self.tables.borrow().source.obstacle();
         Box::pin(ready(obstacle.map_or(Ok(()), |text| Err(Problem::new("proxy", text)))))
+    }
+
+    fn serving(&self) -> BoxFuture<'_, Result<Serving, Problem>> {
+        let serving = if self.registry.has_lists() { Serving::Gateway } else { Serving::Neutral };
+        Box::pin(async move { self.readiness().await.map(|()| serving) })
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {

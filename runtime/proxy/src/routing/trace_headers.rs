@@ -8,16 +8,21 @@ use hyper::{HeaderMap, Response};
 use synod::Node;
 use synod::telemetry::{TraceContext, TraceSpan};
 
+use crate::document::route::ProxyRoute;
+
 const TRACEPARENT: &str = "traceparent";
 const TRACESTATE: &str = "tracestate";
 
 /// Opens the span of a request if it is sampled. The instance gets the gateway's decision, and not the caller's.
-pub(crate) fn begin(node: &Node, route: &str, head: &mut Parts) -> Option<TraceSpan> {
+pub(crate) fn begin(node: &Node, route: &ProxyRoute, head: &mut Parts) -> Option<TraceSpan> {
     let sampler = node.system().trace_sampler()?;
     let mut values = head.headers.get_all(TRACEPARENT).iter();
     let header = values.next().filter(|_| values.next().is_none()).map(HeaderValue::as_bytes);
     let caller = header.and_then(TraceContext::parse).map(|(context, _)| context.ids());
-    let span = sampler.request(header, || format!("route {route}"));
+    let span = sampler.request(header, || format!("route {}", route.name));
+    if let Some(span) = &span {
+        span.record_request(head.method.as_str(), Some(&route.matcher.path.text));
+    }
     if caller.is_none() {
         head.headers.remove(TRACEPARENT);
         head.headers.remove(TRACESTATE);

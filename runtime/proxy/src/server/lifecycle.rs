@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
 use socket2::{Domain, Socket, Type};
+use synod_gateway::ReloadingTls;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::sleep;
@@ -17,7 +18,7 @@ use crate::server::exchange::WorkerContext;
 use crate::server::forwarding::RequestIds;
 use crate::server::handler::Handler;
 use crate::server::metrics::ServerMetrics;
-use crate::server::tls::ReloadingTls;
+use crate::server::tls::PortTls;
 use crate::server::worker::{Accepted, Worker};
 use crate::settings::{ProxySettings, SettingFault};
 use crate::upstream::client::Upstream;
@@ -34,13 +35,13 @@ const UPSTREAM_CONNECTIONS_MIN: usize = 128;
 /// The gateway's port before its start. Connections wait there.
 pub struct BoundPort {
     listener: TcpListener,
-    tls: Option<Arc<ReloadingTls>>,
+    tls: Option<Arc<PortTls>>,
 }
 
 /// The running server. Dropping it ends all connections.
 pub struct ProxyServer {
     address: SocketAddr,
-    pub(crate) tls: Option<Arc<ReloadingTls>>,
+    pub(crate) tls: Option<Arc<PortTls>>,
     workers: usize,
     /// Each worker thread holds a receiver until it ends.
     phase: watch::Sender<ServerPhase>,
@@ -66,9 +67,11 @@ impl BoundPort {
     /// The key at fault and the reason.
     pub fn bind(address: SocketAddr, settings: &ProxySettings, folder: &Path) -> Result<Self, SettingFault> {
         let files = settings.certificate.as_ref().zip(settings.key.as_ref());
+        let tls = files.map(|(certificate, key)| {
+            ReloadingTls::load("proxy.certificate", folder.join(certificate), folder.join(key))
+        });
         let tls =
-            files.map(|(certificate, key)| ReloadingTls::load(folder.join(certificate), folder.join(key)));
-        let tls = tls.transpose().map_err(|error| ("proxy.certificate", error.to_string()))?.map(Arc::new);
+            tls.transpose().map_err(|error| ("proxy.certificate", error.to_string()))?.map(PortTls::new);
         let listen = || -> io::Result<TcpListener> {
             let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
             socket.set_reuse_address(true)?;

@@ -18,7 +18,7 @@ use crate::server::address_limit::{AddressLimit, AddressPermit};
 use crate::server::connection::serve;
 use crate::server::exchange::{ConnectionContext, WorkerContext};
 use crate::server::handler::Handler;
-use crate::server::tls::ReloadingTls;
+use crate::server::tls::PortTls;
 
 /// Maximum time between two looks at the timeouts.
 const SWEEP_INTERVAL_MAX: Duration = Duration::from_millis(250);
@@ -35,7 +35,7 @@ pub(super) struct Accepted {
 
 pub(super) struct Worker<H> {
     context: Rc<WorkerContext<H>>,
-    tls: Option<Arc<ReloadingTls>>,
+    tls: Option<Arc<PortTls>>,
     connections_max: usize,
     addresses: AddressLimit,
     tasks: JoinSet<()>,
@@ -55,7 +55,7 @@ struct OpenConnection {
 impl<H: Handler> Worker<H> {
     pub(super) fn new(
         context: WorkerContext<H>,
-        tls: Option<Arc<ReloadingTls>>,
+        tls: Option<Arc<PortTls>>,
         connections_max: usize,
         addresses: AddressLimit,
     ) -> Self {
@@ -112,7 +112,7 @@ impl<H: Handler> Worker<H> {
         let Ok(stream) = tokio::net::TcpStream::from_std(stream) else { return };
         let activity = Rc::<Activity>::default();
         let context = ConnectionContext::new(self.context.clone(), activity.clone(), peer);
-        let tls = self.tls.as_ref().map(|tls| tls.acceptor());
+        let tls = self.tls.as_ref().map(|tls| tls.acceptor.clone());
         let task = self.tasks.spawn_local(async move {
             if let Err(error) = serve(stream, tls, context).await {
                 tracing::debug!(%peer, %error, "a connection to the API gateway failed");

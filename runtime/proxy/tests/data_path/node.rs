@@ -13,7 +13,7 @@ use synod_app::cli::processes::{Place, prepare};
 use synod_app::process::{NodeOptions, run_node};
 use synod_app::{App, Feature};
 use synod_proxy::Proxy;
-use synod_testkit::{Ports, Process, child_arguments, test_as_child};
+use synod_testkit::{Ports, Process, child_arguments, http, test_as_child, until};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
@@ -31,7 +31,8 @@ struct Arguments {
 #[ignore = "another test runs it as a process"]
 fn process() {
     let Some(mut arguments) = child_arguments() else { return };
-    let Arguments { options } = Arguments::parse_from(["node", "--exit-with-stdin"]);
+    let Arguments { options } =
+        Arguments::parse_from(["node", "--exit-with-stdin", "--set", "members.voters=[\"node-1\"]"]);
     assert!(run_node(App::new("test").feature::<Proxy>(), arguments.remove(0).into(), options).is_ok());
 }
 
@@ -105,6 +106,16 @@ async fn a_request_outlives_a_change_of_the_certificate_and_the_start_of_a_shutd
     node.stderr.after("uses a new certificate");
     connect(address, &new, "h2").await;
 
+    // The node's own files are read again too, without a signal.
+    let file: toml::Table = fs::read_to_string(&config).unwrap().parse().unwrap();
+    let own = folder.join(file["tls"]["certificate"].as_str().unwrap());
+    fs::write(folder.join("next.pem"), fs::read_to_string(&own).unwrap() + "\n").unwrap();
+    for (target, words) in [("shop.pem", "was not renewed"), ("next.pem", "was renewed")] {
+        std::os::unix::fs::symlink(folder.join(target), folder.join("link")).unwrap();
+        fs::rename(folder.join("link"), &own).unwrap();
+        node.stderr.after(words);
+    }
+
     node.stdin = None;
     node.stderr.after("waiting for the open requests");
     instance.send(OK).await;
@@ -129,4 +140,28 @@ fn a_wrong_setting_is_named_before_the_node_starts() {
     }
     let network = toml::from_str::<<Proxy as Feature>::Settings>("trusted_proxies = ['10.0.0.0/33']");
     assert_has(&network.err().unwrap().to_string(), &["is no IP address"]);
+}
+
+#[test]
+fn a_gateway_is_ready_without_the_first_map_also_after_its_restart() {
+    let (root, any) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], 0)));
+    let ports = Ports::reserve();
+    let places = Place::all(root.path(), &[any, any], &[ports.port(0), ports.port(1)]);
+    prepare(root.path(), &places).unwrap();
+    write!(File::options().append(true).open(places[1].config()).unwrap(), "[proxy]\nlisten = '{any}'")
+        .unwrap();
+    let start = |place: &Place| {
+        let mut command = test_as_child("data_path::node::process", &[place.config().to_str().unwrap()]);
+        let mut node = Process::spawn(command.env("SYNOD_LOG", "info"));
+        let operator: SocketAddr = node.stderr.after("serving HTTP address=").parse().unwrap();
+        for probe in ["/readyz", "/servingz"] {
+            until(probe, || http::get(operator, probe));
+        }
+        node
+    };
+    let nodes = [start(&places[0]), start(&places[1])];
+    let saved = places[1].config().with_file_name("data").join("registry.saved");
+    until("the instances are saved", || saved.exists().then_some(()));
+    drop(nodes);
+    start(&places[1]);
 }

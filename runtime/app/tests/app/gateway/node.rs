@@ -492,3 +492,60 @@ async fn requests_reach_the_entities_and_shards_of_named_pools() {
     }
     served.stop().await;
 }
+
+#[actix_web::test]
+async fn callers_may_come_while_a_copy_catches_up_and_a_rollout_waits() {
+    use futures_util::future::BoxFuture;
+    use synod::node::{Problem, ProblemKind, Service};
+
+    struct Unready(ProblemKind);
+    impl Service for Unready {
+        fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
+            Box::pin(async { Err(Problem::new("test", "not yet").of_kind(self.0)) })
+        }
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let served = Served::start(directory.path()).await;
+    for (kind, status) in [(ProblemKind::CopyBehind, 200), (ProblemKind::Service, 503)] {
+        served.node.add_service(Arc::new(Unready(kind)));
+        synod_testkit::eventually("the probe follows", async || {
+            served.ask("GET", "/servingz", None, "").await.status() == status
+        })
+        .await;
+        assert_eq!(served.ask("GET", "/readyz", None, "").await.status(), 503);
+    }
+    served.stop().await;
+}
+
+#[actix_web::test]
+async fn a_certificate_is_a_problem_in_the_last_quarter_of_its_validity() {
+    let directory = tempfile::tempdir().unwrap();
+    let (served, now, day) =
+        (Served::start(directory.path()).await, std::time::SystemTime::now(), Duration::from_secs(86_400));
+    for (past, left, is_problem) in [(60, 29, false), (70, 20, true), (900, 31, false), (0, 1, false)] {
+        let authority =
+            Authority::create("test", Validity { not_before: now - past * day, not_after: now + left * day })
+                .unwrap();
+        let read = synod::transport::Certificate::inspect(authority.certificate_pem(), "it").unwrap();
+        served.node.metrics().certificates().unwrap().hold_setting("a.b", "a", &read);
+        assert_eq!(served.node.problems().await.iter().any(|it| it.text.contains("a.b expires")), is_problem);
+    }
+    served.stop().await;
+}
+
+#[actix_web::test]
+async fn a_condition_on_a_register_needs_the_right_to_read() {
+    let (directory, mut config) = (tempfile::tempdir().unwrap(), Config::loopback(0));
+    let client =
+        format!("[[client]]\nname = 'w'\ntoken_sha256 = '{}'\nwrite = ['']", synod_gateway::token_hash("w"));
+    std::fs::write(config.tokens.insert(directory.path().join("tokens.toml")), client).unwrap();
+    let served = Served::with(&directory.path().join("data"), &["only"], config).await;
+    for method in ["PUT", "DELETE"] {
+        for header in ["If-None-Match", "If-Match", "Accept"] {
+            let headers = [("Authorization", "Bearer w"), (header, "*")];
+            let status = served.send(method, "/registers/default/a", &headers, "").await.status();
+            assert_eq!(status == 403, header != "Accept", "{method} {header}");
+        }
+    }
+    served.stop().await;
+}

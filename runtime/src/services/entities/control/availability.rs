@@ -11,7 +11,7 @@ use synod_protocols::raft::{Role, Status};
 use synod_protocols::shard::Placement;
 use tokio::time::{Instant, sleep};
 
-use crate::node::{Problem, Service};
+use crate::node::{Problem, Service, Serving};
 use crate::services::entities::control::local_replicas::LocalReplicas;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -24,6 +24,11 @@ const LISTED_MAX: usize = 8;
 pub(crate) struct Availability(Mutex<Option<String>>);
 
 impl Service for Availability {
+    /// Some shards without a host must not close all nodes to callers. `HostProbe` judges that.
+    fn serving(&self) -> BoxFuture<'_, Result<Serving, Problem>> {
+        Box::pin(ready(Ok(Serving::Neutral)))
+    }
+
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         Box::pin(ready(self.0.lock().clone().map_or(Ok(()), |reason| Err(Problem::new("shards", reason)))))
     }

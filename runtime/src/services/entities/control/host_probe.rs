@@ -13,7 +13,7 @@ use synod_protocols::vec_map::VecMap;
 use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
-use crate::node::{Node, Problem, Service};
+use crate::node::{Node, Problem, Service, Serving};
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::locator::status_on;
 use crate::services::entities::routing::placement_store::PlacementStore;
@@ -25,7 +25,7 @@ const GRACE: Duration = Duration::from_secs(5);
 /// Maximum number of shards without a host that are followed.
 const FOLLOWED_MAX: usize = 8;
 
-struct HostProbe(Mutex<Findings>, PoolName);
+struct HostProbe(Mutex<Findings>, PoolName, ActorSystem);
 
 #[derive(Default)]
 struct Findings {
@@ -47,6 +47,15 @@ impl Service for HostProbe {
         } else {
             Ok(())
         }))
+    }
+
+    fn serving(&self) -> BoxFuture<'_, Result<Serving, Problem>> {
+        let mut own = Node::around(&self.2).map(|node| node.replica_summaries()).unwrap_or_default();
+        own.retain(|replica| replica.shard().is_some());
+        if !own.is_empty() && own.iter().all(|replica| replica.leader.is_none()) {
+            return Box::pin(ready(Err(Problem::new("shards", "none of this node's shards has a host"))));
+        }
+        Box::pin(async { self.readiness().await.map(|()| Serving::Independent) })
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
@@ -72,7 +81,7 @@ impl Findings {
 
 /// Reports the shards of other nodes to `node` from now on, if it is in a cluster. The future runs until it is dropped.
 pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl Future<Output = ()> + use<> {
-    let probe = Arc::new(HostProbe(Mutex::default(), placements.pool.clone()));
+    let probe = Arc::new(HostProbe(Mutex::default(), placements.pool.clone(), node.system().clone()));
     let (system, own) = (node.system().clone(), node.id());
     if placements.cluster.is_some() {
         node.add_service(probe.clone());
