@@ -141,11 +141,11 @@ fn a_service_of_an_applications_own_is_backed_up_and_restored() {
     });
 }
 
-/// What is in a directory but the file that claims it.
+/// What is in a directory but the files that claim and probe it.
 fn names(directory: &Path) -> Vec<String> {
     let entries = fs::read_dir(directory).expect("it is there").map(|entry| entry.expect("an entry"));
     let mut names: Vec<_> = entries.map(|entry| entry.file_name().into_string().expect("text")).collect();
-    names.retain(|name| name != "LOCK");
+    names.retain(|name| name != "LOCK" && name != "probe");
     names.sort();
     names
 }

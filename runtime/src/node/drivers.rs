@@ -17,8 +17,8 @@ use crate::driver::{Context, CreateError, Driver, DriverHandle, DriverMeters, Li
 use crate::node::config::RaftConfig;
 use crate::node::liveness::NodeLiveness;
 use crate::storage::{
-    DamagedLog, Disk, Keys, KeysOptions, Log, LogOptions, OpenError, OpenKeys, OpenStore, SetAside, SimDisk,
-    Store, StoreFailure, WriteFault,
+    DamagedLog, Disk, Keys, KeysOptions, Log, LogOptions, OpenError, OpenKeys, OpenReport, OpenStore,
+    SetAside, SimDisk, Store, StoreFailure, WriteFault,
 };
 use crate::telemetry::Metrics;
 use tokio::sync::{OnceCell, oneshot};
@@ -32,6 +32,7 @@ pub(crate) struct Drivers {
     keys: OnceCell<Keys>,
     /// Where damaged logs are kept, relative to the node's directory.
     set_aside: Vec<PathBuf>,
+    pub(super) is_disk_new: bool,
     meters: DriverMeters,
     /// How soon the silence of a peer is to be noticed: as soon as by the groups that rely on it.
     pace: RaftConfig,
@@ -50,6 +51,15 @@ pub(crate) struct OpenedDisk {
     pub(crate) damaged: DamagedLog,
     /// Where damaged logs are kept, relative to the node's directory.
     pub(crate) set_aside: Vec<PathBuf>,
+    /// Whether this start has created the log.
+    pub(crate) is_new: bool,
+}
+
+impl OpenedDisk {
+    pub(crate) fn new(store: Store, disk: Arc<dyn Disk>, damaged: DamagedLog, report: OpenReport) -> Self {
+        let is_new = report.created || report.replaced.is_some();
+        Self { store, disk, damaged, set_aside: report.set_aside, is_new }
+    }
 }
 
 /// Why a node cannot keep records by key.
@@ -83,7 +93,7 @@ impl<P: Protocol> AnyDriver for DriverHandle<P> {
 impl Drivers {
     /// No drivers yet, for machines that keep their records in `store`.
     pub(crate) fn new(opened: OpenedDisk, metrics: &Metrics, pace: RaftConfig) -> Self {
-        let OpenedDisk { store, disk, damaged, set_aside } = opened;
+        let OpenedDisk { store, disk, damaged, set_aside, is_new } = opened;
         let meters = DriverMeters::new(metrics);
         let throttle = Throttle::new(pace.snapshot_rate);
         Self {
@@ -92,6 +102,7 @@ impl Drivers {
             damaged,
             keys: OnceCell::new(),
             set_aside,
+            is_disk_new: is_new,
             meters,
             pace,
             throttle,
@@ -129,7 +140,7 @@ impl Drivers {
             metrics: metrics.clone(),
         };
         let (store, _) = Store::opened(request).await.map_err(|_ended| CreateError::Stopped)?;
-        Ok(Self::new(OpenedDisk { store, disk, damaged, set_aside: Vec::new() }, metrics, pace))
+        Ok(Self::new(OpenedDisk { store, disk, damaged, set_aside: Vec::new(), is_new: true }, metrics, pace))
     }
 
     /// The driver of a protocol, begun if this is the first time it is asked for.
@@ -192,6 +203,18 @@ impl Drivers {
     /// The log that all machines share.
     pub(crate) fn log(&self) -> &Log {
         self.store.log()
+    }
+
+    /// Waits for the writes in progress, and syncs one more. `None` if the log has ended.
+    pub(crate) fn probe_disk(&self) -> impl Future<Output = Option<std::io::Result<()>>> + Send + use<> {
+        let (log, keys) = (self.log().clone(), self.keys.get().cloned());
+        async move {
+            if let Some(keys) = keys {
+                // Any job on the writer's thread will do.
+                keys.oldest_segment().await;
+            }
+            log.probe_disk().await
+        }
     }
 
     /// Completes when the log has failed for good, or a replica has, or a driver.

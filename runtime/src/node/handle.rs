@@ -243,6 +243,11 @@ impl Node {
         self.inner.drivers.as_ref()
     }
 
+    /// Whether this start found no log, or a damaged one.
+    pub(crate) fn is_disk_new(&self) -> bool {
+        self.drivers().is_some_and(|drivers| drivers.is_disk_new)
+    }
+
     /// What runs protocols that keep nothing on a node without a directory.
     pub(crate) async fn drivers_in_memory(&self) -> Result<&Drivers, CreateError> {
         let begin = || Drivers::without_directory(self.system(), self.inner.raft);

@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::node::backup_part::{BackupError, BackupPart};
 use crate::node::facts::CopySet;
-use crate::node::health::Problem;
+use crate::node::health::{Problem, ProblemKind};
 
 /// How long a service may take to report its problems or its status.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -37,6 +37,8 @@ pub trait Service: Any + Send + Sync {
     }
 
     /// Why the node is not ready for requests, if this service is the reason. Probes ask often, so answer from what the service knows.
+    ///
+    /// The reason is also one of the node's problems, unless its kind is [`ProblemKind::CopyBehind`].
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         Box::pin(ready(Ok(())))
     }
@@ -132,10 +134,15 @@ impl Services {
     }
 
     pub(super) async fn readiness(&self) -> Result<(), Problem> {
+        let mut lag = Ok(());
         for service in self.all() {
-            timeout(REPORT_TIMEOUT, service.readiness()).await.map_err(|_late| silent())??;
+            match timeout(REPORT_TIMEOUT, service.readiness()).await.map_err(|_late| silent())? {
+                // A later service may know the cause.
+                Err(problem) if problem.kind == ProblemKind::CopyBehind => lag = lag.and(Err(problem)),
+                other => other?,
+            }
         }
-        Ok(())
+        lag
     }
 
     pub(super) async fn problems(&self) -> Vec<Problem> {
@@ -143,7 +150,14 @@ impl Services {
             let both = timeout(REPORT_TIMEOUT, join(service.readiness(), service.problems())).await;
             both.map_or_else(
                 |_late| vec![silent()],
-                |(ready, others)| ready.err().into_iter().chain(others).collect(),
+                |(ready, others)| {
+                    ready
+                        .err()
+                        .filter(|it| it.kind != ProblemKind::CopyBehind)
+                        .into_iter()
+                        .chain(others)
+                        .collect()
+                },
             )
         };
         let mut problems = join_all(self.all().into_iter().map(report)).await.concat();

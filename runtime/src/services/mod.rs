@@ -5,6 +5,7 @@
 
 pub mod backup;
 pub mod caches;
+mod disk_monitor;
 pub mod entities;
 mod error;
 pub mod groups;

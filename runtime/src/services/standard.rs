@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::node::Node;
 use crate::services::backup::RestoreMonitor;
+use crate::services::disk_monitor::DiskMonitor;
 use crate::services::entities::EntityBackup;
 use crate::services::queues::Queues;
 use crate::services::registers::RegisterBackup;
@@ -16,6 +17,7 @@ use crate::services::transient::TransientRouter;
 pub(crate) async fn start_all(node: &Node, open: BTreeSet<String>) {
     let system = node.system();
     node.add_service(Replicas::start(system, open));
+    DiskMonitor::start(node, node.replicas());
     node.add_service(Queues::start(system));
     node.add_service(TopicRegistry::start(system));
     node.add_service(TransientRouter::start(system));

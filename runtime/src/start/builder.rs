@@ -334,8 +334,7 @@ impl NodeBuilder {
         let (store, report) =
             opened.map_err(|source| StartError::Store { directory: directory.clone(), source })?;
         self.tell(&directory, &store, &report);
-        let (damaged, set_aside) = (self.damaged, report.set_aside);
-        let drivers = Drivers::new(OpenedDisk { store, disk, damaged, set_aside }, metrics, self.raft);
+        let drivers = Drivers::new(OpenedDisk::new(store, disk, self.damaged, report), metrics, self.raft);
         let usual = if self.links == LinkThread::WithProtocols { 1 } else { env.spawner.places() / 4 };
         Ok(Some(drivers.with_raft_drivers(self.raft_drivers.map_or(usual, NonZeroUsize::get))))
     }

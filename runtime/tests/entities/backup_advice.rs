@@ -40,7 +40,8 @@ fn shards_go_on_from_the_only_voter_that_was_restored() {
         let world = world.restore(&NAMES, &["a"], &file, &RestoreOptions::default()).await;
         sleep(TIMEOUT).await;
         for name in NAMES {
-            let text = world.node(name).readiness().await.unwrap_err().text;
+            let problems = world.node(name).problems().await;
+            let text = &problems.iter().find(|it| it.service == "shards").unwrap().text;
             assert!(text.contains("were not restored") && text.contains("recover --shards"), "{text}");
         }
         let text = world.node("b").restored_part("entities/default").await.err().unwrap().to_string();

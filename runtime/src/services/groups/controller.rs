@@ -20,6 +20,7 @@ use crate::node::ServiceError;
 use crate::retry::Backoff;
 use crate::services::groups::candidates::Candidates;
 use crate::services::groups::directory::{Directory, Listed};
+use crate::services::groups::readiness::GroupReadiness;
 use crate::services::groups::running::{RunningGroups, StartedGroup};
 use crate::services::kv::{Call, GROUP_KEYS, Kv, KvCause, KvError, KvLimits, Map};
 use crate::services::rows::Changes;
@@ -41,6 +42,7 @@ pub(super) struct GroupController {
     pub(super) candidates: Candidates,
     pub(super) limits: KvLimits,
     pub(super) running: Arc<RunningGroups>,
+    pub(super) readiness: Arc<GroupReadiness>,
 }
 
 impl GroupController {
@@ -96,6 +98,7 @@ impl GroupController {
         stream::iter(missing)
             .for_each_concurrent(CONCURRENT_MAX, |group| self.begin(group, known, &founded))
             .await;
+        self.readiness.services.get_or_init(|| listed.iter().map(Listed::service).collect());
         let unmarked = listed.iter().filter(|group| !founded.contains(&group.service()));
         let marks: Vec<_> = unmarked.map(|group| self.mark(group)).collect();
         let are_marked = stream::iter(marks)

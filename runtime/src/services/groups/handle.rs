@@ -1,7 +1,7 @@
 //! [`Groups`]: creates, finds and removes groups.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use synod_macros::boxed;
@@ -17,6 +17,7 @@ use crate::services::groups::candidates::Candidates;
 use crate::services::groups::controller::GroupController;
 use crate::services::groups::directory::{Directory, Listed};
 use crate::services::groups::error::GroupError;
+use crate::services::groups::readiness::GroupReadiness;
 use crate::services::groups::running::{RunningGroups, StartedGroup};
 use crate::services::kv::{Call, Kv, KvCause, KvError, KvLimits, Query, Range, receives_changes};
 
@@ -46,7 +47,13 @@ impl Groups {
         let candidates = Candidates::new(told, node.cluster().ok());
         let (directory, running) = (Directory::new(first.clone()), Arc::<RunningGroups>::default());
         node.add_service(running.clone());
+        let readiness = Arc::new(GroupReadiness {
+            catch_up: node.replicas().catch_up.clone(),
+            services: OnceLock::new(),
+        });
+        node.add_service(readiness.clone());
         let controller = GroupController {
+            readiness,
             node: node.clone(),
             first: first.clone(),
             directory: directory.clone(),

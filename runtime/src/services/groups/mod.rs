@@ -8,6 +8,7 @@ mod controller;
 mod directory;
 mod error;
 mod handle;
+mod readiness;
 mod running;
 
 pub use crate::services::kv::GROUP_KEYS;

@@ -10,6 +10,7 @@ mod handle;
 mod key;
 mod key_server;
 mod node;
+mod readiness;
 mod records;
 mod restore;
 mod server;

@@ -23,6 +23,7 @@ use crate::services::registers::export::PART_PREFIX;
 use crate::services::registers::founding::{FoundingRow, StoreFounding};
 use crate::services::registers::handle::Registers;
 use crate::services::registers::key_server::{StoreKeyServer, key_server_name};
+use crate::services::registers::readiness::RegisterReadiness;
 use crate::services::registers::records::StoreRecords;
 use crate::services::registers::restore::StoreRestore;
 use crate::services::registers::server::{RegisterApi, RegisterServer, server_name};
@@ -104,7 +105,7 @@ impl Node {
         members: impl IntoIterator<Item = impl AsRef<str>>,
     ) -> Result<Registers, ServiceError> {
         let named = members_by_id(members)?;
-        self.start_registers(name, named).await
+        self.start_registers(name, named).await.inspect(|_| RegisterReadiness::add(self, name))
     }
 
     #[boxed]

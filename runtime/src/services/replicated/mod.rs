@@ -38,6 +38,7 @@ pub use error::{ReplicaCause, ReplicaError};
 pub use handle::Start;
 pub use handle::{DEADLINE, Replicated};
 pub(crate) use hosting::backup_parts::{part_of_service, service_of_part, split_variant};
+pub(crate) use hosting::catch_up::{CatchUp, QUORUM_GRACE};
 pub(crate) use hosting::founding_records::FoundingRecords;
 pub(crate) use hosting::replicas::Replicas;
 #[doc(hidden)]

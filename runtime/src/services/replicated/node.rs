@@ -277,7 +277,7 @@ impl Node {
         log.replaces().map(|_| log.store_id())
     }
 
-    fn replicas(&self) -> Arc<Replicas> {
+    pub(crate) fn replicas(&self) -> Arc<Replicas> {
         self.service().expect("every node starts with this service")
     }
 }

@@ -6,6 +6,7 @@ use crate::telemetry::{Counter, Gauge, Histogram, Metrics};
 #[derive(Clone)]
 pub(crate) struct LogCounters {
     pub(crate) syncs: Counter,
+    pub(crate) sync_seconds: Histogram,
     pub(crate) bytes: Counter,
     pub(crate) records: Counter,
     pub(crate) records_per_commit: Histogram,
@@ -25,6 +26,11 @@ impl LogCounters {
         const BATCHES: [f64; 10] = [1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 512.0, 2048.0];
         Self {
             syncs: metrics.counter("synod_log_syncs", "Syncs of log segments"),
+            sync_seconds: metrics.histogram(
+                "synod_disk_sync_seconds",
+                "Time of a sync of the log, or of the probe of the disk",
+                &[0.0005, 0.002, 0.008, 0.032, 0.125, 0.5, 2.0, 8.0],
+            ),
             bytes: metrics.counter("synod_log_bytes", "Bytes appended to the log, headers included"),
             records: metrics.counter("synod_log_records", "Records appended to the log"),
             records_per_commit: metrics.histogram(

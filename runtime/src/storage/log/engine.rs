@@ -4,12 +4,14 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 use synod_protocols::StoreId;
+use tokio::time::Instant;
 
 use crate::address::MachineId;
-use crate::storage::disk::Disk;
+use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::log::counters::LogCounters;
 use crate::storage::log::index::Index;
 use crate::storage::log::options::LogOptions;
@@ -113,11 +115,24 @@ impl Engine {
     pub(crate) fn sync(&mut self) -> io::Result<()> {
         self.flush()?;
         if self.head.durable < self.head.sequence {
-            self.head_file().file.sync()?;
+            self.timed_sync(&*self.head_file().file)?;
             self.counters.syncs.inc();
             self.head.durable = self.head.sequence;
         }
         Ok(())
+    }
+
+    /// Stores one byte in a file of its own, and gives the room back. An error here does not end the log.
+    pub(crate) fn probe_disk(&self) -> io::Result<()> {
+        let file = self.disk.open_at_once(Path::new("probe"))?;
+        file.write_at(0, &[1])?;
+        self.timed_sync(&*file)?;
+        file.set_length(0)
+    }
+
+    fn timed_sync(&self, file: &dyn DiskFile) -> io::Result<()> {
+        let begun = Instant::now();
+        file.sync().inspect(|()| self.counters.sync_seconds.observe(begun.elapsed().as_secs_f64()))
     }
 
     /// Begins the next segment. It exists durably before the last record of this one says so, and this one is durable with all

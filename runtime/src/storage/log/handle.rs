@@ -159,6 +159,13 @@ impl Log {
         number.await.ok()?
     }
 
+    /// Writes and syncs a file beside the log, after all earlier jobs. `None` if the log has ended.
+    pub(crate) async fn probe_disk(&self) -> Option<std::io::Result<()>> {
+        let (done, result) = oneshot::channel();
+        self.shared.submit(move |shared| _ = done.send(shared.probe_disk()));
+        result.await.ok()?
+    }
+
     /// Completes when the log has failed for good; never, when it is closed before.
     pub fn failed(&self) -> impl Future<Output = LogFailure> + Send + use<> {
         let mut failure = self.shared.failure();

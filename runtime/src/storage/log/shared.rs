@@ -194,6 +194,11 @@ impl SharedLog {
         (!failed).then(|| self.engine().cleaning.oldest)
     }
 
+    pub(crate) fn probe_disk(&self) -> Option<std::io::Result<()>> {
+        let failed = lock(&self.queue).failed;
+        (!failed).then(|| self.engine().probe_disk())
+    }
+
     /// Queues a look at what has to be done now and then, unless one is queued.
     pub(crate) fn tend_soon(self: &Arc<Self>) {
         let submit = {

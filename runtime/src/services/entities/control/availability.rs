@@ -1,6 +1,6 @@
-//! Watches whether the shards of a host have leaders, for its readiness, and notes in the placement which shards have had one.
+//! Watches whether the shards of a host have leaders and have caught up, and notes in the placement which shards have had one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,29 +11,56 @@ use synod_protocols::raft::{Role, Status};
 use synod_protocols::shard::Placement;
 use tokio::time::{Instant, sleep};
 
-use crate::node::{Problem, Service};
+use crate::node::{Problem, ProblemKind, Service};
 use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::replicated::{CatchUp, QUORUM_GRACE};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a shard may be without a leader once the host has been ready. Elections and handovers take less.
 const GRACE: Duration = Duration::from_secs(5);
 /// Maximum number of shards that a message lists.
 const LISTED_MAX: usize = 8;
+const NOT_STARTED: &str = "the shards have not started yet";
 
-/// Why the shards of this host are not ready, if they are not.
-pub(crate) struct Availability(Mutex<Option<String>>);
+/// The shards of one pool on this host.
+pub(crate) struct Availability {
+    catch_up: Arc<CatchUp>,
+    state: Mutex<State>,
+}
+
+struct State {
+    /// Names the shards without a leader.
+    problem: Option<Problem>,
+    /// Whether one of them holds up readiness. One with data does so only for a while.
+    is_blocked: bool,
+    /// The groups that the placement had here at the start, once they run. Shards that move here later do not count.
+    initial: Option<Arc<BTreeSet<String>>>,
+}
 
 impl Service for Availability {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
-        Box::pin(ready(self.0.lock().clone().map_or(Ok(()), |reason| Err(Problem::new("shards", reason)))))
+        let state = self.state.lock();
+        let (problem, initial) = (state.problem.clone().filter(|_| state.is_blocked), state.initial.clone());
+        Box::pin(async move {
+            problem.map_or(Ok(()), Err)?;
+            let initial = initial
+                .ok_or_else(|| Problem::new("shards", NOT_STARTED).of_kind(ProblemKind::CopyBehind))?;
+            self.catch_up.readiness(&|group| initial.contains(group)).await
+        })
+    }
+
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        let state = self.state.lock();
+        Box::pin(ready(Vec::from_iter(state.problem.clone().filter(|_| !state.is_blocked))))
     }
 }
 
 /// Reports the shards of `replicas` to their node from now on. The future runs until it is dropped.
 pub(crate) fn monitor(replicas: Arc<LocalReplicas>) -> impl Future<Output = ()> {
     let pool = replicas.host.placements.pool.clone();
-    let availability =
-        Arc::new(Availability(Mutex::new(Some(pool.label("the shards have not started yet")))));
+    let problem = Some(Problem::new("shards", pool.label(NOT_STARTED)));
+    let state = Mutex::new(State { problem, is_blocked: true, initial: None });
+    let availability = Arc::new(Availability { catch_up: replicas.node.replicas().catch_up.clone(), state });
     replicas.node.add_service(availability.clone());
     async move {
         let (mut since, mut grace) = (BTreeMap::<u32, Instant>::new(), Duration::ZERO);
@@ -50,7 +77,17 @@ pub(crate) fn monitor(replicas: Arc<LocalReplicas>) -> impl Future<Output = ()> 
                 }
                 replicas.host.metrics.hostless_shards.set(late.len() as i64);
                 let cause = || likely_cause(&replicas, &placement, &late);
-                *availability.0.lock() = (!late.is_empty()).then(|| pool.label(&explain(&late, cause())));
+                let problem =
+                    (!late.is_empty()).then(|| Problem::new("shards", pool.label(&explain(&late, cause()))));
+                let is_blocked = late.iter().any(|shard| now < since[shard] + QUORUM_GRACE)
+                    || !have_entries(&replicas, &late).await;
+                let initial = availability
+                    .state
+                    .lock()
+                    .initial
+                    .clone()
+                    .or_else(|| running_groups(&replicas, &placement));
+                *availability.state.lock() = State { problem, is_blocked, initial };
                 mark_founded(&replicas, &placement).await;
             }
             sleep(POLL_INTERVAL).await;
@@ -69,6 +106,26 @@ fn without_leader(replicas: &LocalReplicas, placement: &Placement) -> Vec<u32> {
             .is_some_and(|replica| place.moving.is_none() || !replica.leaves && replica.since < place.epoch)
     });
     kept.map(|(shard, _)| shard).filter(|shard| !has_leader(*shard)).collect()
+}
+
+/// The groups of all shards that the placement has on this node. `None` if one does not run.
+fn running_groups(replicas: &LocalReplicas, placement: &Placement) -> Option<Arc<BTreeSet<String>>> {
+    let running: BTreeSet<u32> = replicas.journals().into_iter().map(|(shard, _)| shard).collect();
+    let placed = (0..).zip(&placement.shards).filter(|(_, place)| place.on(replicas.node.id()).is_some());
+    let groups =
+        placed.map(|(shard, _)| running.contains(&shard).then(|| replicas.host.placements.pool.group(shard)));
+    groups.collect::<Option<_>>().map(Arc::new)
+}
+
+async fn have_entries(replicas: &LocalReplicas, shards: &[u32]) -> bool {
+    let journals = if shards.is_empty() { Vec::new() } else { replicas.journals() };
+    for shard in shards {
+        let Some((_, journal)) = journals.iter().find(|(running, _)| running == shard) else { return false };
+        if !journal.status().await.is_ok_and(|status| status.last_index != LogIndex::ZERO) {
+            return false;
+        }
+    }
+    true
 }
 
 fn likely_cause(replicas: &LocalReplicas, placement: &Placement, shards: &[u32]) -> &'static str {

@@ -158,7 +158,9 @@ impl LedShard {
 
     fn may_hand_to(&self, to: NodeId) -> bool {
         let Status { voters, flaws, match_index, commit, .. } = &self.status;
-        let keeps_up = match_index.get(&to).is_some_and(|index| index.0 + BEHIND_MAX >= commit.0);
+        // A node whose disk hangs has acknowledged nothing to the leader that it handed over to.
+        let keeps_up =
+            match_index.get(&to).is_some_and(|index| index.0 > 0 && index.0 + BEHIND_MAX >= commit.0);
         keeps_up && voters.contains(&to) && !flaws.contains_key(&to)
     }
 

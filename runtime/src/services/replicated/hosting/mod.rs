@@ -1,10 +1,13 @@
 //! All replicas of a node: their server actors, founding, decommissioning, gauges and health.
 
 pub(crate) mod backup_parts;
+pub(crate) mod catch_up;
 pub(crate) mod decommission;
+pub(crate) mod evacuation;
 pub(crate) mod founding;
 pub(crate) mod founding_records;
 pub(crate) mod gauges;
 pub(crate) mod problems;
+pub(crate) mod progress_server;
 pub(crate) mod replicas;
 pub(crate) mod server;

@@ -1,7 +1,7 @@
 //! The replicas of a node as one service: their health, gauges, handover and parts in backups.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -19,9 +19,11 @@ use crate::node::{BackupError, BackupPart, Drain, KV, Problem, Service};
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::error::ReplicaError;
 use crate::services::replicated::hosting::backup_parts::{VARIANT, part_of_service, service_of_part};
+use crate::services::replicated::hosting::catch_up::CatchUp;
 use crate::services::replicated::hosting::founding_records::FoundingRecords;
 use crate::services::replicated::hosting::gauges::ReplicaGauges;
 use crate::services::replicated::hosting::problems;
+use crate::services::replicated::hosting::progress_server::{PROGRESS_SERVER, ProgressServer};
 use crate::services::replicated::hosting::server::{
     ErasedReplica, HEAD_BYTES, OpenReplica, OpenReplicas, ReplicaServer,
 };
@@ -47,6 +49,9 @@ const SCRAPE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct Replicas {
     pub(crate) system: ActorSystem,
     services: Arc<OpenReplicas>,
+    pub(crate) catch_up: Arc<CatchUp>,
+    /// Whether the last probe of the disk failed, or the present one is late.
+    pub(crate) is_disk_slow: Arc<AtomicBool>,
     /// The actors that were brought to life, one after another.
     servers: tokio::sync::Mutex<BTreeSet<String>>,
     /// What is known of other nodes, once for all services.
@@ -81,11 +86,14 @@ impl Replicas {
 
     /// The same without metrics.
     pub(crate) fn new(system: &ActorSystem, open: BTreeSet<String>) -> Self {
+        let (services, refs) = (Arc::<OpenReplicas>::default(), ServerRefs::default());
         Self {
             system: system.clone(),
-            services: Arc::default(),
+            catch_up: Arc::new(CatchUp::new(system.clone(), services.clone(), refs.clone())),
+            is_disk_slow: Arc::default(),
+            services,
             servers: tokio::sync::Mutex::default(),
-            refs: ServerRefs::default(),
+            refs,
             rosters: Interner::default(),
             settings: Interner::default(),
             remotes: AtomicU64::new(0),
@@ -127,6 +135,7 @@ impl Replicas {
             return Err(SpawnError::NameTaken(service.to_string()));
         }
         services.insert(Arc::clone(service), OpenReplica { audience, replica: Arc::new(replica) });
+        self.catch_up.add(service.clone());
         Ok(())
     }
 
@@ -137,6 +146,7 @@ impl Replicas {
 
     /// Lets nobody reach a service any more. Says whether it was open.
     pub(crate) fn close(&self, service: &str) -> bool {
+        self.catch_up.remove(service);
         self.services.0.lock().remove(service).is_some()
     }
 
@@ -197,6 +207,12 @@ impl Replicas {
     async fn start_server<const CLIENTS: bool>(&self, service: &str) -> Result<(), SpawnError> {
         let name = server_name(service, self.system.name(), CLIENTS);
         let mut servers = self.servers.lock().await;
+        if servers.is_empty() {
+            let (system, services) = (self.system.clone(), self.services.clone());
+            let server = ProgressServer { system, services, is_disk_slow: self.is_disk_slow.clone() };
+            // A `Lobby` beside the node's own replicas finds the name taken.
+            let _taken = self.system.spawn_by_links(PROGRESS_SERVER.to_owned(), move || server.clone()).await;
+        }
         if !servers.contains(&name) {
             let services = self.services.clone();
             let answer_bytes_max =
@@ -211,6 +227,14 @@ impl Replicas {
 }
 
 impl Service for Replicas {
+    fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
+        // Pools and groups report their own replicas, because those that come later must not take the node out of service.
+        Box::pin(self.catch_up.readiness(&|service| {
+            !service.starts_with(SHARD_GROUPS)
+                && !service.strip_prefix(KV).is_some_and(|it| it.starts_with('/'))
+        }))
+    }
+
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let opened = self.services.0.lock().clone();
         let report = move |(service, OpenReplica { replica, .. }): (Arc<str>, OpenReplica)| async move {

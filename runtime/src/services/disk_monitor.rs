@@ -1,0 +1,107 @@
+//! Probes the node's disk, also while it is idle. A node that cannot store is not ready, and hands over what it leads.
+//!
+//! The process goes on, because a restart does not repair a volume, and every node may have the same fault.
+
+use std::io::ErrorKind;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, ready};
+use parking_lot::Mutex;
+use tokio::time::{sleep, timeout};
+
+use crate::node::{Node, Problem, ProblemKind, Service};
+use crate::services::replicated::Replicas;
+
+const SERVICE: &str = "disk";
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+/// A probe's wait is counted in ticks, so a process that was suspended or starved does not blame its disk.
+const TICK: Duration = Duration::from_secs(1);
+const HUNG_TICKS: u32 = 10;
+
+#[derive(Default)]
+pub(crate) struct DiskMonitor {
+    /// The result of the last probe.
+    problem: Mutex<Option<Problem>>,
+    is_log_full: AtomicBool,
+}
+
+impl Service for DiskMonitor {
+    fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
+        let problem =
+            self.problem.lock().clone().or_else(|| self.is_log_full.load(Ordering::Relaxed).then(full));
+        Box::pin(ready(problem.map_or(Ok(()), Err)))
+    }
+}
+
+impl DiskMonitor {
+    /// Does nothing on a node without a directory.
+    pub(crate) fn start(node: &Node, replicas: Arc<Replicas>) {
+        let Some(drivers) = node.drivers() else { return };
+        let monitor = Arc::new(Self::default());
+        let told = monitor.clone();
+        drivers.log().on_space(move |has_room| told.is_log_full.store(!has_room, Ordering::Relaxed));
+        node.add_service(monitor.clone());
+        node.system().core.run(0, async move {
+            sleep(PROBE_INTERVAL).await;
+            while monitor.probe(&replicas).await.is_some() {
+                let is_well = monitor.problem.lock().is_none();
+                sleep(if is_well { PROBE_INTERVAL } else { TICK }).await;
+            }
+        });
+    }
+
+    /// `None` once the node or its log has ended.
+    async fn probe(&self, replicas: &Replicas) -> Option<()> {
+        let probe = Node::around(&replicas.system)?.drivers()?.probe_disk();
+        let (mut probe, mut ticks) = (pin!(probe), 0);
+        let result = loop {
+            if let Ok(result) = timeout(TICK, &mut probe).await {
+                break result?;
+            }
+            replicas.is_disk_slow.store(true, Ordering::Relaxed);
+            ticks += 1;
+            if ticks >= HUNG_TICKS {
+                self.report(replicas, Some(broken(&format!("a sync has not ended for {HUNG_TICKS} s"))));
+                replicas.evacuate().await;
+            }
+        };
+        let problem = result.err().and_then(|error| match error.kind() {
+            // The process has too many open files. The log goes on with those that it has.
+            ErrorKind::ResourceBusy => None,
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Some(full()),
+            kind => Some(broken(&format!("a write failed ({kind})"))),
+        });
+        replicas.is_disk_slow.store(problem.is_some(), Ordering::Relaxed);
+        // Raft itself hands over when the log has no room.
+        let is_broken = problem.as_ref().is_some_and(|problem| problem.kind == ProblemKind::DiskHung);
+        self.report(replicas, problem);
+        if is_broken {
+            replicas.evacuate().await;
+        }
+        Some(())
+    }
+
+    fn report(&self, replicas: &Replicas, problem: Option<Problem>) {
+        let node = replicas.system.name();
+        if std::mem::replace(&mut *self.problem.lock(), problem.clone()) != problem {
+            match problem {
+                Some(problem) => tracing::warn!(%node, %problem, "this node is not ready"),
+                None => tracing::info!(%node, "the disk works again"),
+            }
+        }
+    }
+}
+
+fn broken(cause: &str) -> Problem {
+    let text =
+        format!("this node's disk stores nothing, because {cause}: check its volume, or replace the node");
+    Problem::new(SERVICE, text).of_kind(ProblemKind::DiskHung)
+}
+
+fn full() -> Problem {
+    Problem::new(SERVICE, "this node's disk is full: free space, or enlarge its volume")
+        .of_kind(ProblemKind::DiskFull)
+}

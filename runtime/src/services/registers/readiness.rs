@@ -1,0 +1,67 @@
+//! Holds up a node's readiness until it votes in the stores of registers of which it is a member.
+//!
+//! A member on its own disk has nothing to catch up on, because each request asks a majority.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use synod_protocols::paxos::registers::Standing;
+use tokio::time::timeout;
+
+use crate::actor::ActorSystem;
+use crate::node::{Node, Problem, ProblemKind, Service};
+use crate::services::registers::founding::PROBE_KEY;
+use crate::services::registers::status::LOST_FOUNDER;
+use crate::services::registers::stores::Stores;
+
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// One store, which may still be starting.
+pub(super) struct RegisterReadiness {
+    system: ActorSystem,
+    name: String,
+    is_done: AtomicBool,
+}
+
+impl Service for RegisterReadiness {
+    fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
+        Box::pin(async move {
+            if self.is_done.load(Ordering::Relaxed) || self.counts().await == Some(true) {
+                self.is_done.store(true, Ordering::Relaxed);
+                return Ok(());
+            }
+            let text = format!(
+                "this node waits for the other members of the registers of {}, or for its copy",
+                self.name
+            );
+            Err(Problem::new("registers", text).of_kind(ProblemKind::CopyBehind))
+        })
+    }
+}
+
+impl RegisterReadiness {
+    pub(super) fn add(node: &Node, name: &str) {
+        let (system, name) = (node.system().clone(), name.to_owned());
+        node.add_service(Arc::new(Self { system, name, is_done: AtomicBool::new(false) }));
+    }
+
+    /// Whether this node votes, or is no member.
+    async fn counts(&self) -> Option<bool> {
+        let node = Node::around(&self.system)?;
+        let registers = node.service::<Stores>()?.get(&self.name)?;
+        // Only a request tells an empty node who the members are now.
+        let votes = registers.stand().await.ok()?.standing == Some(Standing::Voter);
+        let answers =
+            votes || timeout(PROBE_TIMEOUT, registers.get(PROBE_KEY)).await.is_ok_and(|it| it.is_ok());
+        let status = registers.stand().await.ok()?;
+        if status.members.nodes().any(|member| member == node.id()) {
+            let has_copy = !node.is_disk_new() || status.is_settled || status.members.epoch() == 0;
+            return Some(status.standing == Some(Standing::Voter) && has_copy);
+        }
+        let is_lost = status.members.nodes().any(|member| member == LOST_FOUNDER)
+            && node.cluster().is_ok_and(|cluster| cluster.view().members.len() == 1);
+        Some(answers || is_lost || !node.is_disk_new())
+    }
+}

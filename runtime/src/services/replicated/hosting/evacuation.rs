@@ -1,0 +1,49 @@
+//! Moves leadership away from a node whose disk hangs.
+
+use futures_util::future::join_all;
+use synod_protocols::NodeId;
+use synod_protocols::quorum::Tally;
+use synod_protocols::raft::Role;
+
+use crate::address::node_id;
+use crate::error::Cause;
+use crate::services::replicated::audience::Audience;
+use crate::services::replicated::hosting::progress_server::{SERVICES_MAX, progress_on};
+use crate::services::replicated::hosting::replicas::Replicas;
+use crate::services::replicated::request::LeaderRequest;
+
+impl Replicas {
+    /// Hands over the groups that have a quorum of working disks. The others could elect no leader, and this one still serves reads.
+    pub(crate) async fn evacuate(&self) {
+        let mut led = self.standings();
+        led.retain(|(_, standing)| standing.role == Role::Leader);
+        if led.is_empty() {
+            return;
+        }
+        let ask = |peer| async move {
+            let answer = progress_on(&self.system, &peer, Vec::new()).await;
+            answer
+                .map_or_else(|cause| cause == Cause::NoSuchActor, |it| !it.is_disk_slow)
+                .then(|| node_id(&peer))
+        };
+        let working: Vec<NodeId> =
+            join_all(self.system.members().into_iter().map(ask)).await.into_iter().flatten().collect();
+        for batch in led.chunks(SERVICES_MAX) {
+            join_all(batch.iter().map(|(service, _)| self.hand_to_any(service, &working))).await;
+        }
+    }
+
+    async fn hand_to_any(&self, service: &str, working: &[NodeId]) -> Option<()> {
+        let replica = self.replica(service)?;
+        let status = replica.status().await.ok()?;
+        let works = |node: NodeId| working.contains(&node) && !status.flaws.contains_key(&node);
+        if status.membership.quorum().tally(|node| Some(works(node))) != Tally::Won {
+            return None;
+        }
+        let may_lead =
+            |node| status.membership.member(node).is_some_and(|it| it.votes() && it.duty.holds_data());
+        let voters = status.match_index.iter().filter(|(node, _)| works(**node) && may_lead(**node));
+        let successor = *voters.max_by_key(|(_, matched)| **matched)?.0;
+        replica.answer(Audience::Members, LeaderRequest::Transfer(Some(successor))).await.ok().map(drop)
+    }
+}
