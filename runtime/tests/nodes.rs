@@ -21,6 +21,7 @@ mod tell_delivery;
 mod topics;
 mod unreachable_peers;
 mod values;
+mod verdict;
 mod wire_compatibility;
 
 use synod::Node;

@@ -1,8 +1,10 @@
-//! What a service reports about the data that it keeps in several copies. The verdict is computed from these facts.
+//! The facts that a service reports about data which it keeps in several copies. The verdict follows from them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
+
+const FIRST_MAP: &str = "the first map";
 
 /// What one node knows about one replicated thing, such as a group, a shard or a store.
 ///
@@ -31,6 +33,13 @@ pub struct CopySet {
     pub replace_command: Option<String>,
     /// A sentence on what to do if a quorum is lost for good.
     pub recovery_advice: Option<String>,
+    /// Tells apart things of one name.
+    pub(crate) variant: u64,
+    /// The pool, if it is a shard.
+    pub(crate) pool: Option<String>,
+    /// The nodes that should have a copy by the placement, whether or not they vote.
+    #[serde(skip)]
+    pub(crate) expected: BTreeSet<String>,
 }
 
 /// The state of one copy, from the best to the worst.
@@ -46,7 +55,11 @@ pub enum CopyState {
     Behind,
     /// Its node lost the data. It counts again only after [`CopySet::replace_command`].
     Lost,
-    /// It has stopped, or cannot write.
+    /// Its disk was set back, so it lacks writes that it acknowledged.
+    Reverted,
+    /// Its disk has no room.
+    Full,
+    /// It has stopped.
     #[serde(other)]
     Failed,
 }
@@ -60,5 +73,29 @@ impl CopySet {
     /// Adds a set of members of which `needed` must work. A joint configuration has two, a ring one for each set of owners.
     pub fn add_quorum(&mut self, members: impl IntoIterator<Item = impl ToString>, needed: usize) {
         self.quorums.insert((members.into_iter().map(|member| member.to_string()).collect(), needed));
+    }
+
+    pub(crate) fn add_majority(&mut self, members: BTreeSet<String>) {
+        let needed = members.len() / 2 + 1;
+        self.quorums.insert((members, needed));
+    }
+
+    pub(crate) fn of_first_map() -> Self {
+        Self {
+            replace_command: Some("synod member replace NODE".to_owned()),
+            recovery_advice: Some("If most voters are lost for good, see `synod recover --help`.".to_owned()),
+            ..Self::new("cluster", FIRST_MAP)
+        }
+    }
+
+    pub(crate) fn is_first_map(&self) -> bool {
+        self.name == FIRST_MAP
+    }
+
+    pub(crate) fn of_shard(pool: &str, shard: u32) -> Self {
+        Self {
+            pool: Some(pool.to_owned()),
+            ..Self::new("shards", format!("shard {shard} of the pool {pool}"))
+        }
     }
 }

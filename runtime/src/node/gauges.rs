@@ -16,12 +16,16 @@ pub(super) struct NodeGauges {
     problems: GaugeFamily,
     free: Gauge,
     size: Gauge,
+    memory: Gauge,
     pub(super) upgrade_unfinished: Gauge,
 }
 
 impl NodeGauges {
     pub(super) fn new(metrics: &Metrics) -> Self {
+        let build = metrics.gauges("synod_build_info", "Always 1, with the version of synod as a label");
+        build.get_or_create(&vec![("version", env!("CARGO_PKG_VERSION").to_owned())]).set(1);
         Self {
+            memory: metrics.gauge("synod_resident_memory_bytes", "Resident memory of the process, on Linux"),
             peers: metrics.gauges("synod_peer_linked", "Whether a connection is up, by peer"),
             problems: metrics.gauges("synod_problems", "Problems that `synod status` lists, by service"),
             free: metrics.gauge("synod_disk_free_bytes", "Room on the file system of the data directory"),
@@ -38,6 +42,12 @@ impl NodeGauges {
         for problem in problems {
             self.problems.get_or_create(&vec![("service", problem.service.clone())]).inc();
         }
+    }
+
+    pub(super) fn measure_memory(&self) {
+        let status = std::fs::read("/proc/self/status").unwrap_or_default();
+        let kib = |line: &str| line.strip_prefix("VmRSS:")?.split_whitespace().next()?.parse::<i64>().ok();
+        self.memory.set(String::from_utf8_lossy(&status).lines().find_map(kib).unwrap_or_default() * 1024);
     }
 
     /// Measures the links and the disk of a node. One that keeps nothing has no `directory`.

@@ -114,6 +114,10 @@ impl Node {
                     gauges
                         .upgrade_unfinished
                         .set((system.core.greetings.level() < FormatLevel::LATEST).into());
+                    // A simulated node has no certificates, and its metrics must depend only on the seed.
+                    if system.metrics().certificates().is_some() {
+                        gauges.measure_memory();
+                    }
                     gauges.measure(&system.core.links, drivers.is_some().then_some(&**directory));
                 }
             })
@@ -225,6 +229,11 @@ impl Node {
     #[boxed]
     pub async fn problems(&self) -> Vec<Problem> {
         self.inner.services.problems().await
+    }
+
+    /// The same by a time limit. After it, the problems of a few seconds ago, or one that says that they are unknown.
+    pub(crate) async fn problems_within(&self, limit: Duration) -> Vec<Problem> {
+        self.inner.services.problems_within(limit).await
     }
 
     /// The [`Service::status`] of each service that has one and answers in time, by name.

@@ -98,6 +98,23 @@ impl Problem {
         self.kind = kind;
         self
     }
+
+    /// Replaces a text that may name kinds, documents or stores, for a client that may not read all of them.
+    #[doc(hidden)]
+    pub fn redact(&mut self) {
+        use ProblemKind::{Certificate, DiskFull, DiskHung};
+        let is_about_nodes = matches!(&*self.service, "cluster" | "network" | "node")
+            || matches!(self.kind, Certificate | DiskFull | DiskHung);
+        if !is_about_nodes {
+            let rights = "a token with `--administer` or `--read ''` shows it";
+            self.text = format!("the service {} has a problem: {rights}", self.service);
+        }
+    }
+
+    pub(crate) fn late_report() -> Self {
+        let text = "a service did not report its state in time: the node may be overloaded";
+        Self::new("node", text).of_kind(ProblemKind::NoFacts)
+    }
 }
 
 impl fmt::Display for Problem {

@@ -17,6 +17,8 @@ use crate::node::health::{Problem, ProblemKind};
 
 /// How long a service may take to report its problems or its status.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the last problems stand in for those of a slow service.
+const PROBLEMS_AGE_MAX: Duration = Duration::from_secs(8);
 
 /// Something that a node runs until the node ends. [`Node::add_service`](crate::Node::add_service) takes it, and
 /// [`Node::service`](crate::Node::service) finds it by its type.
@@ -109,6 +111,8 @@ pub(super) struct Services(Mutex<State>);
 struct State {
     services: Vec<Arc<dyn Service>>,
     has_ended: bool,
+    /// The result of the last call for problems, and when it ended.
+    problems: Option<(Instant, Vec<Problem>)>,
 }
 
 impl Services {
@@ -136,7 +140,10 @@ impl Services {
     pub(super) async fn readiness(&self) -> Result<(), Problem> {
         let mut lag = Ok(());
         for service in self.all() {
-            match timeout(REPORT_TIMEOUT, service.readiness()).await.map_err(|_late| silent())? {
+            match timeout(REPORT_TIMEOUT, service.readiness())
+                .await
+                .map_err(|_late| Problem::late_report())?
+            {
                 // A later service may know the cause.
                 Err(problem) if problem.kind == ProblemKind::CopyBehind => lag = lag.and(Err(problem)),
                 other => other?,
@@ -149,7 +156,7 @@ impl Services {
         let report = |service: Arc<dyn Service>| async move {
             let both = timeout(REPORT_TIMEOUT, join(service.readiness(), service.problems())).await;
             both.map_or_else(
-                |_late| vec![silent()],
+                |_late| vec![Problem::late_report()],
                 |(ready, others)| {
                     ready
                         .err()
@@ -162,7 +169,15 @@ impl Services {
         };
         let mut problems = join_all(self.all().into_iter().map(report)).await.concat();
         problems.dedup();
+        self.0.lock().problems = Some((Instant::now(), problems.clone()));
         problems
+    }
+
+    pub(super) async fn problems_within(&self, limit: Duration) -> Vec<Problem> {
+        timeout(limit, self.problems()).await.unwrap_or_else(|_late| {
+            let recent = self.0.lock().problems.clone().filter(|(at, _)| at.elapsed() < PROBLEMS_AGE_MAX);
+            recent.map_or_else(|| vec![Problem::late_report()], |(_, problems)| problems)
+        })
     }
 
     pub(super) async fn statuses(&self) -> BTreeMap<String, Value> {
@@ -178,8 +193,4 @@ impl Services {
         self.0.lock().has_ended = true;
         self.all().iter().for_each(|service| service.end());
     }
-}
-
-fn silent() -> Problem {
-    Problem::new("node", "a service did not report its state in time: the node may be overloaded")
 }

@@ -25,6 +25,7 @@ mod standard;
 mod state_machine;
 pub mod topics;
 pub mod transient;
+pub mod verdict;
 
 pub use crate::driver::Frozen;
 pub use crate::node::{Drain, Service};

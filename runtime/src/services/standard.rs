@@ -12,6 +12,7 @@ use crate::services::registers::RegisterBackup;
 use crate::services::replicated::Replicas;
 use crate::services::topics::TopicRegistry;
 use crate::services::transient::TransientRouter;
+use crate::services::verdict::show_verdict;
 
 /// Starts them, and goes on with what they left on the disk.
 pub(crate) async fn start_all(node: &Node, open: BTreeSet<String>) {
@@ -24,5 +25,6 @@ pub(crate) async fn start_all(node: &Node, open: BTreeSet<String>) {
     node.add_service(EntityBackup::start(system));
     node.add_service(Arc::new(RegisterBackup(system.clone())));
     RestoreMonitor::start(node);
+    show_verdict(node);
     node.resume_queues().await;
 }

@@ -3,6 +3,7 @@
 //! Names follow the Prometheus conventions: `synod_` first, unit last; counters get their `_total` when printed.
 
 use std::fmt;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 
 use futures_util::future::BoxFuture;
@@ -25,6 +26,8 @@ pub type Labels = Vec<(&'static str, String)>;
 pub type CounterFamily = Family<Labels, Counter>;
 /// Gauges that differ by labels.
 pub type GaugeFamily = Family<Labels, Gauge>;
+/// The same with fractions.
+pub(crate) type FloatGaugeFamily = Family<Labels, Gauge<f64, AtomicU64>>;
 /// Histograms that differ by labels.
 #[doc(hidden)]
 pub type HistogramFamily = Family<Labels, Histogram>;
@@ -67,6 +70,10 @@ impl Metrics {
     #[must_use]
     pub fn gauges(&self, name: &str, help: &str) -> GaugeFamily {
         self.register(name, help, GaugeFamily::default())
+    }
+
+    pub(crate) fn float_gauges(&self, name: &str, help: &str) -> FloatGaugeFamily {
+        self.register(name, help, FloatGaugeFamily::default())
     }
 
     /// A new histogram with the given upper bounds.

@@ -13,6 +13,7 @@ mod transport;
 pub(crate) use batched_histogram::{BatchedHistogram, BatchedHistograms, DurationCounts};
 pub(crate) use certificates::PERIOD as CERTIFICATES_PERIOD;
 pub use certificates::{Certificates, Purpose};
+pub(crate) use metrics::FloatGaugeFamily;
 #[doc(hidden)]
 pub use metrics::HistogramFamily;
 pub use metrics::{Counter, CounterFamily, Gauge, GaugeFamily, Histogram, Labels, Metrics};

@@ -80,10 +80,11 @@ fn registered(source: &str) -> Vec<(String, (String, String))> {
             [help] = *captures(r#"let help =\s*"([^"]+)""#, before).last().expect(name);
         }
         // A descriptor, or a row of a table, gets its type further down.
-        let [kind] = match method.trim_start_matches("batched_").trim_end_matches('s') {
-            kind @ ("counter" | "gauge" | "histogram") => [kind],
-            _ => *captures(r"MetricType::(\w+)|\.(gauge|counter)s\(name", after).first().expect(name),
-        };
+        let [kind] =
+            match method.trim_start_matches("batched_").trim_start_matches("float_").trim_end_matches('s') {
+                kind @ ("counter" | "gauge" | "histogram") => [kind],
+                _ => *captures(r"MetricType::(\w+)|\.(gauge|counter)s\(name", after).first().expect(name),
+            };
         add(name, kind, help);
     }
     for [kind, prefix] in captures(r#"\.(\w+)s\(&format!\("(synod_\w+)\{name\}"#, source) {

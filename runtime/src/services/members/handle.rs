@@ -30,6 +30,7 @@ use crate::services::members::tasks::identification::{agree, await_entries, main
 use crate::services::members::tasks::prober::{host, watch_over};
 use crate::services::members::view::View;
 use crate::services::replicated::Replicas;
+use crate::services::verdict::serve_facts;
 
 /// The cluster of a node. Clones are the same.
 ///
@@ -88,6 +89,7 @@ impl Cluster {
         let (detector, registrar) = (host(node).await?, local.clone());
         node.spawn(name_on(node.name()), move || MembersServer(registrar.clone())).await?;
         Exports::start(node).await?;
+        serve_facts(node, local.clone()).await?;
         let cluster = Self { local: local.clone() };
         node.add_service(Arc::new(cluster.clone()));
         cluster.spawn_task(maintain(local.clone()));

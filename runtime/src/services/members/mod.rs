@@ -29,6 +29,7 @@ pub(crate) use founded_services::{FOUNDER_KEYS, holders_of_services};
 pub use handle::Cluster;
 pub use joining::Entry;
 pub(crate) use labels::{belongs_to, check_owner, check_stopped, read_identity, write_identity, write_owner};
+pub(crate) use local_view::LocalView;
 pub(crate) use saved_members::remembered_members;
 pub use status::ClusterStatus;
 pub(crate) use tasks::identification::IDENTITY_KEY;

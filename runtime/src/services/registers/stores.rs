@@ -12,7 +12,7 @@ use synod_protocols::vec_map::VecMap;
 use tokio::time::timeout;
 
 use crate::cluster::{Greetings, Links};
-use crate::node::{Drain, Node, Problem, Service};
+use crate::node::{CopySet, CopyState, Drain, Node, Problem, Service};
 use crate::services::registers::founding::PROBE_KEY;
 use crate::services::registers::handle::Registers;
 use crate::services::registers::status::LOST_FOUNDER;
@@ -26,6 +26,7 @@ const LEAVE_DELAY: Duration = Duration::from_secs(4);
 /// The stores in which a node takes part, by name.
 pub(crate) struct Stores {
     node: NodeId,
+    own_name: String,
     links: Arc<Links>,
     greetings: Arc<Greetings>,
     stores: Mutex<VecMap<String, Registers>>,
@@ -75,6 +76,11 @@ impl Service for Stores {
         })
     }
 
+    fn facts(&self) -> BoxFuture<'_, Vec<CopySet>> {
+        let stores = self.stores.lock().clone();
+        Box::pin(join_all(stores.into_iter().map(|(name, registers)| self.facts_of(name, registers))))
+    }
+
     fn drain<'a>(&'a self, drain: &'a Drain) -> BoxFuture<'a, bool> {
         Box::pin(async move {
             let places = self.places(&drain.leaving).await;
@@ -94,6 +100,7 @@ impl Stores {
             let marks = node.metrics().gauges("synod_register_marks", help);
             let stores = Arc::new(Self {
                 node: node.id(),
+                own_name: node.name().to_string(),
                 links: node.system().core.links.clone(),
                 greetings: node.system().core.greetings.clone(),
                 stores: Mutex::default(),
@@ -125,6 +132,27 @@ impl Stores {
     /// Sets the reason that is reported for a store which does not run yet.
     pub(super) fn report_restore(&self, name: &str, reason: Option<String>) {
         self.restores.lock().insert(name.to_owned(), reason);
+    }
+
+    async fn facts_of(&self, name: String, registers: Registers) -> CopySet {
+        let mut set = CopySet::new("registers", format!("the register store {name}"));
+        let Ok(status) = registers.stand().await else {
+            return CopySet { own: Some(CopyState::Failed), ..set };
+        };
+        let name_of = |id: NodeId| match self.links.name_of(id) {
+            _ if id == self.node => self.own_name.clone(),
+            name => name.map_or_else(|| id.to_string(), |name| name.to_string()),
+        };
+        let votes = status.standing == Some(Standing::Voter);
+        if status.members.nodes().all(|id| id != LOST_FOUNDER) {
+            set.add_majority(status.members.nodes().map(name_of).collect());
+        }
+        set.epoch = (status.members.epoch(), votes.into());
+        // During a change the former members are needed too, and any node may be one of them.
+        let is_changing = status.members.is_changing();
+        set.own = Some(if votes && !is_changing { CopyState::Current } else { CopyState::Behind });
+        set.recovery_advice = CopySet::of_first_map().recovery_advice;
+        set
     }
 
     /// The number of stores in which this node has a part.

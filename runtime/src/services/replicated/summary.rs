@@ -9,7 +9,7 @@ use synod_transport::PeerName;
 
 use crate::node::Node;
 use crate::services::replicated::hosting::replicas::Replicas;
-use crate::services::replicated::membership::names::SHARD_GROUPS;
+use crate::services::replicated::membership::names::shard_of;
 
 /// The leader that one replica knows.
 #[derive(Clone, Debug)]
@@ -43,9 +43,7 @@ impl ReplicaSummary {
     /// The pool and number of the shard, if the service is one.
     #[must_use]
     pub fn shard(&self) -> Option<(&str, u32)> {
-        let rest = self.service.strip_prefix(SHARD_GROUPS)?;
-        let (pool, number) = rest.rsplit_once('/').unwrap_or(("default", rest));
-        Some((pool, number.parse().ok()?))
+        shard_of(&self.service)
     }
 }
 

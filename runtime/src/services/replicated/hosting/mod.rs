@@ -4,6 +4,7 @@ pub(crate) mod backup_parts;
 pub(crate) mod catch_up;
 pub(crate) mod decommission;
 pub(crate) mod evacuation;
+pub(crate) mod facts;
 pub(crate) mod founding;
 pub(crate) mod founding_records;
 pub(crate) mod gauges;

@@ -6,7 +6,8 @@ use synod_protocols::NodeId;
 use synod_protocols::raft::Flaw;
 
 use crate::cluster::Links;
-use crate::node::{KV, Problem};
+use crate::node::{Problem, ProblemKind};
+use crate::services::replicated::membership::names::group_of;
 
 const SERVICE: &str = "replicas";
 
@@ -21,7 +22,7 @@ pub(crate) fn leaderless(service: &str) -> Problem {
 
 /// The members that an operator has to re-add, as the leader of `service` sees them.
 pub(crate) fn of_flaws(service: &str, flaws: &BTreeMap<NodeId, Flaw>, links: &Links) -> Vec<Problem> {
-    let group = service.strip_prefix(KV).and_then(|rest| Some(rest.strip_prefix('/')?.rsplit_once('/')?.0));
+    let group = group_of(service);
     let lost = flaws.iter().filter(|(_, flaw)| **flaw == Flaw::OtherDisk { rejoins: false });
     let problem = |(&member, _)| {
         let member = links.name_of(member).map_or_else(|| member.to_string(), |name| name.to_string());
@@ -33,7 +34,7 @@ pub(crate) fn of_flaws(service: &str, flaws: &BTreeMap<NodeId, Flaw>, links: &Li
                 "{member} lost its disk and has no vote in {service}: replace it with `change_members`"
             ),
         };
-        Problem::new(SERVICE, text)
+        Problem::new(SERVICE, text).of_kind(ProblemKind::CopyLost)
     };
     lost.map(problem).collect()
 }

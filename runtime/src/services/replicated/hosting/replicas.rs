@@ -15,11 +15,12 @@ use tokio::time::timeout;
 
 use crate::actor::{ActorSystem, SpawnError};
 use crate::address::{MachineId, node_id};
-use crate::node::{BackupError, BackupPart, Drain, KV, Problem, Service};
+use crate::node::{BackupError, BackupPart, CopySet, Drain, KV, Problem, Service};
 use crate::services::replicated::audience::Audience;
 use crate::services::replicated::error::ReplicaError;
 use crate::services::replicated::hosting::backup_parts::{VARIANT, part_of_service, service_of_part};
 use crate::services::replicated::hosting::catch_up::CatchUp;
+use crate::services::replicated::hosting::facts::of_replica;
 use crate::services::replicated::hosting::founding_records::FoundingRecords;
 use crate::services::replicated::hosting::gauges::ReplicaGauges;
 use crate::services::replicated::hosting::problems;
@@ -254,6 +255,15 @@ impl Service for Replicas {
                 join(join_all(opened.into_iter().map(report)), self.leaderless()).await;
             [flawed.concat(), leaderless].concat()
         })
+    }
+
+    fn facts(&self) -> BoxFuture<'_, Vec<CopySet>> {
+        let opened = self.services.0.lock().clone();
+        let reports = join_all(opened.into_iter().map(|(service, open)| {
+            let founding = self.own.lock().get(&service).map_or(0, |(_, founding)| founding.0);
+            of_replica(&self.system, &self.catch_up, service, founding, open.replica)
+        }));
+        Box::pin(async move { reports.await.into_iter().flatten().collect() })
     }
 
     fn drain<'a>(&'a self, drain: &'a Drain) -> BoxFuture<'a, bool> {

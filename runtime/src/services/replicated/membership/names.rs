@@ -9,6 +9,7 @@ use synod_protocols::raft::Membership;
 use synod_transport::PeerName;
 
 use crate::cluster::Links;
+use crate::node::KV;
 
 /// How the names of the groups of shards begin.
 pub(crate) const SHARD_GROUPS: &str = "synod/entities/";
@@ -37,6 +38,18 @@ impl Names {
     pub(crate) fn find(&self, node: NodeId) -> Option<PeerName> {
         self.members.get(&node).cloned().or_else(|| self.links.name_of(node))
     }
+}
+
+/// The pool and number of the shard, if the service is one.
+pub(crate) fn shard_of(service: &str) -> Option<(&str, u32)> {
+    let rest = service.strip_prefix(SHARD_GROUPS)?;
+    let (pool, number) = rest.rsplit_once('/').unwrap_or(("default", rest));
+    Some((pool, number.parse().ok()?))
+}
+
+/// The name of the listed group, if the service is one.
+pub(crate) fn group_of(service: &str) -> Option<&str> {
+    Some(service.strip_prefix(KV)?.strip_prefix('/')?.rsplit_once('/')?.0)
 }
 
 /// The sorted names of the members in an encoded configuration. A member whose name is unknown appears by its number.

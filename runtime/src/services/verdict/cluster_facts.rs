@@ -1,0 +1,93 @@
+//! The input of the verdict: the facts of each node, or the reason why they are missing.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::node::{CopySet, CopyState, Problem, ProblemKind};
+
+/// The result of asking all nodes once. Tests write it as JSON.
+#[doc(hidden)]
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct ClusterFacts {
+    /// Ordered by name.
+    pub(super) nodes: Vec<SurveyedNode>,
+    /// What the view and the placements list, so that data is missed when all its nodes are silent.
+    pub(super) listed: Vec<CopySet>,
+    pub(super) lacks_placements: bool,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct SurveyedNode {
+    pub(super) name: String,
+    /// It has a link, and the view does not list it.
+    pub(super) is_outsider: bool,
+    pub(super) version: String,
+    pub(super) contact: Contact,
+    pub(super) facts: NodeFacts,
+    /// The least and the most by which its clock can be ahead of the asking node's.
+    pub(super) clock_ms: Option<(i64, i64)>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Contact {
+    #[default]
+    Answered,
+    /// It runs an earlier release, or has not entered the cluster yet.
+    Unsupported,
+    /// It is dead, cut off from the asking node, or too busy.
+    NoAnswer,
+    /// It does not answer, and the cluster has agreed that it is down.
+    Down,
+}
+
+/// The answer of one node. It travels as JSON, so that later versions can add fields.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct NodeFacts {
+    pub(super) sets: Vec<CopySet>,
+    pub(super) problems: Vec<Problem>,
+    pub(super) unreachable: BTreeSet<String>,
+    /// Its clock when it received the question, and when it answered.
+    pub(super) wall_ms: (i64, i64),
+}
+
+impl ClusterFacts {
+    pub(super) fn members(&self) -> impl Iterator<Item = &SurveyedNode> {
+        self.nodes.iter().filter(|node| !node.is_outsider)
+    }
+
+    /// Each member's offset from the median clock, and the most by which that can be wrong.
+    pub(super) fn clock_offsets_ms(&self) -> Vec<(&str, i64, i64)> {
+        let mut clocks = Vec::new();
+        for node in self.members() {
+            if let Some((least, most)) = node.clock_ms {
+                clocks.push((node.name.as_str(), least.midpoint(most), (least.abs_diff(most) / 2) as i64));
+            }
+        }
+        clocks.sort_by_key(|(_, offset, _)| *offset);
+        let (_, median, median_error) = clocks.get(clocks.len() / 2).copied().unwrap_or_default();
+        for (_, offset, error) in &mut clocks {
+            (*offset, *error) = (offset.saturating_sub(median), error.saturating_add(median_error));
+        }
+        clocks
+    }
+}
+
+impl SurveyedNode {
+    pub(super) fn reports(&self, kind: ProblemKind) -> bool {
+        self.facts.problems.iter().any(|problem| problem.kind == kind)
+    }
+
+    pub(super) fn has_full_copy(&self) -> bool {
+        self.facts.sets.iter().any(|set| set.own == Some(CopyState::Full))
+    }
+
+    /// Whether it runs, and some or all of its facts are missing.
+    pub(super) fn lacks_facts(&self) -> bool {
+        self.contact == Contact::Unsupported || self.reports(ProblemKind::NoFacts)
+    }
+}

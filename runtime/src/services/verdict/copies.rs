@@ -1,0 +1,129 @@
+//! Merges the reports of all nodes on each replicated thing, and counts its copies.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use synod_protocols::vec_map::VecMap;
+
+use crate::node::{CopySet, CopyState, ProblemKind};
+use crate::services::verdict::cluster_facts::{ClusterFacts, Contact, SurveyedNode};
+
+/// All that is known about one replicated thing.
+#[derive(Clone, Debug, Default)]
+pub(super) struct MergedSet {
+    /// The reports of the highest epoch.
+    pub(super) set: CopySet,
+    /// The members that should have a copy.
+    pub(super) copies: VecMap<String, CopyCondition>,
+    /// The nodes that report a copy. They need not be members.
+    pub(super) reported: VecMap<String, CopyState>,
+    pub(super) last_copies: BTreeSet<String>,
+}
+
+/// A copy, judged together with its node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CopyCondition {
+    Reported(CopyState),
+    /// Its node runs, and lacks facts.
+    Unknown,
+    /// Its node runs, and does not have it.
+    Absent,
+    /// The disk of its node is full or hangs.
+    BadDisk,
+    /// Its node does not answer, or is no member.
+    Silent,
+}
+
+pub(super) fn merge(facts: &ClusterFacts) -> Vec<MergedSet> {
+    let mut merged = BTreeMap::<(&str, &str, u64), MergedSet>::new();
+    let reports = facts.nodes.iter().flat_map(|node| node.facts.sets.iter().map(|set| (&*node.name, set)));
+    for (node, set) in facts.listed.iter().map(|set| ("", set)).chain(reports) {
+        let first = || MergedSet { set: set.clone(), ..MergedSet::default() };
+        merged.entry((&set.service, &set.name, set.variant)).or_insert_with(first).add(node, set);
+    }
+    let nodes: VecMap<&str, _> = facts.nodes.iter().map(|it| (&*it.name, condition_of_node(it))).collect();
+    let mut merged: Vec<MergedSet> = merged.into_values().collect();
+    for MergedSet { set, copies, reported, .. } in &mut merged {
+        let voters = set.quorums.iter().flat_map(|(members, _)| members);
+        for member in voters.chain(&set.expected).chain(set.others.keys()) {
+            let of_node = nodes.get(&member.as_str()).copied().unwrap_or(Some(CopyCondition::Silent));
+            let of_copy = match (reported.get(member).copied(), set.others.get(member).copied()) {
+                (None, None | Some(CopyState::Behind)) => None,
+                (own, told) => own.max(told),
+            };
+            let of_copy = of_copy.map_or(CopyCondition::Absent, CopyCondition::Reported);
+            copies.insert(member.clone(), of_node.unwrap_or(of_copy));
+        }
+    }
+    merged
+}
+
+/// The condition of all copies of a node, unless the node is well.
+fn condition_of_node(node: &SurveyedNode) -> Option<CopyCondition> {
+    if matches!(node.contact, Contact::NoAnswer | Contact::Down) {
+        return Some(CopyCondition::Silent);
+    }
+    if node.reports(ProblemKind::DiskHung) || node.reports(ProblemKind::DiskFull) || node.has_full_copy() {
+        return Some(CopyCondition::BadDisk);
+    }
+    node.lacks_facts().then_some(CopyCondition::Unknown)
+}
+
+impl CopyCondition {
+    pub(super) fn counts(self) -> bool {
+        self == Self::Reported(CopyState::Current)
+    }
+
+    /// Whether nothing says that it needs an operator in order to count.
+    pub(super) const fn may_count(self) -> bool {
+        use CopyState::{Behind, Current, Leaderless};
+        matches!(self, Self::Unknown | Self::Reported(Current | Leaderless | Behind))
+    }
+}
+
+impl MergedSet {
+    /// How many more copies may fail without the nodes in `absent`. `None` if too few are known to count.
+    pub(super) fn spare(&self, absent: &[&str]) -> Option<usize> {
+        self.margin(&|member, copy| copy.counts() && !absent.contains(&member))
+    }
+
+    /// Whether too few copies work, even if all unknown and lagging ones do.
+    pub(super) fn lacks_quorum(&self) -> bool {
+        self.margin(&|_, copy| copy.may_count()).is_none()
+    }
+
+    pub(super) fn members_with(&self, pick: impl Fn(CopyCondition) -> bool) -> Vec<String> {
+        self.copies.iter().filter(|(_, copy)| pick(**copy)).map(|(member, _)| member.clone()).collect()
+    }
+
+    fn margin(&self, works: &dyn Fn(&str, CopyCondition) -> bool) -> Option<usize> {
+        let of_quorum = |(members, needed): &(BTreeSet<String>, usize)| {
+            let working =
+                members.iter().filter(|it| self.copies.get(it).is_some_and(|copy| works(it, *copy)));
+            let with_data = working.clone().filter(|it| !self.set.witnesses.contains(*it));
+            working.count().checked_sub(*needed).min(with_data.count().checked_sub(1))
+        };
+        self.set.quorums.iter().map(of_quorum).min().flatten()
+    }
+
+    fn add(&mut self, node: &str, report: &CopySet) {
+        self.reported.extend(report.own.map(|state| (node.to_owned(), state)));
+        self.last_copies.extend(report.has_last_copy.then(|| node.to_owned()));
+        let set = &mut self.set;
+        set.replace_command = set.replace_command.take().or_else(|| report.replace_command.clone());
+        set.recovery_advice = set.recovery_advice.take().or_else(|| report.recovery_advice.clone());
+        let rank = |set: &CopySet| (!set.quorums.is_empty(), set.epoch);
+        if rank(report) < rank(set) {
+            return;
+        }
+        if rank(report) > rank(set) {
+            (set.quorums, set.witnesses, set.others) = Default::default();
+            set.epoch = report.epoch;
+        }
+        set.quorums.extend(report.quorums.iter().cloned());
+        set.witnesses.extend(report.witnesses.iter().cloned());
+        for (member, state) in &report.others {
+            let worst = set.others.entry(member.clone()).or_insert(*state);
+            *worst = (*worst).max(*state);
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! The findings about quorums and copies. Things with the same fault share one finding.
+
+use std::collections::BTreeSet;
+
+use synod_protocols::vec_map::VecMap;
+
+use crate::node::{CopyState, ProblemKind};
+use crate::services::verdict::cluster_facts::{ClusterFacts, SurveyedNode};
+use crate::services::verdict::copies::CopyCondition::{self, Absent, BadDisk, Reported, Silent, Unknown};
+use crate::services::verdict::copies::MergedSet;
+use crate::services::verdict::finding::{Finding, listed};
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum CopyFault {
+    /// With the service's advice.
+    NoQuorum(Option<String>),
+    NoLeader,
+    /// With the member and its command.
+    Lost(String, Option<String>),
+    Reverted,
+    Missing,
+    Behind,
+}
+
+pub(super) fn of_copies(facts: &ClusterFacts, sets: &[MergedSet]) -> Vec<Finding> {
+    // A node without facts may have what no other node reports.
+    let is_complete = !facts.members().any(SurveyedNode::lacks_facts);
+    let mut alike = VecMap::<_, Vec<&MergedSet>>::new();
+    for merged in sets.iter().filter(|it| is_complete || !it.set.quorums.is_empty()) {
+        for fault in faults(merged) {
+            alike.entry((fault, &merged.set.service, &merged.set.pool), Vec::new).push(merged);
+        }
+    }
+    let finding = |((fault, service, pool), sets): ((_, &String, &Option<String>), Vec<_>)| Finding {
+        service: service.clone(),
+        pool: pool.clone(),
+        ..describe(fault, &sets)
+    };
+    alike.into_iter().map(finding).collect()
+}
+
+/// Names things of one service and pool.
+pub(super) fn subject(sets: &[&MergedSet]) -> String {
+    match (sets, sets.first().and_then(|it| it.set.pool.as_deref())) {
+        ([_], _) | (_, None) => listed(&sets.iter().map(|it| it.set.name.clone()).collect::<Vec<_>>()),
+        (_, Some("default")) => format!("{} shards", sets.len()),
+        (_, Some(pool)) => format!("{} shards of the pool {pool}", sets.len()),
+    }
+}
+
+pub(super) fn members(sets: &[&MergedSet], pick: fn(CopyCondition) -> bool) -> Vec<String> {
+    let members: BTreeSet<String> = sets.iter().flat_map(|it| it.members_with(pick)).collect();
+    members.into_iter().collect()
+}
+
+fn faults(merged: &MergedSet) -> Vec<CopyFault> {
+    let has = |pick: fn(CopyCondition) -> bool| merged.copies.values().any(|copy| pick(*copy));
+    if merged.lacks_quorum() {
+        return vec![CopyFault::NoQuorum(merged.set.recovery_advice.clone())];
+    }
+    if has(|it| it == Reported(CopyState::Leaderless)) && !has(|it| it.counts() || it == Unknown) {
+        return vec![CopyFault::NoLeader];
+    }
+    let lost = merged.members_with(|it| it == Reported(CopyState::Lost)).into_iter().map(|member| {
+        // The name of a group may contain the placeholder too.
+        let parts = merged.set.replace_command.as_ref().map(|command| (command, command.rsplit_once("NODE")));
+        let command = parts.map(|(all, parts)| parts.map_or(all.clone(), |(a, b)| format!("{a}{member}{b}")));
+        CopyFault::Lost(member, command)
+    });
+    lost.chain(has(is_reverted).then_some(CopyFault::Reverted))
+        .chain(has(is_missing).then_some(CopyFault::Missing))
+        .chain(has(is_behind).then_some(CopyFault::Behind))
+        .collect()
+}
+
+fn describe(fault: CopyFault, sets: &[&MergedSet]) -> Finding {
+    let subject = subject(sets);
+    let has = capitalised(format!("{subject} {}", if sets.len() == 1 { "has" } else { "have" }));
+    match fault {
+        CopyFault::NoQuorum(recovery) => without_quorum(sets, &has, recovery),
+        CopyFault::NoLeader => {
+            let advice =
+                "An election takes a few seconds. If this lasts, check the links and disks of the voters.";
+            Finding::new(ProblemKind::NoLeader, format!("{has} no leader"), advice, Vec::new())
+        }
+        CopyFault::Lost(member, command) => {
+            let what = format!("{member} lost its disk and has no vote in {subject}");
+            let advice = command.as_ref().map_or("replace the member".to_owned(), |it| format!("run `{it}`"));
+            let advice = format!("Start it on its volume, or {advice}.");
+            Finding { command, ..Finding::new(ProblemKind::CopyLost, what, &advice, vec![member]) }
+        }
+        CopyFault::Reverted => {
+            let nodes = members(sets, is_reverted);
+            let what = format!("{has} a copy on {} that lacks writes which it acknowledged", listed(&nodes));
+            let advice =
+                "The disk was set back. Stop the node, move its directory aside, and start it empty.";
+            Finding::new(ProblemKind::CopyLost, what, advice, nodes)
+        }
+        CopyFault::Missing => {
+            let nodes = members(sets, is_missing);
+            let what = format!("{has} no working copy on {}", listed(&nodes));
+            Finding::new(ProblemKind::CopyMissing, what, &remedies(sets).join(" "), nodes)
+        }
+        CopyFault::Behind => {
+            let nodes = members(sets, is_behind);
+            let what = format!("{has} a copy that is catching up on {}", listed(&nodes));
+            let advice = "Wait before you stop another node. If this lasts, check the node's links and disk.";
+            Finding::new(ProblemKind::CopyBehind, what, advice, nodes)
+        }
+    }
+}
+
+fn without_quorum(sets: &[&MergedSet], has: &str, recovery: Option<String>) -> Finding {
+    let (nodes, mut advice) = (members(sets, |it| !it.may_count()), remedies(sets));
+    // A disk that is full or hangs still has its data.
+    let lost = members(sets, |it| !it.may_count() && it != BadDisk);
+    let (what, recovery) = if sets.iter().any(|it| it.set.pool.is_some()) {
+        let command = format!("synod recover --shards --lost {}", lost.join(","));
+        let recovery = format!("If the disks are lost for good, stop those nodes and run `{command}`.");
+        (format!("{has} no majority"), Some(recovery))
+    } else if sets.iter().any(|it| it.set.is_first_map()) && lost == nodes {
+        ("This node reaches no majority of the voters".to_owned(), recovery)
+    } else {
+        (format!("{has} no quorum"), recovery)
+    };
+    if nodes.is_empty() {
+        advice.push("No node that answers has a copy. Start all nodes on their volumes.".to_owned());
+    }
+    advice.extend(recovery.filter(|_| !lost.is_empty()));
+    Finding::new(ProblemKind::NoQuorum, what, &advice.join(" "), nodes)
+}
+
+/// A sentence for each cause that keeps copies from working.
+fn remedies(sets: &[&MergedSet]) -> Vec<String> {
+    let remedy = |pick, before: &str, after: &str| {
+        let nodes = members(sets, pick);
+        (!nodes.is_empty()).then(|| format!("{before} {}{after}.", listed(&nodes)))
+    };
+    let lacks_data = |it| matches!(it, Absent | Reported(CopyState::Lost | CopyState::Reverted));
+    let remedies = [
+        remedy(|it| it == Silent, "Start", ", or mend the network"),
+        remedy(|it| it == BadDisk, "Mend the disk of", ""),
+        remedy(lacks_data, "Check that the right volume and program are on", ""),
+        remedy(|it| it == Reported(CopyState::Failed), "Find the cause in the log, then restart", ""),
+    ];
+    remedies.into_iter().flatten().collect()
+}
+
+const fn is_missing(copy: CopyCondition) -> bool {
+    matches!(copy, Silent | BadDisk | Absent | Reported(CopyState::Failed | CopyState::Full))
+}
+
+const fn is_behind(copy: CopyCondition) -> bool {
+    matches!(copy, Reported(CopyState::Behind | CopyState::Leaderless))
+}
+
+const fn is_reverted(copy: CopyCondition) -> bool {
+    matches!(copy, Reported(CopyState::Reverted))
+}
+
+fn capitalised(mut text: String) -> String {
+    if let Some(first) = text.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    text
+}

@@ -1,0 +1,131 @@
+//! [`Verdict`]: the problems that follow from the facts of all members, and the nodes that may stop. It does no I/O.
+
+use serde::Serialize;
+use synod_protocols::vec_map::VecMap;
+
+use crate::services::verdict::cluster_facts::{ClusterFacts, Contact, SurveyedNode};
+use crate::services::verdict::copies::{CopyCondition, MergedSet, merge};
+use crate::services::verdict::copy_findings::{members, of_copies, subject};
+use crate::services::verdict::finding::{Finding, listed};
+use crate::services::verdict::node_findings::of_nodes;
+
+/// The state of the cluster at one moment, as far as one node reaches it.
+#[derive(Clone, Debug, Serialize)]
+pub struct Verdict {
+    /// The problems. Those that need an operator come first, in the order of their kinds.
+    pub findings: Vec<Finding>,
+    /// How many more nodes may fail, whichever they are. `None` if something is not known to have a quorum.
+    pub spare: Option<usize>,
+    /// The same for the first map alone.
+    pub spare_voters: Option<usize>,
+    /// The same for the weakest shard. Also `None` without shards.
+    pub spare_shards: Option<usize>,
+    #[serde(skip)]
+    pub(super) sets: Vec<MergedSet>,
+    #[serde(skip)]
+    pub(super) clock_offsets_ms: Vec<(String, i64)>,
+    #[serde(skip)]
+    contacts: VecMap<String, Contact>,
+}
+
+/// For how long nodes stop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Absence {
+    /// They come back with their disks.
+    Temporary,
+    /// Their disks are given up.
+    Permanent,
+}
+
+impl ClusterFacts {
+    /// The verdict that follows from these facts.
+    #[must_use]
+    pub fn judge(&self) -> Verdict {
+        let sets = merge(self);
+        let (mut findings, mut of_nodes) = (of_copies(self, &sets), of_nodes(self, &sets));
+        // A node's own report on its copies adds nothing to the same finding from the facts.
+        of_nodes.retain(|own| !findings.iter().any(|it| (it.kind, &it.service) == (own.kind, &own.service)));
+        findings.extend(of_nodes);
+        findings.sort_by_key(|it| (!it.needs_operator, it.kind, it.service != "cluster", it.pool.is_none()));
+        let spare = |pick: fn(&&MergedSet) -> bool| sets.iter().filter(pick).map(|it| it.spare(&[])).min()?;
+        let contact = |it: &SurveyedNode| if it.lacks_facts() { Contact::Unsupported } else { it.contact };
+        Verdict {
+            findings,
+            spare: spare(|_| true),
+            spare_voters: spare(|it| it.set.is_first_map()),
+            spare_shards: spare(|it| it.set.pool.is_some()),
+            clock_offsets_ms: self.clock_offsets_ms().iter().map(|it| (it.0.to_owned(), it.1)).collect(),
+            contacts: self.nodes.iter().map(|it| (it.name.clone(), contact(it))).collect(),
+            sets,
+        }
+    }
+}
+
+impl Verdict {
+    /// Whether there is a problem that does not end by itself.
+    #[must_use]
+    pub fn needs_operator(&self) -> bool {
+        self.findings.iter().any(|finding| finding.needs_operator)
+    }
+
+    /// Whether everything that these nodes keep has a quorum of current copies without them. It reserves nothing.
+    ///
+    /// For [`Absence::Permanent`], everything else needs its quorum too, and the nodes must report that they hold no last copy.
+    ///
+    /// # Errors
+    /// The reasons against it, a sentence each.
+    pub fn may_stop(&self, nodes: &[&str], absence: Absence) -> Result<(), Vec<String>> {
+        let is_final = absence == Absence::Permanent;
+        let mut reasons: Vec<String> = nodes.iter().filter_map(|node| self.doubt(node, absence)).collect();
+        let mut weak = VecMap::<_, Vec<&MergedSet>>::new();
+        for merged in &self.sets {
+            let keeps =
+                |it: &&str| merged.copies.lookup(*it).is_some() || merged.reported.lookup(*it).is_some();
+            if (is_final || nodes.iter().any(keeps)) && merged.spare(nodes).is_none() {
+                weak.entry((&merged.set.service, &merged.set.pool), Vec::new).push(merged);
+            }
+        }
+        reasons.extend(weak.values().map(|sets| too_few(sets)));
+        for node in nodes.iter().filter(|_| is_final) {
+            let held = self.sets.iter().filter(|it| it.last_copies.contains(*node));
+            let held: Vec<String> = held.map(|it| it.set.name.clone()).collect();
+            if !held.is_empty() {
+                reasons.push(format!("{node} may hold the last copy of writes to {}", listed(&held)));
+            }
+        }
+        if reasons.is_empty() { Ok(()) } else { Err(reasons) }
+    }
+
+    /// Whether the verdict knows a node of this name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_node(&self, node: &str) -> bool {
+        self.contacts.lookup(node).is_some()
+    }
+
+    /// Why it is unknown what a node keeps.
+    fn doubt(&self, node: &str, absence: Absence) -> Option<String> {
+        let cause = match self.contacts.lookup(node) {
+            None => return Some(format!("the cluster has no member {node}")),
+            Some(Contact::Answered) => return None,
+            Some(Contact::Down) if absence == Absence::Temporary => return None,
+            Some(Contact::Down | Contact::NoAnswer) => "does not answer",
+            Some(Contact::Unsupported) => "is starting, is overloaded or runs an earlier release",
+        };
+        Some(format!("{node} {cause}, so it is unknown what it keeps"))
+    }
+}
+
+fn too_few(sets: &[&MergedSet]) -> String {
+    let mut reason = format!("{} would have no quorum", subject(sets));
+    for (cause, nodes) in [
+        ("no current copy is on", members(sets, |it| !it.counts() && it != CopyCondition::Unknown)),
+        ("no facts come from", members(sets, |it| it == CopyCondition::Unknown)),
+    ] {
+        if !nodes.is_empty() {
+            reason.push_str(&format!("; {cause} {}", listed(&nodes)));
+        }
+    }
+    reason
+}

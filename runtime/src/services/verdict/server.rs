@@ -1,0 +1,90 @@
+//! The actor of each member that answers with the facts and problems of its services.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Actor, Context, Handler, Message, ResponseFuture};
+use futures_util::future::{join, join_all};
+use serde::{Deserialize, Serialize};
+use synod_macros::{Remote, Wire, interface};
+use tokio::time::timeout;
+
+use crate::actor::SpawnError;
+use crate::node::{Node, Problem};
+use crate::services::members::LocalView;
+use crate::services::verdict::cluster_facts::NodeFacts;
+
+/// The name of the actor on each member.
+pub(super) const ACTOR: &str = "synod/facts";
+/// Maximum number of problems of a node, and of bytes in the text of each.
+const PROBLEMS_MAX: usize = 64;
+const TEXT_BYTES_MAX: usize = 1_000;
+/// Maximum number of replicated things of a node.
+const SETS_MAX: usize = 100_000;
+
+/// Asks for the [`NodeFacts`] in JSON. A node that has ended gives `None`.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<String>")]
+#[wire(id = "synod.facts.Ask")]
+pub(super) struct AskFacts {
+    /// How long the services may take.
+    pub(super) limit_ms: u16,
+}
+
+interface!(pub(super) FactsApi = "synod.facts" { AskFacts });
+
+#[derive(Remote)]
+#[remote(FactsApi)]
+struct FactServer(Arc<LocalView>);
+
+pub(crate) async fn serve_facts(node: &Node, local: Arc<LocalView>) -> Result<(), SpawnError> {
+    node.spawn(ACTOR, move || FactServer(local.clone())).await.map(drop)
+}
+
+pub(super) fn wall_ms(node: &Node) -> i64 {
+    node.env().clock.wall().as_millis() as i64
+}
+
+impl Actor for FactServer {
+    type Context = Context<Self>;
+}
+
+impl Handler<AskFacts> for FactServer {
+    type Result = ResponseFuture<Option<String>>;
+
+    fn handle(&mut self, AskFacts { limit_ms }: AskFacts, _: &mut Context<Self>) -> Self::Result {
+        let (local, limit) = (self.0.clone(), Duration::from_millis(limit_ms.into()));
+        Box::pin(async move {
+            let facts = collect(&Node::around(&local.system)?, &local, limit).await;
+            serde_json::to_string(&facts).ok()
+        })
+    }
+}
+
+async fn collect(node: &Node, local: &LocalView, limit: Duration) -> NodeFacts {
+    let (received_ms, services) = (wall_ms(node), node.services());
+    let reports = join_all(services.iter().map(|service| timeout(limit, service.facts())));
+    let (reports, mut problems) = join(reports, node.problems_within(limit)).await;
+    let is_late = reports.iter().any(Result::is_err);
+    let mut sets: Vec<_> = reports.into_iter().flatten().flatten().collect();
+    if is_late || sets.len() > SETS_MAX {
+        sets.truncate(SETS_MAX);
+        problems.push(Problem::late_report());
+    }
+    // The first of each kind stays, because kinds decide whether copies count.
+    let mut kinds = Vec::new();
+    problems.retain(|problem| {
+        let stays = kinds.len() < PROBLEMS_MAX || !kinds.contains(&problem.kind);
+        kinds.extend(stays.then_some(problem.kind));
+        stays
+    });
+    for Problem { text, .. } in problems.iter_mut().filter(|it| it.text.len() > TEXT_BYTES_MAX) {
+        text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX - '…'.len_utf8()));
+        text.push('…');
+    }
+    // The probes notice a restarted member later than the links do.
+    let suspects = local.unreachable().remove(node.name()).unwrap_or_default();
+    let unlinked = suspects.iter().filter(|name| local.system.core.links.member(name.as_str()).is_none());
+    let unreachable = unlinked.map(ToString::to_string).collect();
+    NodeFacts { sets, problems, unreachable, wall_ms: (received_ms, wall_ms(node)) }
+}
