@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use actix_web::web::Bytes;
 use futures_util::future::{BoxFuture, ready};
+use synod::env::Clock;
 use synod::node::{Node, Problem, Service};
 use synod::services::backup::{BackupError, ClusterBackup, ClusterBackupOptions};
 use synod::telemetry::{Counter, Gauge};
@@ -14,8 +15,9 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::sleep;
 
 use super::directory::BackupDirectory;
+use super::location::BackupLocation;
 use super::settings::{SECTION, ScheduleSettings};
-use crate::cli::backup::Description;
+use super::status::ScheduleStatus;
 use crate::cli::failure::Failure;
 use crate::feature::Feature;
 
@@ -24,27 +26,32 @@ const START_DELAY: Duration = Duration::from_secs(10);
 /// The pause after a failure. It doubles with each further one, and never exceeds the interval.
 const RETRY_FIRST: Duration = Duration::from_secs(5);
 const RETRY_MAX: Duration = Duration::from_secs(300);
+/// The same after an incomplete backup.
+const REPEAT_FIRST: Duration = Duration::from_secs(60);
+const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 /// How often the task reads the clock, which may be set or suspended.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Maximum number of pieces that wait for the disk.
 const PIECES_MAX: usize = 4;
 
 /// The feature, and its service.
-#[derive(Default)]
 pub(super) struct BackupSchedule {
-    /// Why the last attempt failed.
-    failure: watch::Sender<Option<String>>,
+    status: watch::Sender<ScheduleStatus>,
+    /// The age of a backup is computed on request, so it also grows while the task hangs.
+    clock: Arc<dyn Clock>,
+    interval: Duration,
     stop: Notify,
 }
 
 struct Scheduler {
     node: Node,
     settings: ScheduleSettings,
+    location: BackupLocation,
     service: Arc<BackupSchedule>,
-    /// When the last backup that was written began, in seconds since 1970. 0 if there is none, and `None` before the directory was read.
+    /// When the last backup began, in seconds since 1970. 0 if there is none, and `None` before the directory was read.
     last: Option<u64>,
-    /// The times of the backups since the last complete one.
-    incomplete: Vec<u64>,
+    /// The time until the next backup, if the last one is incomplete.
+    repeat_after: Option<Duration>,
     last_gauge: Gauge,
     failures: Counter,
 }
@@ -54,7 +61,12 @@ impl Feature for BackupSchedule {
     type Settings = ScheduleSettings;
 
     async fn start(node: Node, settings: ScheduleSettings) -> Result<(), Box<dyn Error>> {
-        let (service, metrics) = (Arc::<Self>::default(), node.metrics());
+        let location = BackupLocation::new(settings.directory.clone(), &settings.s3)?;
+        let (clock, metrics) = (node.env().clock.clone(), node.metrics());
+        let status =
+            watch::Sender::new(ScheduleStatus { since: clock.wall().as_secs(), ..Default::default() });
+        let interval = Duration::from_millis(settings.interval_ms);
+        let service = Arc::new(Self { status, clock, interval, stop: Notify::new() });
         node.add_service(service.clone());
         let help = "Time between two scheduled backups";
         metrics.gauge("synod_backup_interval_seconds", help).set((settings.interval_ms / 1000).cast_signed());
@@ -64,9 +76,10 @@ impl Feature for BackupSchedule {
         let scheduler = Scheduler {
             node,
             settings,
+            location: location.clone(),
             service: service.clone(),
             last: None,
-            incomplete: Vec::new(),
+            repeat_after: None,
             last_gauge,
             failures,
         };
@@ -75,6 +88,7 @@ impl Feature for BackupSchedule {
                 biased;
                 () = service.stop.notified() => {}
                 () = scheduler.run() => {}
+                () = probe(&location, &service), if !location.is_local() => {}
             }
         });
         Ok(())
@@ -83,8 +97,7 @@ impl Feature for BackupSchedule {
 
 impl Service for BackupSchedule {
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
-        let problem = |cause| Problem::new(SECTION, format!("the scheduled backup failed: {cause}"));
-        Box::pin(ready(self.failure.borrow().clone().map(problem).into_iter().collect()))
+        Box::pin(ready(self.status.borrow().problems(self.clock.wall().as_secs(), self.interval)))
     }
 
     fn hand_over(&self) -> BoxFuture<'_, ()> {
@@ -99,7 +112,7 @@ impl Service for BackupSchedule {
 
 impl Scheduler {
     async fn run(mut self) {
-        let interval = Duration::from_millis(self.settings.interval_ms);
+        let interval = self.service.interval;
         let (earliest, mut retry) = (self.node.uptime() + START_DELAY.min(interval), RETRY_FIRST);
         loop {
             match self.step(earliest, interval).await {
@@ -110,7 +123,7 @@ impl Scheduler {
                 Err(failure) => {
                     tracing::error!(node = %self.node.name(), %failure, "the scheduled backup failed");
                     self.failures.inc();
-                    self.service.failure.send_replace(Some(failure.to_string()));
+                    self.service.status.send_modify(|status| status.failure = Some(failure.to_string()));
                     sleep(retry.min(interval)).await;
                     retry = RETRY_MAX.min(retry * 2);
                 }
@@ -122,42 +135,45 @@ impl Scheduler {
     async fn step(&mut self, earliest: Duration, interval: Duration) -> Result<(), Failure> {
         // A node without an identity is not ready, and reports that itself.
         let Some(identity) = self.node.cluster().map_err(Failure::of)?.identity() else { return Ok(()) };
-        let directory = BackupDirectory::new(&self.settings.directory, self.node.name().as_str(), &identity);
-        let now = self.node.env().clock.wall().as_secs();
-        if self.last.is_none() {
-            let directory = directory.clone();
-            let times = on_thread(move || directory.prepare().and_then(|()| directory.times())).await?;
-            let last = times.into_iter().rfind(|time| *time <= now).unwrap_or(0);
-            self.record(last);
-            self.last_gauge.set(last.cast_signed());
-        }
-        if self.node.uptime() < earliest || !is_due(now, self.last.unwrap_or(0), interval) {
+        let (location, skip) = (self.location.clone(), self.settings.skip.clone());
+        let directory = BackupDirectory::new(location, self.node.name().as_str(), &identity, skip);
+        let now = self.service.clock.wall().as_secs();
+        let Some(last) = self.last else { return self.resume(directory, now).await };
+        if self.node.uptime() < earliest || !is_due(now, last, self.repeat_after.unwrap_or(interval)) {
             return Ok(());
         }
-        let description = self.take(directory.clone(), now).await?;
-        self.record(now);
+        let gaps = self.take(directory.clone(), now).await?;
+        self.last = Some(now);
         tracing::info!(node = %self.node.name(), file = %directory.file(now).display(), "a backup is written");
-        if let Description::Cluster(_, contents) = description
-            && (!contents.silent.is_empty() || contents.left_out.len() > self.settings.skip.len())
-        {
-            tracing::warn!(left_out = ?contents.left_out, silent = ?contents.silent, "the backup may lack parts");
-            // It replaces no backup that has them.
-            self.incomplete.push(now);
-            let surplus = (self.incomplete.len() > self.settings.keep).then(|| self.incomplete.remove(0));
-            return on_thread(move || surplus.map_or(Ok(()), |time| directory.delete(time))).await;
+        if let Some(gaps) = &gaps {
+            tracing::warn!(%gaps, "the backup may lack parts");
+            self.repeat_after = Some(self.repeat_after.map_or(REPEAT_FIRST, |it| it * 2).min(interval));
+        } else {
+            self.repeat_after = None;
+            self.last_gauge.set(now.cast_signed());
+            self.service.status.send_modify(|status| status.since = now);
         }
-        self.incomplete.clear();
-        self.last_gauge.set(now.cast_signed());
+        self.service.status.send_modify(|status| (status.failure, status.gaps) = (None, gaps));
         let keep = self.settings.keep;
         on_thread(move || directory.prune(now, keep)).await
     }
 
-    fn record(&mut self, last: u64) {
-        self.last = Some(last);
-        self.service.failure.send_replace(None);
+    /// Continues from the last complete backup of an earlier process.
+    async fn resume(&mut self, directory: BackupDirectory, now: u64) -> Result<(), Failure> {
+        let read = on_thread(move || {
+            directory.prepare()?;
+            Ok((directory.last_complete(now)?, directory.times()?.incomplete.first().copied()))
+        });
+        let (last, first_incomplete) = read.await?;
+        self.last = Some(last.unwrap_or(0));
+        self.last_gauge.set(last.unwrap_or(0).cast_signed());
+        let since = last.or(first_incomplete).unwrap_or(now).min(now);
+        self.service.status.send_modify(|status| (status.failure, status.since) = (None, since));
+        Ok(())
     }
 
-    async fn take(&self, directory: BackupDirectory, time: u64) -> Result<Description, Failure> {
+    /// Returns why the backup is incomplete, if it is.
+    async fn take(&self, directory: BackupDirectory, time: u64) -> Result<Option<String>, Failure> {
         let mut options = ClusterBackupOptions::default();
         options.timeout = Duration::from_millis(self.settings.timeout_ms);
         options.skip.clone_from(&self.settings.skip);
@@ -166,6 +182,16 @@ impl Scheduler {
         let (sent, written) =
             tokio::join!(send(backup, sender), on_thread(move || directory.write(time, pieces)));
         sent.map_err(Failure::of).and(written)
+    }
+}
+
+/// Reports a bucket that is down before the next backup needs it.
+async fn probe(location: &BackupLocation, service: &BackupSchedule) {
+    loop {
+        let location = location.clone();
+        let outage = on_thread(move || location.probe()).await.err().map(|failure| failure.to_string());
+        service.status.send_modify(|status| status.outage = outage);
+        sleep(PROBE_INTERVAL).await;
     }
 }
 

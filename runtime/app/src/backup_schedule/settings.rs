@@ -5,15 +5,18 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 
+use crate::cli::s3::S3Settings;
+
 pub(crate) const SECTION: &str = "backup";
 
 /// The keys, which `docs/reference/configuration-features.md` describes.
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(super) struct ScheduleSettings {
     pub(super) directory: PathBuf,
     pub(super) interval_ms: u64,
     pub(super) keep: usize,
+    pub(super) s3: S3Settings,
     pub(super) skip: BTreeSet<String>,
     pub(super) timeout_ms: u64,
 }
@@ -24,6 +27,7 @@ impl Default for ScheduleSettings {
             directory: PathBuf::new(),
             interval_ms: 3_600_000,
             keep: 24,
+            s3: S3Settings::default(),
             skip: BTreeSet::new(),
             timeout_ms: 60_000,
         }

@@ -4,8 +4,10 @@ use std::path::Path;
 
 use synod::node::{ConfigError, NodeConfig};
 
+use super::location::BackupLocation;
 use super::scheduler::BackupSchedule;
 use super::settings::{SECTION, ScheduleSettings};
+use crate::cli::s3::is_url;
 use crate::feature;
 use crate::settings::Source;
 use crate::startup::Step;
@@ -21,7 +23,13 @@ pub(crate) fn prepare(source: Source<'_>) -> Result<Option<Step>, ConfigError> {
             if let Some((key, reason)) = settings.flaw() {
                 return Err(NodeConfig::refusal(path, overrides, key, reason));
             }
-            settings.directory = path.parent().unwrap_or(Path::new(".")).join(&settings.directory);
+            let folder = path.parent().unwrap_or(Path::new("."));
+            settings.s3.resolve_paths(folder);
+            if !is_url(&settings.directory) {
+                settings.directory = folder.join(&settings.directory);
+            }
+            BackupLocation::new(settings.directory.clone(), &settings.s3)
+                .map_err(|reason| source.refusal("backup.directory", &reason))?;
             Ok(Some(feature::step::<BackupSchedule>(settings)))
         }
         #[cfg(feature = "sim")]

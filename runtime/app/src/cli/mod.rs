@@ -10,5 +10,6 @@ pub mod output;
 pub mod processes;
 pub mod recover;
 pub mod restore;
+pub(crate) mod s3;
 pub(crate) mod signals;
 pub mod table;

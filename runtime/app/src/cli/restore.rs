@@ -10,8 +10,7 @@ use serde_json::json;
 use synod::node::{KV, NodeConfig, RestoreOptions};
 
 use crate::cli::backup::{
-    Description, STANDARD_STREAM, described, is_cluster_file, left_out, open, parts_table, utc, verify_file,
-    warn_of_gaps,
+    Description, STANDARD_STREAM, StoredBackup, described, left_out, parts_table, utc, warn_of_gaps,
 };
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, print, print_json};
@@ -31,7 +30,7 @@ const SMALL_BYTES: u64 = 16 << 20;
     after_help = "Example:\n  synod restore shop.backup --config node-1.toml --config node-2.toml --config node-3.toml"
 )]
 pub struct RestoreCommand {
-    /// Backup file.
+    /// Backup file, or `s3://BUCKET/NAME`, which is downloaded to TMPDIR first.
     file: PathBuf,
     /// Configuration file of a node. Repeat this option for each member.
     #[arg(long, value_name = "FILE", required = true)]
@@ -68,20 +67,21 @@ impl RestoreCommand {
             let rule = "a restore verifies the whole backup before it writes, so save it to a file first";
             return Err(Failure::new(format!("{}: {rule}", self.file.display())));
         }
-        let nodes = self.nodes()?;
+        let stored = StoredBackup::new(&self.file, self.config.first().map(PathBuf::as_path));
+        let nodes = self.nodes(&stored)?;
         if let Some(fault) = nodes.iter().find_map(|node| node.has_room_for_restore().err()) {
             // What is wrong with the backup is told first where it takes no time to find out.
             if fs::metadata(&self.file).is_ok_and(|file| file.len() <= SMALL_BYTES) {
-                verify_file(&self.file)?;
+                stored.verify()?;
             }
             return Err(Failure::new(fault.to_string()));
         }
-        let (description, _) = verify_file(&self.file)?;
+        let (description, _) = stored.verify()?;
         let options = self.options(&description)?;
         let runtime = actix_rt::System::new();
         let mut restored = Vec::new();
         for node in &nodes {
-            let (mut backup, bar) = open(&self.file, "restoring")?;
+            let (mut backup, bar) = stored.open("restoring")?;
             let made = runtime.block_on(node.restore_cluster(&mut backup, &self.file, &options));
             bar.finish_and_clear();
             restored.push(made.map_err(|fault| Failure::new(fault.to_string()))?);
@@ -122,14 +122,14 @@ impl RestoreCommand {
     }
 
     /// The nodes, which are members of one cluster.
-    fn nodes(&self) -> Result<Vec<NodeConfig>, Failure> {
+    fn nodes(&self, stored: &StoredBackup<'_>) -> Result<Vec<NodeConfig>, Failure> {
         let mut nodes: Vec<NodeConfig> = Vec::new();
         let mut told: BTreeMap<String, &Path> = BTreeMap::new();
         for path in &self.config {
             let wrong = |what: String| Failure::new(format!("{}: {what}", path.display()));
             let node = NodeConfig::from_file_skipping(&self.sections, path, &[]).map_err(Failure::of)?;
             // A backup of one map has nothing for such a node.
-            if joins(&node) && !is_cluster_file(&self.file)? {
+            if joins(&node) && !stored.is_of_cluster()? {
                 let rule = "it has join and no members.voters: name the voters of the new cluster";
                 return Err(wrong(rule.to_owned()));
             }

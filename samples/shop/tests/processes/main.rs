@@ -1,6 +1,7 @@
 //! The shop as processes, through HTTP.
 
 mod backup;
+mod bucket;
 mod checkout;
 mod mock_provider;
 mod postgres;

@@ -65,3 +65,24 @@ fn a_node_keeps_its_last_backups_and_reports_failures() {
     fs::remove_dir_all(site.path("east")).unwrap();
     site.json(&format!("restore {newest} --config east.toml"));
 }
+
+#[test]
+fn a_restart_continues_from_the_last_complete_backup_although_the_others_have_no_marker() {
+    let site = Site::new();
+    let shop = site.start("east", &[]);
+    let identity = shop.request("http", 0, "GET /status").1["identity"].as_str().unwrap().to_owned();
+    let file = |second: u8| format!("kept/east.{identity}.19700101T00000{second}Z.backup");
+    fs::create_dir(site.path("kept")).unwrap();
+    let backup = format!("backup --all --addr {}", shop.addresses());
+    assert_eq!(site.json(&format!("{backup} {}", file(1)))["complete"], true);
+    assert_eq!(site.json(&format!("{backup} {} --skip entities", file(2)))["complete"], false);
+    fs::write(site.path(&file(3)), "damaged").unwrap();
+    drop(shop);
+
+    // No new backup succeeds, because there is no such part.
+    let shop = site.start("east", &["backup.directory=kept", "backup.skip=['nothing']"]);
+    assert_eq!(until("the metric is set", || Some(metric(&shop, LAST)).filter(|last| *last > 0)), 1);
+    assert_eq!([1, 2, 3].map(|it| site.path(&(file(it) + ".incomplete")).exists()), [false, true, true]);
+    let is_old = |status: &String| status.contains("no complete backup since 1970-01-01T00:00:01Z");
+    until("its age is a problem", || shop.text("/status").filter(is_old));
+}

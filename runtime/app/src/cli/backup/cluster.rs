@@ -1,10 +1,7 @@
 //! Downloads the backup of a whole cluster, and verifies it on the way.
 
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{self, BufReader, IsTerminal};
-use std::os::fd::AsFd;
-use std::path::Path;
+use std::io::BufReader;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,9 +11,9 @@ use ureq::http::Response;
 use ureq::{Agent, Body};
 
 use super::description::Description;
+use super::destination::Destination;
 use super::online::{BackupFailure, GRACE, PAUSE, TIMEOUT, accepted, ask, copy};
 use super::progress::{bar, reading};
-use super::target::Target;
 use crate::cli::connection::{Connection, Endpoint, RESERVED, Refusals};
 use crate::cli::failure::Failure;
 use crate::cli::output::warn;
@@ -24,26 +21,7 @@ use crate::cli::output::warn;
 /// The longest time that a node grants for one part.
 const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
 const BUFFER_BYTES: usize = 256 << 10;
-const OUTPUT: &str = "standard output";
 const UPGRADE: &str = "it has no route /backup/all: upgrade the node, or give the address of its listen.http";
-
-/// Where the bytes go.
-pub(super) enum Destination<'a> {
-    File(&'a Target),
-    /// Standard output, where a backup cannot begin again.
-    Output(File),
-}
-
-impl Destination<'_> {
-    /// Standard output, unless it is a terminal.
-    pub(super) fn output() -> Result<Self, Failure> {
-        if io::stdout().is_terminal() {
-            return Err(Failure::new("standard output is a terminal: redirect it, or name a file"));
-        }
-        let output = io::stdout().as_fd().try_clone_to_owned();
-        Ok(Self::Output(output.map_err(|error| Failure::at(Path::new(OUTPUT), "write it", error))?.into()))
-    }
-}
 
 /// Asks the nodes in turn until one has given a whole backup. Gives its length too.
 ///
@@ -51,7 +29,7 @@ impl Destination<'_> {
 pub(super) fn take(
     connection: &Connection,
     skip: &[String],
-    destination: &Destination<'_>,
+    destination: &mut Destination,
 ) -> Result<(Description, u64), Failure> {
     let (addresses, time_limit) =
         (&connection.addr.0, connection.timeout.unwrap_or(TIMEOUT).min(TIMEOUT_MAX));
@@ -73,7 +51,7 @@ pub(super) fn take(
         };
         let reason = format!("{endpoint}: {reason}");
         if has_begun {
-            if matches!(destination, Destination::Output(_)) {
+            if !destination.can_begin_again() {
                 return Err(Failure::new(format!("{reason}; the output is no backup, so discard it")));
             }
             (deadline, broken) = (Instant::now() + time_limit, broken + 1);
@@ -105,25 +83,15 @@ fn begin(
 
 fn receive(
     answer: Response<Body>,
-    destination: &Destination<'_>,
+    destination: &mut Destination,
 ) -> Result<(Description, u64), BackupFailure> {
-    let (file, name) = match destination {
-        Destination::File(target) => (target.begin().map_err(BackupFailure::Final)?, target.part()),
-        Destination::Output(file) => (file, Path::new(OUTPUT)),
-    };
     let bar = bar(None, "taking the backup");
     // No byte of the file comes while the node waits for a part.
     bar.enable_steady_tick(PAUSE);
     let source = reading(BackupFrameReader::new(answer.into_body().into_reader()), &bar);
-    let taken = copy(source, file, name, |copied| {
-        Description::of_cluster(BufReader::with_capacity(BUFFER_BYTES, copied), name)
+    let taken = copy(source, destination, |copied, name| {
+        Description::of_cluster(&mut BufReader::with_capacity(BUFFER_BYTES, copied), name)
     });
-    let length = bar.position();
     bar.finish_and_clear();
-    let description = taken?;
-    // Standard output may be a file too.
-    if file.metadata().is_ok_and(|metadata| metadata.is_file()) {
-        file.sync_all().map_err(|error| BackupFailure::Final(Failure::at(name, "write it", error)))?;
-    }
-    Ok((description, length))
+    Ok((taken?, destination.length))
 }

@@ -6,14 +6,16 @@ use clap::Args;
 use synod::node::{KV, NodeConfig};
 use synod::services::kv::Map;
 
-use super::cluster::{self, Destination};
-use super::description::{Description, STANDARD_STREAM, verify_file, verify_input};
+use super::cluster;
+use super::description::{Description, STANDARD_STREAM, verify, verify_input};
+use super::destination::Destination;
 use super::online;
 use super::report::{report, warn_of_gaps};
-use super::target::Target;
+use super::stored::StoredBackup;
 use crate::cli::connection::{Connection, GroupOption};
 use crate::cli::failure::Failure;
 use crate::cli::output::{Form, note, print};
+use crate::cli::s3::{Bucket, S3Settings, is_url};
 
 /// Saves a whole cluster or one map to a file, or checks such a file.
 ///
@@ -22,10 +24,12 @@ use crate::cli::output::{Form, note, print};
 #[derive(Args, Debug)]
 #[command(after_help = "Examples:
   synod backup shop.backup --all
-  synod backup shop.backup --check")]
+  synod backup shop.backup --check
+
+A bucket needs AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.")]
 pub struct BackupCommand {
-    /// Backup file. It appears when it is complete, and never replaces an existing file. `-` is standard output with --all, and
-    /// standard input with --check.
+    /// Backup file, or `s3://BUCKET/NAME`. It appears when it is complete, and never replaces an existing file. `-` is standard
+    /// output with --all, and standard input with --check.
     file: PathBuf,
     /// Save the whole running cluster: maps, registers, entities and replicated services. Without it, the file has one map.
     #[arg(long)]
@@ -93,7 +97,11 @@ impl BackupCommand {
     }
 
     fn verify(&self) -> Result<(Description, u64), Failure> {
-        let verified = if self.is_stream() { verify_input()? } else { verify_file(&self.file)? };
+        let verified = if self.is_stream() {
+            verify_input()?
+        } else {
+            StoredBackup::new(&self.file, None).verify_once()?
+        };
         if self.all && matches!(verified.0, Description::Map(_)) {
             let file = self.file.display();
             return Err(Failure::new(format!("{file}: it holds one map, and was not taken with --all")));
@@ -102,31 +110,52 @@ impl BackupCommand {
     }
 
     fn take(&self) -> Result<(Description, u64), Failure> {
-        if self.is_stream() {
-            return cluster::take(&self.connection, &self.skip, &Destination::output()?);
-        }
-        let target = Target::new(&self.file)?;
+        let mut destination = self.destination()?;
         let taken = match &self.config {
             Some(config) => {
                 let node = NodeConfig::from_file_skipping(&self.sections, config, &[]);
-                take_resting(&node.map_err(Failure::of)?, self.map.group.as_deref(), &target)?
+                let (node, group) = (node.map_err(Failure::of)?, self.map.group.as_deref());
+                match destination.part() {
+                    Some(part) => take_resting(&node, group, part)?,
+                    None => upload_resting(&node, group, &mut destination)?,
+                }
             }
-            None if self.all => cluster::take(&self.connection, &self.skip, &Destination::File(&target))?,
+            None if self.all => cluster::take(&self.connection, &self.skip, &mut destination)?,
             None => {
-                let (header, bytes) = online::take(&self.connection.clone().of(&self.map), &target)?;
+                let (header, bytes) = online::take(&self.connection.clone().of(&self.map), &mut destination)?;
                 (Description::Map(header), bytes)
             }
         };
-        target.keep()?;
+        destination.keep()?;
         Ok(taken)
+    }
+
+    fn destination(&self) -> Result<Destination, Failure> {
+        if self.is_stream() {
+            Destination::output()
+        } else if is_url(&self.file) {
+            let (bucket, key) = Bucket::of_object(&self.file, &S3Settings::read(self.config.as_deref())?)?;
+            Destination::object(&self.file, bucket, key)
+        } else {
+            Destination::file(&self.file)
+        }
     }
 }
 
-fn take_resting(
+/// The backup of a stopped node needs a file, so it goes through a temporary one.
+fn upload_resting(
     node: &NodeConfig,
     group: Option<&str>,
-    target: &Target,
+    destination: &mut Destination,
 ) -> Result<(Description, u64), Failure> {
+    let file = tempfile::NamedTempFile::new();
+    let file = file.map_err(|error| Failure::at(&std::env::temp_dir(), "write there (TMPDIR)", error))?;
+    take_resting(node, group, file.path())?;
+    let (mut source, bar) = StoredBackup::new(file.path(), None).open("uploading")?;
+    destination.copy(&mut source, |copied, name| verify(copied, name, &bar))?
+}
+
+fn take_resting(node: &NodeConfig, group: Option<&str>, file: &Path) -> Result<(Description, u64), Failure> {
     let taken = actix_rt::System::new().block_on(async {
         let service = match group {
             None => KV.to_owned(),
@@ -138,7 +167,7 @@ fn take_resting(
                 known.ok_or_else(|| Failure::new(format!("{} knows no group {name}", node.node)))?
             }
         };
-        let taken = node.back_up(&service, Map::default(), target.part()).await;
+        let taken = node.back_up(&service, Map::default(), file).await;
         taken.map_err(|fault| Failure::new(fault.to_string()))
     })?;
     if taken.may_lack_the_end {

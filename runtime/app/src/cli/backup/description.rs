@@ -1,7 +1,7 @@
 //! Verifies a backup of either kind, and describes it.
 
-use std::fs::File;
-use std::io::{self, BufReader, IsTerminal, Read};
+use std::collections::BTreeSet;
+use std::io::{self, IsTerminal, Read};
 use std::path::Path;
 
 use indicatif::ProgressBar;
@@ -22,19 +22,21 @@ pub(crate) enum Description {
 
 impl Description {
     /// Verifies a backup of a whole cluster. `path` names it in errors.
-    pub(crate) fn of_cluster(source: impl Read, path: &Path) -> Result<Self, BackupFault> {
+    pub(crate) fn of_cluster(source: &mut dyn Read, path: &Path) -> Result<Self, BackupFault> {
         let archive = ArchiveReader::open(source, path)?;
         Ok(Self::Cluster(archive.header().clone(), archive.verify()?))
     }
+
+    /// Why a backup of a whole cluster may lack more than the parts in `skip`. `None` if it is complete.
+    pub(crate) fn gaps(&self, skip: &BTreeSet<String>) -> Option<String> {
+        let Self::Cluster(_, ArchiveContents { left_out, silent, .. }) = self else { return None };
+        let parts = left_out.iter().filter(|it| !skip.contains(*it)).map(|it| format!("{it} is left out"));
+        let gaps: Vec<String> = silent.iter().map(|it| format!("{it} did not answer")).chain(parts).collect();
+        (!gaps.is_empty()).then(|| gaps.join(", "))
+    }
 }
 
-/// Reads a file to its end, with progress. Gives its length too.
-pub(crate) fn verify_file(file: &Path) -> Result<(Description, u64), Failure> {
-    let (source, bar) = open(file, "verifying")?;
-    verify(source, file, &bar)
-}
-
-/// The same for standard input.
+/// Reads standard input to its end, with progress. Gives its length too.
 pub(super) fn verify_input() -> Result<(Description, u64), Failure> {
     if io::stdin().is_terminal() {
         return Err(Failure::new(
@@ -42,29 +44,18 @@ pub(super) fn verify_input() -> Result<(Description, u64), Failure> {
         ));
     }
     let bar = bar(None, "verifying");
-    verify(reading(io::stdin().lock(), &bar), Path::new("standard input"), &bar)
+    verify(&mut reading(io::stdin().lock(), &bar), Path::new("standard input"), &bar)
 }
 
-/// Whether a file begins like a backup of a whole cluster.
-pub(crate) fn is_cluster_file(file: &Path) -> Result<bool, Failure> {
-    let beginning = File::open(file).and_then(beginning_of);
-    Ok(is_archive(&beginning.map_err(|error| Failure::at(file, "read it", error))?))
-}
-
-/// Opens a file, with a bar that follows the reads.
-pub(crate) fn open(file: &Path, verb: &'static str) -> Result<(impl Read + use<>, ProgressBar), Failure> {
-    let unread = |error| Failure::at(file, "read it", error);
-    let opened = File::open(file).map_err(unread)?;
-    let metadata = opened.metadata().map_err(unread)?;
-    let bar = bar(metadata.is_file().then_some(metadata.len()), verb);
-    Ok((reading(BufReader::new(opened), &bar), bar))
-}
-
-fn verify(mut source: impl Read, path: &Path, bar: &ProgressBar) -> Result<(Description, u64), Failure> {
-    let beginning = beginning_of(&mut source).map_err(|error| Failure::at(path, "read it", error))?;
-    let source = beginning.as_slice().chain(source);
+pub(super) fn verify(
+    source: &mut dyn Read,
+    path: &Path,
+    bar: &ProgressBar,
+) -> Result<(Description, u64), Failure> {
+    let beginning = beginning_of(&mut *source).map_err(|error| Failure::at(path, "read it", error))?;
+    let mut source = beginning.as_slice().chain(source);
     let verified = if is_archive(&beginning) {
-        Description::of_cluster(source, path)
+        Description::of_cluster(&mut source, path)
     } else {
         BackupReader::open(source, path).and_then(BackupReader::verify).map(Description::Map)
     };
@@ -74,7 +65,7 @@ fn verify(mut source: impl Read, path: &Path, bar: &ProgressBar) -> Result<(Desc
 }
 
 /// The bytes that tell the two kinds apart.
-fn beginning_of(source: impl Read) -> io::Result<Vec<u8>> {
+pub(super) fn beginning_of(source: impl Read) -> io::Result<Vec<u8>> {
     let mut beginning = Vec::new();
     source.take(12).read_to_end(&mut beginning)?;
     Ok(beginning)

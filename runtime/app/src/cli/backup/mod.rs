@@ -3,13 +3,16 @@
 mod cluster;
 mod command;
 mod description;
+mod destination;
 mod online;
 mod progress;
 mod report;
+mod stored;
 mod target;
 
 pub use command::BackupCommand;
-pub(crate) use description::{Description, STANDARD_STREAM, is_cluster_file, open, verify_file};
+pub(crate) use description::{Description, STANDARD_STREAM};
+pub(crate) use destination::Destination;
 pub use report::utc;
 pub(crate) use report::{described, left_out, parts_table, warn_of_gaps};
-pub(crate) use target::Target;
+pub(crate) use stored::StoredBackup;

@@ -1,7 +1,6 @@
 //! Downloads the backup of one map from the first running node that gives one.
 
-use std::fs::File;
-use std::io::{self, Read, Write};
+use std::io::Read;
 use std::path::Path as FilePath;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -10,8 +9,8 @@ use synod::storage::{BackupFault, BackupHeader, BackupReader};
 use ureq::http::{Request, Response};
 use ureq::{Agent, Body};
 
+use super::destination::Destination;
 use super::progress::{bar, reading};
-use super::target::Target;
 use crate::cli::connection::{Connection, Endpoint, Refusals, is_for_another_node};
 use crate::cli::failure::Failure;
 use crate::cli::output::note;
@@ -39,22 +38,24 @@ pub(super) enum BackupFailure {
 ///
 /// # Errors
 /// When none did in time, or one refused.
-pub(super) fn take(connection: &Connection, target: &Target) -> Result<(BackupHeader, u64), Failure> {
+pub(super) fn take(
+    connection: &Connection,
+    destination: &mut Destination,
+) -> Result<(BackupHeader, u64), Failure> {
     let time_limit = connection.timeout.unwrap_or(TIMEOUT);
     let mut deadline = Instant::now() + time_limit;
     let (mut furthest, mut refusals) = (0, Refusals::default());
     for endpoint in connection.addr.0.iter().cycle() {
-        let begun = target.begin()?;
         let left = deadline.saturating_duration_since(Instant::now());
         let share = (left / connection.addr.0.len() as u32).max(NODE_TIMEOUT);
         let turn = left.clamp(NODE_TIMEOUT_LEAST, share);
         let agent = connection.downloader(turn + GRACE)?;
-        match take_from(&agent, endpoint, turn, begun, target.part()) {
-            Ok(header) => return Ok((header, written(begun, target.part())?)),
+        match take_from(&agent, endpoint, turn, destination) {
+            Ok(header) => return Ok((header, destination.length)),
             Err(BackupFailure::Final(failure)) => return Err(failure),
             Err(BackupFailure::Elsewhere(reason)) => refusals.add(endpoint, &connection.addr.0, &reason)?,
             Err(BackupFailure::Passing(reason)) => {
-                let came = written(begun, target.part())?;
+                let came = std::mem::take(&mut destination.length);
                 if came > 0 {
                     note(format_args!("synod: {endpoint}: {reason}; asking the next node"));
                 }
@@ -79,13 +80,12 @@ fn take_from(
     agent: &Agent,
     endpoint: &Endpoint,
     turn: Duration,
-    file: &File,
-    part: &FilePath,
+    destination: &mut Destination,
 ) -> Result<BackupHeader, BackupFailure> {
     let answer = accepted(ask(agent, endpoint, "/backup", turn)?, endpoint)?;
     let bar = bar(answer.body().content_length(), "taking the backup");
     let source = reading(answer.into_body().into_reader(), &bar);
-    let taken = copy(source, file, part, |copied| BackupReader::open(copied, part)?.verify());
+    let taken = copy(source, destination, |copied, name| BackupReader::open(copied, name)?.verify());
     bar.finish_and_clear();
     taken
 }
@@ -123,45 +123,16 @@ pub(super) fn accepted(
     })
 }
 
-/// Writes the bytes that `verify` reads to a file. `part` names that file in errors.
+/// Writes the bytes that `verify` reads to the destination.
 pub(super) fn copy<T>(
-    source: impl Read,
-    file: &File,
-    part: &FilePath,
-    verify: impl FnOnce(&mut dyn Read) -> Result<T, BackupFault>,
+    mut source: impl Read,
+    destination: &mut Destination,
+    verify: impl FnOnce(&mut dyn Read, &FilePath) -> Result<T, BackupFault>,
 ) -> Result<T, BackupFailure> {
-    let mut unwritten = None;
-    let taken = verify(&mut Copied { source, file, unwritten: &mut unwritten });
-    match (taken, unwritten) {
-        (_, Some(error)) => Err(BackupFailure::Final(Failure::at(part, "write it", error))),
-        (Ok(taken), None) => Ok(taken),
+    destination.copy(&mut source, verify).map_err(BackupFailure::Final)?.map_err(|fault| match fault {
+        BackupFault::Version { .. } => BackupFailure::Final(Failure::of(fault)),
         // Damaged on the way or at that node: another one may do better.
-        (Err(BackupFault::Read { source, .. }), None) => Err(BackupFailure::Passing(source.to_string())),
-        (Err(fault @ BackupFault::Version { .. }), None) => {
-            Err(BackupFailure::Final(Failure::new(fault.to_string())))
-        }
-        (Err(fault), None) => Err(BackupFailure::Passing(fault.to_string())),
-    }
-}
-
-fn written(file: &File, part: &FilePath) -> Result<u64, Failure> {
-    Ok(file.metadata().map_err(|error| Failure::at(part, "measure it", error))?.len())
-}
-
-/// What is read is in the file as well.
-struct Copied<'a, R> {
-    source: R,
-    file: &'a File,
-    unwritten: &'a mut Option<io::Error>,
-}
-
-impl<R: Read> Read for Copied<'_, R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.source.read(buffer)?;
-        if let Err(error) = (&mut &*self.file).write_all(&buffer[..read]) {
-            *self.unwritten = Some(error);
-            return Err(io::Error::other("the file was not written"));
-        }
-        Ok(read)
-    }
+        BackupFault::Read { source, .. } => BackupFailure::Passing(source.to_string()),
+        _ => BackupFailure::Passing(fault.to_string()),
+    })
 }

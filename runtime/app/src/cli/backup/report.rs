@@ -47,6 +47,7 @@ pub(super) fn report(
     bytes: u64,
     form: Form,
 ) -> Result<String, Failure> {
+    let is_complete = description.gaps(&Default::default()).is_none();
     Ok(match (description, form) {
         (Description::Map(header), Form::People) => Report::new(file, header.clone(), bytes).text(),
         (Description::Map(header), Form::Programs) => {
@@ -57,8 +58,9 @@ pub(super) fn report(
             Form::People,
         ) => {
             format!(
-                "{}: whole, {}, the cluster {cluster} at {}\n  given by {node}, written by synod {program}\n{}",
+                "{}: {}, {}, the cluster {cluster} at {}\n  given by {node}, written by synod {program}\n{}",
                 file.display(),
+                if is_complete { "whole" } else { "intact but incomplete" },
                 HumanBytes(bytes),
                 utc(taken_ms / 1000),
                 parts_table(&contents.parts).trim_end()
@@ -69,6 +71,7 @@ pub(super) fn report(
                 "file": file.display().to_string(), "bytes": bytes, "id": format!("{:016x}", header.id),
                 "cluster": header.cluster, "node": header.node, "program": header.program,
                 "taken_ms": header.taken_ms, "parts": parts, "left_out": left_out, "silent": silent,
+                "complete": is_complete,
             });
             report.to_string()
         }

@@ -7,5 +7,6 @@ mod token;
 
 pub(crate) use endpoint::RESERVED;
 pub use endpoint::{Endpoint, local_agent};
+pub(crate) use options::trusting;
 pub use options::{Connection, Endpoints, GroupOption};
 pub use refusals::{Refusals, is_for_another_node};

@@ -1,7 +1,7 @@
 //! The options that name the nodes of a command, and HTTP connections to them.
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -121,10 +121,7 @@ impl Connection {
             None => config,
         };
         let Some(path) = &self.ca else { return Ok(config.build().new_agent()) };
-        let pem = std::fs::read(path).map_err(|error| Failure::at(path, "read the certificates", error))?;
-        let roots = certificates(&pem).map_err(|error| Failure::at(path, "read the certificates", error))?;
-        let tls = TlsConfig::builder().root_certs(RootCerts::new_with_certs(&roots)).build();
-        Ok(config.tls_config(tls).build().new_agent())
+        Ok(config.tls_config(trusting(path)?).build().new_agent())
     }
 }
 
@@ -147,6 +144,13 @@ impl fmt::Display for Endpoints {
 fn quoted(word: &str) -> String {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./:,@%+=".contains(&byte);
     if word.bytes().all(is_plain) { word.to_owned() } else { format!("'{}'", word.replace('\'', "'\\''")) }
+}
+
+/// TLS that trusts only the authorities in this file.
+pub(crate) fn trusting(path: &Path) -> Result<TlsConfig, Failure> {
+    let pem = std::fs::read(path).map_err(|error| Failure::at(path, "read the certificates", error))?;
+    let roots = certificates(&pem).map_err(|error| Failure::at(path, "read the certificates", error))?;
+    Ok(TlsConfig::builder().root_certs(RootCerts::new_with_certs(&roots)).build())
 }
 
 fn certificates(pem: &[u8]) -> Result<Vec<Certificate<'static>>, String> {

@@ -1,0 +1,112 @@
+"""A temporary folder, loopback addresses and processes for one check. Processes inherit no keys, endpoints or kubeconfig."""
+
+import contextlib
+import http.client
+import os
+import random
+import signal
+import ssl
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import TypeVar
+
+T = TypeVar("T")
+# Bounds a run that fails.
+TIMEOUT_SECONDS = 180
+
+
+class Sandbox:
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.env = {"PATH": os.environ["PATH"], "HOME": str(folder), "NO_COLOR": "1", "GOGC": "400"}
+        self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.network = f"127.{random.randint(100, 250)}.{random.randint(0, 250)}"
+        self.hosts: dict[str, str] = {}
+
+    def host(self, name: str) -> str:
+        """Each name has a loopback address of its own, so fixed ports do not collide."""
+        return self.hosts.setdefault(name, f"{self.network}.{len(self.hosts) + 1}")
+
+    def start(self, name: str, command: list[str], **env: str) -> None:
+        with (self.folder / f"{name}.log").open("a") as log:
+            self.processes[name] = subprocess.Popen(
+                command, cwd=self.folder, env=self.env | env, stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            )
+
+    def kill(self, *names: str) -> None:
+        for name in names:
+            self.processes[name].kill()
+            self.processes.pop(name).wait()
+
+    def attempt(self, command: str | list[str], stdin: str = "", /, **env: str) -> subprocess.CompletedProcess[str]:
+        words = command.split() if isinstance(command, str) else command
+        return subprocess.run(
+            words, cwd=self.folder, env=self.env | env, input=stdin, capture_output=True, text=True, timeout=TIMEOUT_SECONDS
+        )
+
+    def run(self, command: str | list[str], stdin: str = "", /, **env: str) -> str:
+        done = self.attempt(command, stdin, **env)
+        assert done.returncode == 0, done
+        return done.stdout
+
+    def refuses(self, command: str, cause: str, /, **env: str) -> None:
+        done = self.attempt(command, **env)
+        assert done.returncode == 1 and cause in done.stderr, (cause, done)
+
+    def until(self, what: str, check: Callable[[], T | None]) -> T:
+        end, pause = time.monotonic() + TIMEOUT_SECONDS, 0.1
+        while not (found := check()):
+            ended = [name for name, process in self.processes.items() if process.poll() is not None]
+            assert not ended, f"{ended} ended during the wait for {what}"
+            assert time.monotonic() < end, f"waited {TIMEOUT_SECONDS} s for {what}"
+            time.sleep(pause := min(pause * 1.5, 1))
+        return found
+
+    def succeeds(self, command: str, /, **env: str) -> None:
+        """Repeats a command that may fail at first."""
+        try:
+            self.until(command, lambda: self.attempt(command, **env).returncode == 0)
+        except AssertionError:
+            print(self.attempt(command, **env))
+            raise
+
+    def certify(self, name: str) -> Path:
+        """Creates NAME.pem and NAME.key for the address of that name."""
+        self.run(
+            f"openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN={name} -keyout {name}.key -out {name}.pem"
+            f" -addext subjectAltName=IP:{self.host(name)} -addext basicConstraints=critical,CA:FALSE"
+        )
+        return self.folder / f"{name}.pem"
+
+
+@contextlib.contextmanager
+def sandbox() -> Iterator[Sandbox]:
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
+    with tempfile.TemporaryDirectory() as folder:
+        box = Sandbox(Path(folder))
+        try:
+            yield box
+        except BaseException:
+            for name in box.processes:
+                print(f"---- the end of {name}.log", *(box.folder / f"{name}.log").read_text().splitlines()[-6:], sep="\n")
+            raise
+        finally:
+            box.kill(*box.processes)
+
+
+def request(
+    address: str, line: str, body: bytes = b"", headers: dict[str, str] | None = None, tls: ssl.SSLContext | None = None
+) -> tuple[int, bytes, dict[str, str]]:
+    """Sends a request such as "GET /". A broken connection has the status 0."""
+    method, path = line.split()
+    connection = http.client.HTTPSConnection(address, context=tls) if tls else http.client.HTTPConnection(address)
+    connection.timeout = 70
+    with contextlib.closing(connection), contextlib.suppress(OSError, http.client.HTTPException):
+        connection.request(method, path, body or None, headers or {})
+        answer = connection.getresponse()
+        return answer.status, answer.read(), {name.lower(): value for name, value in answer.getheaders()}
+    return 0, b"", {}

@@ -1,0 +1,53 @@
+//! The state of a schedule, and the problems that follow from it.
+
+use std::time::Duration;
+
+use synod::node::{Problem, ProblemKind};
+
+use super::settings::SECTION;
+use crate::cli::backup::utc;
+
+/// A backup is old after two intervals and this time, which matters only for very short intervals.
+const GRACE: Duration = Duration::from_secs(15);
+
+#[derive(Default)]
+pub(super) struct ScheduleStatus {
+    /// Why the last attempt failed.
+    pub(super) failure: Option<String>,
+    /// Why the last probe of the bucket failed.
+    pub(super) outage: Option<String>,
+    /// Why the last backup is incomplete.
+    pub(super) gaps: Option<String>,
+    /// When the last complete backup began, or the schedule if it has none. Seconds since 1970.
+    pub(super) since: u64,
+}
+
+impl ScheduleStatus {
+    pub(super) fn problems(&self, now: u64, interval: Duration) -> Vec<Problem> {
+        let failure = self.failure.as_ref().map(|cause| format!("the scheduled backup failed: {cause}"));
+        let outage = self.outage.as_ref().map(|cause| {
+            format!(
+                "the bucket for backups is unavailable: {cause}; check the store, its endpoint and the key"
+            )
+        });
+        let failure = failure.or(outage);
+        let old = (Duration::from_secs(now.saturating_sub(self.since)) > interval * 2 + GRACE).then(|| {
+            let advice = match (&failure, &self.gaps) {
+                (Some(_), _) => "remove the cause of the failure".to_owned(),
+                (None, Some(gaps)) => {
+                    format!("{gaps}; start the missing members or services, or remove them")
+                }
+                (None, None) => {
+                    "if none follows, check that backup.directory does not hang, or raise backup.interval_ms"
+                        .to_owned()
+                }
+            };
+            format!("there is no complete backup since {}: {advice}", utc(self.since))
+        });
+        failure
+            .into_iter()
+            .chain(old)
+            .map(|what| Problem::new(SECTION, what).of_kind(ProblemKind::Backup))
+            .collect()
+    }
+}

@@ -1,0 +1,244 @@
+//! Signed requests to one bucket, with retries.
+
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::thread;
+use std::time::{Duration, SystemTime};
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use md5::{Digest, Md5};
+use rusty_s3::{Credentials, Method, UrlStyle, signing};
+use ureq::http::{Request, Response};
+use ureq::{Agent, Body};
+
+use super::settings::S3Settings;
+use crate::cli::connection::trusting;
+use crate::cli::failure::Failure;
+
+/// The pauses before the second and the third attempt of a request.
+const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
+/// Maximum time for a connection, and for each attempt of a probe.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum time to send one part.
+const SEND_TIMEOUT: Duration = Duration::from_secs(300);
+const SIGNATURE_SECONDS: u64 = 900;
+/// Maximum number of pages of a listing, each with up to 1,000 names.
+const PAGES_MAX: usize = 1_000;
+const LISTING_BYTES_MAX: usize = 64 << 20;
+const ERROR_CHARS_MAX: usize = 300;
+
+/// Whether a backup's place is a URL, and so no path on this machine.
+pub(crate) fn is_url(place: &Path) -> bool {
+    let scheme = place.to_str().and_then(|text| text.split_once("://"));
+    scheme.is_some_and(|(scheme, _)| scheme.bytes().all(|byte| byte.is_ascii_alphanumeric()))
+}
+
+#[derive(Clone)]
+pub(crate) struct Bucket {
+    address: rusty_s3::Bucket,
+    credentials: Credentials,
+    encryption: Vec<(&'static str, String)>,
+    agent: Agent,
+}
+
+/// A request without its method. An empty key means the bucket.
+#[derive(Clone, Copy, Default)]
+pub(super) struct S3Request<'a> {
+    pub(super) key: &'a str,
+    pub(super) query: &'a [(&'a str, &'a str)],
+    pub(super) headers: &'a [(&'a str, &'a str)],
+    pub(super) body: &'a [u8],
+    pub(super) timeout: Option<Duration>,
+}
+
+impl Bucket {
+    /// The bucket and the key of `s3://BUCKET/KEY`. It sends nothing.
+    pub(crate) fn of_object(url: &Path, settings: &S3Settings) -> Result<(Self, String), Failure> {
+        let refusal = |reason: &str| Failure::new(format!("{}: {reason}", url.display()));
+        let (bucket, key) = Self::parse(url, settings).map_err(|reason| refusal(&reason))?;
+        if key.is_empty() || key.ends_with('/') {
+            return Err(refusal("this names no object: write s3://BUCKET/NAME"));
+        }
+        Ok((bucket, key))
+    }
+
+    /// The same for a key that may be empty or end with a slash.
+    pub(crate) fn parse(url: &Path, settings: &S3Settings) -> Result<(Self, String), String> {
+        let rest =
+            url.to_str().and_then(|it| it.strip_prefix("s3://")).ok_or("a URL has to begin with s3://")?;
+        let (name, key) = rest.split_once('/').unwrap_or((rest, ""));
+        let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._".contains(&byte));
+        if !is_plain || !name.starts_with(char::is_alphanumeric) {
+            return Err(format!("{name:?} is no name of a bucket"));
+        }
+        if key.split_terminator('/').any(|segment| matches!(segment, "" | "." | "..")) {
+            return Err("a name between two slashes is empty, `.` or `..`".to_owned());
+        }
+        let endpoint = settings.endpoint()?;
+        let style = if endpoint.contains("://{bucket}.") { UrlStyle::VirtualHost } else { UrlStyle::Path };
+        let base = format!("{}/", endpoint.replace("://{bucket}.", "://").trim_end_matches('/'));
+        let base = base.parse().ok().filter(|_| !endpoint.contains(['@', '?', '#']));
+        let address =
+            base.and_then(|base| rusty_s3::Bucket::new(base, style, name.to_owned(), settings.region()).ok());
+        let mut config = Agent::config_builder()
+            .http_status_as_error(false)
+            .proxy(None)
+            .max_redirects(0)
+            .timeout_resolve(Some(READ_TIMEOUT))
+            .timeout_connect(Some(CONNECT_TIMEOUT))
+            .timeout_send_body(Some(SEND_TIMEOUT))
+            .timeout_per_read(Some(READ_TIMEOUT));
+        if let Some(file) = settings.authority() {
+            config = config.tls_config(trusting(&file).map_err(|failure| failure.to_string())?);
+        }
+        let bucket = Self {
+            address: address.ok_or("the endpoint has to be a URL such as https://HOST:PORT")?,
+            credentials: settings.credentials()?,
+            encryption: settings.encryption()?,
+            agent: config.build().new_agent(),
+        };
+        Ok((bucket, key.to_owned()))
+    }
+
+    /// Checks quickly that the bucket exists and accepts the key.
+    pub(crate) fn probe(&self, prefix: &str) -> io::Result<()> {
+        let query = &[("list-type", "2"), ("max-keys", "1"), ("prefix", prefix)];
+        let request = S3Request { query, timeout: Some(CONNECT_TIMEOUT), ..Default::default() };
+        self.document(Method::Get, request, "ListBucketResult").map(drop)
+    }
+
+    /// The last segments of the keys that begin with `prefix` and have no further slash.
+    pub(crate) fn list(&self, prefix: &str) -> io::Result<Vec<String>> {
+        let (mut names, mut token) = (Vec::new(), None::<String>);
+        for _ in 0..PAGES_MAX {
+            let mut query = vec![("delimiter", "/"), ("list-type", "2"), ("prefix", prefix)];
+            query.extend(token.as_deref().map(|token| ("continuation-token", token)));
+            let request = S3Request { query: &query, ..Default::default() };
+            let page = self.document(Method::Get, request, "ListBucketResult")?;
+            names.extend(
+                elements(&page, "Key").iter().filter_map(|it| it.rsplit('/').next().map(str::to_owned)),
+            );
+            if elements(&page, "IsTruncated") != ["true"] {
+                return Ok(names);
+            }
+            token = elements(&page, "NextContinuationToken").pop();
+            if token.is_none() || names.iter().map(String::len).sum::<usize>() > LISTING_BYTES_MAX {
+                break;
+            }
+        }
+        Err(io::Error::other("the store's list of objects does not end"))
+    }
+
+    pub(crate) fn put_empty(&self, key: &str) -> io::Result<()> {
+        self.send(Method::Put, S3Request { key, headers: &self.encryption(), ..Default::default() }).map(drop)
+    }
+
+    pub(crate) fn delete(&self, key: &str) -> io::Result<()> {
+        self.send(Method::Delete, S3Request { key, ..Default::default() }).map(drop)
+    }
+
+    /// The headers for a new object.
+    pub(super) fn encryption(&self) -> Vec<(&str, &str)> {
+        self.encryption.iter().map(|(name, value)| (*name, value.as_str())).collect()
+    }
+
+    /// The answer's XML, which has to be one whole element `root`. A store can send an error after the status 200.
+    pub(super) fn document(&self, method: Method, request: S3Request<'_>, root: &str) -> io::Result<String> {
+        retried(|| {
+            let text =
+                self.attempt(method, request)?.body_mut().read_to_string().map_err(io::Error::other)?;
+            if text.contains(&format!("</{root}>")) {
+                return Ok(text);
+            }
+            Err(io::Error::other(format!("{} sent no {root}{}", self.origin(), cause(&text))))
+        })
+    }
+
+    /// The answer, if its status is 2xx.
+    pub(super) fn send(&self, method: Method, request: S3Request<'_>) -> io::Result<Response<Body>> {
+        retried(|| self.attempt(method, request))
+    }
+
+    /// Only an error of the kind `Other` may pass by itself.
+    fn attempt(&self, method: Method, request: S3Request<'_>) -> io::Result<Response<Body>> {
+        let (mut query, mut headers) = (request.query.to_vec(), request.headers.to_vec());
+        // The signature does not cover the body. With this digest, the store rejects one that was damaged on the way.
+        let digest = BASE64_STANDARD.encode(Md5::digest(request.body));
+        headers.extend((method == Method::Put).then_some(("content-md5", digest.as_str())));
+        query.sort_unstable();
+        headers.sort_unstable();
+        let url = signing::sign(
+            &SystemTime::now().try_into().map_err(|_| io::Error::other("the clock is out of range"))?,
+            method,
+            self.address.object_url(request.key),
+            self.credentials.key(),
+            self.credentials.secret(),
+            self.credentials.token(),
+            self.address.region(),
+            SIGNATURE_SECONDS,
+            query.iter().copied(),
+            headers.iter().copied(),
+        );
+        let head = Request::builder().method(method.to_str()).uri(url.as_str());
+        let head = headers.iter().fold(head, |head, (name, value)| head.header(*name, *value));
+        let invalid = |error| io::Error::new(ErrorKind::InvalidInput, error);
+        let answer = if matches!(method, Method::Put | Method::Post) {
+            self.agent.run(head.body(request.body).map_err(invalid)?)
+        } else {
+            let bodiless = self.agent.configure_request(head.body(()).map_err(invalid)?);
+            self.agent.run(bodiless.timeout_global(request.timeout).build())
+        };
+        let mut answer = answer.map_err(|error| io::Error::other(format!("{}: {error}", self.origin())))?;
+        let kind = match answer.status().as_u16() {
+            200..300 => return Ok(answer),
+            404 => ErrorKind::NotFound,
+            501 => ErrorKind::Unsupported,
+            408 | 429 | 500.. => ErrorKind::Other,
+            _ => ErrorKind::InvalidInput,
+        };
+        let cause = cause(&answer.body_mut().read_to_string().unwrap_or_default());
+        Err(io::Error::new(kind, format!("{} answered {}{cause}", self.origin(), answer.status())))
+    }
+
+    fn origin(&self) -> String {
+        self.address.base_url().origin().ascii_serialization()
+    }
+}
+
+pub(super) fn header<'a>(answer: &'a Response<Body>, name: &str) -> Option<&'a str> {
+    answer.headers().get(name)?.to_str().ok()
+}
+
+/// The texts of the XML elements with this name, which have neither attributes nor children.
+pub(super) fn elements(xml: &str, name: &str) -> Vec<String> {
+    const ESCAPES: [(&str, &str); 7] = [
+        ("&lt;", "<"),
+        ("&gt;", ">"),
+        ("&quot;", "\""),
+        ("&#34;", "\""),
+        ("&apos;", "'"),
+        ("&#39;", "'"),
+        ("&amp;", "&"),
+    ];
+    let unescaped =
+        |text: &str| ESCAPES.iter().fold(text.to_owned(), |text, (from, to)| text.replace(from, to));
+    xml.split(&format!("<{name}>")).skip(1).filter_map(|rest| rest.split('<').next()).map(unescaped).collect()
+}
+
+fn retried<T>(attempt: impl Fn() -> io::Result<T>) -> io::Result<T> {
+    for pause in RETRY_PAUSES {
+        match attempt() {
+            Err(error) if error.kind() == ErrorKind::Other => thread::sleep(pause),
+            outcome => return outcome,
+        }
+    }
+    attempt()
+}
+
+/// The code and the message of a store's error, each after a colon.
+fn cause(xml: &str) -> String {
+    let parts = ["Code", "Message"].into_iter().filter_map(|name| elements(xml, name).pop());
+    let text = parts.fold(String::new(), |text, part| format!("{text}: {}", part.trim_end_matches('.')));
+    text.chars().filter(|it| !it.is_control()).take(ERROR_CHARS_MAX).collect()
+}

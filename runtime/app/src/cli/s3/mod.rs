@@ -1,0 +1,11 @@
+//! A blocking client for S3 and compatible stores, with the few requests that backups need.
+
+mod bucket;
+mod download;
+mod settings;
+mod upload;
+
+pub(crate) use bucket::{Bucket, is_url};
+pub(crate) use download::Download;
+pub(crate) use settings::S3Settings;
+pub(crate) use upload::Upload;
