@@ -1,74 +1,12 @@
-# Three nodes of the cluster "shop", each on a machine of its own. ../container/Containerfile builds their image.
+# Three plain nodes of the cluster "shop", at https://synod:8080. deploy/container/Containerfile builds the image.
 #
-# Create the keys first, and a certificate for HTTPS with the names of the services below:
+#   CLUSTER=shop deploy/helm/create-keys synod synod-{0,1,2}
+#   kubectl apply -f deploy/kubernetes/synod.yaml
 #
-#   synod ca init --dir ca --cluster shop       # ca/ca-key.pem stays with you
-#   for n in 0 1 2; do synod ca issue --dir ca --name synod-$n --out keys; done
-#   cp ca/ca.pem keys/
-#   synod token create --name operator --read "" --write "" --administer --file keys/tokens.toml >keys/operator.token
-#   names=DNS:localhost,DNS:synod,DNS:synod-0.synod-peers,DNS:synod-1.synod-peers,DNS:synod-2.synod-peers
-#   openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 365 -subj /CN=synod \
-#     -addext subjectAltName=$names -addext basicConstraints=critical,CA:FALSE -keyout keys/http-key.pem -out keys/http.pem
-#   kubectl create secret generic synod-keys --from-file=keys
-#   kubectl apply -f synod.yaml
-#
-# Run commands in a pod. Nodes accept changes of the cluster from their own machine only.
-#
-#   kubectl exec synod-0 -- synod status --addr https://localhost:8080 --ca /etc/synod/keys/http.pem
-#   kubectl exec synod-0 -- sh -c 'kill -USR1 1'       # reads renewed certificates of nodes from the secret
-#
-# A fourth node needs its keys in the secret. Scale to 4, then run `synod member add synod-3` in a pod to give it a vote.
-# To remove it, scale to 3 and run `synod nodes remove synod-3`. Do not drain it: its container would start again and join.
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: synod
-data:
-  # The same for all pods. Variables of the StatefulSet add what differs.
-  node.toml: |
-    cluster = "shop"
-    directory = "/var/lib/synod/data"
-    join = ["synod-0.synod-peers:7400", "synod-1.synod-peers:7400", "synod-2.synod-peers:7400"]
-
-    [listen]
-    quic = "0.0.0.0:7400"
-    http = "0.0.0.0:8080"
-
-    [http]
-    certificate = "keys/http.pem"
-    key = "keys/http-key.pem"
-    tokens = "keys/tokens.toml"
-
-    [members]
-    voters = ["synod-0", "synod-1", "synod-2"]
-
-    [tls]
-    authority = "keys/ca.pem"
+# docs/operations/kubernetes.md has the further steps. `python3 .ci/kube_check.py --write` generates this file from
+# deploy/helm/examples/synod.yaml.
 ---
-# Gives each pod a name. The others find it by this name when its address has changed.
-apiVersion: v1
-kind: Service
-metadata:
-  name: synod-peers
-spec:
-  clusterIP: None
-  # Nodes must find each other to elect a leader, and are ready only when they have one.
-  publishNotReadyAddresses: true
-  selector: { app: synod }
-  ports:
-    - { name: quic, port: 7400, protocol: UDP }
----
-# For clients: https://synod:8080. Every ready node answers for the whole cluster.
-apiVersion: v1
-kind: Service
-metadata:
-  name: synod
-spec:
-  selector: { app: synod }
-  ports:
-    - { name: https, port: 8080 }
----
-# One of three voters may be down. Set 2 for five voters.
+# One budget for all services, because votes and replicas of stores can move between them.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -78,6 +16,38 @@ spec:
   selector:
     matchLabels: { app: synod }
 ---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: synod
+data:
+  synod.toml: ""
+---
+# Gives each pod a name. The others find it by this name when its address has changed.
+apiVersion: v1
+kind: Service
+metadata:
+  name: synod-peers
+spec:
+  clusterIP: None
+  # Nodes must find each other before they can be ready.
+  publishNotReadyAddresses: true
+  selector: { app: synod }
+  ports:
+    - { name: quic, port: 7400, protocol: UDP }
+    # The gateway chooses the pod, so a service mesh must not route these requests again.
+    - { name: app, port: 8000, appProtocol: tcp }
+    - { name: operator, port: 8080, appProtocol: tcp }
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: synod
+spec:
+  selector: {"app":"synod"}
+  ports:
+    - { name: https, port: 8080, appProtocol: tcp }
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -85,16 +55,17 @@ metadata:
 spec:
   serviceName: synod-peers
   replicas: 3
-  # The first pod is ready only when a second one runs. With the default policy, the second would wait for the first.
+  # The first pod is ready only when the other founders run.
   podManagementPolicy: Parallel
   selector:
-    matchLabels: { app: synod }
+    matchLabels: {"app":"synod"}
   template:
     metadata:
-      labels: { app: synod }
+      labels: {"app":"synod"}
+      annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/scheme: https }
     spec:
-      # The node ends within a second or two after the pause of preStop. Maximum 25 seconds together.
-      terminationGracePeriodSeconds: 30
+      automountServiceAccountToken: false
+      enableServiceLinks: false
       securityContext:
         runAsNonRoot: true
         runAsUser: 7400
@@ -102,57 +73,93 @@ spec:
         fsGroup: 7400
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {"app":"synod"}
       topologySpreadConstraints:
-        - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: DoNotSchedule
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
           labelSelector:
-            matchLabels: { app: synod }
+            matchLabels: {"app":"synod"}
+      terminationGracePeriodSeconds: 30
       containers:
         - name: synod
-          image: synod:0.2.0
-          env:
-            - name: SYNOD_NODE
-              valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            - { name: SYNOD_LISTEN_ADVERTISE, value: "$(SYNOD_NODE).synod-peers:7400" }
-            - { name: SYNOD_TLS_CERTIFICATE, value: "keys/$(SYNOD_NODE).pem" }
-            - { name: SYNOD_TLS_KEY, value: "keys/$(SYNOD_NODE)-key.pem" }
-            # For commands that you run in the pod. The node does not use it.
-            - name: SYNOD_TOKEN
-              valueFrom: { secretKeyRef: { name: synod-keys, key: operator.token } }
-          ports:
-            - { name: quic, containerPort: 7400, protocol: UDP }
-            - { name: https, containerPort: 8080 }
-          # The node answers after it has read its log. This can take minutes if the log is long.
-          startupProbe:
-            httpGet: { path: /healthz, port: https, scheme: HTTPS }
-            periodSeconds: 2
-            failureThreshold: 300
-          livenessProbe:
-            httpGet: { path: /healthz, port: https, scheme: HTTPS }
-            timeoutSeconds: 5
-            failureThreshold: 6
-          readinessProbe:
-            httpGet: { path: /readyz, port: https, scheme: HTTPS }
-            periodSeconds: 5
-            timeoutSeconds: 5
-          lifecycle:
-            # Serves until the service sends no more clients to this pod.
-            preStop: { exec: { command: [sleep, "5"] } }
-          resources:
-            requests: { cpu: 500m, memory: 512Mi }
+          image: "synod:0.2.0"
+          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"250m","memory":"1Gi"}}
+          terminationMessagePolicy: FallbackToLogsOnError
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
+          args: ["node","--config","/etc/synod/config/synod.toml"]
+          # With SYNOD_BACKUP_DIRECTORY and the variables of a bucket, this secret turns backups on.
+          envFrom:
+            - secretRef: { name: synod-backup, optional: true }
+          env:
+            - { name: SYNOD_NODE, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: SYNOD_ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
+            - { name: SYNOD_CLUSTER, value: "shop" }
+            - { name: SYNOD_DIRECTORY, value: /var/lib/synod/data }
+            - { name: TMPDIR, value: /var/lib/synod }
+            - { name: SYNOD_JOIN, value: '["synod-0.synod-peers.$(POD_NAMESPACE).svc.cluster.local:7400","synod-1.synod-peers.$(POD_NAMESPACE).svc.cluster.local:7400","synod-2.synod-peers.$(POD_NAMESPACE).svc.cluster.local:7400"]' }
+            - { name: SYNOD_LISTEN_ADVERTISE, value: "$(SYNOD_NODE).synod-peers.$(POD_NAMESPACE).svc.cluster.local:7400" }
+            - { name: SYNOD_LISTEN_QUIC, value: "0.0.0.0:7400" }
+            - { name: SYNOD_LISTEN_HTTP, value: "0.0.0.0:8080" }
+            - { name: SYNOD_TLS_AUTHORITY, value: /etc/synod/keys/ca.pem }
+            - { name: SYNOD_TLS_CERTIFICATE, value: /etc/synod/own/tls.crt }
+            - { name: SYNOD_TLS_KEY, value: /etc/synod/own/tls.key }
+            - { name: SYNOD_HTTP_TOKENS, value: /etc/synod/keys/tokens.toml }
+            - { name: SYNOD_HTTP_CERTIFICATE, value: /etc/synod/keys/http.pem }
+            - { name: SYNOD_HTTP_KEY, value: /etc/synod/keys/http-key.pem }
+            - { name: SYNOD_MEMBERS_VOTERS, value: '["synod-0","synod-1","synod-2"]' }
+            - { name: SYNOD_BACKUP_INTERVAL_MS, value: "3600000" }
+            - { name: SYNOD_BACKUP_KEEP, value: "24" }
+          ports:
+            - { name: quic, containerPort: 7400, protocol: UDP }
+            - { name: operator, containerPort: 8080 }
+          # The node answers after it has joined and read its log.
+          startupProbe:
+            httpGet: { path: /healthz, port: operator, scheme: HTTPS }
+            periodSeconds: 2
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: { path: /healthz, port: operator, scheme: HTTPS }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: operator, scheme: HTTPS }
+            periodSeconds: 5
+            timeoutSeconds: 5
+          lifecycle:
+            # The node serves until its Service sends no more clients to it.
+            preStop: { sleep: { seconds: 5 } }
           volumeMounts:
             - { name: data, mountPath: /var/lib/synod }
-            - { name: config, mountPath: /etc/synod/node.toml, subPath: node.toml }
+            - { name: config, mountPath: /etc/synod/config }
             - { name: keys, mountPath: /etc/synod/keys }
+            - { name: bucket, mountPath: /etc/synod/bucket }
+            - { name: own, mountPath: /etc/synod/own/tls.crt, subPathExpr: $(SYNOD_NODE).pem }
+            - { name: own, mountPath: /etc/synod/own/tls.key, subPathExpr: $(SYNOD_NODE)-key.pem }
       volumes:
         - name: config
           configMap: { name: synod }
         - name: keys
+          secret:
+            secretName: synod-keys
+            defaultMode: 0440
+            items:
+              - { key: tokens.toml, path: tokens.toml }
+              - { key: ca.pem, path: ca.pem }
+              - { key: http.pem, path: http.pem }
+              - { key: http-key.pem, path: http-key.pem }
+        - name: bucket
+          secret: { secretName: synod-backup, optional: true, items: [{ key: AUTHORITY, path: ca.pem }] }
+        - name: own
           secret: { secretName: synod-keys, defaultMode: 0440 }
   volumeClaimTemplates:
     - metadata:

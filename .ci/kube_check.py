@@ -1,0 +1,200 @@
+"""Applies the Helm chart to a real API server and scheduler, and runs the commands of its pods as local processes.
+
+    kube_check.py            needs etcd, the servers of Kubernetes, kubectl, helm, minio, synod and shop on the PATH
+    kube_check.py --write    only renders deploy/kubernetes again, and needs only helm
+"""
+
+import json
+import re
+import socket
+import sys
+from pathlib import Path
+
+from kube_cluster import MACHINES, ControlPlane, LocalPod
+from s3_store import Store
+from sandbox import Sandbox, request, sandbox
+
+DEPLOY = Path(__file__).resolve().parent.parent / "deploy"
+SHOP = "shop deploy/helm -f deploy/helm/examples/shop.yaml"
+# Fewer processes, and timeouts for a machine that runs them all.
+SMALL_SHOP = f"{SHOP} --set services.gateway.replicas=1" + "".join(
+    f",services.{service}.{key}=1" for service in ("stock", "payment") for key in ("replicas", "poolFounders")
+)
+TIMEOUTS = {"SYNOD_RAFT_ELECTION_TIMEOUT_MS": "2000", "SYNOD_RAFT_HEARTBEAT_MS": "400"}
+HEAD = """#   kubectl apply -f deploy/kubernetes/{0}.yaml
+#
+# docs/operations/kubernetes.md has the further steps. `python3 .ci/kube_check.py --write` generates this file from
+# deploy/helm/examples/{0}.yaml.
+"""
+
+
+def render(box: Sandbox) -> None:
+    for name in ("shop", "synod"):
+        values, file = f"deploy/helm/examples/{name}.yaml", DEPLOY / f"kubernetes/{name}.yaml"
+        comment = "".join(re.findall(r"(?m)^#.*\n", (box.folder / values).read_text()))
+        objects = re.sub(r"(?m)^(# Source: .*)?\n", "", box.run(f"helm template {name} deploy/helm -f {values}"))
+        text = comment + HEAD.format(name) + objects
+        if "--write" in sys.argv:
+            file.write_text(text)
+        assert file.read_text() == text, f"{file.name} is not the chart's output: run this script with --write"
+    for change, cause in [
+        ("node.image=", "set node.image"),
+        ("services.orders.replicas=2", "fewer than its 3 founders"),
+        ("services.stock.replica=4", "there is no key replica"),
+        ("voters.service=order", "gateway, orders"),
+        ("restore.from=s3://a/b --is-upgrade", "only for `helm install`"),
+    ]:
+        box.refuses(f"helm template {SHOP} --set {change}", cause)
+    assert "kind: PodMonitor" in box.run(f"helm template {SHOP} --set monitoring.podMonitor=true,https=true")
+
+
+def follow(box: Sandbox, name: str) -> None:
+    """Runs the commands at the top of a manifest."""
+    box.run(["bash", "-ec", "\n".join(re.findall(r"(?m)^#   (.*)", (DEPLOY / f"kubernetes/{name}.yaml").read_text()))])
+
+
+def check_spread(pods: dict[str, LocalPod]) -> None:
+    for service in {it.labels.get("service") for it in pods.values()}:
+        machines = [it.spec["nodeName"] for it in pods.values() if it.labels.get("service") == service]
+        assert len(set(machines)) == len(machines), (service, machines)
+        assert len({MACHINES[it] for it in machines}) == min(len(machines), 3), (service, machines)
+
+
+def start(box: Sandbox, pods: dict[str, LocalPod]) -> None:
+    for pod, command in [(pod, pod.prepare()) for pod in pods.values()]:
+        box.start(pod.name, command, **pod.env, **TIMEOUTS)
+    for name, pod in pods.items():
+        for probe in ("startupProbe", "readinessProbe", "livenessProbe"):
+            box.until(f"the {probe} of {name}", lambda: pod.answers(pod.container[probe]["httpGet"]))
+        app = pod.labels["app"]
+        metrics = pod.container["livenessProbe"]["httpGet"] | {"path": "/metrics"}
+        box.until("metrics", lambda: pod.answers(metrics, pod.secret(f"{app}-monitor", {})["token"]))
+        files = {it.name: it.read_text() for it in (pod.root / "etc").rglob("*") if it.is_file()}
+        assert {it for it in files if "PRIVATE KEY" in files[it]} - {"http-key.pem"} == {"tls.key"}, list(files)
+        assert (box.folder / f"{app}-keys/operator.token").read_text().strip() not in json.dumps([files, pod.env])
+        assert pod.env["SYNOD_ZONE"] == MACHINES[pod.spec["nodeName"]]
+
+
+def add_issuer(box: Sandbox) -> None:
+    """A second authority, in place of cert-manager's. Its pods and the others trust each other."""
+    box.run("openssl req -x509 -newkey rsa:2048 -nodes -days 365 -subj /CN=issuer -keyout issuer.key -out issuer.pem")
+    files = [box.folder / "issuer.pem", box.folder / "synod-keys/secrets/synod-keys/ca.pem"]
+    both = "".join(it.read_text() for it in files)
+    for file in files:
+        file.write_text(both)
+    box.run("deploy/helm/create-keys synod")
+
+
+def plain_nodes(box: Sandbox, plane: ControlPlane) -> None:
+    plane.add_namespace("plain")
+    follow(box, "synod")
+    add_issuer(box)
+    pods = plane.scheduled("synod", 3)
+    check_spread(pods)
+    # Commands in a pod ask localhost.
+    with socket.create_server(("127.0.0.1", 0)) as probe:
+        first, port = pods["synod-0"], probe.getsockname()[1]
+    first.moved = {"0.0.0.0:8080": f"127.0.0.1:{port}"}
+    start(box, pods)
+    for name in pods:
+        plane.ask(f"PATCH /api/v1/~/pods/{name}/status", {"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}})
+    budget = "GET /apis/policy/v1/~/poddisruptionbudgets/synod"
+    box.until("a budget of one pod", lambda: plane.ask(budget)["status"]["disruptionsAllowed"] == 1)
+
+    # A fourth node, whose key comes from cert-manager.
+    more = "--set node.replicas=4,certManager.issuer=issuer"
+    box.run("kubectl apply -f -", box.run(f"helm template synod deploy/helm -f deploy/helm/examples/synod.yaml {more}"))
+    pods = plane.scheduled("synod", 4)
+    check_spread(pods)
+    fourth = pods["synod-3"]
+    assert any("csi" in it for it in fourth.spec["volumes"])
+    start(box, {"synod-3": fourth})
+    env = first.env | {"SYNOD_TOKEN": (box.folder / "synod-keys/operator.token").read_text()}
+    options = f"--addr https://localhost:{port} --ca {env['SYNOD_HTTP_CERTIFICATE']}"
+    box.succeeds(f"synod member add synod-3 {options}", **env)
+    # `synod status` asks the other pods by this name, which has no DNS here.
+    advertised = next(it["value"] for it in fourth.container["env"] if it["name"] == "SYNOD_LISTEN_ADVERTISE")
+    host = fourth.expanded(advertised).removesuffix(":7400")
+    assert "does match" in box.run(f"openssl x509 -noout -checkhost {host} -in {fourth.env['SYNOD_HTTP_CERTIFICATE']}")
+    box.kill(*pods)
+
+
+def add_secrets(plane: ControlPlane, store: Store, **more: str) -> None:
+    plane.box.run("deploy/helm/create-keys shop")
+    data = store.env | {"AUTHORITY": store.authority.read_text(), "AWS_CA_BUNDLE": "/etc/synod/bucket/ca.pem"} | more
+    plane.ask("POST /api/v1/~/secrets", {"metadata": {"name": "shop-backup"}, "stringData": data})
+
+
+def call(box: Sandbox, pods: dict[str, LocalPod], line: str) -> bytes:
+    def answer() -> list[bytes]:
+        status, body, _ = request(f"{pods['gateway-0'].host}:8000", line)
+        return [body] if status == 200 else []
+
+    return box.until(line, answer)[0]
+
+
+def whole_shop(box: Sandbox, plane: ControlPlane) -> None:
+    plane.add_namespace("whole")
+    follow(box, "shop")
+    pods = plane.scheduled("shop", 12)
+    check_spread(pods)
+    for pod in pods.values():
+        pod.prepare()
+    assert len({pods[it].env["SYNOD_ZONE"] for it in json.loads(pods["orders-0"].env["SYNOD_MEMBERS_VOTERS"])}) == 3
+
+
+def small_shop(box: Sandbox, plane: ControlPlane, store: Store) -> None:
+    """Sells two pieces, and takes a backup."""
+    plane.add_namespace("first")
+    add_secrets(plane, store, SYNOD_BACKUP_DIRECTORY="s3://backups/first")
+    box.run(f"helm install {SMALL_SHOP}")
+    pods = plane.scheduled("shop", 7)
+    start(box, pods)
+    voter = pods["orders-0"]
+    for path in ("stock/batch_init/1/100/10", "payment/batch_init/1/1000", "orders/batch_init/1/1/1/10", "orders/checkout/0"):
+        call(box, pods, f"POST /{path}")
+    box.until("a scheduled backup", lambda: store.keys("first/orders-"))
+    token = (box.folder / "shop-keys/operator.token").read_text()
+    box.succeeds(f"synod backup s3://backups/sold --all --addr {voter.host}:8080", **voter.env, SYNOD_TOKEN=token)
+    box.kill(*pods)
+
+
+def restore(box: Sandbox, plane: ControlPlane, store: Store) -> None:
+    plane.add_namespace("second")
+    add_secrets(plane, store)
+    upgrade = "helm upgrade shop deploy/helm --reuse-values --set restore.from= --set backup.url=s3://backups/second"
+    box.run(f"helm install {SMALL_SHOP} --set spread.zones=DoNotSchedule,restore.from=s3://backups/sold")
+    jobs = plane.scheduled("shop-restore", 6)
+    assert plane.objects("/api/v1/~/pods").keys() == jobs.keys()
+    box.refuses(upgrade, "has not succeeded")
+    for name, job in jobs.items():
+        command = job.prepare()
+        box.run(command, **job.env)
+        plane.ask(f"PATCH /api/v1/~/pods/{name}/status", {"status": {"phase": "Succeeded"}})
+    box.until("the jobs", lambda: all(it["status"].get("succeeded") for it in plane.objects("/apis/batch/v1/~/jobs").values()))
+    box.run(upgrade)
+    pods = plane.scheduled("shop", 7)
+    check_spread(pods)
+    start(box, pods)
+    assert json.loads(call(box, pods, "GET /stock/find/0"))["stock"] == 98
+    assert json.loads(call(box, pods, "GET /payment/find_user/0"))["credit"] == 980
+
+
+def main() -> None:
+    with sandbox() as box:
+        (box.folder / "deploy").symlink_to(DEPLOY)
+        render(box)
+        if "--write" in sys.argv:
+            return
+        plane = ControlPlane(box)
+        plain_nodes(box, plane)
+        print("the plain nodes passed", flush=True)
+        store = Store(box)
+        whole_shop(box, plane)
+        small_shop(box, plane, store)
+        print("the shop passed", flush=True)
+        restore(box, plane, store)
+        print("its restore passed")
+
+
+main()

@@ -1,0 +1,105 @@
+{{/* The parts that nodes and restore jobs share. `root` is the chart's context, and `it` an entry of synod.services. */}}
+
+{{/* Also takes the `labels` of the pods that it spreads. */}}
+{{- define "synod.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 7400
+  runAsGroup: 7400
+  fsGroup: 7400
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+{{- if .root.Values.spread.machines }}
+affinity:
+  podAntiAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector:
+          matchLabels: {{ toJson .labels }}
+{{- end }}
+topologySpreadConstraints:
+  - topologyKey: topology.kubernetes.io/zone
+    maxSkew: 1
+    whenUnsatisfiable: {{ .root.Values.spread.zones }}
+    labelSelector:
+      matchLabels: {{ toJson .labels }}
+{{- range $key, $value := pick .it "nodeSelector" "tolerations" "imagePullSecrets" }}
+{{- if $value }}
+{{ $key }}: {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "synod.container" -}}
+image: {{ quote .image }}
+resources: {{ toJson .resources }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+{{- end }}
+
+{{/* The variables that follow SYNOD_NODE. */}}
+{{- define "synod.env" -}}
+{{- $values := .root.Values -}}
+{{- $name := .root.Release.Name -}}
+{{- $voters := $values.voters.service | default $name -}}
+{{- /* A short name could resolve in a public top-level domain. */ -}}
+{{- $domain := printf ".%s-peers.$(POD_NAMESPACE).svc.%s:7400" $name $values.clusterDomain -}}
+- { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+- { name: SYNOD_ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
+- { name: SYNOD_CLUSTER, value: {{ $values.cluster | default $name | quote }} }
+- { name: SYNOD_DIRECTORY, value: /var/lib/synod/data }
+- { name: TMPDIR, value: /var/lib/synod }
+- { name: SYNOD_JOIN, value: {{ include "synod.pods" (list $voters $values.voters.count $domain) }} }
+- { name: SYNOD_LISTEN_ADVERTISE, value: "$(SYNOD_NODE){{ $domain }}" }
+- { name: SYNOD_LISTEN_QUIC, value: "0.0.0.0:7400" }
+- { name: SYNOD_LISTEN_HTTP, value: "0.0.0.0:8080" }
+- { name: SYNOD_TLS_AUTHORITY, value: /etc/synod/{{ if $values.certManager.issuer }}own/ca.crt{{ else }}keys/ca.pem{{ end }} }
+- { name: SYNOD_TLS_CERTIFICATE, value: /etc/synod/own/tls.crt }
+- { name: SYNOD_TLS_KEY, value: /etc/synod/own/tls.key }
+- { name: SYNOD_HTTP_TOKENS, value: /etc/synod/keys/tokens.toml }
+{{- if $values.https }}
+- { name: SYNOD_HTTP_CERTIFICATE, value: /etc/synod/keys/http.pem }
+- { name: SYNOD_HTTP_KEY, value: /etc/synod/keys/http-key.pem }
+{{- else }}
+- { name: SYNOD_HTTP_ALLOW_CLEAR_TEXT, value: "true" }
+{{- end }}
+{{- if .it.app }}
+- { name: SYNOD_LISTEN_APP, value: "0.0.0.0:8000" }
+- { name: SYNOD_REGISTRY_ADDRESS, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+{{- end }}
+{{- if .it.poolFounders }}
+- { name: SYNOD_POOL_FOUNDERS, value: {{ include "synod.pods" (list .it.name .it.poolFounders "") }} }
+{{- end }}
+{{- if .it.votes }}
+- { name: SYNOD_MEMBERS_VOTERS, value: {{ include "synod.pods" (list $voters $values.voters.count "") }} }
+- { name: SYNOD_BACKUP_INTERVAL_MS, value: "{{ int64 $values.backup.intervalMs }}" }
+- { name: SYNOD_BACKUP_KEEP, value: "{{ int64 $values.backup.keep }}" }
+{{- with $values.backup.url }}
+{{- if not (hasPrefix "s3://" .) }}{{ fail "backup.url has to begin with s3://" }}{{ end }}
+- { name: SYNOD_BACKUP_DIRECTORY, value: {{ quote . }} }
+{{- end }}
+{{- end }}
+{{- range .it.env }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* A private authority of the bucket. The secret's other keys stay out of the volume. */}}
+{{- define "synod.bucketVolume" -}}
+- name: bucket
+  secret: { secretName: {{ .Release.Name }}-backup, optional: true, items: [{ key: AUTHORITY, path: ca.pem }] }
+{{- end }}
+
+{{- define "synod.claim" -}}
+accessModes: [ReadWriteOnce]
+resources:
+  requests: { storage: {{ .storage }} }
+{{- with .storageClass }}
+storageClassName: {{ quote . }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,63 @@
+{{- $name := .Release.Name }}
+{{- if and .Values.restore.from .Release.IsUpgrade }}
+{{- fail "restore.from is only for `helm install`, because a restore needs a new cluster: set it to an empty text" }}
+{{- end }}
+{{- range $it := include "synod.services" . | fromJson }}
+{{- range until (int $it.founders) }}
+{{- $pod := printf "%s-%d" $it.name . }}
+{{- $labels := dict "app" (printf "%s-restore" $name) "service" $it.name }}
+{{- if not $.Values.restore.from }}
+{{- with lookup "batch/v1" "Job" $.Release.Namespace (printf "restore-%s" $pod) }}
+{{- if not .status.succeeded }}
+{{- fail (printf "the job restore-%s has not succeeded, so its node would start empty: wait for it, or read its log" $pod) }}
+{{- end }}
+{{- end }}
+{{- else }}
+---
+# The StatefulSet finds this claim by its name.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: data-{{ $pod }}
+  labels: {{ toJson $it.labels }}
+  annotations: { helm.sh/resource-policy: keep }
+spec:
+  {{- include "synod.claim" $it | nindent 2 }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: restore-{{ $pod }}
+spec:
+  backoffLimit: 3
+  template:
+    metadata:
+      labels: {{ toJson $labels }}
+      # A sidecar would keep the job from ending.
+      annotations: { sidecar.istio.io/inject: "false", linkerd.io/inject: disabled }
+    spec:
+      # Spread like the nodes, because a volume may stay on the machine or in the zone of its first pod.
+      {{- include "synod.pod" (dict "root" $ "it" $it "labels" $labels) | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: restore
+          {{- include "synod.container" $it | nindent 10 }}
+          args: {{ concat (list "restore" $.Values.restore.from "--partly" "--config" (printf "/etc/synod/config/%s.toml" $it.name)) $.Values.restore.args | toStrings | toJson }}
+          envFrom:
+            - secretRef: { name: {{ $name }}-backup }
+          env:
+            - { name: SYNOD_NODE, value: {{ $pod }} }
+            {{- include "synod.env" (dict "root" $ "it" $it) | nindent 12 }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/synod }
+            - { name: config, mountPath: /etc/synod/config }
+            - { name: bucket, mountPath: /etc/synod/bucket }
+      volumes:
+        - name: data
+          persistentVolumeClaim: { claimName: data-{{ $pod }} }
+        - name: config
+          configMap: { name: {{ $name }} }
+        {{- include "synod.bucketVolume" $ | nindent 8 }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,76 @@
+# docs/operations/kubernetes.md has the steps. NAME stands for the name of the release.
+
+# The name in the certificates. Default: NAME.
+cluster: ""
+clusterDomain: cluster.local
+
+# Without services, there is one StatefulSet called NAME. Otherwise each entry is a StatefulSet, and overrides keys of `node`.
+# Pods are named after their service, so give such a release a namespace of its own.
+services: {}
+
+node:
+  # Required. Its entry point is your program, or synod.
+  image: ""
+  # Arguments before --config, such as [node] or [--service, orders].
+  args: []
+  replicas: 3
+  # The number of pods that found the service's own pool of shards. Never change it later.
+  poolFounders: 0
+  # The node's file, in TOML. The chart sets names, addresses, keys and the directory. Pods read it when they start.
+  config: ""
+  # Further variables, as in a container.
+  env: []
+  # Whether the program has routes of its own, on port 8000.
+  app: true
+  # Ports that get a Service and pass the network policy: app (as port 80) and operator (8080).
+  expose: [app]
+  resources:
+    requests: { cpu: 250m, memory: 1Gi }
+    limits: { memory: 1Gi }
+  storage: 10Gi
+  storageClass: ""
+  nodeSelector: {}
+  tolerations: []
+  imagePullSecrets: []
+
+# The first pods of one service found the cluster, so a rollout stops one voter at a time. Never change this later.
+voters:
+  service: ""
+  count: 3
+
+spread:
+  # Each pod of a service needs a machine of its own. Turn it off only for a trial.
+  machines: true
+  # DoNotSchedule enforces an even spread over zones, and needs a zone on every machine.
+  zones: ScheduleAnyway
+
+# With an issuer, cert-manager's csi-driver creates and renews each pod's key. Otherwise keys come from create-keys.
+certManager:
+  issuer: ""
+  kind: Issuer
+  group: cert-manager.io
+
+# TLS on port 8080, with http.pem and http-key.pem of the secret NAME-keys.
+https: false
+# Admits only the cluster's pods, Prometheus, and callers of exposed ports.
+networkPolicy: true
+
+monitoring:
+  # The namespace of Prometheus.
+  namespace: monitoring
+  # Creates a PodMonitor with these labels, for the Prometheus operator. Pods always have prometheus.io annotations.
+  podMonitor: false
+  labels: {}
+
+# Each pod of the voters' service writes backups. The secret NAME-backup has the variables for the bucket.
+backup:
+  # Such as s3://backups/shop. SYNOD_BACKUP_DIRECTORY in that secret does the same.
+  url: ""
+  intervalMs: 3600000
+  keep: 24
+
+restore:
+  # The URL of one backup. While it is set, jobs fill new volumes and no node runs.
+  from: ""
+  # Such as [--floor, "2199023255552"].
+  args: []
