@@ -224,7 +224,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A certificate of {{ $labels.instance }} ({{ $labels.purpose }}) ends in {{ $value | humanizeDuration }}"
-          action: "Replace the files. Then send the node SIGUSR1, or restart it if the purpose is http, http_clients or redis."
+          action: "Replace the files. The node reads them within seconds."
 
       - alert: SynodBackupOld
         expr: time() - synod_backup_last_success_timestamp_seconds > 2 * synod_backup_interval_seconds

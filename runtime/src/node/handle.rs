@@ -114,6 +114,10 @@ impl Node {
                     gauges
                         .upgrade_unfinished
                         .set((system.core.greetings.level() < FormatLevel::LATEST).into());
+                    // A simulated node has no certificates, and its metrics must depend only on the seed.
+                    if system.metrics().certificates().is_some() {
+                        gauges.measure_memory();
+                    }
                     gauges.measure(&system.core.links, drivers.is_some().then_some(&**directory));
                 }
             })
@@ -236,6 +240,11 @@ impl Node {
         self.inner.services.problems().await
     }
 
+    /// The same by a time limit. After it, the problems of a few seconds ago, or one that says that they are unknown.
+    pub(crate) async fn problems_within(&self, limit: Duration) -> Vec<Problem> {
+        self.inner.services.problems_within(limit).await
+    }
+
     /// The [`Service::status`] of each service that has one and answers in time, by name.
     #[boxed]
     pub async fn statuses(&self) -> BTreeMap<String, serde_json::Value> {
@@ -250,6 +259,11 @@ impl Node {
     /// What runs protocols here; `None` on a node without a directory.
     pub(crate) fn drivers(&self) -> Option<&Drivers> {
         self.inner.drivers.as_ref()
+    }
+
+    /// Whether this start found no log, or a damaged one.
+    pub(crate) fn is_disk_new(&self) -> bool {
+        self.drivers().is_some_and(|drivers| drivers.is_disk_new)
     }
 
     /// What runs protocols that keep nothing on a node without a directory.

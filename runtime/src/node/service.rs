@@ -17,6 +17,8 @@ use crate::node::health::{Problem, ProblemKind};
 
 /// How long a service may take to report its problems or its status.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long the last problems stand in for those of a slow service.
+const PROBLEMS_AGE_MAX: Duration = Duration::from_secs(8);
 
 /// Something that a node runs until the node ends. [`Node::add_service`](crate::Node::add_service) takes it, and
 /// [`Node::service`](crate::Node::service) finds it by its type.
@@ -37,6 +39,8 @@ pub trait Service: Any + Send + Sync {
     }
 
     /// Why the node is not ready for requests, if this service is the reason. Probes ask often, so answer from what the service knows.
+    ///
+    /// The reason is also one of the node's problems, unless its kind is [`ProblemKind::CopyBehind`].
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         Box::pin(ready(Ok(())))
     }
@@ -126,6 +130,8 @@ pub(super) struct Services(Mutex<State>);
 struct State {
     services: Vec<Arc<dyn Service>>,
     has_ended: bool,
+    /// The result of the last call for problems, and when it ended.
+    problems: Option<(Instant, Vec<Problem>)>,
 }
 
 impl Services {
@@ -151,10 +157,18 @@ impl Services {
     }
 
     pub(super) async fn readiness(&self) -> Result<(), Problem> {
+        let mut lag = Ok(());
         for service in self.all() {
-            timeout(REPORT_TIMEOUT, service.readiness()).await.map_err(|_late| silent())??;
+            match timeout(REPORT_TIMEOUT, service.readiness())
+                .await
+                .map_err(|_late| Problem::late_report())?
+            {
+                // A later service may know the cause.
+                Err(problem) if problem.kind == ProblemKind::CopyBehind => lag = lag.and(Err(problem)),
+                other => other?,
+            }
         }
-        Ok(())
+        lag
     }
 
     pub(super) async fn serving(&self) -> Result<Serving, Problem> {
@@ -162,7 +176,7 @@ impl Services {
             [ProblemKind::CopyBehind, ProblemKind::DiskHung, ProblemKind::DiskFull];
         let mut highest = Serving::Neutral;
         for service in self.all() {
-            match timeout(REPORT_TIMEOUT, service.serving()).await.map_err(|_late| silent())? {
+            match timeout(REPORT_TIMEOUT, service.serving()).await.map_err(|_late| Problem::late_report())? {
                 Err(problem) if OWN_COPY.contains(&problem.kind) => {}
                 other => highest = highest.max(other?),
             }
@@ -174,13 +188,28 @@ impl Services {
         let report = |service: Arc<dyn Service>| async move {
             let both = timeout(REPORT_TIMEOUT, join(service.readiness(), service.problems())).await;
             both.map_or_else(
-                |_late| vec![silent()],
-                |(ready, others)| ready.err().into_iter().chain(others).collect(),
+                |_late| vec![Problem::late_report()],
+                |(ready, others)| {
+                    ready
+                        .err()
+                        .filter(|it| it.kind != ProblemKind::CopyBehind)
+                        .into_iter()
+                        .chain(others)
+                        .collect()
+                },
             )
         };
         let mut problems = join_all(self.all().into_iter().map(report)).await.concat();
         problems.dedup();
+        self.0.lock().problems = Some((Instant::now(), problems.clone()));
         problems
+    }
+
+    pub(super) async fn problems_within(&self, limit: Duration) -> Vec<Problem> {
+        timeout(limit, self.problems()).await.unwrap_or_else(|_late| {
+            let recent = self.0.lock().problems.clone().filter(|(at, _)| at.elapsed() < PROBLEMS_AGE_MAX);
+            recent.map_or_else(|| vec![Problem::late_report()], |(_, problems)| problems)
+        })
     }
 
     pub(super) async fn statuses(&self) -> BTreeMap<String, Value> {
@@ -196,8 +225,4 @@ impl Services {
         self.0.lock().has_ended = true;
         self.all().iter().for_each(|service| service.end());
     }
-}
-
-fn silent() -> Problem {
-    Problem::new("node", "a service did not report its state in time: the node may be overloaded")
 }

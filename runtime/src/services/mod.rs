@@ -5,6 +5,7 @@
 
 pub mod backup;
 pub mod caches;
+mod disk_monitor;
 pub mod entities;
 mod error;
 pub mod groups;
@@ -24,6 +25,7 @@ mod standard;
 mod state_machine;
 pub mod topics;
 pub mod transient;
+pub mod verdict;
 
 pub use crate::driver::Frozen;
 pub use crate::node::{Drain, Service};
