@@ -196,12 +196,19 @@ impl Versions {
             Conflicts::Siblings => {
                 let is_shared = |dot| other.siblings.iter().any(|it| it.dot == dot);
                 self.siblings.retain(|it| !other.clock.covers(it.dot) || is_shared(it.dot));
-                self.siblings.extend(other.siblings.iter().filter(|it| !self.clock.covers(it.dot)).cloned());
-                self.siblings.sort_by_key(|it| it.dot);
-                self.siblings.dedup_by_key(|it| it.dot);
+                // An older copy of a disk may have given one dot to two values. Both stay.
+                let is_live = |dot| !self.clock.covers(dot) || self.siblings.iter().any(|it| it.dot == dot);
+                let added = other.siblings.iter().filter(|it| is_live(it.dot) && !self.siblings.contains(it));
+                self.siblings.extend(added.cloned().collect::<Vec<_>>());
+                self.siblings.sort_by(|a, b| (a.dot, a.stamp, &a.value).cmp(&(b.dot, b.stamp, &b.value)));
+                self.siblings.dedup();
             }
             Conflicts::LastWriterWins => {
-                let last = self.siblings.iter().chain(&other.siblings).max_by_key(|it| (it.stamp, it.dot));
+                let last = self
+                    .siblings
+                    .iter()
+                    .chain(&other.siblings)
+                    .max_by_key(|it| (it.stamp, it.dot, &it.value));
                 self.siblings = last.cloned().into_iter().collect();
             }
         }

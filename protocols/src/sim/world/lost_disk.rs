@@ -44,6 +44,24 @@ impl<P: Subject, A: Application> World<P, A> {
         }
     }
 
+    /// Restarts a node on another disk, or on an empty one, also in a healed world. Returns the disk that it had.
+    #[cfg(feature = "store")]
+    pub(crate) fn exchange_disk(
+        &mut self,
+        node: NodeId,
+        other: Option<(StoreId, Disk<P>)>,
+    ) -> Option<(StoreId, Disk<P>)> {
+        let (position, seed) = (self.position(node)?, self.rng.next_u64());
+        self.kill(position);
+        self.order(Fault::Restart(node));
+        let it = &mut self.nodes[position];
+        let empty =
+            || (StoreId(seed | 1), Disk::replacing(&it.disk, seed, crate::sim::disk::DiskConfig::calm()));
+        let (store, mut disk) = other.unwrap_or_else(empty);
+        disk.crash();
+        Some((std::mem::replace(&mut it.store, store), std::mem::replace(&mut it.disk, disk)))
+    }
+
     /// Every node as far as its disk matters; one that is dead, or whose disk has failed under it, as it would start.
     #[must_use]
     pub fn holders(&self) -> Vec<Holder<P>> {

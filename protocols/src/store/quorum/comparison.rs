@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::store::quorum::command::KeyPosition;
-use crate::store::quorum::merkle::{Subtree, digest_of};
+use crate::store::quorum::merkle::{DigestKind, Subtree};
 use crate::store::quorum::message::MessageBody;
 use crate::store::quorum::record::KeyRange;
 use crate::store::quorum::state::{Effects, QuorumStore};
@@ -61,6 +61,7 @@ impl QuorumStore {
         {
             self.counters.comparisons += 1;
             self.copied.insert(done.peer);
+            self.uncompared.remove(&done.peer);
             self.on_compared(done.peer, done.id, out);
             if self.meta.layout.is_moving() && self.missing_sources().is_empty() {
                 out.reached("store: a replica has copied its keys");
@@ -73,8 +74,14 @@ impl QuorumStore {
             self.last_compared = peer;
             self.due.remove(&peer);
             let todo = vec![ComparisonStep::Compare(Subtree::Root)];
-            self.comparison =
-                Some(TreeComparison { id: self.next_id(), peer, todo, open: BTreeMap::new(), merging: 0 });
+            self.comparison = Some(TreeComparison {
+                id: self.next_id(),
+                peer,
+                kind: DigestKind::Values,
+                todo,
+                open: BTreeMap::new(),
+                merging: 0,
+            });
         }
         while let Some(comparison) = &mut self.comparison
             && comparison.open.len() < STEPS_MAX
@@ -86,7 +93,14 @@ impl QuorumStore {
         }
     }
 
-    pub(super) fn on_compare(&mut self, from: NodeId, id: u64, subtree: Subtree, out: &mut Effects) {
+    pub(super) fn on_compare(
+        &mut self,
+        from: NodeId,
+        id: u64,
+        subtree: Subtree,
+        kind: DigestKind,
+        out: &mut Effects,
+    ) {
         if !self.is_holder {
             return self.send_early(from, MessageBody::NoHolder { id }, out);
         }
@@ -96,17 +110,17 @@ impl QuorumStore {
         // The copy begins when this epoch is durable here. So are all writes of earlier epochs then, and no further one is accepted.
         self.send(
             from,
-            MessageBody::Digests { id, digests: self.table.tree.children(subtree) },
+            MessageBody::Digests { id, digests: self.table.tree.children(subtree, kind), kind },
             self.meta_write,
             out,
         );
     }
 
-    pub(super) fn on_digests(&mut self, from: NodeId, id: u64, theirs: &[u64]) {
+    pub(super) fn on_digests(&mut self, from: NodeId, id: u64, theirs: &[u64], kind: DigestKind) {
         let Some(OpenStep { step: ComparisonStep::Compare(subtree), .. }) = self.close_step(from, id) else {
             return;
         };
-        let ours = self.table.tree.children(subtree);
+        let ours = self.table.tree.children(subtree, kind);
         let children = (0..=u8::MAX).zip(ours.iter().zip(theirs));
         let differing: Vec<u8> =
             children.filter(|(_, (ours, theirs))| ours != theirs && **theirs != 0).map(|it| it.0).collect();
@@ -127,6 +141,7 @@ impl QuorumStore {
             }
         };
         if let Some(comparison) = &mut self.comparison {
+            comparison.kind = kind;
             comparison.todo.extend(steps);
         }
     }
@@ -148,24 +163,25 @@ impl QuorumStore {
             range.upto = Some(rest.after.clone());
             comparison.todo.push(ComparisonStep::Pull(rest));
         }
-        let have = page.iter().map(|(key, versions)| digest_of(key, versions)).collect();
-        let (peer, body) = (comparison.peer, MessageBody::Pull { id, range: range.clone(), have });
+        let kind = comparison.kind;
+        let have = page.iter().map(|(key, versions)| kind.of(key, versions)).collect();
+        let (peer, body) = (comparison.peer, MessageBody::Pull { id, range: range.clone(), have, kind });
         *sent = Some((body.clone(), self.now));
         self.send_early(peer, body, out);
     }
 
     pub(super) fn on_pull(
         &mut self,
-        from: NodeId,
-        id: u64,
+        (from, id): (NodeId, u64),
         range: KeyRange,
         have: Vec<u64>,
+        kind: DigestKind,
         out: &mut Effects,
     ) {
         if !self.is_holder {
             self.send_early(from, MessageBody::NoHolder { id }, out);
         } else if self.scans.len() < SCANS_MAX && !self.table.is_backlogged() {
-            self.begin_scan(ScanPurpose::Serve { to: from, id, have }, range, out);
+            self.begin_scan(ScanPurpose::Serve { to: from, id, have, kind }, range, out);
         }
     }
 
@@ -173,12 +189,13 @@ impl QuorumStore {
         &mut self,
         (to, id): (NodeId, u64),
         mut have: Vec<u64>,
+        kind: DigestKind,
         page: Vec<(KeyPosition, Versions)>,
         last: Option<Bytes>,
         out: &mut Effects,
     ) {
         have.sort_unstable();
-        let missing = page.into_iter().filter(|(key, it)| have.binary_search(&digest_of(key, it)).is_err());
+        let missing = page.into_iter().filter(|(key, it)| have.binary_search(&kind.of(key, it)).is_err());
         let entries = missing.map(|(key, versions)| (key.key(), versions)).collect();
         self.send(to, MessageBody::Pulled { id, entries, last }, out.last_write(), out);
     }
@@ -225,6 +242,7 @@ impl QuorumStore {
     pub(super) fn on_no_holder(&mut self, from: NodeId, id: u64, out: &mut Effects) {
         if self.close_step(from, id).is_some() {
             self.abandon_comparison();
+            self.uncompared.remove(&from);
             self.sync_without(from, out);
         }
     }
@@ -255,7 +273,7 @@ impl QuorumStore {
         let mut sent = None;
         match &step {
             ComparisonStep::Compare(subtree) => {
-                let body = MessageBody::Compare { id, subtree: *subtree };
+                let body = MessageBody::Compare { id, subtree: *subtree, kind: DigestKind::Values };
                 sent = Some((body.clone(), self.now));
                 self.send_early(peer, body, out);
             }

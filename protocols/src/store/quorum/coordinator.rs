@@ -224,6 +224,8 @@ impl QuorumStore {
             Err(StoreRefusal::Value)
         } else if self.epoch() == 0 {
             Err(StoreRefusal::NoRing)
+        } else if self.is_lost(request.key.partition()) {
+            Err(StoreRefusal::TooFewReplicas { answered: 0, needed: 1, outcome: Outcome::NotExecuted })
         } else if self.requests.len() >= self.config.requests_max || self.request_bytes > REQUEST_BYTES_MAX {
             Err(StoreRefusal::Busy)
         } else {

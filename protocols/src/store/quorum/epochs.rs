@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use crate::store::quorum::layout::Layout;
 use crate::store::quorum::message::MessageBody;
 use crate::store::quorum::placement::ReplicaTable;
+use crate::store::quorum::record::Horizon;
+use crate::store::quorum::returning::Admission;
 use crate::store::quorum::state::{Effects, QuorumStore};
 use crate::store::quorum::status::StoreStatus;
 use crate::store::quorum::tasks::{RecordSweep, RequestPhase, ScanPurpose};
@@ -20,42 +22,27 @@ impl QuorumStore {
             return;
         }
         let was_holder = self.is_holder;
-        let has_missed_a_move = was_holder && layout.finished > self.epoch() + 1;
-        (self.meta.layout, self.meta.generation) = (layout, 0);
-        let since = self.own_entry().unwrap_or_default();
-        // While the node was out of the ring, tombstones went without it.
-        let rejoins = since > self.meta.since;
-        if rejoins {
-            self.meta.since = since;
-        }
-        let starts_anew = rejoins || self.own_entry().is_none() || self.meta.layout.accepts_older_copies;
-        self.meta.is_older_copy = (self.meta.is_older_copy || has_missed_a_move) && !starts_anew;
+        let epoch_before = self.epoch();
+        self.meta.has_handed_over |= was_holder && !self.is_member() && layout.finished == epoch_before + 1;
+        (self.meta.layout, self.meta.generation, self.meta.relayed) = (layout, 0, 0);
+        self.knows_horizon = false;
+        self.clean.clear();
+        self.check_layout(epoch_before);
         self.place();
-        if rejoins {
-            self.begin_load(out);
-        }
+        let has_joined = self.try_to_join(out);
         self.store_meta(out);
-        self.restart_work(was_holder && !rejoins, out);
-    }
-
-    /// No generation ends without a durable report of each holder. So one that is two behind has an older copy of its disk.
-    pub(super) fn check_generation(&mut self, generation: u64, out: &mut Effects) {
-        if self.is_holder && generation > self.meta.generation.saturating_add(1) {
-            self.meta.is_older_copy = true;
-            self.place();
-            self.store_meta(out);
-            self.restart_work(false, out);
-        }
+        self.restart_work(was_holder && !has_joined, out);
     }
 
     /// Ends the work in the background, and begins the requests again, after the layout or this node's part in it has changed.
-    fn restart_work(&mut self, was_holder: bool, out: &mut Effects) {
+    pub(super) fn restart_work(&mut self, was_holder: bool, out: &mut Effects) {
         self.scans.retain(|_, scan| matches!(scan.purpose, ScanPurpose::Load));
         (self.comparison, self.sweep) = (None, RecordSweep::default());
         self.copied.clear();
         self.candidates.clear();
         self.clean.clear();
         self.due = self.missing_sources();
+        self.due.extend(&self.uncompared);
         // The layout arrives before the requests that are sent again. It was decided elsewhere, so it need not be durable here.
         for peer in self.peers() {
             self.send_layout(peer, out);
@@ -84,10 +71,31 @@ impl QuorumStore {
     /// Derives the replicas and the peers from the layout.
     pub(super) fn place(&mut self) {
         self.replicas = ReplicaTable::new(&self.meta.layout, self.config.replication);
-        self.is_holder = self.own_entry().is_some() && !self.meta.is_older_copy;
+        self.assume_role();
         let heard = |peer| (peer, self.heard.get(&peer).copied().unwrap_or(self.now));
         self.heard = self.peers().into_iter().map(heard).collect();
         self.silent.retain(|peer| self.heard.contains_key(peer));
+        self.uncompared.retain(|peer| self.heard.contains_key(peer));
+    }
+
+    /// Derives whether this node's records count.
+    pub(super) fn assume_role(&mut self) {
+        self.is_holder = self.own_entry().is_some() && !self.meta.is_older_copy && !self.is_set_aside();
+        self.is_unused &= !self.is_holder;
+        if self.is_holder && !self.meta.layout.is_moving() && self.meta.horizon.is_none() {
+            self.meta.horizon = Some(Horizon(self.epoch(), self.meta.generation));
+        }
+    }
+
+    /// Joins the ring once the disk may, and notes when the node has caught up.
+    pub(super) fn follow_progress(&mut self, out: &mut Effects) {
+        if !self.is_holder && self.try_to_join(out) {
+            self.store_meta(out);
+            self.restart_work(false, out);
+        }
+        if !self.has_caught_up && self.is_holder && self.table.is_loaded() {
+            self.has_caught_up = self.uncompared.iter().all(|peer| self.is_down(*peer));
+        }
     }
 
     /// Lets the node with the earlier epoch get the later layout.
@@ -98,7 +106,7 @@ impl QuorumStore {
         if epoch < self.epoch() {
             self.send_layout(from, out);
         } else {
-            self.send_early(from, MessageBody::Report { is_clean: false }, out);
+            self.send_early(from, MessageBody::Report { is_clean: false, awaits_comparison: true }, out);
         }
     }
 
@@ -120,6 +128,12 @@ impl QuorumStore {
         let limit = SILENT_INTERVALS * self.config.report_interval;
         self.silent
             .extend(self.heard.iter().filter(|(_, at)| self.now.since(**at) > limit).map(|(peer, _)| peer));
+        for peer in self.peers() {
+            if self.is_down(peer) {
+                self.uncompared.insert(peer);
+                self.compared_by.remove(&peer);
+            }
+        }
     }
 
     /// The old replicas of the partitions for which this node has not copied from enough of them.
@@ -138,18 +152,22 @@ impl QuorumStore {
         let lacks_sources = self.replicas.iter().any(|(_, set)| set.is_blocked);
         let is_loaded = self.table.is_loaded();
         let has_handed_over = self.is_member() || hints == 0;
+        let (is_set_aside, is_excluded) =
+            (self.is_set_aside(), self.own_entry().is_some() && !self.is_holder);
+        let awaits_operator = || self.admission() == Admission::AwaitOperator && !lacks_sources;
+        let is_replicated = hints == 0 && self.peers().iter().all(|peer| self.compared_by.contains(peer));
         let mut status = StoreStatus {
             layout: self.meta.layout.clone(),
             disk: self.config.disk,
             is_loaded,
-            is_done: is_loaded
-                && waits_for.is_empty()
-                && !lacks_sources
-                && has_handed_over
-                && !self.meta.is_older_copy,
+            is_done: is_loaded && waits_for.is_empty() && !lacks_sources && has_handed_over && !is_excluded,
             waits_for,
             lacks_sources,
-            is_older_copy: self.meta.is_older_copy,
+            may_lack_writes: self.replicas.may_lack_writes(),
+            is_older_copy: if is_set_aside { awaits_operator() } else { is_excluded },
+            is_set_aside,
+            has_caught_up: self.has_caught_up && self.is_holder,
+            has_last_copy: self.is_eventual() && (is_set_aside || (self.is_holder && !is_replicated)),
             unreachable: self.peers().into_iter().filter(|peer| self.is_down(*peer)).collect(),
             hints,
             hint_bytes,
@@ -163,12 +181,6 @@ impl QuorumStore {
             status.bytes += summary.bytes;
         }
         status
-    }
-
-    /// The epoch in which this node joined with this disk, if it is a holder.
-    fn own_entry(&self) -> Option<u64> {
-        let is_own = |node, disk| (node, disk) == (self.config.id, self.config.disk);
-        self.meta.layout.holders().iter().find(|it| is_own(it.node, it.disk)).map(|it| it.since)
     }
 
     fn send_layout(&mut self, to: NodeId, out: &mut Effects) {

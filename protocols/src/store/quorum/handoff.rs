@@ -31,7 +31,11 @@ impl QuorumStore {
         }
         for (partition, set) in self.replicas.iter() {
             let can_go = !self.is_eventual() || set.new.iter().all(|node| !self.silent.contains(node));
-            if self.table.tree.partition(partition).records > 0 && !self.is_replica(partition) && can_go {
+            if self.table.tree.partition(partition).records > 0
+                && !self.is_replica(partition)
+                && can_go
+                && !self.is_lost(partition)
+            {
                 ranges.push(KeyRange::of_partition(partition));
             }
         }

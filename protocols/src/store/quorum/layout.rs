@@ -16,7 +16,7 @@ pub struct RingMember {
     pub disk: StoreId,
     /// Replicas of a key go to different zones while there are any. Empty if it does not matter.
     pub zone: String,
-    /// The epoch in which it joined; 0 in the first ring. It discards its records from before.
+    /// The epoch in which it joined; 0 in the first ring. Its records from before make it no source.
     pub(super) since: u64,
 }
 
@@ -55,18 +55,27 @@ impl Layout {
     /// Begins a move to these members, or gives a move in progress another target. That may be the earlier ring.
     ///
     /// The move does not wait for the nodes in `gone`, unless they are among `members`. Their records count as lost. The same holds for
-    /// the earlier disk of a member.
+    /// the earlier disk of a member. A disk of the earlier ring that returns before the move ends is a source again.
     #[must_use]
     pub fn begin(&self, members: impl IntoIterator<Item = RingMember>, gone: &[NodeId]) -> Self {
         let epoch = self.epoch + 1;
+        // After an accepted loss, writes have completed without a quorum of the earlier ring.
+        let sources = if self.accepts_loss { &[] } else { self.previous() };
         let members = by_node(members.into_iter().map(|member| {
-            let known = self.holders.iter().find(|it| (it.node, it.disk) == (member.node, member.disk));
+            let known = self
+                .holders
+                .iter()
+                .chain(sources)
+                .find(|it| (it.node, it.disk) == (member.node, member.disk));
             RingMember { since: known.map_or(epoch, |known| known.since), ..member }
         }));
         let leaving = self.holders.iter().filter(|holder| !gone.contains(&holder.node));
         let holders = by_node(members.iter().chain(leaving).cloned());
         let previous = self.previous.clone().unwrap_or_else(|| self.members.clone());
-        Self { epoch, members, previous: Some(previous), holders, accepts_older_copies: false, ..*self }
+        let next =
+            Self { epoch, members, previous: Some(previous), holders, accepts_older_copies: false, ..*self };
+        let loses_more = self.previous().iter().any(|it| self.has_records(it) && !next.has_records(it));
+        Self { accepts_loss: self.accepts_loss && !loses_more, ..next }
     }
 
     /// Lets a move go on with the replicas that are left, although completed writes may be missing from them.
@@ -117,19 +126,21 @@ impl Layout {
         self.previous.is_some()
     }
 
-    /// Whether [`Self::accept_loss`] was called for this move.
+    /// Whether [`Self::accept_loss`] was called for this move, and no further source was lost since.
     #[must_use]
     pub const fn accepts_loss(&self) -> bool {
         self.accepts_loss
     }
 
-    /// The ring from which keys move.
-    pub(super) fn previous(&self) -> &[RingMember] {
+    /// The ring from which keys move. Empty without a move.
+    #[must_use]
+    pub fn previous(&self) -> &[RingMember] {
         self.previous.as_deref().unwrap_or_default()
     }
 
     /// Whether a member of either ring still has its records.
-    pub(super) fn has_records(&self, member: &RingMember) -> bool {
+    #[must_use]
+    pub fn has_records(&self, member: &RingMember) -> bool {
         self.holders.iter().any(|it| (it.node, it.disk, it.since) == (member.node, member.disk, member.since))
     }
 }

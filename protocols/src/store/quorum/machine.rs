@@ -101,7 +101,9 @@ impl QuorumStore {
         let commands = std::mem::take(commands);
         self.lifecycle = StoreLifecycle::Open;
         self.meta = if let Some(StoreRecord::Meta(meta)) = record { meta } else { StoreMeta::default() };
+        self.is_unused = self.epoch() == 0;
         self.place();
+        self.uncompared.extend(self.peers());
         self.due.extend(self.peers());
         self.next_report = self.now;
         self.next_repair = self.now.after(self.config.repair_interval);
@@ -147,14 +149,25 @@ impl QuorumStore {
 
     fn on_message(&mut self, from: NodeId, message: Message, out: &mut Effects) {
         self.hear_from(from);
-        let Message { epoch, generation, floor, body } = message;
+        let Message { epoch, generation, floor, mut body, horizon, relayed } = message;
+        if let MessageBody::Layout(layout) = &mut body {
+            self.adopt(std::mem::take(layout), out);
+        }
         let is_current = epoch == self.epoch();
         if is_current {
+            if self.is_behind(horizon, self.meta.horizon) {
+                // The sender is an older copy, and finds that out from the next report.
+                return;
+            }
             self.check_generation(generation, out);
+            if let Some(horizon) = horizon {
+                self.check_horizon(horizon, out);
+            }
+            self.note_relay(relayed, out);
             self.raise(generation, floor, out);
         }
         match body {
-            MessageBody::Layout(layout) => self.adopt(*layout, out),
+            MessageBody::Layout(_) => {}
             // A forwarded write is a request of its own at the replica, in the replica's epoch.
             MessageBody::Forward { id, ticket, key, write, options } => {
                 if self.tickets.remove(&ticket).is_some() {
@@ -173,9 +186,9 @@ impl QuorumStore {
             MessageBody::Stored { id } => {
                 self.on_answer(id, ReplicaAnswer { from, digest: 0, ticket: None }, None, out);
             }
-            MessageBody::Compare { id, subtree } => self.on_compare(from, id, subtree, out),
-            MessageBody::Digests { id, digests } => self.on_digests(from, id, &digests),
-            MessageBody::Pull { id, range, have } => self.on_pull(from, id, range, have, out),
+            MessageBody::Compare { id, subtree, kind } => self.on_compare(from, id, subtree, kind, out),
+            MessageBody::Digests { id, digests, kind } => self.on_digests(from, id, &digests, kind),
+            MessageBody::Pull { id, range, have, kind } => self.on_pull((from, id), range, have, kind, out),
             MessageBody::Pulled { id, entries, last } => self.on_pulled(from, id, entries, last, out),
             MessageBody::Sync { id, timeout } => self.begin_sync(SyncOrigin::Peer(from, id), timeout, out),
             MessageBody::Synced { id, missed } => self.on_synced(from, id, missed, out),
@@ -184,7 +197,12 @@ impl QuorumStore {
                 self.on_step_refused(from, id);
             }
             MessageBody::NoHolder { id } => self.on_no_holder(from, id, out),
-            MessageBody::Report { is_clean } => self.on_report(from, generation, is_clean, out),
+            MessageBody::Report { is_clean, awaits_comparison } => {
+                self.compared_by.remove(&from);
+                self.compared_by
+                    .extend((!awaits_comparison && self.heard.contains_key(&from)).then_some(from));
+                self.on_report(from, generation, is_clean, out);
+            }
             MessageBody::Collect { tombstones } => self.on_collect(tombstones, out),
         }
     }
@@ -217,9 +235,15 @@ impl QuorumStore {
                 let message = first.remove();
                 self.on_message(self.config.id, message, out);
             } else {
+                self.follow_progress(out);
                 self.continue_comparison(out);
                 self.continue_sweep(out);
-                if self.loopback.first_key_value().is_none_or(|((after, _), _)| *after > self.table.durable) {
+                if self.table.ready.is_empty()
+                    && self
+                        .loopback
+                        .first_key_value()
+                        .is_none_or(|((after, _), _)| *after > self.table.durable)
+                {
                     return self.table.evict(self.config.cache_bytes_max);
                 }
             }

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::store::context::Context;
 use crate::store::quorum::command::{KeyWrite, RequestOptions, StoreRefusal};
 use crate::store::quorum::layout::Layout;
-use crate::store::quorum::merkle::Subtree;
-use crate::store::quorum::record::KeyRange;
+use crate::store::quorum::merkle::{DigestKind, Subtree};
+use crate::store::quorum::record::{Horizon, KeyRange};
 use crate::store::version::{Stamp, Versions};
 use crate::types::NodeId;
 
@@ -20,6 +20,11 @@ pub struct Message {
     pub(super) generation: u64,
     pub(super) floor: Stamp,
     pub(super) body: MessageBody,
+    /// Only a holder sends one.
+    #[serde(default)]
+    pub(super) horizon: Option<Horizon>,
+    #[serde(default)]
+    pub(super) relayed: u64,
 }
 
 /// An `id` is chosen by the node that asks, and repeated in the answer.
@@ -62,16 +67,22 @@ pub(super) enum MessageBody {
     Compare {
         id: u64,
         subtree: Subtree,
+        #[serde(default)]
+        kind: DigestKind,
     },
     Digests {
         id: u64,
         digests: Vec<u64>,
+        #[serde(default)]
+        kind: DigestKind,
     },
     /// Asks for the first keys of a range, except those with these digests.
     Pull {
         id: u64,
         range: KeyRange,
         have: Vec<u64>,
+        #[serde(default)]
+        kind: DigestKind,
     },
     /// `last` is the stored key at which the page ends, if the range goes on.
     Pulled {
@@ -99,6 +110,9 @@ pub(super) enum MessageBody {
     /// The sender is alive. It is clean if it has no hints, and no requests from earlier generations.
     Report {
         is_clean: bool,
+        /// Whether it has yet to fetch the writes that it missed from the receiver.
+        #[serde(default)]
+        awaits_comparison: bool,
     },
     /// Tombstones that may go, with their digests.
     Collect {

@@ -18,6 +18,7 @@ mod placement;
 mod quorums;
 mod record;
 mod replica;
+mod returning;
 mod scan;
 #[cfg(feature = "sim")]
 pub mod simulation;

@@ -26,6 +26,12 @@ impl QuorumStore {
         self.is_replica(key.partition()) && is_target && self.has_space && !self.table.is_backlogged()
     }
 
+    /// Whether this node keeps a record of the key's writes that it numbers, as a replica or as a stand-in.
+    pub(super) fn keeps_writes_of(&self, key: &KeyPosition) -> bool {
+        let stands_in = self.is_eventual() && self.is_member() && !self.table.is_backlogged();
+        self.numbers_writes_of(key) || (stands_in && self.has_room_for(key))
+    }
+
     /// Decides for how many answers a write waits before it gets its dot.
     pub(super) fn plan_write(&mut self, id: u64, request: &mut KeyRequest, out: &mut Effects) {
         if let Some(KeyWrite { context: Some(context), wall, .. }) = &mut request.write {
@@ -59,7 +65,11 @@ impl QuorumStore {
             let has_all = set.new.iter().chain(&set.old).all(|node| request.has_answer_of(*node));
             request.actor_check = if has_all { ActorCheck::Complete } else { ActorCheck::Incomplete };
         }
-        let offer = request.answers.iter().find_map(|answer| Some((answer.from, answer.ticket?)));
+        let mut offers = request.answers.iter().filter_map(|answer| Some((answer.from, answer.ticket?)));
+        let replicas = &self.replica_set(&request.key).new;
+        let of_replica = offers.clone().find(|(node, _)| !self.is_eventual() || replicas.contains(node));
+        // Without a record, this node would draw an actor for each write.
+        let offer = of_replica.or_else(|| offers.next().filter(|_| !self.keeps_writes_of(&request.key)));
         match offer.filter(|_| matches!(request.origin, RequestOrigin::Client(_))) {
             Some((to, ticket)) => {
                 request.enter(RequestPhase::Forwarded { to, ticket });
@@ -86,7 +96,7 @@ impl QuorumStore {
     pub(super) fn number_write(&mut self, id: u64, out: &mut Effects) {
         let Some(mut request) = self.take(id) else { return };
         let Some(write) = request.write.clone() else { return };
-        let (mut stored, _) = self.table.get(&request.key, self.meta.since);
+        let (mut stored, _) = self.table.get(&request.key, self.meta.valid_since());
         if let Some(own) = stored.own.filter(|own| own.start != self.start) {
             let may_go_on = own.outlives_restarts && self.numbers_writes_of(&request.key);
             if may_go_on && request.actor_check == ActorCheck::NotBegun {
@@ -133,10 +143,15 @@ impl QuorumStore {
         let seen = write.context.unwrap_or_default();
         let is_seen = |sibling: &Sibling| seen.clock.covers(sibling.dot) || seen.dot == Some(sibling.dot);
         let is_replica = self.numbers_writes_of(key);
-        let stands_in = self.is_eventual() && self.is_member() && !self.table.is_backlogged();
-        let is_kept = is_replica || (stands_in && self.has_room_for(key));
-        // A stand-in passes no value of its hint on. It builds on the hint only if the write replaces all of them.
-        let builds_on_record = is_replica || (is_kept && stored.versions.siblings.iter().all(is_seen));
+        let is_kept = self.keeps_writes_of(key);
+        // To build on its hint, a stand-in has to pass the values on that the write leaves. That delays tombstones, so it draws a few actors first.
+        let has_unseen = !is_replica && !stored.versions.siblings.iter().all(is_seen);
+        let relays = is_kept && has_unseen && stored.versions.clock.dots().len() >= EARLY_ACTORS_MAX;
+        let builds_on_record = is_kept && (!has_unseen || relays);
+        if relays {
+            out.reached("store: a stand-in passed values of its hint on");
+            self.note_relay(self.meta.generation, out);
+        }
         let mut versions = if builds_on_record { stored.versions.clone() } else { Versions::default() };
         let own = stored.own.filter(|_| builds_on_record);
         let last_counter = |actor| versions.clock.counter(actor).max(seen.clock.counter(actor));
@@ -163,7 +178,7 @@ impl QuorumStore {
         } else {
             Context { dot: Some(dot), ..Context::new(seen.clock, stamp) }
         };
-        Ok((versions, context, if own.outlives_restarts { written } else { WriteId::ZERO }))
+        Ok((versions, context, if own.outlives_restarts || relays { written } else { WriteId::ZERO }))
     }
 }
 

@@ -20,6 +20,32 @@ pub(super) struct ReplicaSet {
     pub(super) sources: usize,
     /// Whether the move would break the level's promise.
     pub(super) is_blocked: bool,
+    /// Whether so many replicas are lost that `old` may lack completed writes. At `eventual`, whether all are.
+    pub(super) may_lack_writes: bool,
+}
+
+impl Layout {
+    /// Sets of nodes, each with the number of them that have to work for all keys to be read and written.
+    #[must_use]
+    pub fn quorums(&self, replication: Replication) -> Vec<(Vec<NodeId>, usize)> {
+        let answers = usize::from(replication.w.max(replication.r));
+        // At `eventual`, other members stand in for all replicas but one.
+        let needed = if replication.level == QuorumLevel::Quorum { answers } else { 1 };
+        let mut quorums = Vec::new();
+        if needed < answers {
+            quorums.push((self.members().iter().map(|member| member.node).collect(), answers));
+        }
+        for ReplicaSet { new, old, .. } in ReplicaTable::new(self, replication).0 {
+            let of_old = if self.accepts_loss() { needed.min(old.len()) } else { needed };
+            for mut quorum in [(new, needed), (old, of_old)] {
+                quorum.0.sort_unstable();
+                if !quorum.0.is_empty() && !quorums.contains(&quorum) {
+                    quorums.push(quorum);
+                }
+            }
+        }
+        quorums
+    }
 }
 
 impl ReplicaTable {
@@ -35,6 +61,10 @@ impl ReplicaTable {
     pub(super) fn iter(&self) -> impl Iterator<Item = (u8, &ReplicaSet)> {
         (0..=u8::MAX).zip(&self.0)
     }
+
+    pub(super) fn may_lack_writes(&self) -> bool {
+        self.0.iter().any(|set| set.may_lack_writes)
+    }
 }
 
 impl ReplicaSet {
@@ -44,11 +74,15 @@ impl ReplicaSet {
             old: old.iter().filter(|member| layout.has_records(member)).map(|member| member.node).collect(),
             sources: 0,
             is_blocked: false,
+            may_lack_writes: false,
         };
         let stays = old.len() == new.len() && set.new.iter().all(|node| set.old.contains(node));
         if old.is_empty() || stays {
             return set;
         }
+        let copies = if replication.level == QuorumLevel::Quorum { replication.w } else { replication.n };
+        set.may_lack_writes = old.len() - set.old.len() >= old.len().min(copies.into());
+        set.is_blocked = set.may_lack_writes && !layout.accepts_loss();
         set.sources = set.old.len();
         if replication.level == QuorumLevel::Quorum && !layout.accepts_loss() {
             // So many meet every write quorum.

@@ -18,6 +18,9 @@ impl QuorumStore {
         let is_reading = request.phase == RequestPhase::Reading;
         let needed = if is_reading { request.r } else { request.w };
         let answered = |nodes: &[NodeId]| nodes.iter().filter(|node| request.has_answer_of(**node)).count();
+        if self.is_lost(request.key.partition()) {
+            return Some((0, needed.max(1)));
+        }
         if is_reading && request.actor_check == ActorCheck::Reading {
             let is_awaited = |node: &NodeId| self.is_usable(request, *node) && !request.has_answer_of(*node);
             return set

@@ -58,8 +58,8 @@ impl QuorumStore {
                 out.reached("store: the epoch changed while a record was read");
             }
             KeyAction::Answer { to, id, wants_ticket, .. } => {
-                let (stored, write) = self.table.get(key, self.meta.since);
-                let ticket = (wants_ticket && self.numbers_writes_of(key)).then(|| self.issue_ticket());
+                let (stored, write) = self.table.get(key, self.meta.valid_since());
+                let ticket = (wants_ticket && self.keeps_writes_of(key)).then(|| self.issue_ticket());
                 self.send(to, MessageBody::Got { id, versions: stored.versions, ticket }, write, out);
             }
             KeyAction::Merge { versions, generation, source, .. } => {
@@ -80,7 +80,7 @@ impl QuorumStore {
             KeyAction::Number(id) => self.number_write(id, out),
             KeyAction::Scan(id) => self.on_scanned(id, key, out),
             KeyAction::Remove { digest, .. } => {
-                let (stored, _) = self.table.get(key, self.meta.since);
+                let (stored, _) = self.table.get(key, self.meta.valid_since());
                 if digest != 0 && digest_of(key, &stored.versions) == digest {
                     self.counters.tombstones_collected += u64::from(self.is_replica(key.partition()));
                     self.remove(key, out);
@@ -129,10 +129,10 @@ impl QuorumStore {
             out.reached("store: versions from an old generation were refused");
             return None;
         }
-        let (mut stored, write) = self.table.get(key, self.meta.since);
-        let before = digest_of(key, &stored.versions);
+        let (mut stored, write) = self.table.get(key, self.meta.valid_since());
+        let before = stored.versions.clone();
         stored.versions.merge(versions, self.config.replication.conflicts);
-        if digest_of(key, &stored.versions) == before {
+        if stored.versions == before {
             return Some(write);
         }
         if !self.has_room_for(key) || stored.versions.bytes() > RECORD_BYTES_MAX {

@@ -39,7 +39,7 @@ impl QuorumStore {
     }
 
     pub(super) fn on_scanned(&mut self, id: u64, key: &KeyPosition, out: &mut Effects) {
-        let since = self.meta.since;
+        let since = self.meta.valid_since();
         let Some(scan) = self.scans.get_mut(&id) else { return };
         scan.reading -= 1;
         if matches!(scan.purpose, ScanPurpose::Load) {
@@ -52,6 +52,12 @@ impl QuorumStore {
         if self.table.is_void(key, since) {
             out.reached("store: a record from before the node joined again was discarded");
             self.remove(key, out);
+        } else if since < self.meta.since {
+            // Earlier releases discard a record with another `since`.
+            let (stored, _) = self.table.get(key, since);
+            if stored.since < self.meta.since && !stored.versions.is_empty() {
+                self.store(key, stored, out);
+            }
         }
         self.continue_scan(id, out);
     }
@@ -90,7 +96,9 @@ impl QuorumStore {
                 }
             }
             ScanPurpose::Have(step) => self.pull(step, &entries, rest, out),
-            ScanPurpose::Serve { to, id, have } => self.serve_page((to, id), have, entries, last, out),
+            ScanPurpose::Serve { to, id, have, kind } => {
+                self.serve_page((to, id), have, kind, entries, last, out)
+            }
             ScanPurpose::Sweep => self.push_page(entries, rest, out),
         }
     }

@@ -39,6 +39,10 @@ pub struct QuorumStore {
     pub(super) replicas: ReplicaTable,
     /// Whether the layout has this node with this disk. Otherwise it only coordinates.
     pub(super) is_holder: bool,
+    /// Whether the disk is known to have never been a holder.
+    pub(super) is_unused: bool,
+    /// Whether a holder has sent its horizon in this epoch.
+    pub(super) knows_horizon: bool,
     pub(super) table: RecordTable,
     pub(super) has_space: bool,
     pub(super) fetches: BTreeMap<RequestId, KeyPosition>,
@@ -70,6 +74,11 @@ pub struct QuorumStore {
     pub(super) postponed: BTreeSet<NodeId>,
     /// The peers with which one has completed in this epoch.
     pub(super) copied: BTreeSet<NodeId>,
+    /// The peers with which none has completed since this node started, or since they were down.
+    pub(super) uncompared: BTreeSet<NodeId>,
+    /// The peers that last reported to have compared with this node.
+    pub(super) compared_by: BTreeSet<NodeId>,
+    pub(super) has_caught_up: bool,
     pub(super) syncs: BTreeMap<u64, PendingSync>,
 
     pub(super) sweep: RecordSweep,
@@ -102,6 +111,8 @@ impl QuorumStore {
             meta,
             meta_write: WriteId::ZERO,
             is_holder: false,
+            is_unused: false,
+            knows_horizon: false,
             table: RecordTable::new(),
             has_space: true,
             fetches: BTreeMap::new(),
@@ -122,6 +133,9 @@ impl QuorumStore {
             due: BTreeSet::new(),
             postponed: BTreeSet::new(),
             copied: BTreeSet::new(),
+            uncompared: BTreeSet::new(),
+            compared_by: BTreeSet::new(),
+            has_caught_up: false,
             syncs: BTreeMap::new(),
             sweep: RecordSweep::default(),
             candidates: VecDeque::new(),
@@ -163,6 +177,11 @@ impl QuorumStore {
         self.is_holder && self.meta.layout.members().iter().any(|member| member.node == self.config.id)
     }
 
+    /// Whether a partition of an `eventual` store has lost all replicas. Nothing goes to the disks in their place, which may be temporary.
+    pub(super) fn is_lost(&self, partition: u8) -> bool {
+        self.is_eventual() && self.replicas.of(partition).is_blocked
+    }
+
     /// The other holders.
     pub(super) fn peers(&self) -> Vec<NodeId> {
         self.meta.layout.holders().iter().map(|it| it.node).filter(|node| *node != self.config.id).collect()
@@ -177,8 +196,9 @@ impl QuorumStore {
 
     /// Sends a message, to this node too, once a write is durable.
     pub(super) fn send(&mut self, to: NodeId, body: MessageBody, after: WriteId, out: &mut Effects) {
-        let message =
-            Message { epoch: self.epoch(), generation: self.meta.generation, floor: self.meta.floor, body };
+        let StoreMeta { generation, floor, relayed, .. } = self.meta;
+        let horizon = self.meta.horizon.filter(|_| self.is_holder);
+        let message = Message { epoch: self.epoch(), generation, floor, body, horizon, relayed };
         if to == self.config.id {
             let order = self.next_id();
             self.loopback.insert((after, order), message);
@@ -203,17 +223,18 @@ impl QuorumStore {
 
     /// Writes the record of the running action, or deletes it if its versions are empty.
     pub(super) fn store(&mut self, key: &KeyPosition, stored: StoredKey, out: &mut Effects) -> WriteId {
+        let stored = StoredKey { since: self.meta.since, ..stored };
         let write = if stored.versions.is_empty() {
             out.delete(key.0.clone())
         } else {
             out.put(key.0.clone(), StoreRecord::Key(stored.clone()))
         };
-        self.table.set(key, stored, write);
+        self.table.set(key, self.meta.valid_since(), stored, write);
         write
     }
 
     pub(super) fn remove(&mut self, key: &KeyPosition, out: &mut Effects) {
-        self.store(key, StoredKey { since: self.meta.since, ..StoredKey::default() }, out);
+        self.store(key, StoredKey::default(), out);
     }
 
     pub(super) fn store_meta(&mut self, out: &mut Effects) {

@@ -23,6 +23,18 @@ pub struct StoreStatus {
     pub lacks_sources: bool,
     /// Whether its disk is an older copy. It then only coordinates requests, until it has another disk or [`Layout::accept_older_copies`] is called.
     pub is_older_copy: bool,
+    /// Whether the lost replicas may have had completed writes that no source has, also if that was accepted.
+    #[serde(default)]
+    pub may_lack_writes: bool,
+    /// Whether its disk was out of the ring, and it neither uses nor deletes its records from before yet.
+    #[serde(default)]
+    pub is_set_aside: bool,
+    /// Whether its records count, and it has compared them since its start with each holder that answered.
+    #[serde(default)]
+    pub has_caught_up: bool,
+    /// At `eventual`, whether it may have writes that the other replicas have missed.
+    #[serde(default)]
+    pub has_last_copy: bool,
     /// The members that do not answer.
     pub unreachable: Vec<NodeId>,
     /// The keys with a value of which this node is a replica.

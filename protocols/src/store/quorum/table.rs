@@ -78,22 +78,22 @@ impl RecordTable {
     pub(super) fn get(&self, key: &KeyPosition, since: u64) -> (StoredKey, WriteId) {
         let (stored, write) = self.cached.get(key).expect("records stay in memory while actions are ready");
         (
-            if stored.since == since { stored.clone() } else { StoredKey { since, ..StoredKey::default() } },
+            if stored.since >= since { stored.clone() } else { StoredKey { since, ..StoredKey::default() } },
             *write,
         )
     }
 
     /// Whether the disk has a record from before `since`.
     pub(super) fn is_void(&self, key: &KeyPosition, since: u64) -> bool {
-        self.cached.get(key).is_some_and(|(stored, _)| stored.since != since && !stored.versions.is_empty())
+        self.cached.get(key).is_some_and(|(stored, _)| stored.since < since && !stored.versions.is_empty())
     }
 
     /// Replaces the record of a ready action.
-    pub(super) fn set(&mut self, key: &KeyPosition, stored: StoredKey, write: WriteId) {
-        self.count(key, stored.since);
+    pub(super) fn set(&mut self, key: &KeyPosition, since: u64, stored: StoredKey, write: WriteId) {
+        self.count(key, since);
         let entry = self.cached.get_mut(key).expect("records stay in memory while actions are ready");
         let absent = Versions::default();
-        let old = if entry.0.since == stored.since { &entry.0.versions } else { &absent };
+        let old = if entry.0.since >= since { &entry.0.versions } else { &absent };
         self.tree.replace(key, old, &stored.versions);
         let bytes = size_of_entry(key, &stored);
         self.cached_bytes = self.cached_bytes + bytes - size_of_entry(key, &entry.0);

@@ -10,6 +10,7 @@ use bytes::Bytes;
 
 use crate::store::quorum::command::KeyPosition;
 use crate::store::quorum::message::MessageBody;
+use crate::store::quorum::record::Horizon;
 use crate::store::quorum::state::{Effects, QuorumStore};
 use crate::store::quorum::tasks::{KeyAction, RequestPhase, TombstoneCandidate};
 use crate::store::version::{Conflicts, Stamp};
@@ -37,7 +38,8 @@ impl QuorumStore {
         let is_over = self.meta.layout.holders().iter().all(|holder| self.clean.contains(&holder.node));
         let generation = self.meta.generation.saturating_add((is_over && !self.candidates.is_empty()).into());
         let (mut batches, mut floor) = (BTreeMap::<NodeId, Vec<_>>::new(), Stamp::default());
-        while let Some(it) = self.candidates.pop_front_if(|it| generation - it.generation >= GENERATIONS) {
+        let age = |it: &TombstoneCandidate| generation.saturating_sub(it.generation.max(self.meta.relayed));
+        while let Some(it) = self.candidates.pop_front_if(|it| age(it) >= GENERATIONS) {
             if self.config.replication.conflicts == Conflicts::LastWriterWins {
                 floor = floor.max(it.stamp);
             }
@@ -63,6 +65,14 @@ impl QuorumStore {
         }
     }
 
+    /// A request of this generation carries values of a hint, whose age is unknown. So the wait of all tombstones begins again.
+    pub(super) fn note_relay(&mut self, generation: u64, out: &mut Effects) {
+        if generation > self.meta.relayed {
+            self.meta.relayed = generation;
+            self.store_meta(out);
+        }
+    }
+
     /// Adopts a later generation of this epoch, and a higher floor.
     pub(super) fn raise(&mut self, generation: u64, floor: Stamp, out: &mut Effects) {
         let is_later = generation > self.meta.generation;
@@ -71,6 +81,9 @@ impl QuorumStore {
         }
         (self.meta.generation, self.meta.floor) =
             (generation.max(self.meta.generation), floor.max(self.meta.floor));
+        if is_later && self.is_holder {
+            self.meta.horizon = Some(Horizon(self.epoch(), generation));
+        }
         self.store_meta(out);
         if is_later {
             self.clean.clear();
@@ -94,15 +107,16 @@ impl QuorumStore {
             && self.hints().0 == 0
             && self.requests.values().all(|request| request.generation >= self.meta.generation);
         for node in self.peers().into_iter().chain(self.is_holder.then_some(self.config.id)) {
-            self.send(node, MessageBody::Report { is_clean }, out.last_write(), out);
+            let awaits_comparison = self.uncompared.contains(&node);
+            self.send(node, MessageBody::Report { is_clean, awaits_comparison }, out.last_write(), out);
         }
     }
 
     pub(super) fn on_report(&mut self, from: NodeId, generation: u64, is_clean: bool, out: &mut Effects) {
         if self.meta.layout.holders().iter().all(|holder| holder.node != from) {
             // A node outside the ring gets reports only in return.
-            if self.is_holder {
-                self.send_early(from, MessageBody::Report { is_clean: false }, out);
+            if self.own_entry().is_some() {
+                self.send_early(from, MessageBody::Report { is_clean: false, awaits_comparison: true }, out);
             }
         } else if is_clean && generation == self.meta.generation {
             self.clean.insert(from);

@@ -8,3 +8,4 @@ mod requests;
 mod sweeps;
 mod tombstones;
 mod versions;
+mod volumes;

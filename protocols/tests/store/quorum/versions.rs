@@ -200,6 +200,41 @@ fn a_stand_in_adds_one_actor_for_a_series_of_updates_and_passes_no_other_value_o
     assert_eq!(cluster.read(5, &key), ["second"]);
 }
 
+#[test]
+fn concurrent_writes_without_a_replica_keep_the_vector_small() {
+    // At one stand-in, at two, and at a node outside the ring.
+    for nodes in [[2, 2], [2, 3], [4, 4]] {
+        let mut cluster = Cluster::new(4, 3, eventual(1, 1, 1));
+        let key = cluster.key_at(&[1]);
+        cluster.partition(&[1]);
+        for _ in 0..40 {
+            for node in nodes {
+                cluster.try_write(node, &key, Some("merged"), None).unwrap();
+                cluster.add(node, &key, "blind");
+            }
+        }
+        cluster.heal();
+        cluster.pass(3);
+        let (values, context) = cluster.try_read(1, &key).unwrap();
+        assert!(values.len() >= 2 && context.clock().dots().len() <= 16, "{values:?} {context:?}");
+    }
+}
+
+#[test]
+fn replicas_with_two_values_under_one_dot_keep_both() {
+    // Both clusters draw the same actor, as two copies of a virtual machine do.
+    let [mut cluster, mut twin] = ["one", "two"].map(|value| {
+        let mut cluster = Cluster::new(2, 2, eventual(2, 1, 1));
+        cluster.add(1, "k", value);
+        cluster
+    });
+    cluster.node(2).disk = twin.node(2).disk.clone();
+    cluster.restart(2);
+    cluster.sync(1);
+    (1..=2).for_each(|node| assert_eq!(cluster.read(node, "k"), ["one", "two"]));
+    assert_eq!(cluster.try_read(1, "k").unwrap().1.clock().dots().len(), 1);
+}
+
 /// The states of three replicas after writes with the context of any replica, and merges.
 fn replicas(steps: &[(usize, usize, bool)], conflicts: Conflicts) -> [Versions; 3] {
     let mut states = <[Versions; 3]>::default();

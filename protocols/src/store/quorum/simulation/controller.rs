@@ -9,6 +9,7 @@ use crate::store::quorum::command::QuorumCommand;
 use crate::store::quorum::config::{QuorumLevel, Replication};
 use crate::store::quorum::layout::{Layout, RingMember};
 use crate::store::quorum::simulation::subject::QuorumWorld;
+use crate::store::quorum::simulation::volumes::MissingVolumes;
 use crate::store::quorum::status::StoreStatus;
 use crate::types::{NodeId, StoreId};
 
@@ -23,12 +24,23 @@ pub(super) struct SimulatedController {
     /// The disk whose records are lost, until a move has ended without it.
     lost: Option<StoreId>,
     has_lost_before: bool,
+    /// No move ends while one is missing, so the disks in their place get no last copy.
+    missing: MissingVolumes,
 }
 
 impl SimulatedController {
     pub(super) fn new(seed: u64, replication: Replication, world: &QuorumWorld) -> Self {
         let (rng, layout, done) = (Prng::fork(seed, 0xC0_4720), Layout::default(), BTreeSet::new());
-        let mut it = Self { layout, moves: 0, replication, rng, done, lost: None, has_lost_before: false };
+        let mut it = Self {
+            layout,
+            moves: 0,
+            replication,
+            rng,
+            done,
+            lost: None,
+            has_lost_before: false,
+            missing: MissingVolumes::default(),
+        };
         let nodes = it.draw_nodes(world);
         it.layout = Layout::new(members(&nodes, world));
         it
@@ -59,15 +71,21 @@ impl SimulatedController {
             return;
         }
         self.done.insert(node);
-        if self.done.len() == holders.len() {
+        if self.done.len() == holders.len() && self.missing.is_empty() {
             self.lost = self.lost.filter(|lost| holders.iter().any(|holder| holder.disk == *lost));
             self.moves += 1;
             self.step(self.layout.finish());
         }
     }
 
-    /// Begins a move, gives a member up, or takes a disk away.
+    /// Begins a move, gives a member up, or takes a disk away. At `quorum`, any number of volumes may be missing until the next call.
     pub(super) fn disturb(&mut self, world: &mut QuorumWorld) {
+        if !self.missing.is_empty() {
+            return self.return_volumes(world);
+        }
+        if self.replication.level == QuorumLevel::Quorum && self.rng.chance(0.15) {
+            return (0..self.rng.between(1, 6)).for_each(|_| self.missing.take_one(&mut self.rng, world));
+        }
         let victim = self.rng.pick(self.layout.members()).cloned().filter(|_| self.can_lose_one());
         let mut nodes = self.draw_nodes(world);
         match (self.rng.below(3), victim) {
@@ -85,6 +103,32 @@ impl SimulatedController {
                 self.step(self.layout.begin(members(&nodes, world), &[]));
             }
             _ => {}
+        }
+    }
+
+    pub(super) fn return_volumes(&mut self, world: &mut QuorumWorld) {
+        while let Some(node) = self.missing.return_one(&mut self.rng, world) {
+            let nodes: Vec<_> =
+                self.layout.members().iter().map(|member| member.node).chain([node]).collect();
+            self.step(self.layout.begin(members(&nodes, world), &[]));
+        }
+    }
+
+    pub(super) fn begin_move(&mut self, world: &QuorumWorld) {
+        let nodes = self.draw_nodes(world);
+        self.step(self.layout.begin(members(&nodes, world), &[]));
+    }
+
+    /// Gives the operator's word that a node waits for, once the layout has the present disks.
+    pub(super) fn accept(&mut self, status: &StoreStatus, world: &QuorumWorld) {
+        let is_mounted = |it: &RingMember| world.node(it.node).is_some_and(|node| node.store() == it.disk);
+        if status.layout != self.layout || !self.layout.holders().iter().all(is_mounted) {
+            return;
+        }
+        if status.lacks_sources {
+            self.step(self.layout.accept_loss());
+        } else if status.is_set_aside && status.is_older_copy {
+            self.step(self.layout.accept_older_copies());
         }
     }
 

@@ -4,5 +4,6 @@ mod clients;
 mod controller;
 mod run;
 mod subject;
+mod volumes;
 
 pub use run::{QuorumRun, QuorumRunOptions, run};

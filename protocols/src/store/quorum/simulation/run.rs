@@ -1,16 +1,21 @@
 //! One run: faults strike while the ring changes, then all nodes are healed and have to agree, then all keys are deleted and have to go.
+//!
+//! Some seeds also start the healed nodes without their volumes, and at the end one node from an older copy.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::prng::Prng;
-use crate::sim::{Commands, Ending, Fault, Profile, Schedule, SeedRunner, Step, Tally, Violation, World};
+use crate::sim::{
+    Commands, Disk, Ending, Fault, Profile, Schedule, SeedRunner, Step, Tally, Violation, World,
+};
 use crate::store::invariants::{Guarantee, Resolution, StoreAccess, StoreHistory, check};
 use crate::store::quorum::command::{QuorumCommand, QuorumReply};
 use crate::store::quorum::config::{Config, QuorumLevel, Replication};
 use crate::store::quorum::simulation::clients::{CLIENTS, QuorumClients};
 use crate::store::quorum::simulation::controller::SimulatedController;
 use crate::store::quorum::simulation::subject::QuorumWorld;
+use crate::store::quorum::simulation::volumes::MissingVolumes;
 use crate::store::quorum::state::QuorumStore;
 use crate::store::quorum::status::StoreStatus;
 use crate::store::version::Conflicts;
@@ -93,8 +98,18 @@ pub fn run(seed: u64, options: &QuorumRunOptions) -> QuorumRun {
     }
     let timeout = rng.duration(Duration::from_millis(300), Duration::from_secs(1));
     let clients = QuorumClients::new(seed, nodes, timeout);
-    let mut play =
-        QuorumPlay { world, clients, controller, rng, until, statuses: BTreeMap::new(), is_synced: false };
+    let mut play = QuorumPlay {
+        world,
+        clients,
+        controller,
+        rng,
+        until,
+        statuses: BTreeMap::new(),
+        is_synced: false,
+        has_changes,
+        operator: OperatorPolicy::Wipe,
+        copy: None,
+    };
     let violation = play.play(longest_delay).and_then(|()| play.judge(options)).err();
     let mut reached = play.world.reached().clone();
     reached.insert("store: a move ended", play.controller.moves);
@@ -119,18 +134,40 @@ struct QuorumPlay {
     until: Timestamp,
     statuses: BTreeMap<NodeId, StoreStatus>,
     is_synced: bool,
+    has_changes: bool,
+    operator: OperatorPolicy,
+    /// A member's disk from before the final deletes.
+    copy: Option<(NodeId, (StoreId, Disk<QuorumStore>))>,
+}
+
+/// What the operator does about a disk that is set aside.
+#[derive(Clone, Copy)]
+enum OperatorPolicy {
+    /// Empties it. The controller gave it up, so the store can spare it.
+    Wipe,
+    Wait,
+    Accept,
 }
 
 impl QuorumPlay {
     fn play(&mut self, longest_delay: Duration) -> Result<(), Violation> {
         self.advance(self.until)?;
+        self.controller.return_volumes(&mut self.world);
         let nodes: Vec<NodeId> = self.world.nodes().iter().map(|node| node.id()).collect();
         self.world.make_well(&nodes.iter().copied().collect(), &BTreeMap::new());
         // Requests whose outcome is unknown end. A message that is on its way keeps its delay, and holds back later ones.
         self.advance(self.until.after(longest_delay + Duration::from_secs(2)))?;
-        self.settle("moves end and hints go", |status| !status.layout.is_moving() && status.hints == 0)?;
-        self.world.submit(nodes[0], QuorumCommand::Sync { timeout: RECOVERY });
-        self.wait_for("a sync reaches all nodes", |it| it.is_synced)?;
+        self.sync()?;
+        if self.has_changes && self.rng.chance(0.4) {
+            self.start_without_volumes()?;
+            self.sync()?;
+        }
+        // A single holder has no peer that could notice.
+        if self.has_changes && self.controller.layout.members().len() > 1 && self.rng.chance(0.4) {
+            let node =
+                self.rng.pick(self.controller.layout.members()).and_then(|it| self.world.node(it.node));
+            self.copy = node.map(|it| (it.id(), (it.store(), it.disk().clone())));
+        }
         for key in 0..self.clients.keys {
             for node in &nodes {
                 self.clients.read(
@@ -161,7 +198,41 @@ impl QuorumPlay {
             check(guarantee, resolution, &self.clients.history)
                 .map_err(|it| self.world.violation(name, it.to_string()))?;
         }
-        self.settle("deleted keys and their tombstones go", |it| it.keys + it.tombstones + it.hints == 0)
+        self.settle("deleted keys and their tombstones go", |it| it.keys + it.tombstones + it.hints == 0)?;
+        let Some((node, copy)) = self.copy.take() else { return Ok(()) };
+        self.operator = OperatorPolicy::Wait;
+        if self.rng.chance(0.8) {
+            self.controller.begin_move(&self.world);
+        }
+        self.world.exchange_disk(node, Some(copy));
+        self.controller.poll(&mut self.world);
+        self.advance_by(Duration::from_secs(1))?;
+        self.settle("an older copy brings no key back", |it| it.keys + it.hints == 0)
+    }
+
+    /// Takes volumes away and returns them, at a pace at which moves may end in between. No client writes, so no key may be lost.
+    fn start_without_volumes(&mut self) -> Result<(), Violation> {
+        let (mut missing, pause) =
+            (MissingVolumes::default(), Duration::from_millis(50 << self.rng.below(6)));
+        self.operator = OperatorPolicy::Wait;
+        for _ in 0..self.rng.between(1, 6) {
+            missing.take_one(&mut self.rng, &mut self.world);
+            self.advance_by(pause)?;
+        }
+        let pause = self.rng.duration(Duration::from_millis(1), pause);
+        while missing.return_one(&mut self.rng, &mut self.world).is_some() {
+            self.advance_by(pause)?;
+        }
+        self.controller.poll(&mut self.world);
+        self.operator = OperatorPolicy::Accept;
+        Ok(())
+    }
+
+    fn sync(&mut self) -> Result<(), Violation> {
+        self.is_synced = false;
+        self.settle("moves end and hints go", |status| !status.layout.is_moving() && status.hints == 0)?;
+        self.world.submit(NodeId(1), QuorumCommand::Sync { timeout: RECOVERY });
+        self.wait_for("a sync reaches all nodes", |it| it.is_synced)
     }
 
     /// Waits until each node reports a status that satisfies a condition.
@@ -227,15 +298,30 @@ impl SeedRunner<QuorumStore, ()> for QuorumPlay {
         if let Some(Step::Alarm(alarm)) = self.world.step()? {
             self.on_alarm(alarm);
         }
+        let mut wiped = None;
         for answer in self.world.answers() {
             match &answer.reply {
                 QuorumReply::Status(status) => {
                     self.controller.hear(answer.node, status);
+                    match self.operator {
+                        OperatorPolicy::Wipe
+                            if status.is_set_aside
+                                && status.is_older_copy
+                                && status.layout == self.controller.layout =>
+                        {
+                            wiped = Some(answer.node);
+                        }
+                        OperatorPolicy::Accept => self.controller.accept(status, &self.world),
+                        OperatorPolicy::Wipe | OperatorPolicy::Wait => {}
+                    }
                     self.statuses.insert(answer.node, (**status).clone());
                 }
                 QuorumReply::Synced { missed } => self.is_synced = missed.is_empty(),
                 reply => self.clients.hear(self.world.now(), answer.token, reply),
             }
+        }
+        if let Some(node) = wiped {
+            self.world.exchange_disk(node, None);
         }
         Ok(())
     }
