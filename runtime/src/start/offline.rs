@@ -16,7 +16,7 @@ use crate::services::groups::Listed;
 use crate::services::kv::{Answer, Map, Query};
 use crate::services::members::{belongs_to, check_owner, remembered_members};
 use crate::services::offline::{
-    self, AtRest, OfflineFault, RestoreOptions, query_at_rest, restore_cluster, state_at_rest,
+    self, AtRest, OfflineFault, RestoreOptions, query_at_rest, restore_parts, state_at_rest,
 };
 use crate::services::replicated::member_names;
 use crate::start::production::entropy;
@@ -145,12 +145,15 @@ impl NodeConfig {
     ) -> Result<Restored, RestingFault> {
         let joins = !self.join.is_empty() && self.founders.voters.is_empty();
         let voters = if joins { Vec::new() } else { self.restored_voters() };
-        self.restore_by(async |store| {
-            restore_cluster(store, (&self.node, &voters), (backup, path), options)
-                .await
-                .map_err(|cause| refused("restore", &self.directory)(io::Error::other(cause)))
-        })
-        .await
+        let mut rings = Vec::new();
+        let fill = async |store: &Store| {
+            let restored = restore_parts(store, (&self.node, &voters), (backup, path), options).await;
+            rings = restored.map_err(|cause| refused("restore", &self.directory)(io::Error::other(cause)))?;
+            Ok(())
+        };
+        let mut restored = self.restore_by(fill).await?;
+        restored.ring_stores = rings;
+        Ok(restored)
     }
 
     fn restored_voters(&self) -> Vec<PeerName> {

@@ -23,6 +23,7 @@ pub struct Restored {
     is_new: bool,
     /// Once it is whole: no other restore clears it away.
     pub(super) claim: Option<RealDisk>,
+    pub(super) ring_stores: Vec<(String, usize)>,
 }
 
 impl Restored {
@@ -47,7 +48,14 @@ impl Restored {
             fs::remove_dir_all(&left).map_err(refused("remove", &left))?;
             drop(claim);
         }
-        Ok(Self { place: place.to_owned(), draft, is_new, claim: None })
+        Ok(Self { place: place.to_owned(), draft, is_new, claim: None, ring_stores: Vec::new() })
+    }
+
+    /// The name and N of each store with a ring. Empty for a node without a vote.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ring_stores(&self) -> &[(String, usize)] {
+        &self.ring_stores
     }
 
     /// Puts the directory in its place, durably.

@@ -13,7 +13,7 @@ use crate::cli::backup::{
     Description, STANDARD_STREAM, StoredBackup, described, left_out, parts_table, utc, warn_of_gaps,
 };
 use crate::cli::failure::Failure;
-use crate::cli::output::{Form, print, print_json};
+use crate::cli::output::{Form, print, print_json, warn};
 
 /// A backup of up to this size is verified in an instant.
 const SMALL_BYTES: u64 = 16 << 20;
@@ -86,11 +86,13 @@ impl RestoreCommand {
             bar.finish_and_clear();
             restored.push(made.map_err(|fault| Failure::new(fault.to_string()))?);
         }
+        let rings = restored.iter().map(|it| it.ring_stores().to_vec()).find(|it| !it.is_empty());
         for directory in restored {
             directory.keep().map_err(|fault| Failure::new(fault.to_string()))?;
         }
         tell(form, &description, &options, &nodes)?;
         warn_of_gaps(&description);
+        warn_of_small_rings(&rings.unwrap_or_default(), &nodes);
         Ok(())
     }
 
@@ -185,6 +187,17 @@ fn members(node: &NodeConfig) -> Vec<String> {
         voters => voters.iter().map(ToString::to_string).collect(),
     };
     names.into_iter().collect()
+}
+
+/// Names each store with more replicas than the files name nodes.
+fn warn_of_small_rings(rings: &[(String, usize)], nodes: &[NodeConfig]) {
+    let names = nodes.iter().flat_map(|node| members(node).into_iter().chain([node.node.to_string()]));
+    let count = names.collect::<BTreeSet<_>>().len();
+    for (store, n) in rings.iter().filter(|(_, n)| *n > count) {
+        warn(&format!(
+            "the store {store} needs {n} nodes for its replicas, and these files name {count}: it may serve no request until more nodes join"
+        ));
+    }
 }
 
 fn tell(

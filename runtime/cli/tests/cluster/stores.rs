@@ -47,7 +47,7 @@ fn stores_are_written_without_a_majority_and_restored_from_a_backup() {
     NAMES.iter().for_each(|name| fs::remove_dir_all(cluster.root.path().join(name)).unwrap());
     let (done, said) =
         cluster.run("restore all.backup --config node-1.toml --config node-2.toml --config node-3.toml");
-    assert!(done, "{said}");
+    assert!(done && !said.contains("needs 3 nodes"), "{said}");
     (0..3).for_each(|place| cluster.begin(place));
     cluster.check(
         1,

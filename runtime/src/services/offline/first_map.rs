@@ -1,5 +1,6 @@
 //! Reads and changes the rows of a map that does not run.
 
+use serde::Deserialize;
 use synod_protocols::log::{Body, Entry, SnapshotMeta};
 use synod_protocols::raft::Restoration;
 
@@ -13,6 +14,21 @@ use crate::services::offline::restore::put;
 use crate::services::replicated::pack;
 use crate::services::state_machine::StateMachine;
 use crate::storage::Store;
+use crate::wire::decode;
+
+/// The rows of `synod-store`.
+const STORES: &str = "synod/names/synod-stores/";
+
+/// The part of such a row that a restore reads.
+#[derive(Deserialize)]
+struct CataloguedStore {
+    definition: ReplicaCount,
+}
+
+#[derive(Deserialize)]
+struct ReplicaCount {
+    n: Option<usize>,
+}
 
 pub(super) async fn place(
     store: &Store,
@@ -44,6 +60,15 @@ pub(super) fn groups(first: &Replayed<Map>) -> Vec<Listed> {
     let prefix = Listed::key("");
     let listed = |row: KeyValue| Listed::read(row.key.strip_prefix(&prefix)?, &row.value, row.index);
     rows(first, &prefix).into_iter().filter_map(listed).collect()
+}
+
+/// The name and N of each store with a ring.
+pub(super) fn ring_stores(first: &Replayed<Map>) -> Vec<(String, usize)> {
+    let ring = |row: KeyValue| {
+        let store: CataloguedStore = decode(&row.value, usize::MAX).ok()?;
+        Some((row.key.strip_prefix(STORES)?.to_owned(), store.definition.n?))
+    };
+    rows(first, STORES).into_iter().filter_map(ring).collect()
 }
 
 /// All rows below `prefix`.

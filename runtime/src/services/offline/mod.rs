@@ -20,4 +20,5 @@ pub(crate) use recover::{recover, survey};
 pub(crate) use registers::recover_registers;
 pub use restore::restore;
 pub(crate) use restore::{is_unused, put_running, restoration_of, restore_state};
+pub(crate) use restore_cluster::restore_parts;
 pub use restore_cluster::{RestoreOptions, restore_cluster};

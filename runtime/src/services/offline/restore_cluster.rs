@@ -23,7 +23,7 @@ use crate::services::entities::PoolName;
 use crate::services::groups::{Listed, is_of_group};
 use crate::services::kv::Map;
 use crate::services::offline::at_rest::Replayed;
-use crate::services::offline::first_map::{change, groups, place};
+use crate::services::offline::first_map::{change, groups, place, ring_stores};
 use crate::services::offline::restore::{open_state, restoration_of, restore_state};
 use crate::services::replicated::{ReplicaHost, SharedReplica, part_of_service, service_of_part};
 use crate::storage::{
@@ -54,10 +54,20 @@ impl RestoreOptions {
 /// One sentence on the backup, the options or the disk. The disk must not be used then.
 pub async fn restore_cluster(
     store: &Store,
+    nodes: (&PeerName, &[PeerName]),
+    backup: (&mut dyn Read, &Path),
+    options: &RestoreOptions,
+) -> Result<(), AnyError> {
+    restore_parts(store, nodes, backup, options).await.map(drop)
+}
+
+/// As [`restore_cluster`]. At a voter, it returns the name and N of each store with a ring.
+pub(crate) async fn restore_parts(
+    store: &Store,
     (own, voters): (&PeerName, &[PeerName]),
     (backup, path): (&mut dyn Read, &Path),
     options: &RestoreOptions,
-) -> Result<(), AnyError> {
+) -> Result<Vec<(String, usize)>, AnyError> {
     if options.floor > RestoreOptions::FLOOR_MAX {
         return Err(format!("the maximum floor is {}", RestoreOptions::FLOOR_MAX).into());
     }
@@ -71,11 +81,14 @@ pub async fn restore_cluster(
     let is_map =
         |part: &ArchivePart| service_of_part(&part.name).is_some_and(|it| it == KV || is_of_group(it));
     let (maps, pending): (Vec<_>, Vec<_>) = parts.into_iter().partition(is_map);
-    if voters.contains(own) {
-        restore_maps(store, voters, &header, &maps, &pending).await?;
-    }
+    let rings = if voters.contains(own) {
+        restore_maps(store, voters, &header, &maps, &pending).await?
+    } else {
+        Vec::new()
+    };
     let kept = store.restored().retain(pending.iter().map(|part| &*part.name));
-    Ok(kept.and_then(|()| store.restored().sync())?)
+    kept.and_then(|()| store.restored().sync())?;
+    Ok(rings)
 }
 
 /// Writes each section into its file. The backup of one map becomes the first map.
@@ -119,7 +132,7 @@ async fn restore_maps(
     header: &ArchiveHeader,
     maps: &[ArchivePart],
     pending: &[ArchivePart],
-) -> Result<(), AnyError> {
+) -> Result<Vec<(String, usize)>, AnyError> {
     let ids = || voters.iter().map(node_id).collect();
     let (mut first, mut restoration) = load_first_map(store, ids())?;
     let mut steps = if pending.is_empty() { Vec::new() } else { restore_rows(header, pending) };
@@ -150,7 +163,9 @@ async fn restore_maps(
         restoration.meta.time = restoration.meta.time.after(Duration::from_micros(1 + variant % 10_000));
         change(&mut first, &restoration.meta, steps)?;
     }
-    Ok(place(store, MachineId::of(Raft::NAME, KV), restoration, first).await?)
+    let rings = ring_stores(&first);
+    place(store, MachineId::of(Raft::NAME, KV), restoration, first).await?;
+    Ok(rings)
 }
 
 fn load_first_map(store: &Store, voters: BTreeSet<NodeId>) -> Result<(Replayed<Map>, Restoration), AnyError> {
