@@ -147,7 +147,7 @@ impl StoreCommand {
             Request::change(Method::POST, Path::below_stores(name, None).with("action", action), Vec::new())
         };
         match self.action {
-            StoreAction::Create(create) => create.show(call(create.request())?, form),
+            StoreAction::Create(create) => create.show(call(create.request(client.idempotency_key()))?, form),
             StoreAction::Get { key } => {
                 let path = key.path(None).with("format", "json");
                 show_values(&key.key, &read(&call(key.with_context(Request::read(path)))?)?, form)
@@ -183,11 +183,13 @@ impl StoreCommand {
 }
 
 impl CreateStore {
-    fn request(&self) -> Request {
+    fn request(&self, id: String) -> Request {
         let conflicts = if self.last_writer_wins { Conflicts::LastWriterWins } else { Conflicts::Siblings };
         let body =
             json!({ "level": self.level, "n": self.n, "w": self.w, "r": self.r, "conflicts": conflicts });
-        Request::change(Method::PUT, Path::below_stores(&self.name, None), body.to_string().into_bytes())
+        let request =
+            Request::change(Method::PUT, Path::below_stores(&self.name, None), body.to_string().into_bytes());
+        Request { condition: Some(("Synod-Request", id)), ..request }
     }
 
     fn show(&self, answer: Answer, form: Form) -> Result<(), Failure> {

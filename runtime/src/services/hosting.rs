@@ -39,6 +39,14 @@ impl Node {
         Ok(Machine::new(driver, id))
     }
 
+    /// Ends a machine that keeps its records by key. They stay on the disk.
+    #[doc(hidden)]
+    pub async fn stop_hosting<P: Protocol>(&self, name: &str) {
+        if let Ok(driver) = self.driver::<P>() {
+            driver.release(name).await;
+        }
+    }
+
     /// The numbers by which protocols name these members, of whom this node has to be one.
     ///
     /// # Errors

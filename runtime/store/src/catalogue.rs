@@ -37,6 +37,9 @@ pub(crate) struct StoreRow {
     pub(crate) is_restoring: bool,
     /// The siblings of the backup that exceeded the limits of their keys, until an operator accepts their loss.
     pub(crate) unrestored: usize,
+    /// The hash of the id of the request that created it.
+    #[serde(default)]
+    pub(crate) request: Option<u64>,
 }
 
 /// A node's announcement that it runs the feature.
@@ -57,7 +60,17 @@ impl Catalogue {
 impl StoreRow {
     pub(crate) fn new(definition: StoreDefinition, creation: u64, cluster: String) -> Self {
         let (founding, layout, names) = (cluster.clone(), Layout::default(), BTreeSet::new());
-        Self { definition, creation, founding, cluster, layout, names, is_restoring: false, unrestored: 0 }
+        Self {
+            definition,
+            creation,
+            founding,
+            cluster,
+            layout,
+            names,
+            is_restoring: false,
+            unrestored: 0,
+            request: None,
+        }
     }
 
     /// The name of the machines of a store with this row.

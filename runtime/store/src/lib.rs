@@ -31,6 +31,7 @@ mod definition;
 mod error;
 mod feature;
 mod handle;
+mod health;
 mod hosting;
 mod report;
 mod ring;

@@ -1,6 +1,7 @@
 //! The state of a store for operators: its nodes, and what is wrong with it.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use synod::address::node_id;
@@ -10,7 +11,7 @@ use synod::services::members::{MemberState, View};
 use crate::catalogue::StoreRow;
 use crate::definition::{Level, StoreDefinition};
 use crate::error::StoreError;
-use crate::hosting::{LocalStores, ReplicaStatus, StoreEntry, survey};
+use crate::hosting::{HostedStore, LocalStores, ReplicaStatus, StoreEntry, survey};
 use crate::protocol::quorum::{Layout, RingMember};
 
 /// One store, as its nodes report it.
@@ -171,14 +172,19 @@ pub(crate) fn problems<'a>(
             row.unrestored
         ));
     }
-    for node in statuses.clone().filter(|(_, it)| it.is_older_copy).map(|(node, _)| local.name_of(node)) {
-        texts.push(format!(
-            "{node} runs on an older copy of its directory, so the store {name} does not use its keys. Start it with an empty directory. To use them, although deleted keys may come back: `synod store accept-loss {name}`"
-        ));
+    for (node, status) in statuses.clone().filter(|(_, it)| it.is_older_copy) {
+        let node = local.name_of(node);
+        texts.push(if status.is_set_aside {
+            format!("{node} has keys of the store {name} from before it left the ring, and may have their only copies. To use them, although deleted keys may come back: `synod store accept-loss {name}`. To give them up, move its directory aside and start it empty")
+        } else {
+            format!("{node} runs on an older copy of its directory, so the store {name} does not use its keys. Move the directory aside and start it empty. To use them, although deleted keys may come back: `synod store accept-loss {name}`")
+        });
     }
-    if statuses.any(|(_, status)| status.lacks_sources) {
+    if statuses.any(|(_, status)| status.lacks_sources && !status.has_all_writes) {
+        let lost = row.layout.previous().iter().filter(|it| !row.layout.has_records(it));
+        let lost = lost.map(|it| local.name_of(it.node)).collect::<Vec<_>>().join(", ");
         texts.push(format!(
-            "the store {name} has lost too many replicas to refill new ones. Bring their disks back, or go on without the keys that only they had: `synod store accept-loss {name}`"
+            "the store {name} has lost too many replicas to refill new ones. Bring the disks of {lost} back, or go on without the keys that only they had: `synod store accept-loss {name}`"
         ));
     }
     if let Some(down) = names(row.layout.holders(), MemberState::Down).filter(|_| row.layout.is_moving()) {
@@ -252,4 +258,21 @@ fn node_report(layout: &Layout, holder: &RingMember, status: Option<&ReplicaStat
 
 fn state_of(view: &View, node: NodeId) -> Option<MemberState> {
     view.members.iter().find(|(name, _)| node_id(name) == node).map(|(_, member)| member.state)
+}
+
+/// The store if it takes requests, or the reason.
+pub(crate) fn serving(entry: &StoreEntry) -> Result<Arc<HostedStore>, String> {
+    if let Some(status) = entry.status.as_ref().filter(|_| entry.row.definition.level == Level::Causal) {
+        if status.lacks_sources {
+            return Err("all of its replicas are lost, see `synod store status`".to_owned());
+        }
+        if status.has_other_disk {
+            return Err("its ring does not have this node's disk yet".to_owned());
+        }
+    }
+    match StoreState::of(&entry.row) {
+        StoreState::Starting if entry.store.is_ok() => Err("it has no ring yet".to_owned()),
+        StoreState::Restoring => Err("it is being restored from a backup".to_owned()),
+        StoreState::Starting | StoreState::Moving | StoreState::Ready => entry.store.clone(),
+    }
 }

@@ -12,6 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use synod::address::stable_hash;
 use synod::services::Outcome;
 use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
 
@@ -72,7 +73,9 @@ async fn create(request: RouteRequest) -> HttpResult<HttpResponse> {
     let (stores, name) = (request.service::<Stores>()?, request.parameter("store")?);
     let DefinitionBody { level, n, w, r, conflicts } = request.json()?;
     let definition = StoreDefinition { level, n, w, r, conflicts }.completed()?;
-    let status = if stores.record(&name, definition).await? { StatusCode::CREATED } else { StatusCode::OK };
+    let key = request.http().headers().get("Synod-Request").map(|key| stable_hash(key.as_bytes()));
+    let status =
+        if stores.record(&name, definition, key).await? { StatusCode::CREATED } else { StatusCode::OK };
     let _still_starting = stores.open(&name, &mut time_left(&request)).await;
     Ok(HttpResponse::build(status).json(definition))
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures_util::future::{BoxFuture, join, join_all, ready};
 use serde_json::{Value, json};
 use synod::Node;
-use synod::node::{BackupError, BackupPart, Problem};
+use synod::node::{BackupError, BackupPart, CopySet, Problem};
 use synod::protocols::NodeId;
 use synod::protocols::prng::Prng;
 use synod::retry::{Backoff, Pauses};
@@ -22,12 +22,11 @@ use crate::backup::{StoreExport, part_of, restore, store_of};
 use crate::catalogue::StoreRow;
 use crate::definition::{Level, StoreDefinition, check_name};
 use crate::error::{StoreCause, StoreError};
+use crate::health::{SERVICE, facts, readiness};
 use crate::hosting::{Controller, HostedStore, LocalStores, StoreEntry, announce, survey};
-use crate::report::{StoreReport, StoreState, failure, members_down, problems, report};
+use crate::report::{StoreReport, StoreState, members_down, problems, report, serving};
 use crate::ring::Planner;
 
-/// The name in problems and in the status.
-const SERVICE: &str = "stores";
 /// Maximum number of stores of a cluster.
 const STORES_MAX: usize = 64;
 /// How long a new store may take to serve requests.
@@ -90,7 +89,7 @@ impl Stores {
         if self.0.entry(name).is_some_and(|entry| entry.row.definition == definition) {
             return Ok(false);
         }
-        let is_new = self.record(name, definition).await?;
+        let is_new = self.record(name, definition, None).await?;
         if is_new {
             let _still_starting = self.open(name, &mut { CREATE_TIMEOUT }).await;
         }
@@ -161,26 +160,31 @@ impl Stores {
         Ok(())
     }
 
-    /// Writes the row of a store with a completed definition, and returns whether it is new.
-    pub(crate) async fn record(&self, name: &str, definition: StoreDefinition) -> Result<bool, StoreError> {
+    /// Writes the row of a store with a completed definition, and returns whether it is new, or from an attempt of the same `request`.
+    pub(crate) async fn record(
+        &self,
+        name: &str,
+        definition: StoreDefinition,
+        request: Option<u64>,
+    ) -> Result<bool, StoreError> {
         check_name(name)?;
-        let same = |present: StoreDefinition| match present == definition {
-            true => Ok(false),
-            false => Err(StoreError::refused(format!("the store {name} exists as {present}"))),
+        let same = |present: &StoreRow| match present.definition == definition {
+            true => Ok(request.is_some() && present.request == request),
+            false => Err(StoreError::refused(format!("the store {name} exists as {}", present.definition))),
         };
         let rows = self.0.catalogue.stores.list("").await?;
         if let Some(row) = rows.get(name) {
-            return same(row.definition);
+            return same(row);
         }
         if rows.len() >= STORES_MAX {
             return Err(StoreError::refused(format!("the cluster has {STORES_MAX} stores, the maximum")));
         }
         self.check_members(definition).await?;
         let row = StoreRow::new(definition, self.draw(), self.identity().await?);
-        let create =
-            |present: Option<StoreRow>| present.map_or(Ok(Some(row.clone())), |it| Err(it.definition));
-        if let Err(present) = self.0.catalogue.stores.try_update(name, create).await? {
-            return same(present);
+        let row = StoreRow { request, ..row };
+        let create = |present: Option<StoreRow>| present.map_or(Ok(Some(row.clone())), |it| Err(same(&it)));
+        if let Err(result) = self.0.catalogue.stores.try_update(name, create).await? {
+            return result;
         }
         // This node may still have a dropped store of that name.
         let is_known = || self.0.entry(name).filter(|entry| entry.row.creation == row.creation);
@@ -305,17 +309,11 @@ impl Stores {
 
 impl Service for Stores {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
-        let copies = |name, entry: &StoreEntry| {
-            let is_copying = entry.status.as_ref().is_some_and(|status| status.is_copying_all);
-            is_copying.then(|| format!("this node copies the store {name} from another one"))
-        };
-        let failure = self
-            .0
-            .entries
-            .read()
-            .iter()
-            .find_map(|(name, it)| failure(name, it).or_else(|| copies(name.clone(), it)));
-        Box::pin(ready(failure.map_or(Ok(()), |text| Err(Problem::new(SERVICE, text)))))
+        Box::pin(readiness(&self.0))
+    }
+
+    fn facts(&self) -> BoxFuture<'_, Vec<CopySet>> {
+        Box::pin(ready(facts(&self.0)))
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
@@ -387,14 +385,5 @@ impl Service for Stores {
 impl fmt::Debug for Stores {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Stores").field("node", self.0.system.name()).finish_non_exhaustive()
-    }
-}
-
-/// The store if it takes requests, or the reason.
-fn serving(entry: &StoreEntry) -> Result<Arc<HostedStore>, String> {
-    match StoreState::of(&entry.row) {
-        StoreState::Starting if entry.store.is_ok() => Err("it has no ring yet".to_owned()),
-        StoreState::Restoring => Err("it is being restored from a backup".to_owned()),
-        StoreState::Starting | StoreState::Moving | StoreState::Ready => entry.store.clone(),
     }
 }

@@ -7,4 +7,5 @@ mod members;
 mod partitions;
 mod restarts;
 mod routes;
+mod volumes;
 mod world;

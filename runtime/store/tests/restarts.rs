@@ -127,12 +127,12 @@ fn a_dropped_store_is_deleted_also_at_a_node_that_was_away() {
     });
 }
 
-type Files = Vec<(PathBuf, Vec<u8>)>;
+pub(crate) type Files = Vec<(PathBuf, Vec<u8>)>;
 
-/// Restarts `d`, with these files as its keyed store if there are any. Returns the files that it had.
-fn exchange_keys(cluster: &SimCluster, files: Option<&Files>) -> Files {
-    cluster.kill("d");
-    let (disk, folder) = (cluster.simulation().boot(&peer("d")).disk.unwrap(), Path::new("keys"));
+/// Restarts a node, with these files as its keyed store if there are any. Returns the files that it had.
+pub(crate) fn exchange_keys(cluster: &SimCluster, node: &str, files: Option<&Files>) -> Files {
+    cluster.kill(node);
+    let (disk, folder) = (cluster.simulation().boot(&peer(node)).disk.unwrap(), Path::new("keys"));
     let take = |name: PathBuf| {
         let path = folder.join(name);
         let file = disk.open(&path, false).unwrap();
@@ -147,7 +147,7 @@ fn exchange_keys(cluster: &SimCluster, files: Option<&Files>) -> Files {
         file.write_at(0, bytes).and_then(|()| file.sync()).unwrap();
     }
     disk.sync_directory(folder).unwrap();
-    cluster.restart("d");
+    cluster.restart(node);
     before
 }
 
@@ -157,7 +157,7 @@ fn an_older_copy_of_a_disk_loses_no_write_and_revives_no_key() {
         let (a, d) = (cluster.node("a").await, cluster.node("d").await);
         create(&a, 4, &AVAILABLE).await;
         fill(&d, &AVAILABLE).await;
-        let copy = exchange_keys(&cluster, None);
+        let copy = exchange_keys(&cluster, "d", None);
         let d = cluster.node("d").await;
         until_kept_by(&d, &AVAILABLE, &FOUR).await;
         let keys = || (0..KEYS).map(|number| format!("key-{number}"));
@@ -169,7 +169,7 @@ fn an_older_copy_of_a_disk_loses_no_write_and_revives_no_key() {
             until("the tombstones go", async || nodes().await.all(|it| it.keys + it.tombstones == 0)).await;
         }
 
-        exchange_keys(&cluster, Some(&copy));
+        exchange_keys(&cluster, "d", Some(&copy));
         let d = cluster.node("d").await;
         store(&d, Level::Causal).write("new", &"value".to_owned()).await.unwrap();
         until_problem(&d, "d runs on an older copy of its directory, so the store quorum").await;

@@ -26,11 +26,13 @@ const CLIENTS: [(&str, &str); 4] = [
 ];
 
 /// The client, `METHOD PATH [BODY]`, the context, the status, and words of the answer. The context `last` is that of the line before.
+/// `retry` sends the id of a request instead.
 const SCRIPT: &[(&str, &str, &str, u16, &str)] = &[
     ("all", r#"PUT /carts {"level":"quorum","n":1}"#, "", 403, "administer"),
     ("admin", r#"PUT /carts {"level":"quorum","m":1}"#, "", 400, "unknown field"),
     ("admin", r#"PUT /carts {"level":"quorum"}"#, "", 409, "lower n"),
-    ("admin", r#"PUT /carts {"level":"quorum","n":1}"#, "", 201, r#""w":1"#),
+    ("admin", r#"PUT /carts {"level":"quorum","n":1}"#, "retry", 201, ""),
+    ("admin", r#"PUT /carts {"level":"quorum","n":1}"#, "retry", 201, r#""w":1"#),
     ("admin", r#"PUT /carts {"level":"quorum","n":1}"#, "", 200, ""),
     ("admin", r#"PUT /carts {"level":"causal"}"#, "", 409, "exists as quorum"),
     ("admin", r#"PUT /locks {"level":"strong"}"#, "", 201, ""),
@@ -93,7 +95,9 @@ fn run_script(base: &str) {
         let mut request = Request::builder().method(method).uri(format!("{base}{path}"));
         request =
             request.header("Authorization", format!("Bearer {client}")).header("Synod-Timeout-Ms", "60000");
-        if !context.is_empty() {
+        if *context == "retry" {
+            request = request.header("Synod-Request", "same");
+        } else if !context.is_empty() {
             request = request.header("Synod-Context", if *context == "last" { &last } else { *context });
         }
         let answer = if method == "PUT" {

@@ -127,7 +127,9 @@ impl CausalReplica {
             hints: 0,
             bytes: None,
             repairs: vec![("log", status.pulled), ("snapshot", status.snapshots)],
-        })
+            ..ReplicaStatus::default()
+        }
+        .with_lost_disks(self.id))
     }
 
     async fn find(&self, request: &KeyRequest<'_>, after: Context) -> Result<Found, StoreError> {

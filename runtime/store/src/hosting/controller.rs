@@ -11,7 +11,7 @@ use synod::driver::CommandError;
 use synod::services::ServiceError;
 use synod::services::rows::RowChange;
 use tokio::sync::oneshot;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::catalogue::StoreRow;
 use crate::error::StoreError;
@@ -19,10 +19,13 @@ use crate::hosting::hosted_store::HostedStore;
 use crate::hosting::local_stores::{LocalStores, StoreEntry};
 use crate::hosting::meters::StoreMeters;
 use crate::hosting::peers::serve;
+use crate::hosting::quorum::quorums;
 use crate::hosting::saved::SavedRows;
 
 /// How often the figures of the machines are read, and what failed is tried again.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long after the start they are read more often, so that the node is ready soon.
+const START_PERIOD: Duration = Duration::from_secs(5);
 
 pub(crate) struct Controller {
     local: Arc<LocalStores>,
@@ -64,8 +67,13 @@ impl Controller {
     }
 
     pub(crate) async fn run(mut self) {
+        let started = Instant::now();
         let mut batches = self.local.catalogue.stores.follow("");
         loop {
+            let is_catching_up = |it: &StoreEntry| it.status.as_ref().is_some_and(|it| it.is_behind);
+            let is_hurried =
+                started.elapsed() < START_PERIOD && self.local.entries.read().values().any(is_catching_up);
+            let interval = if is_hurried { POLL_INTERVAL / 5 } else { POLL_INTERVAL };
             tokio::select! {
                 biased;
                 changes = batches.next() => {
@@ -74,7 +82,7 @@ impl Controller {
                     self.reconcile().await;
                     self.local.is_synced.store(true, Ordering::Release);
                 }
-                () = sleep(POLL_INTERVAL), if !self.wanted.is_empty() => self.reconcile().await,
+                () = sleep(interval), if !self.wanted.is_empty() => self.reconcile().await,
             }
         }
     }
@@ -102,13 +110,21 @@ impl Controller {
             // The tasks that wait for it end with the node.
             let _ = first_use.send(());
         }
+        let mut dropped = Vec::new();
         self.local.entries.write().retain(|name, entry| {
             let is_kept = self.wanted.get(name).is_some_and(|row| row.creation == entry.row.creation);
             if !is_kept {
                 self.meters.clear_states();
+                dropped.push((name.clone(), entry.store.clone()));
             }
             is_kept
         });
+        for (name, store) in dropped {
+            self.meters.clear_requests(&name);
+            if let (Ok(store), Ok(node)) = (store, self.local.node()) {
+                store.stop(&node).await;
+            }
+        }
         let lost: Vec<String> =
             self.saved.keys().filter(|name| !self.wanted.contains_key(*name)).cloned().collect();
         for name in lost {
@@ -124,6 +140,8 @@ impl Controller {
 
     async fn reconcile_store(&mut self, name: &str, row: StoreRow) -> StoreEntry {
         let before = self.local.entry(name);
+        let unchanged = before.as_ref().filter(|it| it.row.layout == row.layout);
+        let quorums = unchanged.map_or_else(|| quorums(&row).into(), |it| it.quorums.clone());
         let running =
             before.and_then(|it| it.store.ok()).filter(|it| it.machine_name == row.machine_name(name));
         let mut entry = StoreEntry {
@@ -131,6 +149,7 @@ impl Controller {
             status: None,
             has_failed: false,
             restore_failure: None,
+            quorums,
             row,
         };
         let is_known = self

@@ -23,7 +23,8 @@ use crate::hosting::status::{ListedKey, ReplicaStatus};
 use crate::hosting::strong::StrongStore;
 use crate::hosting::writers::{UpdateTurn, Writers};
 use crate::protocol::Stamp;
-use crate::protocol::quorum::{Layout, VALUE_BYTES_MAX};
+use crate::protocol::causal::Causal;
+use crate::protocol::quorum::{Layout, QuorumStore, VALUE_BYTES_MAX};
 
 /// Maximum number of keys that a scan lists.
 const PAGE_KEYS: usize = 256;
@@ -153,6 +154,15 @@ impl HostedStore {
         }
         let turn = timeout_at(until, self.writers.turn(key)).await;
         turn.map_err(|_| StoreError::unavailable("earlier updates at this node took all the time"))
+    }
+
+    /// Ends the machine. Its records stay on the disk.
+    pub(super) async fn stop(&self, node: &Node) {
+        match &self.backend {
+            Backend::Registers(_) => {}
+            Backend::Ring(_) => node.stop_hosting::<QuorumStore>(&self.machine_name).await,
+            Backend::Causal(_) => node.stop_hosting::<Causal>(&self.machine_name).await,
+        }
     }
 
     fn check(&self, request: &KeyRequest<'_>) -> Result<ContextScope, StoreError> {

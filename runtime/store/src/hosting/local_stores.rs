@@ -35,6 +35,8 @@ pub(crate) struct LocalStores {
 #[derive(Clone)]
 pub(crate) struct StoreEntry {
     pub(crate) row: StoreRow,
+    /// Those of the row's ring, which take long to compute.
+    pub(crate) quorums: Arc<[(Vec<NodeId>, usize)]>,
     /// The reason if the node does not serve it.
     pub(crate) store: Result<Arc<HostedStore>, String>,
     /// What its machine reported last.

@@ -35,15 +35,21 @@ impl StoreMeters {
     }
 
     pub(super) fn requests(&self, store: &str, operation: &str) -> RequestCounters {
-        let counter = |outcome: &str| {
-            let mut labels = labels(store, "operation", operation);
-            labels.push(("outcome", outcome.to_owned()));
-            self.requests.get_or_create(&labels).clone()
-        };
+        let counter =
+            |outcome| self.requests.get_or_create(&request_labels(store, operation, outcome)).clone();
         RequestCounters {
             succeeded: counter("ok"),
             not_executed: counter("not_executed"),
             unknown: counter("unknown"),
+        }
+    }
+
+    /// Removes the counters of a dropped store.
+    pub(super) fn clear_requests(&self, store: &str) {
+        for operation in ["read", "write"] {
+            for outcome in ["ok", "not_executed", "unknown"] {
+                self.requests.remove(&request_labels(store, operation, outcome));
+            }
         }
     }
 
@@ -80,6 +86,12 @@ impl RequestCounters {
         };
         result
     }
+}
+
+fn request_labels(store: &str, operation: &str, outcome: &str) -> Labels {
+    let mut labels = labels(store, "operation", operation);
+    labels.push(("outcome", outcome.to_owned()));
+    labels
 }
 
 fn labels(store: &str, name: &'static str, value: &str) -> Labels {

@@ -8,6 +8,7 @@ use synod::driver::PlainHost;
 use synod::node::Machine;
 use synod::protocols::{NodeId, StoreId};
 
+use crate::catalogue::StoreRow;
 use crate::context::{ContextScope, StoreContext, Versioned};
 use crate::definition::{Level, StoreDefinition};
 use crate::error::{StoreCause, StoreError};
@@ -28,11 +29,7 @@ impl RingReplica {
         definition: StoreDefinition,
         disk: StoreId,
     ) -> Result<Self, StoreError> {
-        let level =
-            if definition.level == Level::Quorum { QuorumLevel::Quorum } else { QuorumLevel::Eventual };
-        let [n, w, r] = [definition.n, definition.w, definition.r].map(Option::unwrap_or_default);
-        let replication = Replication::new(level, definition.conflicts.of_machines(), n, w, r);
-        let config = Config::new(node.id(), disk, replication.map_err(StoreError::invalid)?);
+        let config = Config::new(node.id(), disk, replication(definition)?);
         node.host(name, config, || Box::new(PlainHost)).await.map(Self).map_err(StoreError::unavailable)
     }
 
@@ -98,6 +95,11 @@ impl RingReplica {
             is_done: status.is_done,
             lacks_sources: status.lacks_sources,
             is_older_copy: status.is_older_copy,
+            has_all_writes: !status.may_lack_writes,
+            has_other_disk: false,
+            is_set_aside: status.is_set_aside,
+            is_behind: !status.has_caught_up,
+            has_last_copy: status.has_last_copy,
             is_copying_all: false,
             keys: status.keys,
             tombstones: status.tombstones,
@@ -132,4 +134,16 @@ impl RingReplica {
         };
         Err(StoreError { cause, outcome: refusal.outcome() })
     }
+}
+
+/// The distinct quorums of a store's ring. Empty at other levels.
+pub(super) fn quorums(row: &StoreRow) -> Vec<(Vec<NodeId>, usize)> {
+    let replication = replication(row.definition).ok().filter(|_| row.definition.level.has_ring());
+    replication.map(|it| row.layout.quorums(it)).unwrap_or_default()
+}
+
+fn replication(definition: StoreDefinition) -> Result<Replication, StoreError> {
+    let level = if definition.level == Level::Quorum { QuorumLevel::Quorum } else { QuorumLevel::Eventual };
+    let [n, w, r] = [definition.n, definition.w, definition.r].map(Option::unwrap_or_default);
+    Replication::new(level, definition.conflicts.of_machines(), n, w, r).map_err(StoreError::invalid)
 }

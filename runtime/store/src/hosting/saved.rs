@@ -1,6 +1,6 @@
 //! Saves the rows of stores in the node's keyed store, so that the node serves them after a restart without a majority.
 //!
-//! Any write here also makes the identity of the disk durable. A running machine cannot be stopped, so the records of a dropped store are
+//! Any write here also makes the identity of the disk durable. Writes of a stopped machine may still arrive, so the records of a dropped store are
 //! only marked, and deleted at the next start.
 
 use std::collections::BTreeMap;

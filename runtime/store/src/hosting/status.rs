@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use synod::protocols::StoreId;
+use synod::protocols::{NodeId, StoreId};
 
 use crate::protocol::quorum::{KeyPosition, Layout};
 
@@ -16,6 +16,16 @@ pub(crate) struct ReplicaStatus {
     pub(crate) is_done: bool,
     /// Whether too many replicas are lost for the move to end.
     pub(crate) lacks_sources: bool,
+    /// Whether the sources that are left are known to have every completed write.
+    pub(crate) has_all_writes: bool,
+    /// At `causal`, whether the layout names this node with another disk.
+    pub(crate) has_other_disk: bool,
+    /// Whether its disk was out of the ring, and its keys from before are neither used nor deleted.
+    pub(crate) is_set_aside: bool,
+    /// Whether the replica has yet to catch up since the node's start.
+    pub(crate) is_behind: bool,
+    /// Whether it may have acknowledged writes that no other node has.
+    pub(crate) has_last_copy: bool,
     /// Whether the node's disk is an older copy, and does not count.
     pub(crate) is_older_copy: bool,
     /// Whether requests at this node wait for, or lag behind, a copy of the whole store.
@@ -35,6 +45,18 @@ pub(crate) struct ReplicaStatus {
 pub(crate) enum ListedKey {
     Ring(KeyPosition),
     Causal(Bytes),
+}
+
+impl ReplicaStatus {
+    /// Adds what the layout shows about the disks of a causal store, whose machine does not know them.
+    pub(super) fn with_lost_disks(mut self, own: NodeId) -> Self {
+        let layout = &self.layout;
+        let has_source = layout.previous().iter().any(|it| layout.has_records(it));
+        self.has_other_disk = layout.holders().iter().any(|it| it.node == own && it.disk != self.disk);
+        self.lacks_sources |= layout.is_moving() && !has_source && !layout.accepts_loss();
+        self.is_done &= !self.lacks_sources;
+        self
+    }
 }
 
 impl ListedKey {

@@ -90,6 +90,10 @@ impl<'a> Planner<'a> {
         if let Some(layout) = candidates.changed_layout(row) {
             return Some(with(layout));
         }
+        // Nothing is lost, and the move only waits for the word that some nodes have stopped. Their removal was that word.
+        if statuses.values().any(|it| it.lacks_sources && it.has_all_writes && it.layout == row.layout) {
+            return Some(with(row.layout.accept_loss()));
+        }
         let is_done = row.layout.holders().iter().all(|holder| {
             statuses
                 .get(&holder.node)
