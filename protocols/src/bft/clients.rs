@@ -50,7 +50,12 @@ impl Bft {
             RequestPayload::Barrier => barrier_sequence(wall).max(sessions.last_barrier(&self.key)),
             RequestPayload::Approval(_) | RequestPayload::Commands(_) => sessions.last_approval(&self.key),
         };
-        let request = SignedRequest::sign(&self.group, &*self.config.signatures, (0, sequence + 1), payload);
+        let request = SignedRequest::sign(
+            &self.group,
+            &*self.config.signatures,
+            (0, sequence.saturating_add(1)),
+            payload,
+        );
         match self.verify_request(&request, wall) {
             // The same barrier may have been ordered already, before this caller came.
             Ok(())
@@ -112,7 +117,7 @@ impl Bft {
             return Err(BftRefusal::TooLarge(limit));
         }
         self.authorize(request)?;
-        let latest = barrier_sequence(wall.after(self.config.skew));
+        let latest = self.latest_barrier(wall);
         if request.content.payload == RequestPayload::Barrier && request.content.sequence > latest {
             return Err(BftRefusal::Busy);
         }
@@ -120,6 +125,27 @@ impl Bft {
         match request.is_signed(&self.group, &*self.config.signatures) {
             true => Ok(()),
             false => Err(BftRefusal::BadSignature),
+        }
+    }
+
+    /// The highest sequence of a barrier. It has no limit while the group's time is ahead, because the clocks of a quorum were.
+    fn latest_barrier(&self, wall: LogTime) -> u64 {
+        let latest = wall.after(self.config.skew);
+        if self.execution.sessions.time > latest.after(self.config.skew) {
+            u64::MAX
+        } else {
+            barrier_sequence(latest)
+        }
+    }
+
+    /// Drops the barriers that were admitted while the clock was ahead. They would wait, and end each view, until that time.
+    pub(super) fn drop_early_barriers(&mut self, wall: LogTime, out: &mut Outbox<Self>) {
+        let latest = self.latest_barrier(wall);
+        let is_early = |it: &SignedRequest| {
+            it.content.payload == RequestPayload::Barrier && it.content.sequence > latest
+        };
+        for pooled in self.pool.remove_if(is_early) {
+            refuse(&pooled.tokens, BftRefusal::Busy, out);
         }
     }
 

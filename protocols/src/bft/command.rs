@@ -31,6 +31,8 @@ pub enum BftCommand {
     Evidence,
     /// Asks for [`BftReply::Handovers`].
     Handovers,
+    /// Asks for [`BftReply::LastSession`] of a client's key.
+    LastSession(PublicKey),
 }
 
 /// The answer to a [`BftCommand`].
@@ -49,6 +51,8 @@ pub enum BftReply {
     Evidence(Vec<Evidence>),
     /// The checkpoint that ended each epoch, oldest first. [`Committee::after`] verifies them.
     Handovers(Vec<CertifiedCheckpoint>),
+    /// The highest session that the key has used, or 0.
+    LastSession(u64),
 }
 
 /// Why one member refuses a request.
@@ -108,6 +112,9 @@ pub struct BftStatus {
     pub diverged: Option<u64>,
     /// Messages dropped because their sender had used up its share of processor time.
     pub throttled: u64,
+    /// The time of the last executed command. It never decreases.
+    #[serde(default)]
+    pub time: LogTime,
 }
 
 /// What observers are told.

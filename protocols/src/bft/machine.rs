@@ -109,6 +109,7 @@ impl Bft {
             approved: self.execution.sessions.approved(),
             diverged: state.diverged,
             throttled: self.throttled,
+            time: self.execution.sessions.time,
         }
     }
 
@@ -160,8 +161,10 @@ impl Bft {
             BftCommand::Barrier => return self.submit_own(now, token, RequestPayload::Barrier, out),
             BftCommand::SetClock(wall) => {
                 self.clock_offset = wall.0.wrapping_sub(now.0);
+                self.drop_early_barriers(wall, out);
                 BftReply::Done
             }
+            BftCommand::LastSession(key) => BftReply::LastSession(self.execution.sessions.last_session(&key)),
             BftCommand::Status => BftReply::Status(Box::new(self.status())),
             BftCommand::Evidence => BftReply::Evidence(self.evidence.values().copied().collect()),
             BftCommand::Handovers => BftReply::Handovers(self.handovers.clone()),

@@ -40,7 +40,7 @@ pub(super) enum RequestPayload {
 
 impl SignedRequest {
     /// Signs a batch. A session has one request in flight, and its sequence rises from 1.
-    /// A new session needs a number above those of the key's earlier sessions, such as the time in nanoseconds.
+    /// A new session needs a number above those of the key's earlier sessions, which the command `LastSession` gives.
     #[must_use]
     pub fn new(
         group: &Hash256,

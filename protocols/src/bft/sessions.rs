@@ -95,6 +95,12 @@ impl SessionTable {
         }
     }
 
+    pub(super) fn last_session(&self, client: &PublicKey) -> u64 {
+        self.clients
+            .get(client)
+            .map_or(0, |it| it.open.last_key_value().map_or(0, |(last, _)| *last).max(it.floor))
+    }
+
     pub(super) fn last_approval(&self, member: &PublicKey) -> u64 {
         self.approvals.get(member).map_or(0, |(sequence, _)| *sequence)
     }

@@ -10,7 +10,7 @@ use synod_protocols::bft::{
     BftCommand, BftEvent, BftRefusal, BftReply, Certificate, Committee, CommitteeError, CommitteeMember, Lie,
     Message, RequestVerdict, Signatures, Statement,
 };
-use synod_protocols::{NodeId, Token};
+use synod_protocols::{LogTime, NodeId, Token};
 
 const TIMEOUT: Duration = BftCluster::TIMEOUT;
 
@@ -391,4 +391,21 @@ fn a_barrier_waits_for_what_was_final_and_a_member_gets_few_of_them() {
         is_executed(&cluster, barrier)
     });
     assert!((50..=62).contains(&ordered.count()), "ten a second, and fifty for the skew");
+}
+
+#[test]
+fn barriers_work_again_after_one_clock_or_all_were_ahead() {
+    for wrong in [1, 4] {
+        let mut cluster = BftCluster::new(1, &four());
+        let mut barrier_with = |lead: u64| {
+            for member in 0..4 {
+                let wall = LogTime(cluster.now.0 + (1 << 60) + if member < wrong { lead } else { 0 });
+                cluster.command(member, BftCommand::SetClock(wall));
+            }
+            let barrier = cluster.command(0, BftCommand::Barrier);
+            cluster.run(TIMEOUT * 4, all);
+            is_executed(&cluster, barrier)
+        };
+        assert_eq!([1 << 46, 0, 0].map(&mut barrier_with), [wrong == 4, true, true]);
+    }
 }

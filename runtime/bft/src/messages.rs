@@ -30,6 +30,9 @@ pub(crate) enum MemberRequest {
     Claim(DiskClaim),
     /// Asks with which key the member runs.
     Key,
+    /// Asks for the highest session of a client's key.
+    LastSession(PublicKey),
+    Health,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -45,6 +48,18 @@ pub(crate) enum MemberResponse {
     Key(DiskClaim),
     /// The member does not run, or does not understand the request.
     Unavailable,
+    LastSession(u64),
+    Health(MemberHealth),
+}
+
+/// A member's state. It is not signed, and decides only what operators see.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct MemberHealth {
+    /// Its key, unless it does not vote.
+    pub(crate) voting_key: Option<PublicKey>,
+    pub(crate) executed: u64,
+    /// Its clock, in milliseconds since 1970.
+    pub(crate) wall_ms: u64,
 }
 
 /// A key's statement that it votes from this disk only.

@@ -8,7 +8,7 @@ use futures_util::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 use serde_json::Value;
 use synod::address::node_id;
-use synod::node::{BackupError, BackupPart, Drain, Problem, Service};
+use synod::node::{BackupError, BackupPart, CopySet, Drain, Problem, ProblemKind, Service};
 use synod::prelude::{ActorSystem, Node};
 use synod::protocols::prng::Prng;
 use synod::protocols::vec_map::VecMap;
@@ -113,14 +113,28 @@ impl BftService {
 impl Service for BftService {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         let found = self.all().iter().find_map(|it| Some(problem(&it.peers.name, &it.obstacle()?)));
-        Box::pin(async { found.map_or(Ok(()), Err) })
+        let behind = self.all().into_iter().find(|it| !it.has_caught_up());
+        let behind = behind.map(|it| {
+            problem(&it.peers.name, "this node's member is catching up").of_kind(ProblemKind::CopyBehind)
+        });
+        Box::pin(async { found.or(behind).map_or(Ok(()), Err) })
+    }
+
+    fn facts(&self) -> BoxFuture<'_, Vec<CopySet>> {
+        Box::pin(async { join_all(self.all().iter().map(|member| member.facts(NAME))).await })
     }
 
     /// Also sets the gauges, because the node asks for problems before it renders metrics.
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         Box::pin(async {
             let mut problems = Vec::new();
-            for status in self.statuses().await {
+            for member in self.all() {
+                let status = member.own_status().await;
+                problems.extend(
+                    member
+                        .clock_problem()
+                        .map(|text| problem(&status.name, &text).of_kind(ProblemKind::ClockOffset)),
+                );
                 let gauges = self.metrics.get().into_iter().flat_map(|(_, gauges)| gauges);
                 for (gauge, (.., value)) in gauges.zip(GAUGES) {
                     gauge.get_or_create(&vec![("group", status.name.clone())]).set(value(&status) as i64);

@@ -3,6 +3,7 @@
 mod backup;
 mod counter;
 mod files;
+mod health;
 mod impostors;
 mod members;
 mod replication;

@@ -3,10 +3,14 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::Deref;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use synod::address::stable_hash;
+use synod::env::Clock;
 use synod::prelude::*;
+use synod::protocols::Timestamp;
 use synod::sim::{Medium, simulate_on};
 use synod::storage::LogOptions;
 use synod_bft::{BftClient, Byzantine, ByzantineNode, Participant, Roster, SecretKey};
@@ -25,6 +29,8 @@ pub(crate) const SECOND: Duration = Duration::from_secs(1);
 pub(crate) struct World {
     nodes: SimNodes,
     members: RefCell<BTreeMap<String, Byzantine<Counter>>>,
+    /// What the wall clock of each node is ahead, in seconds.
+    leads: RefCell<BTreeMap<String, Arc<AtomicU64>>>,
 }
 
 pub(crate) fn key(name: &str) -> SecretKey {
@@ -55,7 +61,11 @@ pub(crate) fn run_on(medium: Medium, seed: u64, nodes: &[&str], test: impl Async
 
 fn run_boxed(medium: Medium, seed: u64, nodes: &[&str], test: BoxedTest<'_, World>) {
     simulate_on(medium, seed, &[nodes, &[WALLET]].concat(), |simulation| {
-        test(World { nodes: SimNodes::new(simulation), members: RefCell::default() })
+        test(World {
+            nodes: SimNodes::new(simulation),
+            members: RefCell::default(),
+            leads: RefCell::default(),
+        })
     });
 }
 
@@ -82,12 +92,38 @@ impl Deref for World {
     }
 }
 
+struct ShiftedClock(Arc<dyn Clock>, Arc<AtomicU64>);
+
+impl Clock for ShiftedClock {
+    fn now(&self) -> Timestamp {
+        self.0.now()
+    }
+
+    fn wall(&self) -> Duration {
+        self.0.wall() + Duration::from_secs(self.1.load(Ordering::Relaxed))
+    }
+
+    fn timer_delay(&self, span: Duration) -> Duration {
+        self.0.timer_delay(span)
+    }
+}
+
 impl World {
+    fn lead(&self, name: &str) -> Arc<AtomicU64> {
+        self.leads.borrow_mut().entry(name.to_owned()).or_default().clone()
+    }
+
+    pub(crate) fn set_clock_ahead(&self, name: &str, seconds: u64) {
+        self.lead(name).store(seconds, Ordering::Relaxed);
+    }
+
     /// Starts a node on the disk that it left.
     pub(crate) async fn boot(&self, name: &str) -> Node {
         let builder = if name == WALLET { Node::client("sim", name) } else { Node::builder("sim", name) };
         let log = LogOptions { segment_bytes: 4 << 20, ..LogOptions::sim() };
-        let builder = builder.env(self.env(name)).bind(([0, 0, 0, 0], PORT).into()).log(log);
+        let mut env = self.env(name);
+        env.clock = Arc::new(ShiftedClock(env.clock, self.lead(name)));
+        let builder = builder.env(env).bind(([0, 0, 0, 0], PORT).into()).log(log);
         let (_wallet, peers) = self.simulation.names().split_last().unwrap();
         let node = among(&self.simulation, peers, &named(name), builder).start().await.unwrap();
         self.insert(name, node.clone());

@@ -86,7 +86,11 @@ fn a_liar_is_caught_its_evidence_is_verified_and_the_others_replace_its_key() {
         assert_eq!(printed(at(node, &format!("approve cells {file}.toml"))).trim(), expected);
     }
     until("the next epoch", || (status()["epoch"] == 1).then(write)?);
-    assert!(printed(at(1, "status")).contains("node-1,node-2,node-3,node-4"));
+    let output = until("the unused key is reported", || {
+        Some(at(1, "status"))
+            .filter(|it| String::from_utf8_lossy(&it.stderr).contains("node-1 does not vote"))
+    });
+    assert!(String::from_utf8_lossy(&output.stdout).contains("node-1,node-2,node-3,node-4"));
 
     let settings = "node --config node-1/node.toml --set bft.roster=../roster.toml";
     assert_refused(run(settings), "bft.key: is required");

@@ -80,8 +80,7 @@ async fn dispatch(peers: Arc<Peers>, mut queue: mpsc::UnboundedReceiver<QueuedOp
             Some(session) = in_flight.next() => idle.extend::<Option<IdleSession>>(session),
             first = queue.recv(), if in_flight.len() < IN_FLIGHT => {
                 let Some(first) = first else { return };
-                let session = idle.pop().unwrap_or_else(|| (peers.new_session(), 0));
-                in_flight.push(send(&peers, session, fill(first, &mut queue)));
+                in_flight.push(send(&peers, idle.pop(), fill(first, &mut queue)));
             }
         }
     }
@@ -105,13 +104,17 @@ fn fill(
 /// Answers the callers of a batch. Returns the session if it can go on.
 async fn send(
     peers: &Peers,
-    (session, last): IdleSession,
+    idle: Option<IdleSession>,
     mut batch: Vec<QueuedOperation>,
 ) -> Option<IdleSession> {
     if while_awaited(&mut batch, is_listed(peers)).await != Some(true) {
         fail(batch, &BftCause::NotListed.not_executed());
-        return Some((session, last));
+        return idle;
     }
+    let (session, last) = match idle {
+        Some(idle) => idle,
+        None => (peers.new_session().await, 0),
+    };
     batch.retain(|operation| {
         !operation.result.is_closed() && !operation.is_taken.swap(true, Ordering::AcqRel)
     });

@@ -28,6 +28,8 @@ pub(crate) const BACKOFF: Backoff = Backoff::between(Duration::from_millis(10), 
 /// After each round without an answer, the client looks for a newer committee and asks all members again.
 const ROUNDS: Backoff = Backoff::between(Duration::from_secs(1), Duration::from_secs(4));
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum wait for the key's last session. Without it, the clock alone numbers a new one.
+const SESSION_TIMEOUT: Duration = Duration::from_millis(500);
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct Peers {
@@ -86,10 +88,11 @@ impl Peers {
     }
 
     /// A number above the key's earlier sessions. Its random bits separate processes that share the key.
-    pub(super) fn new_session(&self) -> u64 {
-        let now = self.system.env().clock.wall().as_nanos() as u64;
+    pub(super) async fn new_session(&self) -> u64 {
+        let used = timeout(SESSION_TIMEOUT, self.last_session()).await.unwrap_or(0);
+        let now = self.system.env().clock.wall().as_nanos().min(1 << 63) as u64;
         let (rng, last) = &mut *self.sessions.lock();
-        *last = now.max(*last) + 1 + rng.below(1 << 24);
+        *last = now.max(*last).max(used).saturating_add(1 + rng.below(1 << 24));
         *last
     }
 
@@ -151,6 +154,23 @@ impl Peers {
         unpack(&answer.inspect_err(|_| drop(self.servers.lock().take(node))).ok()?)
     }
 
+    /// The highest session of this key that f + 1 members report. A clock that was ahead may have numbered it.
+    async fn last_session(&self) -> u64 {
+        let (committee, body) =
+            (self.committee(), pack_own(&MemberRequest::LastSession(self.key.public_key()), Form::Named));
+        let mut answers: FuturesUnordered<_> =
+            committee.members().iter().map(|it| self.ask(&it.name, &body, SESSION_TIMEOUT)).collect();
+        let mut sessions = Vec::new();
+        while sessions.len() < committee.quorum()
+            && let Some(answer) = answers.next().await
+        {
+            if let Some(MemberResponse::LastSession(last)) = answer {
+                sessions.push(last);
+            }
+        }
+        highest_honest(sessions, &committee)
+    }
+
     /// One round. It does not end if the answers decide nothing.
     async fn gather(&self, request: &SignedRequest, body: &Bytes) -> Result<Accepted, BftCause> {
         let committee = self.committee();
@@ -188,4 +208,10 @@ impl Peers {
             }
         }
     }
+}
+
+/// The highest of the members' numbers that an honest one has reached, or 0.
+pub(crate) fn highest_honest(mut numbers: Vec<u64>, committee: &Committee) -> u64 {
+    numbers.sort_unstable();
+    numbers.into_iter().nth_back(committee.faults()).unwrap_or(0)
 }

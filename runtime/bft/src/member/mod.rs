@@ -9,3 +9,4 @@ pub(crate) mod restore;
 mod server;
 pub(crate) mod start;
 pub(crate) mod status;
+mod survey;

@@ -34,6 +34,8 @@ async fn answer(member: Arc<LocalMember>, body: Bytes) -> Option<MemberResponse>
     let command = match unpack(&body)? {
         MemberRequest::Submit(request) => BftCommand::Submit(request),
         MemberRequest::Handovers => BftCommand::Handovers,
+        MemberRequest::LastSession(key) => BftCommand::LastSession(key),
+        MemberRequest::Health => return Some(MemberResponse::Health(member.health().await)),
         MemberRequest::Key => {
             return member.stopped.get().is_none().then_some(MemberResponse::Key(member.claims.own));
         }
@@ -49,6 +51,7 @@ async fn answer(member: Arc<LocalMember>, body: Bytes) -> Option<MemberResponse>
         BftReply::Signed(reply) => Some(MemberResponse::Signed(reply)),
         BftReply::Refused(refusal) => Some(MemberResponse::Refused(refusal)),
         BftReply::Handovers(handovers) => Some(MemberResponse::Handovers(handovers)),
+        BftReply::LastSession(last) => Some(MemberResponse::LastSession(last)),
         _ => None,
     }
 }

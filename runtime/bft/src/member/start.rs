@@ -1,9 +1,11 @@
 //! Starts a member. The protocol's machine is hosted only once the key may vote from this disk.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::future::join;
 use parking_lot::Mutex;
 use synod::prelude::*;
 use synod::protocols::LogTime;
@@ -50,6 +52,8 @@ pub(crate) async fn start<S: StateMachine>(
         genesis,
         machine: OnceLock::new(),
         stopped: OnceLock::new(),
+        has_ended: AtomicBool::new(false),
+        survey: Mutex::default(),
         progress: Mutex::new((0, Instant::now())),
         restored: OnceLock::new(),
         snapshot: Box::new(move || state.lock().snapshot(&name)),
@@ -96,11 +100,20 @@ async fn run<S: StateMachine>(member: Arc<LocalMember>, first_start: Option<Memb
             sleep(POLL_INTERVAL).await;
         }
     };
-    tokio::select! {
-        biased;
-        () = running => {}
-        () = watching => {}
-    }
+    let until_stopped = async {
+        tokio::select! {
+            biased;
+            () = running => {}
+            () = watching => {}
+        }
+    };
+    let surveying = async {
+        while !member.has_ended.load(Ordering::Relaxed) {
+            member.survey_others().await;
+            sleep(if member.has_caught_up() { POLL_INTERVAL } else { POLL_INTERVAL / 4 }).await;
+        }
+    };
+    join(until_stopped, surveying).await;
 }
 
 impl<S: StateMachine> MemberStart<S> {
@@ -109,7 +122,7 @@ impl<S: StateMachine> MemberStart<S> {
         let key_used = |KeyUsed { witness }| {
             format!(
                 "its key was used with another disk or log, as {witness} has proved. It could contradict its own votes. \
-                 Make a new key with `synod bft keygen`, and let the other members approve it"
+                 Make a new key with `synod bft keygen`, restart this node with it, and let the others run `synod bft approve`"
             )
         };
         member.claims.check_own_file().await.map_err(key_used)?;
