@@ -278,12 +278,10 @@ impl Stores {
         entry.row.layout.holders().iter().any(|holder| holder.node == self.0.id())
     }
 
-    /// Syncs the causal stores of which this node is no member. Returns whether a member of each was reached.
+    /// Syncs the causal stores, before this node stops or leaves. Returns whether a member of each was reached.
     async fn pass_on_writes(&self) -> bool {
         let mut entries: Vec<StoreEntry> = self.0.entries.read().values().cloned().collect();
-        entries.retain(|it| {
-            it.row.definition.level == Level::Causal && !it.row.is_starting() && !self.holds(it)
-        });
+        entries.retain(|it| it.row.definition.level == Level::Causal && !it.row.is_starting());
         let sync = |StoreEntry { store, row, .. }: StoreEntry| async move {
             let Ok(store) = store else { return true };
             store.sync(HAND_OVER_TIMEOUT).await.is_ok_and(|missed| missed.len() < row.layout.holders().len())

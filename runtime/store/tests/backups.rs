@@ -1,8 +1,9 @@
 //! Stores in a backup of the whole cluster, after its restore, and after a recovery.
 
+use std::cell::Cell;
 use std::path::Path;
 
-use futures_util::future::join_all;
+use futures_util::future::{join, join_all};
 use synod::Node;
 use synod::node::BackupError;
 use synod::services::backup::ClusterBackupOptions;
@@ -105,6 +106,35 @@ fn a_backup_has_all_pages_of_all_nodes_or_fails() {
             stores(&a).report("quorum").await.unwrap().nodes.values().map(|it| it.keys).sum::<u64>(),
             1_400
         );
+    });
+}
+
+#[test]
+fn a_causal_backup_has_the_articles_that_its_index_names() {
+    run(5, &THREE, async |cluster| {
+        let a = cluster.node("a").await;
+        create(&a, 3, &[Level::Causal]).await;
+        let (blog, is_done) = (store(&a, Level::Causal), Cell::new(false));
+        join_all(
+            (0..600).map(|it| format!("filler-{it}")).map(async |key| blog.write(&key, &key).await.unwrap()),
+        )
+        .await;
+        let publish = async {
+            for article in (0..).map(|it| format!("article-{it}")).take_while(|_| !is_done.get()) {
+                blog.write(&article, &article).await.unwrap();
+                blog.write("newest", &article).await.unwrap();
+            }
+        };
+        let backup = async {
+            let file = back_up(&a).await.unwrap();
+            is_done.set(true);
+            file
+        };
+        restore(&cluster, &join(publish, backup).await.1).await;
+        let b = cluster.node("b").await;
+        until_kept_by(&b, &[Level::Causal], &THREE).await;
+        let newest = values(&b, Level::Causal, "newest").await;
+        assert_eq!(values(&b, Level::Causal, &newest[0]).await, newest);
     });
 }
 

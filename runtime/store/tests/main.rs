@@ -3,6 +3,7 @@
 mod backups;
 mod crdts;
 mod handle;
+mod late_writes;
 mod members;
 mod partitions;
 mod restarts;

@@ -77,7 +77,7 @@ impl<P: Subject, A: Application> World<P, A> {
     }
 
     /// Plans what is done at this instant in spite of the peace.
-    pub(super) fn order(&mut self, fault: Fault) {
+    pub(crate) fn order(&mut self, fault: Fault) {
         self.queue.push(self.now, WorldEvent::Order(fault));
     }
 }

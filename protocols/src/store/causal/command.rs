@@ -63,6 +63,19 @@ pub enum CausalCommand {
     },
     /// Answered by [`CausalReply::Status`].
     Status,
+    /// Reads a page of one snapshot of this node, while writes go on. Answered by [`CausalReply::Page`].
+    Snapshot {
+        /// Differs for each snapshot.
+        id: u64,
+        /// The end of the page before. `None` begins the snapshot.
+        after: Option<Bytes>,
+        /// Maximum wait.
+        timeout: Duration,
+    },
+    /// Lets an outdated replica spread its writes, although they may undo deletes. Answered by [`CausalReply::Done`].
+    AcceptLateWrites,
+    /// Clears [`super::Config::awaits_upgrade`]. Answered by [`CausalReply::Done`].
+    FinishUpgrade,
 }
 
 /// The answer to a [`CausalCommand`].
@@ -86,6 +99,13 @@ pub enum CausalReply {
     Status(CausalStatus),
     /// The command failed.
     Failed(Error),
+    /// A page of a snapshot.
+    Page {
+        /// Keys, each with the values that a read would return.
+        entries: Vec<(Bytes, Vec<Bytes>)>,
+        /// The end of the page; `None` in the last one.
+        until: Option<Bytes>,
+    },
 }
 
 /// Why a command failed.
@@ -136,6 +156,14 @@ pub enum Error {
     /// The disk has failed.
     #[error("the disk of this node has failed")]
     DiskFailed(Outcome),
+    /// See [`CausalStatus::is_outdated`].
+    #[error(
+        "this node is outdated, because it missed deletes that its own writes could undo; try another node"
+    )]
+    Outdated,
+    /// The snapshot is gone.
+    #[error("the snapshot has ended, because too many keys changed or it was read too slowly; begin again")]
+    SnapshotEnded,
 }
 
 impl Error {
@@ -153,6 +181,8 @@ impl Error {
             | Self::TooLarge
             | Self::TooManySiblings
             | Self::Busy
+            | Self::Outdated
+            | Self::SnapshotEnded
             | Self::NoSpace => Outcome::NotExecuted,
         }
     }
@@ -160,6 +190,7 @@ impl Error {
 
 /// The state of one replica. What it says of others is what they last reported.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(default)]
 #[non_exhaustive]
 pub struct CausalStatus {
     /// The epoch of the members.
@@ -174,7 +205,7 @@ pub struct CausalStatus {
     pub missing: u64,
     /// Writes that this replica has and no other member. They are lost if this node leaves.
     pub unreplicated: u64,
-    /// Whether this replica, since its start, has once had all writes that another one reported. True if it is alone.
+    /// Whether this replica, since its start, has once had all writes that the reachable members reported. True if it is alone.
     pub has_caught_up: bool,
     /// Whether it is copying or merging a snapshot.
     pub is_copying: bool,
@@ -184,4 +215,12 @@ pub struct CausalStatus {
     pub pulled: u64,
     /// Snapshots that it merged since its start.
     pub snapshots: u64,
+    /// Keys that got a missing value from a comparison since its start.
+    pub repaired: u64,
+    /// Whether it is still catching up with the reachable members since its start, or lags by 30 intervals.
+    pub is_behind: bool,
+    /// Whether it has writes, older than an interval, that no reachable member has.
+    pub has_last_copy: bool,
+    /// Whether it has stopped, because its writes could undo deletes whose tombstones are gone. It keeps its records.
+    pub is_outdated: bool,
 }

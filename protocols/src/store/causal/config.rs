@@ -26,6 +26,10 @@ pub struct Config {
     pub page_bytes: usize,
     /// Maximum number of siblings that a write may leave at its node. Default 64.
     pub siblings_max: usize,
+    /// The pause before each comparison of all values with another member. Default 60 s.
+    pub comparison_pause: Duration,
+    /// Whether a replica may run release 0.2.0, until [`super::CausalCommand::FinishUpgrade`]. Default false.
+    pub awaits_upgrade: bool,
 }
 
 impl Config {
@@ -47,6 +51,8 @@ impl Config {
             log_bytes: 64 << 20,
             page_bytes: 1 << 20,
             siblings_max: 64,
+            comparison_pause: Duration::from_secs(60),
+            awaits_upgrade: false,
         }
     }
 }

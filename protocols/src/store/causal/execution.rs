@@ -11,7 +11,7 @@ use crate::store::causal::state::{
     Causal, ClientWrite, KeyTask, QUEUE_BYTES_MAX, ReadPurpose, WaitingRequest,
 };
 use crate::store::context::{Context, Found};
-use crate::store::version::{Actor, Conflicts, Dot, Sibling, VersionVector};
+use crate::store::version::{Actor, Dot, Sibling, VersionVector};
 use crate::types::Token;
 
 /// Maximum number of tasks whose keys are read ahead.
@@ -44,6 +44,13 @@ impl Causal {
     /// The siblings of the running task's key.
     pub(super) fn siblings(&self, key: &Bytes) -> &[Sibling] {
         self.cache.siblings(key).expect("a task runs when its key is in the cache")
+    }
+
+    /// The siblings that decide a read, oldest first.
+    pub(super) fn visible<'a>(&self, siblings: &'a [Sibling]) -> impl Iterator<Item = &'a Sibling> + use<'a> {
+        let mut sorted: Vec<&Sibling> = siblings.iter().collect();
+        sorted.sort_by_key(|sibling| (sibling.stamp, sibling.dot));
+        sorted.into_iter().skip(if self.keeps_one() { siblings.len().saturating_sub(1) } else { 0 })
     }
 
     /// Makes a write of this node, and pushes it to the others once it is durable.
@@ -104,17 +111,12 @@ impl Causal {
             KeyTask::Export { to, number, key } => self.export_key(to, number, key),
             KeyTask::SendPage { to, number } => self.send_page(to, number, out),
             KeyTask::Collect(key) => self.collect(key, out),
+            KeyTask::Repair { key, theirs } => self.repair_key(&key, theirs, out),
         }
     }
 
     fn read(&self, token: Token, key: &Bytes, mut clock: VersionVector, out: &mut Outbox<Self>) {
-        let mut siblings: Vec<&Sibling> = self.siblings(key).iter().collect();
-        siblings.sort_by_key(|sibling| (sibling.stamp, sibling.dot));
-        let hidden = match self.config.conflicts {
-            Conflicts::Siblings => 0,
-            Conflicts::LastWriterWins => siblings.len().saturating_sub(1),
-        };
-        let values = siblings[hidden..].iter().filter_map(|sibling| sibling.value.clone()).collect();
+        let values = self.visible(self.siblings(key)).filter_map(|sibling| sibling.value.clone()).collect();
         // A key that no pending write changes has the same siblings in the durable state, so the read need not wait for the disk.
         let is_durable = self.cache.last_write(key).max(self.merge_write) <= self.durable_write;
         clock.join(if is_durable { &self.durable } else { &self.applied });
@@ -125,7 +127,7 @@ impl Causal {
 
     fn write(&mut self, token: Token, write: ClientWrite, out: &mut Outbox<Self>) {
         let ClientWrite { key, value, context, w, wall, deadline } = write;
-        let keeps_one = self.config.conflicts == Conflicts::LastWriterWins;
+        let keeps_one = self.keeps_one();
         let is_of_read = context.dot == Some(read_marker(&key));
         let is_seen = |dot: Dot| context.dot == Some(dot) || is_of_read && context.clock.covers(dot);
         let (replaced, kept): (Vec<Sibling>, Vec<Sibling>) =
@@ -138,7 +140,7 @@ impl Causal {
             return out.reply_early(token, CausalReply::Failed(Error::TooManySiblings));
         }
         let dot = self.next_dot();
-        let adds = (keeps_one || value.is_some()).then(|| (self.stamp.next(wall), value));
+        let adds = (keeps_one || value.is_some()).then(|| (self.next_stamp(wall), value));
         self.originate(Update { dot, key, replaces: replaced.iter().map(|it| it.dot).collect(), adds }, out);
         let context = Context { dot: Some(dot), ..Context::new(self.applied.clone(), self.stamp) };
         if w > 1 {
@@ -161,7 +163,10 @@ impl Causal {
         if let Some((stamp, value)) = update.adds.clone() {
             self.stamp = self.stamp.max(stamp);
             siblings.push(Sibling { dot: update.dot, stamp, value });
+        } else if self.keeps_one() {
+            self.apply_removal(update, &mut siblings, out);
         }
+        self.note_for_comparison(&update.key);
         self.store(&update.key, siblings, out);
         self.applied.add(update.dot);
         self.is_checkpoint_due = true;

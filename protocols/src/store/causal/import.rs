@@ -8,11 +8,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::protocol::Outbox;
-use crate::store::causal::config::Config;
 use crate::store::causal::message::Message;
-use crate::store::causal::peer::{IncomingSnapshot, RETRY_TICKS, SILENCE_TICKS, SnapshotMerge};
+use crate::store::causal::peer::{IncomingSnapshot, MergeCheck, RETRY_TICKS, SILENCE_TICKS, SnapshotMerge};
 use crate::store::causal::record::{
-    CausalRecord, SnapshotPage, VALUES, listed_keys, listing_start, page_key,
+    CausalRecord, SnapshotPage, VALUES, listed_keys, listing_start, page_key, winner,
 };
 use crate::store::causal::state::{Causal, KeyTask, QUEUE_BYTES_MAX, ReadPurpose};
 use crate::store::version::{Sibling, Stamp, VersionVector};
@@ -20,8 +19,6 @@ use crate::types::NodeId;
 
 /// The number of this replica's keys in one step of a merge.
 const MERGE_KEYS: usize = 2_048;
-/// Maximum size of a page, which has to fit into a record.
-const PAGE_BYTES_MAX: usize = 15 << 20;
 
 impl Causal {
     pub(super) fn begin_import(&mut self, source: NodeId, out: &mut Outbox<Self>) {
@@ -49,7 +46,7 @@ impl Causal {
         from: NodeId,
         after: Option<Bytes>,
         (clock, stamp): (VersionVector, Stamp),
-        page: SnapshotPage,
+        mut page: SnapshotPage,
         out: &mut Outbox<Self>,
     ) {
         let Some(import) = &mut self.import else { return };
@@ -57,10 +54,12 @@ impl Causal {
         let is_next = import.source == from
             && import.cursor == after
             && import.clock.as_ref().is_none_or(|first| *first == clock);
-        if !is_next || !is_valid(&page, after.as_ref()) || !self.has_space {
+        if !is_next || !page.is_valid(after.as_ref()) || !self.has_space {
             return;
         }
         (import.clock, import.cursor, import.advanced) = (Some(clock.clone()), page.until.clone(), self.tick);
+        self.stamp = self.stamp.max(stamp);
+        let collected = page.collected.take().unwrap_or_default();
         let (is_last, bytes) = (page.until.is_none(), page.bytes());
         let write = out.put(page_key(self.pages), CausalRecord::Page(page));
         self.note_write(write, bytes, None);
@@ -69,13 +68,17 @@ impl Causal {
             return self.ask_for_page(out);
         }
         self.import = None;
-        self.stamp = self.stamp.max(stamp);
-        self.merge = Some(SnapshotMerge { clock, ..SnapshotMerge::default() });
+        self.comparison.written = None;
+        let check = self.keeps_one().then(|| MergeCheck { collected, ..MergeCheck::default() });
+        self.merge = Some(SnapshotMerge { clock, check, ..SnapshotMerge::default() });
         self.write_checkpoint(out);
     }
 
     /// Takes the next step once the last one is durable, so that a listing shows all keys.
     pub(super) fn continue_merge(&mut self, out: &mut Outbox<Self>) {
+        if self.tasks.is_empty() {
+            self.end_check(out);
+        }
         let is_idle = self.tasks.is_empty() && self.unsynced.is_empty();
         let Some(merge) = self.merge.as_mut().filter(|merge| is_idle && !merge.is_reading) else { return };
         merge.is_reading = true;
@@ -118,9 +121,15 @@ impl Causal {
     pub(super) fn merge_key(&mut self, key: &Bytes, theirs: Vec<Sibling>, out: &mut Outbox<Self>) {
         let Some(merge) = &self.merge else { return };
         let mut siblings = self.siblings(key).to_vec();
+        let last = winner(siblings.iter().chain(&theirs)).map(|sibling| sibling.dot);
         siblings.retain(|mine| !merge.clock.covers(mine.dot) || theirs.iter().any(|it| it.dot == mine.dot));
         siblings.extend(theirs.into_iter().filter(|sibling| !self.applied.covers(sibling.dot)));
-        self.store(key, siblings, out);
+        if self.keeps_one() && siblings.iter().all(|sibling| Some(sibling.dot) != last) {
+            // One side has removed a tombstone that defeats these values.
+            siblings
+                .retain(|it| it.value.is_none() || merge.clock.covers(it.dot) && self.applied.covers(it.dot));
+        }
+        if merge.check.is_some() { self.check_key(&siblings) } else { self.store(key, siblings, out) }
     }
 
     fn end_merge(&mut self, out: &mut Outbox<Self>) {
@@ -147,19 +156,9 @@ impl Causal {
         }
     }
 
-    fn delete_pages(&mut self, out: &mut Outbox<Self>) {
+    pub(super) fn delete_pages(&mut self, out: &mut Outbox<Self>) {
         for number in 0..std::mem::take(&mut self.pages) {
             out.delete(page_key(number));
         }
     }
-}
-
-/// Whether the keys of a page ascend within its range, and it fits on the disk.
-fn is_valid(page: &SnapshotPage, after: Option<&Bytes>) -> bool {
-    let keys = || page.entries.iter().map(|(key, _)| key);
-    let ends_after = |until: &Bytes| after < Some(until) && keys().all(|key| key <= until);
-    after.into_iter().chain(keys()).is_sorted_by(|one, next| one < next)
-        && page.until.as_ref().is_none_or(ends_after)
-        && keys().all(|key| key.len() <= Config::KEY_BYTES_MAX)
-        && page.bytes() <= PAGE_BYTES_MAX
 }

@@ -6,7 +6,8 @@ use crate::protocol::{Input, Outbox, Protocol, Recovered};
 use crate::store::causal::command::{CausalCommand, CausalReply};
 use crate::store::causal::config::Config;
 use crate::store::causal::message::Message;
-use crate::store::causal::record::{CHECKPOINT, CausalRecord, VALUES, listed_keys};
+use crate::store::causal::peer::SnapshotReader;
+use crate::store::causal::record::{CHECKPOINT, COLLECTED, CausalRecord, VALUES, listed_keys};
 use crate::store::causal::state::{Causal, ReadPurpose, ReplicaPhase};
 use crate::types::{NodeId, RequestId, Timestamp, WriteId};
 
@@ -33,7 +34,10 @@ impl Protocol for Causal {
     fn handle(&mut self, now: Timestamp, input: Input<Self>, out: &mut Outbox<Self>) {
         if self.phase == ReplicaPhase::New {
             self.phase = ReplicaPhase::Loading;
-            out.get(self.read_for(ReadPurpose::Checkpoint), CHECKPOINT);
+            match self.keeps_one() {
+                true => out.get(self.read_for(ReadPurpose::Collected), COLLECTED),
+                false => out.get(self.read_for(ReadPurpose::Checkpoint), CHECKPOINT),
+            }
         }
         match input {
             Input::Command { token, command } => self.on_command(now, token, command, out),
@@ -62,7 +66,7 @@ impl Protocol for Causal {
         let request = self.waiting.first_key_value().map(|((deadline, _), _)| *deadline);
         match self.phase {
             ReplicaPhase::New => Some(Timestamp::ZERO),
-            ReplicaPhase::Loading => request,
+            ReplicaPhase::Loading | ReplicaPhase::Outdated => request,
             ReplicaPhase::Running => Some(request.map_or(self.next_tick, |at| at.min(self.next_tick))),
             ReplicaPhase::Failed => None,
         }
@@ -75,6 +79,9 @@ impl Protocol for Causal {
             CausalCommand::Sync { .. }
             | CausalCommand::Scan { .. }
             | CausalCommand::SetMembers { .. }
+            | CausalCommand::Snapshot { .. }
+            | CausalCommand::AcceptLateWrites
+            | CausalCommand::FinishUpgrade
             | CausalCommand::Status => 0,
         }
     }
@@ -89,13 +96,15 @@ impl Causal {
             Message::Have { clock, floor, round, echo } => self.on_have(from, (clock, floor), round, echo),
             Message::Push { after, update } => self.on_push(from, after, update),
             Message::Pull { clock } => self.on_pull(from, clock, out),
-            Message::Batch { after, updates } => self.on_batch(&after, updates, out),
-            Message::Copy { transfer, after } => self.on_copy(from, transfer, after),
+            Message::Batch { after, updates } => self.on_batch(from, &after, updates, out),
+            Message::Copy { transfer, after } => self.on_copy(SnapshotReader::Replica(from), transfer, after),
             Message::Page { after, clock, stamp, page } => {
                 self.on_page(from, after, (clock, stamp), page, out)
             }
             Message::AskCounter { actor, round } => self.on_ask_counter(from, actor, round, out),
             Message::Counter { round, counter } => self.on_counter(from, round, counter),
+            Message::Compare(question) => self.on_compare(from, question),
+            Message::Values { round, page } => self.on_values(from, round, page),
         }
     }
 
@@ -106,11 +115,15 @@ impl Causal {
         }
         self.next_tick = now.after(self.config.interval);
         self.compare_with_peers(out);
+        self.note_progress();
+        self.expire_exports();
         self.ask_for_counters(out);
         self.retry_import(out);
         self.repair(out);
         self.trim_log(out);
         self.begin_sweep();
+        self.begin_comparison();
+        self.note_era();
         self.tick += 1;
         self.has_news = true;
     }
@@ -132,6 +145,12 @@ impl Causal {
 
     fn on_fetched(&mut self, request: RequestId, record: Option<CausalRecord>, out: &mut Outbox<Self>) {
         match (self.disk_reads.remove(&request), record) {
+            (Some(ReadPurpose::Collected), record) => {
+                if let Some(CausalRecord::Collected(found)) = record {
+                    self.fence.collected = found;
+                }
+                out.get(self.read_for(ReadPurpose::Checkpoint), CHECKPOINT);
+            }
             (Some(ReadPurpose::Checkpoint), Some(CausalRecord::Checkpoint(found))) => {
                 self.resume(Some(found), out)
             }
@@ -163,6 +182,7 @@ impl Causal {
             Some(ReadPurpose::Marks) => self.on_marks(keys),
             Some(
                 ReadPurpose::Checkpoint
+                | ReadPurpose::Collected
                 | ReadPurpose::Redo(_)
                 | ReadPurpose::Key(_)
                 | ReadPurpose::Batch(..)
@@ -182,6 +202,7 @@ impl Causal {
             self.wake_requests(out);
         }
         self.run_tasks(out);
+        self.begin_answers();
         self.continue_exports(out);
         self.continue_sweep(out);
         self.send_owed_reports(out);

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::store::causal::record::{SnapshotPage, Update};
+use crate::store::causal::record::{PageDigest, SnapshotPage, Update};
 use crate::store::version::{Actor, Stamp, VersionVector};
 
 /// A message between replicas. Except for [`Message::Counter`], it names only writes that are durable at its sender.
@@ -71,5 +71,14 @@ pub enum Message {
         round: u64,
         /// The highest counter that the sender has received, durable or not.
         counter: u64,
+    },
+    /// Asks for the values of some keys, if they differ from the sender's.
+    Compare(PageDigest),
+    /// The answer to that.
+    Values {
+        /// The round of the question.
+        round: u64,
+        /// Has no entries if the digests are equal.
+        page: SnapshotPage,
     },
 }

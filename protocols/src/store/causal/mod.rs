@@ -9,14 +9,17 @@
 //! Petersen et al., "Flexible Update Propagation for Weakly Consistent Replication" (SOSP 1997).
 
 mod command;
+mod comparison;
 mod config;
 mod execution;
 mod export;
 mod import;
 mod key_cache;
+mod late_writes;
 mod machine;
 mod message;
 mod peer;
+mod progress;
 mod record;
 mod recovery;
 mod replication;
@@ -24,6 +27,7 @@ mod requests;
 mod resumption;
 #[cfg(feature = "sim")]
 pub mod simulation;
+mod stamps;
 mod state;
 mod tombstones;
 mod update_log;

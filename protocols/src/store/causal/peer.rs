@@ -1,15 +1,17 @@
 //! The last reported state of another replica, and the transfers to and from it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use crate::store::causal::record::{SnapshotPage, Update};
-use crate::store::version::{Actor, Sibling, Stamp, VersionVector};
+use crate::store::causal::record::{CollectedTombstones, PageDigest, SnapshotPage, Update};
+use crate::store::version::{Actor, Dot, Sibling, Stamp, VersionVector};
 use crate::types::{NodeId, WriteId};
 
 /// After this many intervals without an answer, a replica counts as unreachable and a transfer ends.
 pub(super) const SILENCE_TICKS: u64 = 30;
+/// Replicas that agree compare their vectors once in this many intervals.
+pub(super) const IDLE_TICKS: u64 = SILENCE_TICKS / 3;
 /// After this many intervals without an answer, a request to another replica is sent again.
 pub(super) const RETRY_TICKS: u64 = 5;
 
@@ -35,7 +37,10 @@ pub(super) struct OtherReplica {
     pub(super) asked: u64,
     pub(super) is_owed_report: bool,
     pub(super) batch: Option<OutgoingBatch>,
-    pub(super) export: Option<OutgoingSnapshot>,
+    /// A late write in its log. Only a snapshot gets past it.
+    pub(super) late: Option<Dot>,
+    /// Its comparison that is not answered yet.
+    pub(super) question: Option<PageDigest>,
 }
 
 /// The answer to a pull, while its writes are read from the log.
@@ -46,7 +51,18 @@ pub(super) struct OutgoingBatch {
     pub(super) unread: usize,
 }
 
-/// A snapshot that another replica copies.
+/// What a snapshot is read for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum SnapshotReader {
+    Replica(NodeId),
+    Client(u64),
+    /// One page for this node's comparison.
+    Question,
+    /// One page for the comparison of another replica.
+    Answer(NodeId),
+}
+
+/// A snapshot that is read page by page.
 #[derive(Clone, Debug)]
 pub(super) struct OutgoingSnapshot {
     pub(super) transfer: u64,
@@ -54,6 +70,7 @@ pub(super) struct OutgoingSnapshot {
     pub(super) number: u64,
     pub(super) clock: VersionVector,
     pub(super) stamp: Stamp,
+    pub(super) collected: CollectedTombstones,
     /// The snapshot is on the disk once this write is.
     pub(super) write: WriteId,
     /// The receiver has all keys up to this one.
@@ -64,6 +81,8 @@ pub(super) struct OutgoingSnapshot {
     /// The page that is being read, and its size.
     pub(super) page: Option<(SnapshotPage, usize)>,
     pub(super) is_page_wanted: bool,
+    /// A complete page that a client has yet to take.
+    pub(super) finished: Option<SnapshotPage>,
     /// How many keys to list for the next page.
     pub(super) page_keys: usize,
     /// The tick of the last request.
@@ -93,6 +112,31 @@ pub(super) struct SnapshotMerge {
     pub(super) cursor: Option<Bytes>,
     pub(super) is_reading: bool,
     pub(super) has_ended: bool,
+    /// Set during a first pass, which changes nothing.
+    pub(super) check: Option<MergeCheck>,
+}
+
+/// The search for late writes before a merge.
+#[derive(Clone, Debug, Default)]
+pub(super) struct MergeCheck {
+    /// The tombstones that the snapshot's source has removed.
+    pub(super) collected: CollectedTombstones,
+    pub(super) is_own_late: bool,
+    pub(super) is_source_late: bool,
+}
+
+/// The pass through all keys that compares their values with one member.
+#[derive(Clone, Debug, Default)]
+pub(super) struct ValueComparison {
+    pub(super) passes: usize,
+    pub(super) cursor: Option<Bytes>,
+    pub(super) page_keys: usize,
+    /// The tick of the next page.
+    pub(super) due: u64,
+    /// The member and the round of the question that is not answered yet.
+    pub(super) asked: Option<(NodeId, u64)>,
+    /// The keys that were written since the question. `None` if any may have been.
+    pub(super) written: Option<BTreeSet<Bytes>>,
 }
 
 impl OtherReplica {

@@ -7,6 +7,8 @@ use crate::protocol::{Place, Placed};
 use crate::store::causal::config::Config;
 use crate::store::version::{Actor, Dot, Sibling, Stamp, VersionVector};
 
+/// The key of the [`CollectedTombstones`]. The inventory begins after it, also in release 0.2.0.
+pub(super) const COLLECTED: Bytes = Bytes::from_static(b"b");
 /// The key of the checkpoint.
 pub(super) const CHECKPOINT: Bytes = Bytes::from_static(b"c");
 /// The first byte of the key of an entry of the log.
@@ -20,6 +22,8 @@ pub(super) const VALUES: u8 = b'v';
 
 /// What a record counts for besides its key and values. It bounds the number of small records.
 pub(super) const OVERHEAD_BYTES: usize = 128;
+/// Maximum size of a page, which has to fit into a record.
+pub(super) const PAGE_BYTES_MAX: usize = 15 << 20;
 
 /// One record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +39,25 @@ pub enum CausalRecord {
     Mark,
     /// The siblings of a key, ascending by dot.
     Values(Vec<Sibling>),
+    /// What is left of the removed tombstones.
+    Collected(CollectedTombstones),
+}
+
+/// Upper bounds of the tombstones that a replica has removed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CollectedTombstones {
+    pub(super) dots: VersionVector,
+    pub(super) stamp: Stamp,
+}
+
+/// The digest of the next `limit` keys of a replica that has applied `clock`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PageDigest {
+    pub(super) round: u64,
+    pub(super) clock: VersionVector,
+    pub(super) after: Option<Bytes>,
+    pub(super) limit: usize,
+    pub(super) digest: u32,
 }
 
 /// The state of a replica besides its keys.
@@ -66,6 +89,9 @@ pub struct SnapshotPage {
     pub(super) entries: Vec<(Bytes, Vec<Sibling>)>,
     /// The last key of the range; `None` in the last page.
     pub(super) until: Option<Bytes>,
+    /// Only in messages, so that release 0.2.0 can read a stored page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) collected: Option<CollectedTombstones>,
 }
 
 impl Placed for CausalRecord {
@@ -87,9 +113,24 @@ impl Update {
 }
 
 impl SnapshotPage {
+    /// Whether the keys ascend within the range, and the page fits on the disk.
+    pub(super) fn is_valid(&self, after: Option<&Bytes>) -> bool {
+        let keys = || self.entries.iter().map(|(key, _)| key);
+        let ends_after = |until: &Bytes| after < Some(until) && keys().all(|key| key <= until);
+        after.into_iter().chain(keys()).is_sorted_by(|one, next| one < next)
+            && self.until.as_ref().is_none_or(ends_after)
+            && keys().all(|key| key.len() <= Config::KEY_BYTES_MAX)
+            && self.bytes() <= PAGE_BYTES_MAX
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.entries.iter().map(|(key, siblings)| bytes_of(key, siblings)).sum()
     }
+}
+
+/// The sibling that last-writer-wins shows.
+pub(super) fn winner<'a>(siblings: impl IntoIterator<Item = &'a Sibling>) -> Option<&'a Sibling> {
+    siblings.into_iter().max_by_key(|sibling| (sibling.stamp, sibling.dot))
 }
 
 /// The approximate size of a key with its siblings.

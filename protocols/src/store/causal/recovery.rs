@@ -26,7 +26,7 @@ impl Causal {
             stamp: self.stamp,
             floor: self.log.floor.clone(),
             first: self.log.first,
-            merging: self.merge.as_ref().map(|merge| merge.clock.clone()),
+            merging: self.merge.as_ref().filter(|it| it.check.is_none()).map(|merge| merge.clock.clone()),
         };
         out.put(CHECKPOINT, CausalRecord::Checkpoint(checkpoint))
     }
@@ -101,6 +101,7 @@ impl Causal {
             }
             None => {
                 self.begin_resumption();
+                self.recent.fill(self.admitted.clone());
                 (self.phase, self.has_news) = (ReplicaPhase::Running, true);
             }
         }

@@ -2,14 +2,12 @@
 
 use crate::protocol::Outbox;
 use crate::store::causal::message::Message;
-use crate::store::causal::peer::{OtherReplica, OutgoingBatch, RETRY_TICKS, SILENCE_TICKS};
+use crate::store::causal::peer::{IDLE_TICKS, OtherReplica, OutgoingBatch, RETRY_TICKS};
 use crate::store::causal::record::Update;
 use crate::store::causal::state::{Causal, KeyTask, QUEUE_BYTES_MAX, ReadPurpose, ReplicaPhase};
 use crate::store::version::VersionVector;
 use crate::types::NodeId;
 
-/// Replicas that agree compare their vectors once in this many intervals.
-const IDLE_TICKS: u64 = SILENCE_TICKS / 3;
 /// Maximum number of replicas beyond which nodes that are not members are ignored.
 const PEERS_MAX: usize = 1_024;
 /// Maximum number of writes in a batch.
@@ -21,10 +19,7 @@ impl Causal {
         self.peers.retain(|node, peer| members.contains(node) || peer.is_alive(tick) || peer.batch.is_some());
         for peer in self.peers.values_mut() {
             peer.due = std::mem::replace(&mut peer.earlier, peer.clock.clone());
-            peer.export.take_if(|export| tick >= export.asked + SILENCE_TICKS);
         }
-        let is_level = |peer: &OtherReplica| peer.first.as_ref().is_some_and(|it| self.applied.includes(it));
-        self.status.has_caught_up |= self.peers.is_empty() || self.peers.values().any(is_level);
         let asks_all = tick % IDLE_TICKS == 0 || !self.waiting.is_empty();
         self.ask_for_reports(|peer, mine| asks_all || !peer.is_alive(tick) || peer.clock != *mine, out);
     }
@@ -107,7 +102,9 @@ impl Causal {
             });
             let Some((after, update)) = ready else { break };
             self.early_bytes -= update.bytes() + size_of_val(after.dots());
-            self.admit(update);
+            if !self.is_late(&update) && !self.awaits_removal(&update) {
+                self.admit(update);
+            }
         }
         self.early.retain(|_, pushes| !pushes.is_empty());
     }
@@ -119,10 +116,11 @@ impl Causal {
         }
         let lacks = |clock: &VersionVector| !self.admitted.includes(clock);
         let is_ahead = |peer: &OtherReplica| lacks(&peer.due) && lacks(&peer.clock);
-        let (with_log, without): (Vec<NodeId>, Vec<NodeId>) = (self.peers.iter())
+        let (with_log, mut without): (Vec<NodeId>, Vec<NodeId>) = (self.peers.iter())
             .filter(|(_, peer)| peer.is_alive(self.tick) && !peer.is_link_down && is_ahead(peer))
             .map(|(node, _)| *node)
-            .partition(|node| !lacks(&self.peers[node].floor));
+            .partition(|node| !lacks(&self.peers[node].floor) && !self.has_late_write(&self.peers[node]));
+        without.retain(|node| self.may_copy_from(&self.peers[node]));
         if let Some(source) = self.rng.pick(&with_log) {
             self.pulling = Some(self.tick);
             // It promises nothing: the answer repeats the clock, and is checked against it.
@@ -170,12 +168,26 @@ impl Causal {
         }
     }
 
-    pub(super) fn on_batch(&mut self, after: &VersionVector, updates: Vec<Update>, out: &mut Outbox<Self>) {
+    pub(super) fn on_batch(
+        &mut self,
+        from: NodeId,
+        after: &VersionVector,
+        updates: Vec<Update>,
+        out: &mut Outbox<Self>,
+    ) {
         if updates.is_empty() || !self.has_room() || !self.admitted.includes(after) {
             return;
         }
         out.reached("causal: writes are pulled from a log");
         for update in updates.into_iter().take_while(Update::is_valid) {
+            if self.is_late(&update) {
+                out.reached("causal: a late write is refused");
+                self.note_late_write(from, update.dot);
+                break;
+            }
+            if self.awaits_removal(&update) {
+                break;
+            }
             self.status.pulled += u64::from(!self.admitted.covers(update.dot));
             self.admit(update);
         }

@@ -45,6 +45,15 @@ impl Causal {
                 (timeout, WaitingRequest::Sync { round, began: self.tick, answers: BTreeMap::new() })
             }
             CausalCommand::Scan { after, limit, timeout } => (timeout, WaitingRequest::Scan { after, limit }),
+            CausalCommand::Snapshot { id, after, timeout } => (timeout, WaitingRequest::Page { id, after }),
+            CausalCommand::AcceptLateWrites => {
+                self.accept_late_writes();
+                return out.reply_early(token, CausalReply::Done);
+            }
+            CausalCommand::FinishUpgrade => {
+                self.config.awaits_upgrade = false;
+                return out.reply_early(token, CausalReply::Done);
+            }
             CausalCommand::SetMembers { epoch, nodes } => {
                 if epoch >= self.status.epoch {
                     self.status.epoch = epoch;
@@ -80,7 +89,9 @@ impl Causal {
                 {
                     if self.is_lost(&needs, round) { Error::TokenLost } else { Error::Behind }
                 }
-                WaitingRequest::Task { .. } | WaitingRequest::Scan { .. } => Error::Loading,
+                WaitingRequest::Task { .. } | WaitingRequest::Scan { .. } | WaitingRequest::Page { .. } => {
+                    Error::Loading
+                }
             };
             out.reply_early(token, CausalReply::Failed(error));
         }
@@ -111,7 +122,11 @@ impl Causal {
         let replicas = 1 + self.other_members().count();
         match command {
             _ if self.phase == ReplicaPhase::Failed => Err(Error::DiskFailed(Outcome::NotExecuted)),
-            CausalCommand::SetMembers { .. } | CausalCommand::Status => Ok(()),
+            CausalCommand::SetMembers { .. }
+            | CausalCommand::AcceptLateWrites
+            | CausalCommand::FinishUpgrade
+            | CausalCommand::Status => Ok(()),
+            _ if self.phase == ReplicaPhase::Outdated => Err(Error::Outdated),
             CausalCommand::Read { key, .. } | CausalCommand::Write { key, .. }
                 if key.len() > Config::KEY_BYTES_MAX =>
             {
@@ -129,6 +144,7 @@ impl Causal {
             CausalCommand::Read { .. }
             | CausalCommand::Write { .. }
             | CausalCommand::Sync { .. }
+            | CausalCommand::Snapshot { .. }
             | CausalCommand::Scan { .. } => Ok(()),
         }
     }
@@ -146,9 +162,16 @@ impl Causal {
         {
             return out.reply_early(token, CausalReply::Synced { unreachable });
         }
+        if let WaitingRequest::Page { id, after } = &request
+            && let Some(reply) = self.take_page(*id, after.as_ref())
+        {
+            // The snapshot is durable.
+            return out.reply_early(token, reply);
+        }
         match request {
             WaitingRequest::Task { task: KeyTask::Write { .. }, .. }
-                if self.waits_for_actor() && self.waiting_bytes < QUEUE_BYTES_MAX =>
+                if (self.waits_for_actor() || self.waits_for_stamp())
+                    && self.waiting_bytes < QUEUE_BYTES_MAX =>
             {
                 self.wait(deadline, token, request);
             }
@@ -168,7 +191,10 @@ impl Causal {
                 out.reply(token, CausalReply::Written(context));
             }
             // Requests that need not wait are served however many others do.
-            WaitingRequest::Task { .. } | WaitingRequest::Scan { .. } | WaitingRequest::Sync { .. }
+            WaitingRequest::Task { .. }
+            | WaitingRequest::Scan { .. }
+            | WaitingRequest::Sync { .. }
+            | WaitingRequest::Page { .. }
                 if self.waiting_bytes >= QUEUE_BYTES_MAX =>
             {
                 out.reply_early(token, CausalReply::Failed(Error::Busy));

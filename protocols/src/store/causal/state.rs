@@ -8,12 +8,15 @@ use crate::prng::Prng;
 use crate::store::causal::command::CausalStatus;
 use crate::store::causal::config::Config;
 use crate::store::causal::key_cache::KeyCache;
-use crate::store::causal::peer::{IncomingSnapshot, OtherReplica, SnapshotMerge};
-use crate::store::causal::record::{OVERHEAD_BYTES, Update, bytes_of};
+use crate::store::causal::peer::{
+    IncomingSnapshot, OtherReplica, OutgoingSnapshot, SnapshotMerge, SnapshotReader, ValueComparison,
+};
+use crate::store::causal::record::{CollectedTombstones, OVERHEAD_BYTES, Update, bytes_of};
 use crate::store::causal::update_log::UpdateLog;
 use crate::store::context::Context;
-use crate::store::version::{Actor, Dot, Sibling, Stamp, VersionVector};
+use crate::store::version::{Actor, Conflicts, Dot, Sibling, Stamp, VersionVector};
 use crate::types::{NodeId, RequestId, Timestamp, Token, WriteId};
+use crate::vec_map::VecMap;
 
 /// Maximum size of each of these: waiting requests, queued tasks, early pushes, and writes that are not durable.
 pub(super) const QUEUE_BYTES_MAX: usize = 32 << 20;
@@ -35,6 +38,8 @@ pub struct Causal {
     pub(super) durable: VersionVector,
     /// The highest stamp of any applied write.
     pub(super) stamp: Stamp,
+    /// The era of `stamp`, and the tick from which the next one may begin.
+    pub(super) era: (u64, u64),
     pub(super) log: UpdateLog,
     pub(super) is_checkpoint_due: bool,
 
@@ -70,6 +75,7 @@ pub struct Causal {
     pub(super) pulling: Option<u64>,
     /// The number of the last outgoing snapshot.
     pub(super) last_export: u64,
+    pub(super) exports: VecMap<SnapshotReader, OutgoingSnapshot>,
     pub(super) import: Option<IncomingSnapshot>,
     /// The number of received pages on the disk.
     pub(super) pages: u64,
@@ -77,6 +83,12 @@ pub struct Causal {
     /// The checkpoint that ended the last merge.
     pub(super) merge_write: WriteId,
     pub(super) sweep: MarkSweep,
+    pub(super) fence: LateWriteFence,
+    pub(super) comparison: ValueComparison,
+    /// `durable` at the last two ticks, the earlier first.
+    pub(super) recent: [VersionVector; 2],
+    /// Writes of the reachable members that this replica has yet to store, and the tick at which they had them.
+    pub(super) target: (VersionVector, u64),
     /// Holds the counters. The other fields are filled in on request.
     pub(super) status: CausalStatus,
 }
@@ -86,12 +98,15 @@ pub(super) enum ReplicaPhase {
     New,
     Loading,
     Running,
+    /// It exchanges no messages and serves no requests.
+    Outdated,
     Failed,
 }
 
 /// What a read or listing of the disk is for.
 #[derive(Clone, Debug)]
 pub(super) enum ReadPurpose {
+    Collected,
     Checkpoint,
     Inventory,
     /// The entry at this position of the log, to apply it again.
@@ -101,7 +116,7 @@ pub(super) enum ReadPurpose {
     Batch(NodeId, usize),
     Scan(Token),
     /// The keys of a page, with the snapshot's number and the limit of the listing.
-    Export(NodeId, u64, usize),
+    Export(SnapshotReader, u64, usize),
     MergePage,
     MergeKeys,
     Marks,
@@ -126,15 +141,19 @@ pub(super) enum KeyTask {
         theirs: Vec<Sibling>,
     },
     Export {
-        to: NodeId,
+        to: SnapshotReader,
         number: u64,
         key: Bytes,
     },
     SendPage {
-        to: NodeId,
+        to: SnapshotReader,
         number: u64,
     },
     Collect(Bytes),
+    Repair {
+        key: Bytes,
+        theirs: Vec<Sibling>,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -158,6 +177,10 @@ pub(super) enum WaitingRequest {
     Scan {
         after: Option<Bytes>,
         limit: usize,
+    },
+    Page {
+        id: u64,
+        after: Option<Bytes>,
     },
     /// An applied write waits until `w` replicas have it.
     Copies {
@@ -193,6 +216,18 @@ pub(super) struct MarkSweep {
     /// Where the next listing begins, if one is due.
     pub(super) next: Option<Bytes>,
     pub(super) is_listing: bool,
+}
+
+/// What keeps late writes from undoing deletes.
+#[derive(Clone, Debug, Default)]
+pub(super) struct LateWriteFence {
+    pub(super) collected: CollectedTombstones,
+    /// The last removal of tombstones of each key among the tasks.
+    pub(super) queued: VecMap<Bytes, Dot>,
+    /// Before this tick, no snapshot is copied from a replica that missed a removed tombstone.
+    pub(super) paused_until: u64,
+    /// Whether the operator lets the next merge keep late writes.
+    pub(super) is_lifted: bool,
 }
 
 impl Causal {
@@ -231,6 +266,12 @@ impl Causal {
             early_bytes: 0,
             pulling: None,
             last_export: 0,
+            exports: VecMap::new(),
+            era: (0, 0),
+            fence: LateWriteFence::default(),
+            comparison: ValueComparison::default(),
+            recent: Default::default(),
+            target: Default::default(),
             import: None,
             pages: 0,
             merge: None,
@@ -241,6 +282,7 @@ impl Causal {
             config,
         };
         replica.set_members(replica.config.members.clone());
+        replica.pause_comparison();
         replica
     }
 
@@ -256,6 +298,17 @@ impl Causal {
         self.peers.iter().filter(|(node, _)| self.config.members.contains(node)).map(|(node, it)| (*node, it))
     }
 
+    pub(super) fn reachable_members(&self) -> impl Iterator<Item = &OtherReplica> {
+        self.other_members()
+            .map(|(_, peer)| peer)
+            .filter(|peer| peer.is_alive(self.tick) && !peer.is_link_down)
+    }
+
+    /// Whether the last writer wins.
+    pub(super) fn keeps_one(&self) -> bool {
+        self.config.conflicts == Conflicts::LastWriterWins
+    }
+
     /// Whether the keys are those of `applied`, so that requests and writes may be queued.
     pub(super) fn is_serving(&self) -> bool {
         self.phase == ReplicaPhase::Running && self.merge.is_none()
@@ -267,6 +320,12 @@ impl Causal {
     }
 
     pub(super) fn queue(&mut self, task: KeyTask) {
+        if let KeyTask::Apply(update) | KeyTask::Redo(update) = &task
+            && update.adds.is_none()
+            && self.keeps_one()
+        {
+            self.fence.queued.insert(update.key.clone(), update.dot);
+        }
         self.task_bytes += task.bytes();
         self.tasks.push_back(task);
     }
@@ -286,22 +345,6 @@ impl Causal {
         self.waiting_bytes += request.bytes();
         self.waiting.insert((deadline, token), request);
     }
-
-    pub(super) fn report_status(&self) -> CausalStatus {
-        let excess = |of: &VersionVector, over: &VersionVector| {
-            let counts = of.dots().iter().map(|dot| dot.counter.saturating_sub(over.counter(dot.actor)));
-            counts.fold(0, u64::saturating_add)
-        };
-        let silent = self.other_members().filter(|(_, peer)| !peer.is_alive(self.tick));
-        CausalStatus {
-            log_bytes: self.log.bytes as u64,
-            missing: excess(&union(self.peers.values()), &self.applied),
-            unreplicated: excess(&self.applied, &union(self.other_members().map(|(_, peer)| peer))),
-            is_copying: self.import.is_some() || self.merge.is_some(),
-            unreachable: silent.map(|(node, _)| node).collect(),
-            ..self.status.clone()
-        }
-    }
 }
 
 /// The writes that any of these replicas has reported.
@@ -316,6 +359,7 @@ impl KeyTask {
         match self {
             Self::Read { key, .. }
             | Self::Merge { key, .. }
+            | Self::Repair { key, .. }
             | Self::Export { key, .. }
             | Self::Collect(key) => Some(key),
             Self::Write { write, .. } => Some(&write.key),
@@ -332,7 +376,7 @@ impl KeyTask {
                 bytes_of(&write.key, &[]) + value + size_of_val(write.context.clock().dots())
             }
             Self::Apply(update) | Self::Redo(update) => update.bytes(),
-            Self::Merge { key, theirs } => bytes_of(key, theirs),
+            Self::Merge { key, theirs } | Self::Repair { key, theirs } => bytes_of(key, theirs),
             Self::Export { .. } | Self::SendPage { .. } | Self::Collect(_) => OVERHEAD_BYTES,
         }
     }
@@ -343,7 +387,7 @@ impl WaitingRequest {
     pub(super) fn bytes(&self) -> usize {
         match self {
             Self::Task { needs, task, .. } => 4_096 + task.bytes() + size_of_val(needs.dots()),
-            Self::Scan { .. } | Self::Copies { .. } | Self::Sync { .. } => 4_096,
+            Self::Scan { .. } | Self::Page { .. } | Self::Copies { .. } | Self::Sync { .. } => 4_096,
         }
     }
 }

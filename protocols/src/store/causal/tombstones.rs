@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::protocol::Outbox;
 use crate::store::causal::execution::has_tombstone;
 use crate::store::causal::peer::SILENCE_TICKS;
-use crate::store::causal::record::{MARK, Update, listed_keys, listing_start, stored_key};
+use crate::store::causal::record::{MARK, Update, listed_keys, listing_start, stored_key, winner};
 use crate::store::causal::state::{Causal, KeyTask, ReadPurpose, union};
 use crate::store::version::{Dot, Sibling};
 
@@ -62,7 +62,11 @@ impl Causal {
         if !is_first || !self.has_room() || !siblings.iter().all(|it| self.sweep.stable.covers(it.dot)) {
             return;
         }
-        let winner = siblings.iter().max_by_key(|sibling| (sibling.stamp, sibling.dot));
+        // An admitted write has passed the test for late writes already.
+        if self.tasks.iter().any(|task| matches!(task, KeyTask::Apply(update) if update.key == key)) {
+            return;
+        }
+        let winner = winner(siblings);
         let stays = |sibling: &&Sibling| Some(*sibling) == winner && sibling.value.is_some();
         let replaces = siblings.iter().filter(|sibling| !stays(sibling)).map(|sibling| sibling.dot).collect();
         out.reached("causal: a tombstone is removed");

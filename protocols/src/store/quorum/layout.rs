@@ -132,6 +132,12 @@ impl Layout {
         self.accepts_loss
     }
 
+    /// Whether this epoch began with [`Self::accept_older_copies`].
+    #[must_use]
+    pub const fn accepts_older_copies(&self) -> bool {
+        self.accepts_older_copies
+    }
+
     /// The ring from which keys move. Empty without a move.
     #[must_use]
     pub fn previous(&self) -> &[RingMember] {

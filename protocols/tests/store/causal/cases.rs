@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_protocols::sim::{Fault, World, WorldConfig};
+use synod_protocols::sim::{Disk, Fault, World, WorldConfig, Write};
 use synod_protocols::store::causal::{Causal, CausalCommand, CausalReply, CausalStatus, Config, Error};
 use synod_protocols::store::{Conflicts, Context, Found, Stamp};
-use synod_protocols::{NodeId, Outcome, StoreId};
+use synod_protocols::{NodeId, Outcome, StoreId, WriteId};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -24,6 +24,7 @@ impl Cluster {
         let config = |id: &NodeId| {
             let mut config = Config::new(*id, StoreId(1), nodes.clone(), conflicts);
             (config.log_bytes, config.siblings_max) = (log_bytes, 4);
+            config.comparison_pause = Duration::from_secs(5);
             config
         };
         let world = World::new(1, WorldConfig::calm(), nodes.iter().map(config).collect());
@@ -116,6 +117,27 @@ impl Cluster {
     fn status(&mut self, node: u64) -> CausalStatus {
         let CausalReply::Status(status) = self.ask(node, CausalCommand::Status) else { panic!("no status") };
         status
+    }
+
+    fn set_members(&mut self, epoch: u64, members: &[u64]) {
+        for node in [1, 2] {
+            self.ask(
+                node,
+                CausalCommand::SetMembers { epoch, nodes: members.iter().copied().map(NodeId).collect() },
+            );
+        }
+    }
+
+    /// Restarts a node on an empty disk, and returns its volume.
+    fn unmount(&mut self, node: u64) -> Disk<Causal> {
+        let volume = self.world.nodes()[node as usize - 1].disk().clone();
+        self.strike(Fault::LoseDisk(NodeId(node), Duration::ZERO, false));
+        volume
+    }
+
+    fn mount(&mut self, node: u64, volume: Disk<Causal>) {
+        self.world.put_disk_back(NodeId(node), volume);
+        self.strike(Fault::Restart(NodeId(node)));
     }
 
     fn assert_everywhere(&mut self, key: &str, values: &[&str]) {
@@ -388,4 +410,140 @@ fn requests_beyond_the_limits_are_refused() {
     it.strike(Fault::FillDisk(NodeId(1), TIMEOUT));
     assert_eq!(it.try_write(1, "k", "v", &none), Err(Error::NoSpace));
     assert_eq!(it.read(1, "k").values, ["merged"]);
+}
+
+/// Node 3 writes `k` and `only` while it is cut off. Then the others remove it, and delete `k` at the time 100.
+fn with_removed_writer(wall: u64) -> Cluster {
+    let mut it = Cluster::new(Conflicts::LastWriterWins, 1 << 20);
+    it.strike(Fault::CutOff(NodeId(3)));
+    it.wall = wall;
+    it.write(3, "k", "apart");
+    it.write(3, "only", "apart");
+    it.set_members(1, &[1, 2]);
+    it.wall = 100;
+    it.delete(1, "k");
+    it.pass(12_000);
+    assert_eq!(it.status(1).tombstones, 0);
+    it
+}
+
+#[test]
+fn a_removed_node_undoes_a_delete_only_with_the_word_of_the_operator() {
+    let mut it = with_removed_writer(10);
+    // One node knows of the removed tombstone from its disk, and one from a snapshot.
+    it.strike(Fault::Crash(NodeId(1)));
+    it.strike(Fault::Restart(NodeId(1)));
+    it.unmount(2);
+    it.pass(2_000);
+    it.strike(Fault::Heal);
+    it.pass(20_000);
+    assert!(it.read(1, "k").values.is_empty() && it.read(2, "k").values.is_empty());
+    assert_eq!(it.try_read(3, "k", &Context::default()), Err(Error::Outdated));
+    assert!(it.status(3).is_outdated && it.status(3).has_last_copy);
+    it.ask(3, CausalCommand::AcceptLateWrites);
+    it.heal();
+    it.assert_everywhere("only", &["apart"]);
+}
+
+#[test]
+fn a_removed_node_whose_writes_are_later_than_the_deletes_returns_by_itself() {
+    let mut it = with_removed_writer(200);
+    it.set_members(2, &[1, 2, 3]);
+    it.heal();
+    it.assert_everywhere("k", &["apart"]);
+}
+
+#[test]
+fn volumes_that_return_bring_their_last_copies_and_no_deleted_key() {
+    for (conflicts, absent) in [(Conflicts::Siblings, 1..=3), (Conflicts::LastWriterWins, 2..=3)] {
+        let mut it = Cluster::new(conflicts, 1 << 20);
+        it.write(1, "deleted", "old");
+        it.sync(1);
+        it.strike(Fault::CutOff(NodeId(3)));
+        it.delete(1, "deleted");
+        it.wall = 100;
+        it.write(3, "only", "kept");
+        it.pass(300);
+        assert_eq!([1, 3].map(|node| it.status(node).has_last_copy), [false, true]);
+        let volumes: Vec<_> = absent.map(|node| (node, it.unmount(node))).collect();
+        it.heal();
+        it.pass(10_000);
+        volumes.into_iter().for_each(|(node, volume)| it.mount(node, volume));
+        it.heal();
+        it.assert_everywhere("only", &["kept"]);
+        it.assert_everywhere("deleted", &[]);
+    }
+}
+
+#[test]
+fn a_new_disk_is_behind_until_it_has_the_writes_of_all_reachable_members() {
+    let mut it = Cluster::with_siblings();
+    it.write(1, "k", "old");
+    it.pass(500);
+    for node in [2, 3] {
+        it.unmount(node);
+        it.strike(Fault::FillDisk(NodeId(node), Duration::from_secs(5)));
+    }
+    it.pass(2_000);
+    assert!(it.status(2).is_behind && it.status(1).has_last_copy);
+    it.pass(5_000);
+    assert!(!it.status(2).is_behind && !it.status(1).has_last_copy);
+}
+
+#[test]
+fn the_last_writer_wins_again_after_a_clock_was_wrong() {
+    const NOW: u64 = 1_800_000_000_000_000;
+    let mut it = Cluster::new(Conflicts::LastWriterWins, 1 << 20);
+    for (round, wrong) in (1..).zip([NOW + 86_400_000_000, NOW + 20_000_000, 0, u64::MAX]) {
+        it.wall = wrong;
+        it.write(2, "k", "wrong");
+        it.sync(2);
+        it.strike(Fault::CutOff(NodeId(3)));
+        it.wall = NOW + round * 1_000;
+        (0..3).for_each(|_| drop(it.write(1, "k", "earlier")));
+        it.wall += 500;
+        let token = it.write(3, "k", "later");
+        assert_eq!(token.to_string().parse(), Ok(token));
+        it.heal();
+        it.assert_everywhere("k", &["later"]);
+    }
+}
+
+#[test]
+fn a_comparison_finds_values_that_a_replica_with_the_same_vector_lacks() {
+    for conflicts in [Conflicts::Siblings, Conflicts::LastWriterWins] {
+        let mut it = Cluster::new(conflicts, 1 << 20);
+        (0..100).for_each(|key| drop(it.write(1, &format!("{key:02}"), "kept")));
+        it.pass(500);
+        let mut disk = it.unmount(2);
+        for key in ["v/00", "v/57", "v/99"] {
+            disk.write(it.world.now(), Write::Keyed { id: WriteId::ZERO, key: bytes(key), record: None })
+                .unwrap();
+            disk.finish_sync();
+        }
+        it.mount(2, disk);
+        assert!(it.read(2, "57").values.is_empty());
+        it.pass(10_000);
+        it.assert_everywhere("57", &["kept"]);
+        assert_eq!([1, 2, 3].map(|node| it.status(node).repaired), [0, 3, 0]);
+    }
+}
+
+#[test]
+fn the_pages_of_a_client_are_one_snapshot() {
+    let mut it = Cluster::with_siblings();
+    let keys: Vec<String> = (0..60).map(|key| format!("{key:02}")).collect();
+    keys.iter().for_each(|key| drop(it.write(1, key, "old")));
+    let page = |after| CausalCommand::Snapshot { id: 7, after, timeout: TIMEOUT };
+    let (mut read, mut after) = (Vec::new(), None);
+    while read.is_empty() || after.is_some() {
+        let CausalReply::Page { entries, until } = it.ask(1, page(after)) else { panic!("no page") };
+        read.extend(entries);
+        after = until;
+        it.delete(2, "58");
+        ["59", "60"].into_iter().for_each(|key| it.write_anew(1, key));
+        it.pass(5_000);
+    }
+    assert_eq!(read, keys.iter().map(|key| (bytes(key), vec![bytes("old")])).collect::<Vec<_>>());
+    assert_eq!(it.ask(1, page(Some(bytes("10")))), CausalReply::Failed(Error::SnapshotEnded));
 }

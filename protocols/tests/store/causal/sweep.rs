@@ -2,7 +2,7 @@
 
 use synod_protocols::sim::{FaultKind, Profile, Report};
 use synod_protocols::store::causal::simulation::{CausalOptions, CausalOutcome, RARE_PATHS, run};
-use synod_protocols::store::invariants::{Guarantee, Resolution, Rule, check};
+use synod_protocols::store::invariants::{Guarantee, Resolution, check};
 
 const QUICK: std::ops::Range<u64> = 0..60;
 
@@ -50,13 +50,6 @@ fn replicas_converge_when_pushes_of_a_lost_disk_come_seconds_late() {
 #[test]
 fn a_transfer_that_begins_again_takes_no_key_from_its_earlier_snapshot() {
     run_seed(700_005_466, Profile::Swarm);
-}
-
-#[test]
-fn a_write_of_a_former_member_may_outlive_a_concurrent_delete_whose_tombstone_is_gone() {
-    let (outcome, resolution) = run_seed(500_004_083, Profile::Swarm);
-    let verdict = check(Guarantee::Causal, resolution, &outcome.history);
-    assert_eq!(verdict.map_err(|it| it.rule), Err(Rule::WriteOrder));
 }
 
 #[test]

@@ -10,7 +10,8 @@ use super::capability::Capability;
 /// For each level from 1 on, the capability that it needs and the fixes that wait for it.
 const LEVELS: [(Capability, &str); 1] = [(
     Capability::FormatLevel1,
-    "workflow histories that record what the function observed, so that races keep their winners",
+    "workflow histories that record what the function observed, so that races keep their winners; \
+     causal stores that compare their values and recover from wrong clocks",
 )];
 
 /// Ends the refusal of a node that is too old.

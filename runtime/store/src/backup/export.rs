@@ -1,8 +1,11 @@
-//! Streams a store into its part of a backup. The nodes list their keys, and each value comes from an ordinary read.
+//! Streams a store into its part of a backup. A causal store gives one snapshot of this node.
+//!
+//! In a ring, the nodes list their keys, and each value comes from an ordinary read.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,7 +18,7 @@ use tokio::time::{Instant, sleep};
 use crate::backup::frame::{Frame, encode_frame};
 use crate::definition::Level;
 use crate::error::StoreError;
-use crate::hosting::{HostedStore, KeyRequest, ListedKey, LocalStores, ReplicaStatus, list_keys};
+use crate::hosting::{CausalPage, HostedStore, KeyRequest, ListedKey, LocalStores, ReplicaStatus, list_keys};
 
 /// Maximum number of reads at a time, and so of keys in a frame.
 const WINDOW: usize = 64;
@@ -38,6 +41,14 @@ pub(crate) struct StoreExport {
     r: Option<u8>,
     /// The nodes whose latest writes may be missing.
     missed: Vec<String>,
+    snapshot: Option<CausalSnapshot>,
+}
+
+/// The snapshot of a causal store.
+struct CausalSnapshot {
+    id: u64,
+    /// What is left of the last page that was read.
+    page: CausalPage,
 }
 
 impl StoreExport {
@@ -51,8 +62,14 @@ impl StoreExport {
         let missed =
             missed.map_err(|error| BackupError::of(format!("its replicas do not agree yet: {error}")))?;
         let missed = missed.into_iter().map(|node| local.name_of(node)).collect();
-        let mut export = Self { local, store, keys: VecDeque::new(), after: None, r: None, missed };
-        export.list().await.map_err(BackupError::of)?;
+        let mut export =
+            Self { local, store, keys: VecDeque::new(), after: None, r: None, missed, snapshot: None };
+        let begun = if export.store.definition.level.has_ring() {
+            export.list().await
+        } else {
+            export.begin_snapshot().await
+        };
+        begun.map_err(BackupError::of)?;
         Ok(export)
     }
 
@@ -69,6 +86,9 @@ impl StoreExport {
     }
 
     async fn next_frame(&mut self) -> Result<Option<Frame>, StoreError> {
+        if let Some(snapshot) = &mut self.snapshot {
+            return snapshot.next_frame(&self.store).await;
+        }
         if self.keys.is_empty() {
             self.list().await?;
         }
@@ -93,11 +113,7 @@ impl StoreExport {
     async fn list(&mut self) -> Result<(), StoreError> {
         let until = Instant::now() + RETRY_TIMEOUT;
         loop {
-            let keys = if self.store.definition.level.has_ring() {
-                self.ring_keys().await
-            } else {
-                self.own_keys().await
-            };
+            let keys = self.ring_keys().await;
             if keys.is_ok() || Instant::now() >= until {
                 self.keys = keys?.into();
                 self.after = self.keys.back().cloned().or(self.after.take());
@@ -107,12 +123,17 @@ impl StoreExport {
         }
     }
 
-    /// The next keys at `causal`, where this node has all of them.
-    async fn own_keys(&self) -> Result<Vec<ListedKey>, StoreError> {
-        if !self.store.status(None).await?.is_done {
-            return Err(StoreError::unavailable("this node has not caught up with the others"));
+    async fn begin_snapshot(&mut self) -> Result<(), StoreError> {
+        let until = Instant::now() + RETRY_TIMEOUT;
+        while !self.store.status(None).await?.is_done {
+            if Instant::now() >= until {
+                return Err(StoreError::unavailable("this node has not caught up with the others"));
+            }
+            sleep(PAUSE).await;
         }
-        self.store.scan(self.after.clone()).await
+        let id = self.store.snapshots.fetch_add(1, Ordering::Relaxed);
+        self.snapshot = Some(CausalSnapshot { id, page: self.store.snapshot_page(id, None).await? });
+        Ok(())
     }
 
     /// Merges the next pages of the nodes, if every key is on one of those that answer.
@@ -159,5 +180,17 @@ impl StoreExport {
         let keys: BTreeSet<ListedKey> =
             pages.into_iter().flatten().filter(|key| Some(key) <= end.as_ref()).collect();
         Ok(keys.into_iter().collect())
+    }
+}
+
+impl CausalSnapshot {
+    async fn next_frame(&mut self, store: &HostedStore) -> Result<Option<Frame>, StoreError> {
+        if self.page.entries.is_empty() {
+            let Some(after) = self.page.until.take() else { return Ok(None) };
+            self.page = store.snapshot_page(self.id, Some(after)).await?;
+        }
+        let count = self.page.entries.len().min(WINDOW);
+        let entries = self.page.entries.drain(..count).filter(|(_, values)| !values.is_empty());
+        Ok(Some(entries.map(|(key, values)| (ListedKey::Causal(key).text(), values)).collect()))
     }
 }

@@ -11,19 +11,20 @@ use synod::Node;
 use synod::driver::PlainHost;
 use synod::node::Machine;
 use synod::protocols::{NodeId, StoreId};
+use synod::services::members::Cluster;
 use tokio::time::Instant;
 
 use crate::catalogue::StoreRow;
 use crate::context::{ContextScope, StoreContext, Versioned};
 use crate::error::{StoreCause, StoreError};
 use crate::hosting::request::KeyRequest;
-use crate::hosting::status::{ListedKey, ReplicaStatus};
+use crate::hosting::status::{CausalPage, ReplicaStatus};
 use crate::protocol::causal::{Causal, CausalCommand as Command, CausalReply as Reply, Config, Error};
 use crate::protocol::quorum::Layout;
 use crate::protocol::{Context, Found, Stamp};
 
-/// How long a list of keys waits for a machine that loads its state.
-const SCAN_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a page of a snapshot may take.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(8);
 
 pub(super) struct CausalReplica {
     machine: Machine<Causal>,
@@ -31,6 +32,8 @@ pub(super) struct CausalReplica {
     disk: StoreId,
     /// The last one that the machine was given.
     layout: Mutex<Layout>,
+    /// The cluster, until the machine is told that its upgrade is finished.
+    upgrading: Mutex<Option<Cluster>>,
 }
 
 impl CausalReplica {
@@ -40,11 +43,18 @@ impl CausalReplica {
         row: &StoreRow,
         disk: StoreId,
     ) -> Result<Self, StoreError> {
-        let config =
+        let mut config =
             Config::new(node.id(), disk, holders(&row.layout), row.definition.conflicts.of_machines());
+        config.awaits_upgrade = true;
         let machine =
             node.host(name, config, || Box::new(PlainHost)).await.map_err(StoreError::unavailable)?;
-        Ok(Self { machine, id: node.id(), disk, layout: Mutex::default() })
+        Ok(Self {
+            machine,
+            id: node.id(),
+            disk,
+            layout: Mutex::default(),
+            upgrading: Mutex::new(node.cluster().ok()),
+        })
     }
 
     pub(super) async fn read(
@@ -88,26 +98,32 @@ impl CausalReplica {
         Ok(unreachable)
     }
 
-    pub(super) async fn scan(
+    pub(super) async fn snapshot_page(
         &self,
-        after: Option<ListedKey>,
-        limit: usize,
-    ) -> Result<Vec<ListedKey>, StoreError> {
-        let after = match after {
-            Some(ListedKey::Causal(key)) => Some(key),
-            Some(ListedKey::Ring(_)) | None => None,
-        };
-        let Reply::Keys(keys) = self.ask(Command::Scan { after, limit, timeout: SCAN_TIMEOUT }).await? else {
+        id: u64,
+        after: Option<Bytes>,
+    ) -> Result<CausalPage, StoreError> {
+        let Reply::Page { entries, until } =
+            self.ask(Command::Snapshot { id, after, timeout: PAGE_TIMEOUT }).await?
+        else {
             return Err(StoreError::unexpected());
         };
-        Ok(keys.into_iter().map(ListedKey::Causal).collect())
+        Ok(CausalPage { entries, until })
     }
 
     /// Gives the machine the members of a layout first, if there is one.
     pub(super) async fn status(&self, layout: Option<&Layout>) -> Result<ReplicaStatus, StoreError> {
         if let Some(layout) = layout.filter(|layout| layout.epoch() > self.layout.lock().epoch()) {
             self.ask(Command::SetMembers { epoch: layout.epoch(), nodes: holders(layout) }).await?;
+            if layout.accepts_older_copies() {
+                self.ask(Command::AcceptLateWrites).await?;
+            }
             *self.layout.lock() = layout.clone();
+        }
+        let upgrading = self.upgrading.lock().as_ref().and_then(Cluster::node);
+        if upgrading.is_some_and(|node| node.fixes_awaiting_upgrade().is_empty()) {
+            self.ask(Command::FinishUpgrade).await?;
+            *self.upgrading.lock() = None;
         }
         let layout = self.layout.lock().clone();
         let Reply::Status(status) = self.ask(Command::Status).await? else {
@@ -118,15 +134,21 @@ impl CausalReplica {
         Ok(ReplicaStatus {
             layout,
             disk: self.disk,
-            is_done: is_leaving || status.has_caught_up && !status.is_copying,
+            is_done: is_leaving || status.has_caught_up && !status.is_copying && !status.is_outdated,
             lacks_sources: false,
-            is_older_copy: false,
+            is_older_copy: status.is_outdated,
             is_copying_all: status.is_copying,
             keys: status.keys.saturating_sub(status.tombstones),
             tombstones: status.tombstones,
             hints: 0,
             bytes: None,
-            repairs: vec![("log", status.pulled), ("snapshot", status.snapshots)],
+            repairs: vec![
+                ("log", status.pulled),
+                ("snapshot", status.snapshots),
+                ("comparison", status.repaired),
+            ],
+            is_behind: status.is_behind,
+            has_last_copy: status.has_last_copy,
             ..ReplicaStatus::default()
         }
         .with_lost_disks(self.id))

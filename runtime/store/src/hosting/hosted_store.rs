@@ -1,6 +1,7 @@
 //! One store on one node: checks each request, and passes it to the registers or to the store's machine.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -19,7 +20,7 @@ use crate::hosting::causal::CausalReplica;
 use crate::hosting::meters::{RequestCounters, StoreMeters};
 use crate::hosting::quorum::RingReplica;
 use crate::hosting::request::KeyRequest;
-use crate::hosting::status::{ListedKey, ReplicaStatus};
+use crate::hosting::status::{CausalPage, ListedKey, ReplicaStatus};
 use crate::hosting::strong::StrongStore;
 use crate::hosting::writers::{UpdateTurn, Writers};
 use crate::protocol::Stamp;
@@ -33,6 +34,8 @@ pub(crate) struct HostedStore {
     pub(crate) definition: StoreDefinition,
     /// The store's name with its founding.
     pub(crate) machine_name: String,
+    /// The number of snapshots that backups have begun.
+    pub(crate) snapshots: AtomicU64,
     backend: Backend,
     clock: Arc<dyn Clock>,
     writers: Writers,
@@ -65,6 +68,7 @@ impl HostedStore {
         Ok(Self {
             definition,
             machine_name,
+            snapshots: AtomicU64::new(0),
             backend,
             clock: node.env().clock.clone(),
             writers: Writers::new(seed, definition.level != Level::Eventual),
@@ -82,13 +86,22 @@ impl HostedStore {
         }
     }
 
-    /// The next keys of this node's machine, deleted ones included.
+    /// The next keys of this node's part of a ring, deleted ones included.
     pub(crate) async fn scan(&self, after: Option<ListedKey>) -> Result<Vec<ListedKey>, StoreError> {
         match &self.backend {
-            Backend::Registers(_) => Ok(Vec::new()),
+            Backend::Registers(_) | Backend::Causal(_) => Ok(Vec::new()),
             Backend::Ring(replica) => replica.scan(after, PAGE_KEYS).await,
-            Backend::Causal(replica) => replica.scan(after, PAGE_KEYS).await,
         }
+    }
+
+    /// The next page of the snapshot `id` of a causal store. Without `after`, the snapshot begins.
+    pub(crate) async fn snapshot_page(
+        &self,
+        id: u64,
+        after: Option<Bytes>,
+    ) -> Result<CausalPage, StoreError> {
+        let Backend::Causal(replica) = &self.backend else { return Err(StoreError::unexpected()) };
+        replica.snapshot_page(id, after).await
     }
 
     /// The nodes that keep a strong store. Empty at other levels.

@@ -22,4 +22,4 @@ pub(crate) use hosted_store::HostedStore;
 pub(crate) use local_stores::{LocalStores, StoreEntry};
 pub(crate) use peers::{list_keys, survey};
 pub(crate) use request::KeyRequest;
-pub(crate) use status::{ListedKey, ReplicaStatus};
+pub(crate) use status::{CausalPage, ListedKey, ReplicaStatus};

@@ -40,6 +40,13 @@ pub(crate) struct ReplicaStatus {
     pub(crate) repairs: Vec<(&'static str, u64)>,
 }
 
+/// A page of a snapshot of a causal store.
+pub(crate) struct CausalPage {
+    pub(crate) entries: Vec<(Bytes, Vec<Bytes>)>,
+    /// `None` in the last page.
+    pub(crate) until: Option<Bytes>,
+}
+
 /// A key in an order that is the same on every node.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum ListedKey {

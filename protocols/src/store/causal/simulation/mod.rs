@@ -1,5 +1,6 @@
 //! Causal replicas under crashes, lost disks, partitions, skewed clocks and changing members, judged by the checkers.
 
+mod checks;
 mod run;
 mod sessions;
 mod subject;

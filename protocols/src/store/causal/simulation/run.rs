@@ -4,34 +4,40 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::prng::Prng;
-use crate::sim::{Commands, Ending, Profile, Schedule, SeedRunner, Step, Tally, Violation, World};
-use crate::store::causal::command::{CausalCommand, CausalReply};
+use crate::sim::{
+    Commands, Disk, Ending, Fault, Profile, Schedule, SeedRunner, Step, Tally, Violation, World,
+};
+use crate::store::causal::command::{CausalCommand, CausalReply, Error};
 use crate::store::causal::config::Config;
 use crate::store::causal::execution::has_tombstone;
 use crate::store::causal::record::CausalRecord;
+use crate::store::causal::simulation::checks::judge;
 use crate::store::causal::simulation::sessions::{CausalSessions, key_bytes, numbers};
-use crate::store::causal::state::Causal;
+use crate::store::causal::state::{Causal, ReplicaPhase};
 use crate::store::context::Context;
-use crate::store::invariants::{Guarantee, Resolution, Rule, StoreAccess, StoreHistory, check};
+use crate::store::invariants::{Resolution, StoreAccess, StoreHistory};
 use crate::store::version::{Conflicts, VersionVector};
 use crate::types::{ClientId, NodeId, StoreId, Timestamp};
 
 /// The paths that a sweep has to take.
 pub const RARE_PATHS: &[&str] = &[
+    "causal: a late write is refused",
     "causal: a merge resumes after a crash",
+    "causal: a replica is outdated",
     "causal: a snapshot is merged",
-    REMOVED_TOMBSTONE,
+    "causal: a tombstone is removed",
     "causal: a transfer is abandoned",
     "causal: a write is applied again after a crash",
     "causal: keys change during a snapshot",
     "causal: writes are pulled from a log",
     LOST_TOKENS,
 ];
-const REMOVED_TOMBSTONE: &str = "causal: a tombstone is removed";
 const LOST_TOKENS: &str = "causal: a token outlives its writes";
 
 /// The alarm that changes the members.
 const CHANGE_OF_MEMBERS: u64 = u64::MAX;
+/// The alarm that restarts a node without its volume. The volume returns after the faults.
+const UNMOUNT: u64 = u64::MAX - 1;
 /// How long healed nodes may take for each step of the end.
 const RECOVERY: Duration = Duration::from_secs(60);
 
@@ -87,9 +93,16 @@ pub fn run(seed: u64, options: &CausalOptions) -> CausalOutcome {
     let until = Timestamp::ZERO.after(options.duration);
     let schedule = Schedule::generate(seed, options.profile, nodes.len() as u64, until);
     let longest_delay = schedule.world.network.clog_max + schedule.world.network.delay_max;
-    let mut world = World::new(seed, schedule.world, settings(&mut rng, &nodes, options));
+    // The other seeds have no comparison of values, missing volume or wrong clock.
+    let is_eventful = options.profile != Profile::Calm && !(2..=4).contains(&(seed % 8));
+    let mut configs = settings(&mut rng, &nodes, options);
+    if is_eventful {
+        configs.iter_mut().for_each(|it| it.comparison_pause = Duration::from_millis(300));
+    }
+    let mut world = World::new(seed, schedule.world, configs);
     schedule.faults.into_iter().for_each(|(at, fault)| world.plan(at, fault));
-    if options.profile != Profile::Calm && rng.chance(0.5) {
+    let has_changes = options.profile != Profile::Calm && rng.chance(0.5);
+    if has_changes {
         world.alarm(Timestamp::ZERO, CHANGE_OF_MEMBERS);
     }
     let sessions = CausalSessions::new(seed, nodes.len() as u64, &mut world);
@@ -102,10 +115,16 @@ pub fn run(seed: u64, options: &CausalOptions) -> CausalOutcome {
         until,
         disks,
         losses: Vec::new(),
-        missing_a_peer: BTreeSet::new(),
-        has_removed_early: false,
+        has_changes,
+        unmounted: (NodeId(1), None),
     };
-    let failure = run.play(longest_delay).and_then(|()| run.judge(options.resolution)).err();
+    if is_eventful {
+        run.plan_mistakes(options.duration);
+    }
+    let failure = run
+        .play(longest_delay)
+        .and_then(|()| judge(&run.world, &run.sessions, &run.losses, options.resolution))
+        .err();
     let (world, history) = (run.world, run.sessions.history);
     let mut commands = Commands::default();
     for operation in history.operations() {
@@ -131,15 +150,60 @@ struct CausalRun {
     until: Timestamp,
     disks: Vec<StoreId>,
     losses: Vec<(Timestamp, NodeId)>,
-    /// The replicas that have had tombstones while a former member was not among their peers.
-    missing_a_peer: BTreeSet<NodeId>,
-    /// Whether one of those has removed a tombstone. A write of the former member may then outlive a later delete.
-    has_removed_early: bool,
+    /// Whether members change.
+    has_changes: bool,
+    /// The node that runs without its volume for a while, and that volume.
+    unmounted: (NodeId, Option<Disk<Causal>>),
 }
 
 impl CausalRun {
+    /// Plans a wrong clock, and the start of a node without its volume, which has writes that no other disk has.
+    fn plan_mistakes(&mut self, duration: Duration) {
+        let [clock, volume] = [(); 2].map(|()| {
+            let node = NodeId(self.rng.between(1, self.nodes.len() as u64));
+            let from = Timestamp::ZERO.after(self.rng.duration(Duration::ZERO, duration / 3));
+            self.rng.chance(0.6).then(|| (node, from..from.after(duration / 12)))
+        });
+        self.sessions.wrong_clock = clock;
+        if let Some((node, isolated)) = volume {
+            self.unmounted.0 = node;
+            self.world.plan(isolated.start, Fault::CutOff(node));
+            self.world.alarm(isolated.end, UNMOUNT);
+        }
+    }
+
+    fn unmount(&mut self) {
+        let node = self.unmounted.0;
+        self.unmounted.1 = self.world.node(node).map(|it| it.disk().clone());
+        self.empty_disk(node);
+        self.world.order(Fault::HealNode(node));
+    }
+
+    fn empty_disk(&mut self, node: NodeId) {
+        if let Step::Node(position) = self.world.lose_disk(node, Duration::ZERO, false) {
+            self.note_loss(position);
+        }
+        self.world.order(Fault::Restart(node));
+    }
+
+    fn note_loss(&mut self, position: usize) {
+        let node = &self.world.nodes()[position];
+        if std::mem::replace(&mut self.disks[position], node.store()) != node.store() {
+            self.losses.push((self.world.now(), node.id()));
+        }
+    }
+
     fn play(&mut self, longest_delay: Duration) -> Result<(), Violation> {
         self.advance(self.until)?;
+        if let Some(volume) = self.unmounted.1.take() {
+            if self.rng.chance(0.7) {
+                // Tombstones go meanwhile.
+                self.world.make_well(&self.nodes, &BTreeMap::new());
+                self.advance_by(Duration::from_secs(7))?;
+            }
+            self.losses.push((self.world.now(), self.unmounted.0));
+            self.world.put_disk_back(self.unmounted.0, volume);
+        }
         self.world.make_well(&self.nodes, &BTreeMap::new());
         self.advance_by(Duration::from_millis(1))?;
         for node in self.nodes.clone() {
@@ -159,7 +223,7 @@ impl CausalRun {
             }
         }
         let is_garbage = |record: &CausalRecord| match record {
-            CausalRecord::Checkpoint(_) => false,
+            CausalRecord::Checkpoint(_) | CausalRecord::Collected(_) => false,
             CausalRecord::Values(siblings) => has_tombstone(siblings),
             CausalRecord::Update(_) | CausalRecord::Page(_) | CausalRecord::Mark => true,
         };
@@ -178,7 +242,11 @@ impl CausalRun {
         while self.world.now() <= deadline {
             let mut stored = VersionVector::default();
             self.replicas().for_each(|it| stored.join(&it.durable));
+            let losses = self.losses.len();
             self.synchronise()?;
+            if self.losses.len() > losses {
+                continue;
+            }
             if let Some(behind) = self.replicas().find(|it| !it.durable.includes(&stored)) {
                 let details = format!("node {} has {:?} of {stored:?}", behind.config.id, behind.durable);
                 return Err(self.world.violation("a sync spreads all stored writes", details));
@@ -223,42 +291,6 @@ impl CausalRun {
         Ok(())
     }
 
-    fn judge(&self, resolution: Resolution) -> Result<(), Violation> {
-        let machines = || self.world.nodes().iter().filter_map(|node| Some((node, node.machine()?)));
-        for (node, machine) in machines() {
-            let records = node.disk().durable().all_keyed();
-            let stored = records.filter(|it| matches!(it.1, CausalRecord::Values(_))).count() as u64;
-            if machine.status.keys != stored {
-                let details = format!("{} keys of {stored} are counted", machine.status.keys);
-                return Err(self.world.violation("status", details));
-            }
-        }
-        check(Guarantee::Causal, resolution, &self.sessions.history)
-            .or_else(
-                |it| {
-                    if it.rule == Rule::WriteOrder && self.has_removed_early { Ok(()) } else { Err(it) }
-                },
-            )
-            .map_err(|anomaly| self.world.violation("causal consistency", anomaly.to_string()))?;
-        // A write may be missing only if as many disks were lost as had confirmed it. It then counts as unknown.
-        let mut surviving = StoreHistory::default();
-        for (position, operation) in self.sessions.history.operations().iter().enumerate() {
-            let is_excused = self.sessions.acknowledged.get(&position).is_some_and(|write| {
-                let lost = || self.losses.iter().filter(|(at, _)| *at >= operation.invoked);
-                let is_kept = machines().any(|(_, it)| write.dot.is_some_and(|dot| it.applied.covers(dot)));
-                !is_kept && lost().count() >= write.w && lost().any(|(_, node)| *node == write.node)
-            });
-            let copy = surviving.invoke(operation.invoked, operation.client, operation.action.clone());
-            match &operation.ending {
-                Ending::Ok(values) if !is_excused => surviving.succeed(operation.ended, copy, values.clone()),
-                Ending::Fail => surviving.fail(operation.ended, copy),
-                Ending::Ok(_) | Ending::Info => {}
-            }
-        }
-        check(Guarantee::Eventual, resolution, &surviving)
-            .map_err(|anomaly| self.world.violation("eventual consistency", anomaly.to_string()))
-    }
-
     /// Gives most nodes some members. A node that restarts has all nodes as members again.
     fn change_members(&mut self) {
         let pause = self.rng.duration(Duration::from_millis(500), Duration::from_secs(5));
@@ -272,11 +304,14 @@ impl CausalRun {
 
     fn ask(&mut self, node: NodeId, command: CausalCommand) -> Result<CausalReply, Violation> {
         let deadline = self.world.now().after(RECOVERY * 2);
-        let token = self.world.submit(node, command);
+        let (token, losses) = (self.world.submit(node, command), self.losses.len());
         while self.world.next_time().is_some_and(|next| next <= deadline) {
             self.step()?;
             if let Some(answer) = self.world.answers().iter().find(|answer| Some(answer.token) == token) {
                 return Ok(answer.reply.clone());
+            }
+            if token.is_none() || self.losses[losses..].iter().any(|(_, emptied)| *emptied == node) {
+                return Ok(CausalReply::Failed(Error::Outdated));
             }
         }
         let details = format!("node {node} did not answer after the faults had ended");
@@ -293,10 +328,6 @@ impl CausalRun {
         }
         Ok(())
     }
-
-    fn removed_tombstones(&self) -> u64 {
-        self.world.reached().get(REMOVED_TOMBSTONE).copied().unwrap_or(0)
-    }
 }
 
 impl SeedRunner<Causal, ()> for CausalRun {
@@ -305,25 +336,24 @@ impl SeedRunner<Causal, ()> for CausalRun {
     }
 
     fn step(&mut self) -> Result<(), Violation> {
-        let removed = self.removed_tombstones();
         match self.world.step()? {
             Some(Step::Node(position)) => {
-                let node = &self.world.nodes()[position];
-                if std::mem::replace(&mut self.disks[position], node.store()) != node.store() {
-                    self.losses.push((self.world.now(), node.id()));
-                }
-                if node
-                    .machine()
-                    .is_some_and(|it| it.status.tombstones > 0 && it.peers.len() + 1 < self.nodes.len())
-                {
-                    self.missing_a_peer.insert(node.id());
-                }
-                self.has_removed_early |=
-                    self.missing_a_peer.contains(&node.id()) && self.removed_tombstones() > removed;
+                self.note_loss(position);
                 self.sessions.hear(&self.world);
+                let node = &self.world.nodes()[position];
+                if node.machine().is_some_and(|it| it.phase == ReplicaPhase::Outdated) {
+                    if !self.has_changes && self.losses.is_empty() {
+                        let details =
+                            format!("node {} is outdated, and no member or disk has changed", node.id());
+                        return Err(self.world.violation("liveness", details));
+                    }
+                    // As an operator does who keeps the deletes.
+                    self.empty_disk(node.id());
+                }
             }
             Some(Step::Alarm(_)) if self.world.now() >= self.until => {}
             Some(Step::Alarm(CHANGE_OF_MEMBERS)) => self.change_members(),
+            Some(Step::Alarm(UNMOUNT)) => self.unmount(),
             Some(Step::Alarm(client)) => self.sessions.wake(client, &mut self.world),
             Some(Step::World) | None => {}
         }

@@ -1,6 +1,7 @@
 //! The clients of a simulated causal store. Each is a session with a token, and moves between nodes.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -16,6 +17,7 @@ use crate::types::{ClientId, NodeId, Outcome, Timestamp, Token};
 
 /// The timeout of a request. A client waits twice as long for the answer.
 const TIMEOUT: Duration = Duration::from_millis(400);
+const DAY_MICROS: u64 = 86_400_000_000;
 
 pub(super) struct CausalSessions {
     rng: Prng,
@@ -26,6 +28,8 @@ pub(super) struct CausalSessions {
     mobility: f64,
     /// What each node's wall clock is ahead, in microseconds.
     skews: Vec<u64>,
+    /// A node whose clock is a day ahead, and when.
+    pub(super) wrong_clock: Option<(NodeId, Range<Timestamp>)>,
     clients: Vec<TokenHolder>,
     last_client: ClientId,
     last_value: u64,
@@ -40,6 +44,7 @@ pub(super) struct AcknowledgedWrite {
     pub(super) node: NodeId,
     pub(super) w: usize,
     pub(super) dot: Option<Dot>,
+    pub(super) stamp: Stamp,
 }
 
 #[derive(Default)]
@@ -78,6 +83,7 @@ impl CausalSessions {
             clients: (0..count).map(client).collect(),
             last_client: ClientId(count),
             last_value: 0,
+            wrong_clock: None,
             history: StoreHistory::default(),
             acknowledged: BTreeMap::new(),
             lost_tokens: 0,
@@ -107,7 +113,13 @@ impl CausalSessions {
             let (context, replaces) = seen.unwrap_or_else(|| (after.clone(), Vec::new()));
             self.last_value += 1;
             let value = self.rng.chance(0.8).then_some(self.last_value);
-            let wall = Stamp(now.0 / 1_000 + self.skews[client.node.0 as usize - 1]);
+            let is_wrong = self
+                .wrong_clock
+                .as_ref()
+                .is_some_and(|(node, when)| *node == client.node && when.contains(&now));
+            let wall = Stamp(
+                now.0 / 1_000 + u64::from(is_wrong) * DAY_MICROS + self.skews[client.node.0 as usize - 1],
+            );
             let access = match value {
                 Some(value) => StoreAccess::Write { key, value, replaces },
                 None => StoreAccess::Delete { key, replaces },
@@ -144,8 +156,10 @@ impl CausalSessions {
             let (context, values) = match &answer.reply {
                 CausalReply::Found(found) => (found.context.clone(), numbers(&found.values)),
                 CausalReply::Written(context) => {
-                    self.acknowledged
-                        .insert(position, AcknowledgedWrite { node: answer.node, w, dot: context.dot });
+                    self.acknowledged.insert(
+                        position,
+                        AcknowledgedWrite { node: answer.node, w, dot: context.dot, stamp: context.stamp },
+                    );
                     let value =
                         if let StoreAccess::Write { value, .. } = access { vec![value] } else { Vec::new() };
                     (context.clone(), value)

@@ -29,8 +29,9 @@ impl Subject for Causal {
             Message::Pull { clock } => 3 + size_of_val(clock.dots()),
             Message::Batch { updates, .. } => 4 + updates.iter().map(Update::bytes).sum::<usize>(),
             Message::Copy { .. } => 5,
-            Message::Page { page, .. } => 6 + page.bytes(),
+            Message::Page { page, .. } | Message::Values { page, .. } => 6 + page.bytes(),
             Message::AskCounter { .. } | Message::Counter { .. } => 7,
+            Message::Compare(question) => 8 + size_of_val(question.clock.dots()),
         }
     }
 
