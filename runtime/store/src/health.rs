@@ -1,4 +1,4 @@
-//! What one node tells `/readyz` and the cluster's verdict about its stores. The registers answer for strong stores.
+//! The readiness of one node's stores, and their facts for the verdict. The registers answer for strong stores.
 
 use std::time::Duration;
 

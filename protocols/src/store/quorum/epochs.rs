@@ -6,7 +6,7 @@ use crate::store::quorum::layout::Layout;
 use crate::store::quorum::message::MessageBody;
 use crate::store::quorum::placement::ReplicaTable;
 use crate::store::quorum::record::Horizon;
-use crate::store::quorum::returning::Admission;
+use crate::store::quorum::returning::RejoinStep;
 use crate::store::quorum::state::{Effects, QuorumStore};
 use crate::store::quorum::status::StoreStatus;
 use crate::store::quorum::tasks::{RecordSweep, RequestPhase, ScanPurpose};
@@ -154,7 +154,7 @@ impl QuorumStore {
         let has_handed_over = self.is_member() || hints == 0;
         let (is_set_aside, is_excluded) =
             (self.is_set_aside(), self.own_entry().is_some() && !self.is_holder);
-        let awaits_operator = || self.admission() == Admission::AwaitOperator && !lacks_sources;
+        let awaits_operator = || self.rejoin_step() == RejoinStep::AwaitOperator && !lacks_sources;
         let is_replicated = hints == 0 && self.peers().iter().all(|peer| self.compared_by.contains(peer));
         let mut status = StoreStatus {
             layout: self.meta.layout.clone(),

@@ -9,7 +9,7 @@ use crate::types::NodeId;
 
 /// What a disk that joins the ring does with its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Admission {
+pub(super) enum RejoinStep {
     Discard,
     Keep,
     AwaitPeers,
@@ -78,26 +78,26 @@ impl QuorumStore {
     }
 
     /// The next step of a disk that is set aside.
-    pub(super) fn admission(&self) -> Admission {
+    pub(super) fn rejoin_step(&self) -> RejoinStep {
         let layout = &self.meta.layout;
-        let keep_if = |is_accepted| if is_accepted { Admission::Keep } else { Admission::AwaitOperator };
+        let keep_if = |is_accepted| if is_accepted { RejoinStep::Keep } else { RejoinStep::AwaitOperator };
         let is_empty = (0..=u8::MAX).all(|partition| self.table.tree.partition(partition).records == 0);
         let has_confirmed = |node: &NodeId| self.clean.contains(node);
         if self.own_entry() < Some(layout.finished) {
             // The ring has filled this disk, so this is a copy from before that.
             keep_if(layout.accepts_older_copies)
         } else if self.is_unused || (self.table.is_loaded() && is_empty) {
-            Admission::Discard
+            RejoinStep::Discard
         } else if self.replicas.may_lack_writes() {
             keep_if(layout.accepts_loss())
         } else if self.meta.has_handed_over {
-            Admission::Discard
+            RejoinStep::Discard
         } else if !self.is_eventual() {
             // The old ring has every completed write, unless it has lost disks that the layout still names.
             let is_spare = self.replicas.iter().all(|(_, set)| set.old.iter().all(has_confirmed));
-            if is_spare { Admission::Discard } else { Admission::AwaitPeers }
+            if is_spare { RejoinStep::Discard } else { RejoinStep::AwaitPeers }
         } else if !self.table.is_loaded() || !(self.knows_horizon || self.has_source_without_horizon()) {
-            Admission::AwaitPeers
+            RejoinStep::AwaitPeers
         } else {
             keep_if(layout.accepts_older_copies || (self.knows_horizon && !self.meta.is_older_copy))
         }
@@ -106,13 +106,13 @@ impl QuorumStore {
     /// Lets a disk that is set aside join, if it may. Returns whether it did. The caller stores that.
     pub(super) fn try_to_join(&mut self, out: &mut Effects) -> bool {
         let Some(since) = self.own_entry().filter(|_| self.is_set_aside()) else { return false };
-        match self.admission() {
-            Admission::Discard => self.meta.kept_since = None,
-            Admission::Keep => {
+        match self.rejoin_step() {
+            RejoinStep::Discard => self.meta.kept_since = None,
+            RejoinStep::Keep => {
                 out.reached("store: a disk joined again with its records");
                 self.meta.kept_since = Some(self.meta.valid_since());
             }
-            Admission::AwaitPeers | Admission::AwaitOperator => return false,
+            RejoinStep::AwaitPeers | RejoinStep::AwaitOperator => return false,
         }
         (self.meta.since, self.meta.is_older_copy, self.meta.has_handed_over) = (since, false, false);
         self.meta.horizon = self.meta.horizon.filter(|_| self.knows_horizon);

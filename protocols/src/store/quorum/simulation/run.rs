@@ -225,7 +225,8 @@ impl QuorumPlay {
         }
         self.controller.poll(&mut self.world);
         self.operator = OperatorPolicy::Accept;
-        Ok(())
+        // The links of the restarted nodes come back.
+        self.advance_by(Duration::from_secs(2))
     }
 
     fn sync(&mut self) -> Result<(), Violation> {
