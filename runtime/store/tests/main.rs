@@ -3,8 +3,10 @@
 mod backups;
 mod crdts;
 mod handle;
+mod late_writes;
 mod members;
 mod partitions;
 mod restarts;
 mod routes;
+mod volumes;
 mod world;

@@ -191,8 +191,9 @@ fn a_failing_projection_is_shown_and_gets_a_reset_once_the_feed_has_dropped_its_
         let name = host_of_first_shard(&world).await;
         let (host, lag) = (world.node(&name), r#"synod_projection_lag_milliseconds{projection="notes"}"#);
         let problems = host.problems().await;
-        let text = "the projection notes is 7 s behind: it fails in 1 shards, such as shard 0: the database does not answer";
-        assert!(problems.len() == 1 && problems[0].text == text, "{problems:?}");
+        // Idle shards fail too, once they read their offsets again.
+        let parts = ["the projection notes is 7 s behind", "such as shard 0: the database does not answer"];
+        assert!(problems.len() == 1 && parts.iter().all(|it| problems[0].text.contains(it)), "{problems:?}");
         host.metrics().refresh().await;
         assert_eq!(world.gauge(&name, lag) / 1000, 7);
 

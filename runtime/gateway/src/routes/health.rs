@@ -37,14 +37,14 @@ pub(crate) async fn readyz(state: Data<GatewayState>) -> Result<HttpResponse, Fa
     if state.stopping.has_begun() {
         return Err(Fault::NotReady("the node shuts down".to_owned()));
     }
-    if let Some(node) = state.first.node() {
-        node.readiness().await.map_err(|problem| Fault::NotReady(problem.text))?;
-    }
+    check_services(&state).await?;
     // A voter that was removed while it was down never learns that from a leader.
     if (status.role == Role::Outsider || status.leader.is_none()) && !is_voter(&state, &status).await {
         if !is_ready_without_first_map(&state).await {
             reach_leader(&state, deadline).await?;
         }
+        // A node with a new disk learns only from the leader what it has to hold.
+        check_services(&state).await?;
         return Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })));
     }
     if let Some(reason) = state.caught_up.missing(&status) {
@@ -59,6 +59,7 @@ pub(crate) async fn readyz(state: Data<GatewayState>) -> Result<HttpResponse, Fa
         let reason = |error| format!("it has not caught up with the leader: {error}");
         deadline.wait(read).await?.map_err(|error| Fault::NotReady(reason(error)))?;
         state.caught_up.know();
+        check_services(&state).await?;
     }
     Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })))
 }
@@ -76,6 +77,11 @@ pub(crate) async fn servingz(state: Data<GatewayState>) -> Result<HttpResponse, 
         reach_leader(&state, Deadline::new(state.config.timeout)).await?;
     }
     Ok(HttpResponse::Ok().json(serde_json::json!({ "serving": true })))
+}
+
+async fn check_services(state: &GatewayState) -> Result<(), Fault> {
+    let Some(node) = state.first.node() else { return Ok(()) };
+    node.readiness().await.map_err(|problem| Fault::NotReady(problem.text))
 }
 
 async fn reach_leader(state: &GatewayState, deadline: Deadline) -> Result<(), Fault> {

@@ -146,7 +146,8 @@ fn a_wrong_setting_is_named_before_the_node_starts() {
 fn a_gateway_is_ready_without_the_first_map_also_after_its_restart() {
     let (root, any) = (tempfile::tempdir().unwrap(), SocketAddr::from(([127, 0, 0, 1], 0)));
     let ports = Ports::reserve();
-    let places = Place::all(root.path(), &[any, any], &[ports.port(0), ports.port(1)]);
+    let operators = [2, 3].map(|index| SocketAddr::new(any.ip(), ports.port(index)));
+    let places = Place::all(root.path(), &operators, &[ports.port(0), ports.port(1)]);
     prepare(root.path(), &places).unwrap();
     write!(File::options().append(true).open(places[1].config()).unwrap(), "[proxy]\nlisten = '{any}'")
         .unwrap();
