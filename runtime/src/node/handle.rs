@@ -234,6 +234,15 @@ impl Node {
         self.inner.services.serving().await
     }
 
+    /// Whether it serves as a gateway and holds no replicated data. A node with a new disk cannot know that.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn is_only_gateway(&self) -> bool {
+        let services = &self.inner.services;
+        let is_gateway = !self.is_disk_new() && services.serving().await == Ok(Serving::Gateway);
+        is_gateway && !services.may_have_copies().await
+    }
+
     /// What is wrong with the services of this node now, in the order in which they were added.
     #[boxed]
     pub async fn problems(&self) -> Vec<Problem> {

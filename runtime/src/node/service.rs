@@ -171,6 +171,17 @@ impl Services {
         lag
     }
 
+    /// Whether a service has a copy of replicated data, or does not answer.
+    pub(super) async fn may_have_copies(&self) -> bool {
+        for service in self.all() {
+            let Ok(sets) = timeout(REPORT_TIMEOUT, service.facts()).await else { return true };
+            if sets.iter().any(|set| set.own.is_some() || set.has_last_copy) {
+                return true;
+            }
+        }
+        false
+    }
+
     pub(super) async fn serving(&self) -> Result<Serving, Problem> {
         const OWN_COPY: [ProblemKind; 3] =
             [ProblemKind::CopyBehind, ProblemKind::DiskHung, ProblemKind::DiskFull];

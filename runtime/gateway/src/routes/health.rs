@@ -9,7 +9,7 @@ use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use futures_util::future::join;
-use synod::node::Serving;
+use synod::node::{Node, Serving};
 use synod::services::kv::Consistency;
 
 use crate::backend::status::{Role, Status, StatusReport};
@@ -36,6 +36,14 @@ pub(crate) async fn readyz(state: Data<GatewayState>) -> Result<HttpResponse, Fa
     let status = deadline.wait(state.first.status()).await?.map_err(Fault::NotReady)?;
     if state.stopping.has_begun() {
         return Err(Fault::NotReady("the node shuts down".to_owned()));
+    }
+    // A gateway that restarted without a majority has nothing to catch up on.
+    let unjoined = state.first.node().filter(|node| !has_joined(node));
+    if let Some(node) = unjoined
+        && node.is_only_gateway().await
+        && !is_voter(&state, &status).await
+    {
+        return Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })));
     }
     check_services(&state).await?;
     // A voter that was removed while it was down never learns that from a leader.
@@ -94,15 +102,17 @@ async fn reach_leader(state: &GatewayState, deadline: Deadline) -> Result<(), Fa
     deadline.wait(read).await?.map(drop).map_err(reason)
 }
 
-/// For a node without a vote. A rollout must not pass a process that has never joined, unless it is a gateway.
+/// For a node without a vote. A rollout must not pass a process that has never joined.
 async fn is_ready_without_first_map(state: &GatewayState) -> bool {
     let Some(node) = state.first.node() else { return false };
-    let has_joined = node.cluster().is_ok_and(|cluster| {
+    has_joined(&node) && node.serving().await.is_ok_and(|serving| serving >= Serving::Independent)
+}
+
+fn has_joined(node: &Node) -> bool {
+    node.cluster().is_ok_and(|cluster| {
         let view = cluster.views().borrow().clone();
         view.members.get(node.name()).is_some_and(|own| own.incarnation == node.system().incarnation())
-    });
-    let needed = if has_joined { Serving::Independent } else { Serving::Gateway };
-    node.serving().await.is_ok_and(|serving| serving >= needed)
+    })
 }
 
 /// Whether the cluster may count on a node's vote. A voter that lost its disk takes itself for an outsider, and is not ready.
