@@ -5,6 +5,7 @@ mod crdts;
 mod handle;
 mod late_writes;
 mod members;
+mod operator;
 mod partitions;
 mod restarts;
 mod routes;
