@@ -2,6 +2,7 @@
 //!
 //! A member on its own disk has nothing to catch up on, because each request asks a majority.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -11,7 +12,9 @@ use synod_protocols::paxos::registers::Standing;
 use tokio::time::timeout;
 
 use crate::actor::ActorSystem;
+use crate::address::node_id;
 use crate::node::{Node, Problem, ProblemKind, Service};
+use crate::services::members::Cluster;
 use crate::services::registers::founding::PROBE_KEY;
 use crate::services::registers::status::LOST_FOUNDER;
 use crate::services::registers::stores::Stores;
@@ -59,6 +62,14 @@ impl RegisterReadiness {
         if status.members.nodes().any(|member| member == node.id()) {
             let has_copy = !node.is_disk_new() || status.is_settled || status.members.epoch() == 0;
             return Some(status.standing == Some(Standing::Voter) && has_copy);
+        }
+        // A founder that joins on an empty disk leaves itself out of the first members, until `Cluster::entrust` begins an epoch.
+        let is_overlooked = |cluster: Cluster| {
+            let founders: BTreeSet<_> = cluster.founders().voters.iter().map(node_id).collect();
+            cluster.known_status().voters.contains(node.name()) && status.members.nodes().eq(founders)
+        };
+        if self.name == "default" && status.members.epoch() == 0 && node.cluster().is_ok_and(is_overlooked) {
+            return Some(false);
         }
         let is_lost = status.members.nodes().any(|member| member == LOST_FOUNDER)
             && node.cluster().is_ok_and(|cluster| cluster.view().members.len() == 1);
