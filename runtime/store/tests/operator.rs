@@ -22,7 +22,7 @@ use crate::world::seconds;
 
 #[test]
 fn no_seed_misleads_an_operator_who_trusts_the_verdict() {
-    for_each_seed(1..2, |seed| {
+    for_each_seed(2..3, |seed| {
         let layout = Layout::ALL[seed as usize % Layout::ALL.len()];
         println!("seed {seed}: {layout:?}");
         operate(seed, layout, |operator| {

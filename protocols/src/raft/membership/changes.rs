@@ -164,6 +164,7 @@ impl Raft {
             self.configurations.push(*index, membership.clone());
         }
         if !entries.is_empty() {
+            self.end_reversion();
             self.tell_membership(out);
         }
     }
@@ -178,7 +179,15 @@ impl Raft {
         let changed = *self.membership() != membership;
         self.configurations = Configurations::new(index, membership);
         if changed {
+            self.end_reversion();
             self.tell_membership(out);
+        }
+    }
+
+    /// A disk that returns after it was replaced takes itself for set back. A group that adds it anew relies on nothing that it lacked.
+    fn end_reversion(&mut self) {
+        if !self.membership().member(self.config.id).is_some_and(|member| member.votes()) {
+            self.reverted = self.reverted.map(|_| false);
         }
     }
 
