@@ -42,8 +42,16 @@ impl<T: Copy> Watched<T> {
 
     /// Replaces the value and wakes who waits.
     pub(crate) fn set(&self, value: T) {
+        self.set_if(value, |_, _| true);
+    }
+
+    /// The same if `replaces` holds of the new and the present value.
+    pub(crate) fn set_if(&self, value: T, replaces: fn(&T, &T) -> bool) {
         {
             let mut state = self.shared.state.lock();
+            if !replaces(&value, &state.value) {
+                return;
+            }
             state.value = value;
             state.version += 1;
         }

@@ -13,8 +13,24 @@ use crate::services::replicated::hosting::replicas::Replicas;
 use crate::services::replicated::request::LeaderRequest;
 
 impl Replicas {
-    /// Hands over the groups that have a quorum of working disks. The others could elect no leader, and this one still serves reads.
+    /// Call it repeatedly while the disk hangs.
     pub(crate) async fn evacuate(&self) {
+        self.hand_over_led().await;
+        for batch in self.services().chunks(SERVICES_MAX) {
+            join_all(batch.iter().map(|service| self.show_leader(service))).await;
+        }
+    }
+
+    /// Raft announces a leader only once its term is stored. Until then this node would keep its shards, and not redirect their callers.
+    async fn show_leader(&self, service: &str) -> Option<()> {
+        let replica = self.replica(service)?;
+        let status = replica.status().await.ok()?;
+        replica.follow_early(status.term, status.leader.filter(|leader| *leader != status.id)?);
+        Some(())
+    }
+
+    /// Hands over the groups that have a quorum of working disks. The others could elect no leader, and this one still serves reads.
+    async fn hand_over_led(&self) {
         let mut led = self.standings();
         led.retain(|(_, standing)| standing.role == Role::Leader);
         if led.is_empty() {

@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use serde::Serialize;
 use synod_protocols::raft::Status;
-use synod_protocols::{LogIndex, NodeId};
+use synod_protocols::{LogIndex, NodeId, Term};
 
 use crate::actor::{Remote, Served};
 use crate::node::{BackupError, BackupPart};
@@ -43,6 +43,7 @@ pub(crate) trait ErasedReplica: Send + Sync {
     fn answer(&self, from: Audience, request: LeaderRequest) -> LeaderAnswer;
     fn status(&self) -> BoxFuture<'static, Result<Status, ReplicaError>>;
     fn standing(&self) -> LeaderStatus;
+    fn follow_early(&self, term: Term, leader: NodeId);
     fn backup(&self, cluster: String, names: Names) -> BoxFuture<'static, Result<BackupPart, BackupError>>;
 }
 
@@ -78,6 +79,10 @@ impl<S: StateMachine> ErasedReplica for Replica<S> {
 
     fn standing(&self) -> LeaderStatus {
         self.shared.standing().get()
+    }
+
+    fn follow_early(&self, term: Term, leader: NodeId) {
+        self.shared.follow_early(term, leader);
     }
 
     fn backup(&self, cluster: String, names: Names) -> BoxFuture<'static, Result<BackupPart, BackupError>> {

@@ -155,6 +155,12 @@ impl<S> SharedReplica<S> {
         self.standing.watch()
     }
 
+    /// Shows the leader of a later term before the disk has stored that term.
+    pub(crate) fn follow_early(&self, term: Term, leader: NodeId) {
+        let standing = LeaderStatus { role: Role::Follower, term, leader: Some(leader), has_stopped: false };
+        self.standing.set_if(standing, |new, present| new.term > present.term && !present.has_stopped);
+    }
+
     pub(crate) fn stand(&self, standing: LeaderStatus) {
         self.has_had_leader.fetch_or(standing.leader.is_some(), Ordering::Relaxed);
         self.standing.set(standing);
