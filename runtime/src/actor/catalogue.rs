@@ -45,7 +45,7 @@ struct ServedInterface {
 }
 
 /// An interface that is served.
-pub(crate) struct ServedInterface {
+pub(crate) struct InterfaceSlot {
     pub(crate) number: u16,
     /// The window that its manifest announces, in messages.
     pub(crate) window: Arc<AtomicU32>,
@@ -56,7 +56,7 @@ pub(crate) struct ServedInterface {
 impl Catalogue {
     /// Serves an interface from here on with actors before whom so many messages wait: as many as before the one with the fewest
     /// may be sent to any of them at first.
-    pub(crate) fn serve(&self, key: InterfaceKey, mailbox: usize) -> Result<ServedInterface, NameConflict> {
+    pub(crate) fn serve(&self, key: InterfaceKey, mailbox: usize) -> Result<InterfaceSlot, NameConflict> {
         if key.name.starts_with(PROTOCOL) {
             return Err(NameConflict);
         }
@@ -70,12 +70,12 @@ impl Catalogue {
             }
             let smaller = window.fetch_min(room, Ordering::Relaxed) > room;
             let announcement = smaller.then(|| state.manifest(position));
-            return Ok(ServedInterface { number: position as u16, window: window.clone(), announcement });
+            return Ok(InterfaceSlot { number: position as u16, window: window.clone(), announcement });
         }
         let number = u16::try_from(state.served.len()).map_err(|_| NameConflict)?;
         let window = Arc::new(AtomicU32::new(room));
         state.served.push(ServedInterface { key: key.id, name: key.name, window: window.clone() });
-        Ok(ServedInterface {
+        Ok(InterfaceSlot {
             number,
             window,
             announcement: Some(Manifest::of(key.name, number, &shapes, room)),

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 use super::factory::{Factory, Scope};
 use super::supervisor::{Maker, Supervisor};
 use super::terminated::Reason;
-use crate::actor::catalogue::{InterfaceKey, ServedInterface};
+use crate::actor::catalogue::{InterfaceKey, InterfaceSlot};
 use crate::actor::core::Core;
 use crate::actor::interface::{Remote, Served, Serves};
 use crate::actor::mailbox::actor_type::ActorType;
@@ -242,7 +242,7 @@ impl ActorSystem {
     fn offer<A: Remote>(&self, served: &Served<A>) -> Result<Offered, SpawnError> {
         let key = served.key;
         let serving = self.core.catalogue.serve(key, A::MAILBOX);
-        let ServedInterface { number, window, announcement } =
+        let InterfaceSlot { number, window, announcement } =
             serving.map_err(|_| SpawnError::InterfaceConflict(key.name))?;
         if let Some(manifest) = announcement {
             let body = encode_body(&manifest);
