@@ -240,7 +240,7 @@ impl Node {
     pub async fn is_only_gateway(&self) -> bool {
         let services = &self.inner.services;
         let is_gateway = !self.is_disk_new() && services.serving().await == Ok(Serving::Gateway);
-        is_gateway && !services.may_have_copies().await
+        is_gateway && !services.may_have_copies(self.name().as_str()).await
     }
 
     /// What is wrong with the services of this node now, in the order in which they were added.

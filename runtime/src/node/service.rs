@@ -171,11 +171,12 @@ impl Services {
         lag
     }
 
-    /// Whether a service has a copy of replicated data, or does not answer.
-    pub(super) async fn may_have_copies(&self) -> bool {
+    /// Whether a service counts on a copy of the node `own`, or does not answer.
+    pub(super) async fn may_have_copies(&self, own: &str) -> bool {
+        let lists_node = |set: &CopySet| set.quorums.iter().any(|(members, _)| members.contains(own));
         for service in self.all() {
             let Ok(sets) = timeout(REPORT_TIMEOUT, service.facts()).await else { return true };
-            if sets.iter().any(|set| set.own.is_some() || set.has_last_copy) {
+            if sets.iter().any(|set| lists_node(set) || set.has_last_copy) {
                 return true;
             }
         }
