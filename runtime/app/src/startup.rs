@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use futures_util::future::{BoxFuture, LocalBoxFuture};
-use synod::node::{BackupError, Drain, Groups, HttpConfig, Node, NodeConfig, Problem, Profile, Service};
+use synod::node::{
+    BackupError, Drain, Groups, HttpConfig, Node, NodeConfig, Problem, ProblemKind, Profile, Service,
+};
 use synod::services::ServiceError;
 use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::kv::KvLimits;
@@ -59,10 +61,11 @@ struct StartupGuard {
 }
 
 impl Service for StartupGuard {
-    /// The node serves no HTTP yet, so only the dashboards of other nodes show it.
+    /// The node serves no HTTP yet, so only other nodes show it. Services that have not started report no facts.
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let text = "the program has not finished its start: if this lasts, see the node's log";
-        let problem = (!self.has_started.load(Ordering::Acquire)).then(|| Problem::new("node", text));
+        let problem = (!self.has_started.load(Ordering::Acquire))
+            .then(|| Problem::new("node", text).of_kind(ProblemKind::NoFacts));
         Box::pin(async { problem.into_iter().collect() })
     }
 

@@ -30,6 +30,7 @@ mod token;
 mod tools;
 mod topology;
 mod upgrade;
+mod verdict;
 mod workflows;
 
 use std::process::ExitCode;

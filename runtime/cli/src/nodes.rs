@@ -4,6 +4,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
 use serde::de::DeserializeOwned;
+use synod::node::ProblemKind;
 use synod::services::members::MemberState;
 use synod_gateway::{MemberNode, Nodes};
 use ureq::http::Method;
@@ -12,6 +13,7 @@ use crate::client::{Answer, Client, Connection, Path, Request, TimeLimit};
 use crate::failure::Failure;
 use crate::output::{Form, note, print, print_json};
 use crate::table::{Align, Table};
+use crate::verdict::{MayStopCommand, ask_findings, conclude};
 
 /// How long one question waits for a change.
 const LONG_POLL: Duration = Duration::from_secs(2);
@@ -23,7 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 /// The list shows the state and vote of each node, which nodes it cannot reach, and how many more voters may fail. With --json
 /// it includes nodes that were removed during the last day.
 ///
-/// Exits with 1 while a voter is down or the cluster has no leader.
+/// Exits with 1 if a node, disk, link, clock or copy needs an operator. `synod status` also shows the problems of services.
 #[derive(Args, Debug)]
 pub(crate) struct NodesCommand {
     #[command(subcommand)]
@@ -37,6 +39,7 @@ pub(crate) struct NodesCommand {
 
 #[derive(Subcommand, Debug)]
 enum NodesAction {
+    MayStop(MayStopCommand),
     /// Removes a running node for good. Other nodes take its votes, then its process ends.
     Drain {
         /// Name of the node.
@@ -65,6 +68,7 @@ impl NodesCommand {
     /// One sentence on what was refused, that nobody answered in time, or that a voter is down.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
         match self.action {
+            Some(NodesAction::MayStop(command)) => command.run(form),
             Some(NodesAction::Drain { node, cancel: false, connection }) => drain(&connection, &node, form),
             Some(NodesAction::Drain { node, cancel: true, connection }) => {
                 delete(&connection, Path::of_node(&node).below("drain"), form)
@@ -75,6 +79,14 @@ impl NodesCommand {
                 let client = Client::new(&self.connection)?;
                 let nodes = ask(&client, Path::new("/nodes"), TimeLimit::of(&self.connection))?;
                 show(&nodes, form)?;
+                if let Some(mut findings) = ask_findings(&self.connection)? {
+                    use ProblemKind::{Backup, Certificate, FailingRequests, FailingSteps, Service};
+                    findings.retain(|it| {
+                        !matches!(it.kind, Backup | Certificate | FailingRequests | FailingSteps | Service)
+                    });
+                    return conclude(&findings, form);
+                }
+                // An earlier release gives no verdict.
                 match down(&nodes) {
                     Some(down) => Err(Failure::new(format!("voters that are down: {down}"))),
                     None if nodes.spare.is_none() => Err(Failure::new("the cluster has no leader")),

@@ -26,7 +26,7 @@ pub(crate) struct PoolClient<'a> {
     pub(crate) connection: &'a Connection,
     pub(crate) form: Form,
     /// `None` in a cluster that has only the default pool.
-    name: Option<String>,
+    pub(crate) name: Option<String>,
 }
 
 /// The answer of `GET /shards/pools`.

@@ -13,6 +13,7 @@ use crate::failure::Failure;
 use crate::output::{Form, note, print};
 use crate::pools::{PoolClient, PoolTarget};
 use crate::table::{Align, Table};
+use crate::verdict::{ask_findings, conclude};
 
 /// How long a drain is waited for while no shard leaves the node, unless --timeout says otherwise.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -21,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 ///
 /// Covers all pools of shards, unless --pool names one.
 ///
-/// Exits with 1 while a shard has no host.
+/// Exits with 1 while a shard has no host, or lacks a working replica.
 #[derive(Args, Debug)]
 #[command(args_conflicts_with_subcommands = true)]
 pub(crate) struct ShardsCommand {
@@ -125,6 +126,10 @@ fn list(pool: &PoolClient<'_>, render: fn(&[Shard]) -> String) -> Result<(), Fai
         }
         Form::Programs => pool.print_json(&shards)?,
     }
+    let mut findings = ask_findings(pool.connection)?.unwrap_or_default();
+    findings.retain(|it| it.pool.as_deref() == Some(pool.name.as_deref().unwrap_or("default")));
+    conclude(&findings, pool.form)?;
+    // Hosts of an earlier release report no facts.
     match shards.shards.iter().filter(|shard| shard.host.is_none()).count() {
         0 => Ok(()),
         homeless => Err(Failure::new(format!("{homeless} shards have no host"))),

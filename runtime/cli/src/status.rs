@@ -5,7 +5,8 @@ use std::thread;
 
 use clap::Args;
 use serde::Serialize;
-use synod::node::Problem;
+use synod::node::{Problem, ProblemKind};
+use synod::services::verdict::Finding;
 use synod_gateway::{Role, Status, StatusReport, Uncounted};
 use ureq::Agent;
 
@@ -13,13 +14,13 @@ use crate::client::{Connection, Endpoint, GroupOption, Path, Request, attempt};
 use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 use crate::table::{Align, Table, printable};
+use crate::verdict::{ask_findings, conclude};
 
-/// Shows role, term and log position of each node.
+/// Shows role, term and log position of each node, and the problems of the cluster.
 ///
 /// Asks the nodes in --addr, and other members whose HTTP address these nodes know.
 ///
-/// Exits with 1 if a member does not answer or lost its disk, if there is no leader, if the leader's disk is full, if nodes
-/// belong to different clusters, or if a service of a node reports a problem.
+/// Exits with 1 if a problem needs an operator, or if an address gives no status. A line that begins with "note:" needs none.
 #[derive(Args, Debug)]
 pub(crate) struct StatusCommand {
     #[command(flatten)]
@@ -36,9 +37,20 @@ struct Answered {
     status: Option<StatusReport>,
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
+    /// The problems of the whole cluster, in the first answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    findings: Option<Vec<Finding>>,
+    /// Whether the verdict has this node's facts. A node of an earlier release has only its own status.
+    #[serde(skip)]
+    is_judged: bool,
 }
 
 impl Answered {
+    fn new(address: Endpoint, answer: Result<StatusReport, String>) -> Self {
+        let error = answer.as_ref().err().cloned();
+        Self { address, status: answer.ok(), error, findings: None, is_judged: false }
+    }
+
     /// How the node's map stands, if the node answered.
     fn map(&self) -> Option<&Status> {
         self.status.as_ref().map(|report| &report.status)
@@ -49,10 +61,17 @@ impl StatusCommand {
     /// Does it.
     ///
     /// # Errors
-    /// When nobody answers, a member does not or counts for nothing, no leader is known, or the leader has no room for writes.
+    /// When an address gives no status, or a problem needs an operator.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
         let options = self.connection.options(&self.map);
-        let answers = ask_everybody(&self.connection.of(&self.map))?;
+        let mut answers = ask_everybody(&self.connection.of(&self.map))?;
+        let is_reached = answers.iter().any(|answer| answer.status.is_some());
+        let verdict = if is_reached { ask_findings(&self.connection) } else { Ok(Some(Vec::new())) };
+        if let Ok(Some(findings)) = &verdict
+            && is_reached
+        {
+            attach(findings, &mut answers);
+        }
         match form {
             Form::People => print(
                 text(&answers)
@@ -61,11 +80,29 @@ impl StatusCommand {
             )?,
             Form::Programs => print_json(&answers)?,
         }
-        match complaint(&answers) {
+        let judged = match verdict? {
+            Some(findings) => conclude(&findings, form),
+            None if form == Form::People => {
+                print("note: the node runs an earlier release, which does not check all copies\n")
+            }
             None => Ok(()),
-            Some(complaint) => Err(Failure::new(complaint)),
-        }
+        };
+        complaint(&answers).map_or(judged, |complaint| Err(Failure::new(complaint)))
     }
+}
+
+fn attach(findings: &[Finding], answers: &mut [Answered]) {
+    let lacks_facts =
+        |node| findings.iter().any(|it| it.kind == ProblemKind::NoFacts && it.nodes.contains(&node));
+    for (place, answer) in answers.iter_mut().enumerate() {
+        answer.is_judged = answer.map().is_some_and(|status| !lacks_facts(status.node.clone()));
+        answer.findings = (place == 0).then(|| findings.to_vec());
+    }
+}
+
+/// The statuses that the verdict does not cover.
+fn unjudged(answers: &[Answered]) -> impl Iterator<Item = &StatusReport> {
+    answers.iter().filter(|answer| !answer.is_judged).flat_map(|answer| &answer.status)
 }
 
 /// Asks the nodes addressed, and those of which they know where their HTTP is.
@@ -119,11 +156,7 @@ fn ask(agent: &Agent, endpoint: &Endpoint) -> Answered {
             200 => serde_json::from_slice::<StatusReport>(&answer.body).map_err(|error| error.to_string()),
             status => Err(format!("status {status}: {}", answer.error())),
         });
-    let address = endpoint.clone();
-    match status {
-        Ok(status) => Answered { address, status: Some(status), error: None },
-        Err(error) => Answered { address, status: None, error: Some(error) },
-    }
+    Answered::new(endpoint.clone(), status)
 }
 
 /// Where members listen that nobody asked yet; they are reached as the node is that told of them.
@@ -153,7 +186,7 @@ fn text(answers: &[Answered]) -> String {
         ("up", Align::Right),
     ]);
     let mut silences = String::new();
-    for Answered { address, status, error } in answers {
+    for Answered { address, status, error, .. } in answers {
         let Some(StatusReport { status, .. }) = status else {
             let mut row = vec!["?".to_owned(), address.to_string(), "-".to_owned(), "silent".to_owned()];
             row.resize(10, "-".to_owned());
@@ -206,11 +239,10 @@ fn upgrade_note(answers: &[Answered]) -> Option<String> {
 /// What operators have to see to, a line each.
 fn troubles(answers: &[Answered]) -> String {
     let mut troubles = String::new();
+    for report in unjudged(answers).filter(|report| report.status.disk_full) {
+        troubles.push_str(&format!("{}: the disk is full\n", printable(&report.status.node)));
+    }
     for status in answers.iter().flat_map(Answered::map) {
-        if status.disk_full {
-            let effect = without_room(part(status, answers));
-            troubles.push_str(&format!("{}: the disk is full: {effect}\n", status.node));
-        }
         for aside in &status.set_aside {
             troubles.push_str(&format!("{}: a damaged log is kept in {}\n", status.node, printable(aside)));
         }
@@ -222,8 +254,8 @@ fn troubles(answers: &[Answered]) -> String {
 
 /// The problems that the nodes report, each with its node.
 fn problems(answers: &[Answered]) -> impl Iterator<Item = (&str, &Problem)> {
-    let reports = answers.iter().flat_map(|answer| &answer.status);
-    reports.flat_map(|report| report.problems.iter().map(|problem| (report.status.node.as_str(), problem)))
+    unjudged(answers)
+        .flat_map(|report| report.problems.iter().map(|problem| (report.status.node.as_str(), problem)))
 }
 
 /// Names two nodes that belong to different clusters, if there are any.
@@ -236,16 +268,6 @@ fn two_clusters(answers: &[Answered]) -> Option<String> {
         printable(&format!("{one} belongs to cluster {first}, but {other} belongs to cluster {second}"))
             .to_string(),
     )
-}
-
-/// What follows from a full disk, by the part that the node plays.
-const fn without_room(part: Role) -> &'static str {
-    match part {
-        // It would have given way to one that has room.
-        Role::Leader => "the cluster takes no writes until most of its nodes have room",
-        Role::Follower | Role::Candidate => "it takes no writes and is not elected",
-        Role::Learner | Role::Witness | Role::Outsider => "it takes no writes",
-    }
 }
 
 /// The part a node plays: one that was removed may not have been told, but the leader knows.
@@ -272,7 +294,7 @@ fn listener<'a>(address: &Endpoint, answers: &'a [Answered]) -> Option<&'a str> 
     links.filter(|link| link.http.as_deref().is_some_and(listens)).map(|link| link.peer.as_str()).next()
 }
 
-/// What is wrong with the cluster, as far as was asked. Who is no member may be silent and alone.
+/// What the verdict cannot know: wrong addresses, and what nodes of an earlier release report. Who is no member may be silent and alone.
 fn complaint(answers: &[Answered]) -> Option<String> {
     two_clusters(answers).or_else(|| complaint_of_map(answers)).or_else(|| {
         let (node, problem) = problems(answers).next()?;
@@ -293,20 +315,14 @@ fn complaint_of_map(answers: &[Answered]) -> Option<String> {
     if !silent.is_empty() {
         return Some(format!("no status from {}", silent.join(", ")));
     }
-    let standing = || answers.iter().flat_map(Answered::map);
-    let Some(alone) =
-        standing().find(|status| status.leader.is_none() && part(status, answers) != Role::Outsider)
-    else {
-        if let Some(full) = leader(answers).filter(|leader| leader.disk_full) {
-            return Some(format!("{} leads and its disk is full: the cluster takes no writes", full.node));
+    unjudged(answers).map(|report| &report.status).find_map(|status| {
+        if status.leader.is_none() && part(status, answers) != Role::Outsider {
+            return Some(format!("{} knows no leader", status.node));
         }
-        let lost = uncounted(answers).into_iter().find(|lost| lost.mend.is_some())?;
-        return Some(format!("{} counts for nothing until it is mended", lost.member));
-    };
-    let full: Vec<&str> =
-        standing().filter(|status| status.disk_full).map(|status| status.node.as_str()).collect();
-    let reason = if full.is_empty() { String::new() } else { format!("; full disks: {}", full.join(", ")) };
-    Some(format!("{} knows no leader{reason}", alone.node))
+        let lost = status.uncounted.iter().find(|lost| lost.mend.is_some());
+        let lost = lost.map(|lost| format!("{} counts for nothing until it is mended", lost.member));
+        lost.or_else(|| status.disk_full.then(|| format!("the disk of {} is full", status.node)))
+    })
 }
 
 #[cfg(test)]
@@ -338,7 +354,7 @@ mod tests {
             uptime_ms: 61_500,
             links: links.iter().map(link).collect(),
         };
-        Answered { address: "127.0.0.1:8080".parse().unwrap(), status: Some(status.into()), error: None }
+        Answered::new("127.0.0.1:8080".parse().unwrap(), Ok(status.into()))
     }
 
     #[test]
@@ -374,7 +390,7 @@ mod tests {
         let mut leader = answered("node-1", Some("node-1"), &[("node-2", Some("127.0.0.1:9"))]);
         leader.status.as_mut().unwrap().status.role = Role::Leader;
         let address = "127.0.0.1:9".parse().unwrap();
-        let ended = Answered { address, status: None, error: Some("refused".into()) };
+        let ended = Answered::new(address, Err("refused".into()));
         for removed in [answered("node-2", None, &[]), ended] {
             assert_eq!(complaint(&[leader.clone(), removed.clone()]), None);
             let mut leader = leader.clone();
@@ -409,7 +425,7 @@ mod tests {
         (status.disk_full, status.set_aside) = (true, vec!["data/log.damaged".into()]);
         let text = text(std::slice::from_ref(&full));
         assert!(text.contains("node-1: the disk is full") && text.contains("data/log.damaged"), "{text}");
-        assert_eq!(complaint(&[full]).unwrap(), "node-1 knows no leader; full disks: node-1");
+        assert_eq!(complaint(&[full]).unwrap(), "node-1 knows no leader");
     }
 
     #[test]
@@ -434,23 +450,9 @@ mod tests {
     }
 
     #[test]
-    fn a_leader_without_room_is_what_is_wrong_with_the_cluster() {
-        let mut leader = answered("node-1", Some("node-1"), &[]);
-        let status = &mut leader.status.as_mut().unwrap().status;
-        (status.role, status.disk_full) = (Role::Leader, true);
-        let told = text(std::slice::from_ref(&leader));
-        assert!(told.contains("no writes until most"), "{told}");
-        let complaint = complaint(&[leader]).unwrap();
-        assert_eq!(complaint, "node-1 leads and its disk is full: the cluster takes no writes");
-        let mut follower = answered("node-2", Some("node-1"), &[]);
-        follower.status.as_mut().unwrap().status.disk_full = true;
-        assert_eq!(super::complaint(&[follower]), None, "the others take writes");
-    }
-
-    #[test]
     fn the_table_has_a_row_for_each_and_complaints_name_who() {
         let address = "127.0.0.1:9".parse().unwrap();
-        let silent = Answered { address, status: None, error: Some("refused".into()) };
+        let silent = Answered::new(address, Err("refused".into()));
         let good = answered("node-1", Some("node-1"), &[("node-2", None)]);
         let text = text(&[good.clone(), silent.clone()]);
         assert!(

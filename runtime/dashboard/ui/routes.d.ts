@@ -249,7 +249,7 @@ export interface Routes {
   "/ui/api/overview": Overview;
   "/ui/api/samples": Samples;
   "/ui/api/consensus": Consensus;
-  "/ui/api/entities": Entities;
+  "/ui/api/entities": Entities | (Omit<Entities, "pools"> & { pools: null });
   "/ui/api/shards": Shards;
   "/ui/api/traffic": Traffic;
   "/ui/api/stores": Stores;

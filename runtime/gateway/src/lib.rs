@@ -45,6 +45,8 @@ pub use backend::service::Service;
 #[doc(hidden)]
 pub use backend::service::{Answer, Backup, Map, Unchanged};
 #[doc(hidden)]
+pub use backend::status::redact_statuses;
+#[doc(hidden)]
 pub use backend::status::{Link, Role, Status, StatusReport, Uncounted};
 pub use config::{Config, ConfigError};
 pub use redis::{RedisError, RedisListener, RedisOptions};

@@ -12,11 +12,19 @@ fn the_shards_of_a_recovered_node_go_on_after_the_operator_has_agreed() {
     let address = format!("--addr {}", cluster.address(2));
     access(&cluster, r#"{"Write":7}"#);
     until("all shards have a host", || cluster.run(&format!("shards {address}")).0.then_some(()));
+    let (done, said) =
+        cluster.run(&format!("nodes may-stop node-1 --for-good --wait --timeout 120 {address}"));
+    assert!(done && said.contains("node-1 may stop for good"), "{said}");
     // Without node-1, every write needs node-3.
     cluster.kill(0);
     cluster.put(&[2], "node-3 has the placement");
     access(&cluster, r#"{"Write":8}"#);
-    until("all shards have a host", || cluster.run(&format!("shards {address}")).0.then_some(()));
+    until("all shards have a host, and lack a replica", || {
+        let (done, said) = cluster.run(&format!("shards {address}"));
+        (!done && said.contains("8 shards have no working copy on node-1")).then_some(())
+    });
+    let (done, said) = cluster.run(&format!("nodes may-stop node-2 {address}"));
+    assert!(!done && said.contains("8 shards would have no quorum"), "{said}");
     (1..3).for_each(|place| cluster.kill(place));
 
     let (done, said) = cluster.run("recover --config node-3.toml --yes");

@@ -50,7 +50,7 @@ pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
         actors.map(|(node, own)| with_gauges(json!({ "node": node }), own, ACTOR_GAUGES)).collect();
     Ok(json!({
         "kinds": kinds,
-        "pools": pools,
+        "pools": request.pool_rows(pools),
         "projections": projections,
         "actors": actors,
         "hidden": figures.hidden + hidden.len(),

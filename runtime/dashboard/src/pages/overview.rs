@@ -1,49 +1,114 @@
 //! The page `overview`: the verdict, the findings and the members.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join;
 use serde_json::{Value, json};
+use synod::node::ProblemKind;
+use synod::protocols::vec_map::VecMap;
+use synod::services::members::ClusterStatus;
+use synod::services::verdict::Finding;
 use synod_gateway::HttpResult;
 
-use super::findings::{Finding, findings};
 use super::request::PageRequest;
-use super::tolerance::{ClusterHealth, Tolerance};
-use crate::recording::recorder::wall_ms;
-use crate::reports::messages::Question;
+use crate::recording::events::{Severity, listed};
+use crate::recording::problems::OpenProblem;
+use crate::reports::messages::{HealthReport, Question};
+use crate::reports::survey::Silence;
 use crate::topology::articulation_points;
 
 /// Maximum number of findings on the page.
 const FINDINGS_MAX: usize = 100;
 
+/// The figures and times that the page shows beside the verdict.
+struct ClusterHealth {
+    status: ClusterStatus,
+    reports: VecMap<String, HealthReport>,
+    silent: BTreeMap<String, Silence>,
+}
+
 pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
-    let (reports, pools) = join(request.ask(Question::Health), request.pools()).await;
+    let (reports, verdict) = join(request.ask(Question::Health), request.node.recent_verdict()).await;
     let (status, silent) = (request.cluster.known_status(), request.silent.borrow().clone());
     let health = ClusterHealth { status, reports, silent };
-    let (voters, shards) = (health.first_map(), health.shards(&pools));
-    let findings = findings(&health, &voters, &shards, wall_ms(request.node));
-    let (spare_voters, spare_shards) = (voters.spare(), shards.spare());
-    let leader = health.leader().flatten().filter(|_| spare_voters.is_some());
-    let network =
-        if articulation_points(request.node).is_empty() { Tolerance::Unknown } else { Tolerance::Spare(0) };
-    let spare = voters.and(shards).and(network).spare();
+    let mut findings: Vec<Finding> = verdict.findings.iter().take(FINDINGS_MAX).cloned().collect();
+    let row = |finding: &mut Finding| {
+        let since_ms = health.since_ms(finding);
+        if !request.may_see_all_names() {
+            finding.redact();
+        }
+        let mut row = json!(finding);
+        (row["level"], row["since_ms"]) = (json!(level(finding)), since_ms.into());
+        row
+    };
+    let rows: Value = findings.iter_mut().map(row).collect();
+    let newest = health.reports.values().filter_map(|report| report.first_map.as_ref()).max();
+    let leader =
+        newest.and_then(|(_, leader)| leader.as_deref()).filter(|_| !findings.iter().any(stops_first_map));
+    let spare =
+        verdict.spare.map(|spare| if articulation_points(request.node).is_empty() { spare } else { 0 });
     let names: BTreeSet<&String> = health.reports.keys().chain(health.silent.keys()).collect();
     Ok(json!({
-        "verdict": findings.first().map_or(json!("ok"), |worst| json!(worst.level)),
+        "verdict": findings.first().map_or(json!("ok"), |worst| json!(level(worst))),
         "summary": summary(names.len(), &findings, spare),
         "spare": spare,
-        "spare_voters": spare_voters,
-        "spare_shards": spare_shards,
+        "spare_voters": verdict.spare_voters,
+        "spare_shards": verdict.spare_shards,
         "leader": leader,
-        "findings": findings[..findings.len().min(FINDINGS_MAX)],
-        "omitted": findings.len().saturating_sub(FINDINGS_MAX),
+        "findings": rows,
+        "omitted": verdict.findings.len() - findings.len(),
         "nodes": names.into_iter().map(|name| member(&health, leader, name)).collect::<Value>(),
     }))
 }
 
+impl ClusterHealth {
+    /// When a problem began, if a node has recorded that.
+    fn since_ms(&self, finding: &Finding) -> Option<u64> {
+        if finding.advice.is_none() {
+            let wanted =
+                OpenProblem { service: finding.service.clone(), text: finding.what.clone(), since_ms: 0 }
+                    .identity();
+            let open =
+                finding.nodes.iter().filter_map(|node| self.reports.get(node)).flat_map(|it| &it.problems);
+            return open.filter(|it| it.identity() == wanted).map(|it| it.since_ms).min();
+        }
+        let leaderless_ms = self.reports.values().filter_map(|report| report.leaderless_since_ms).min();
+        // It began when the last of its nodes fell silent. One without a time may be that one.
+        let times: Option<Vec<u64>> = finding.nodes.iter().map(|name| self.silent_since_ms(name)).collect();
+        leaderless_ms.filter(|_| stops_first_map(finding)).or_else(|| times?.into_iter().max())
+    }
+
+    fn silent_since_ms(&self, wanted: &str) -> Option<u64> {
+        let member = self.status.view.members.iter().find(|(name, _)| name.as_str() == wanted);
+        match self.silent.get(wanted) {
+            Some(Silence::Down | Silence::NoDashboard) => member.map(|(_, member)| member.since_ms),
+            Some(Silence::NoAnswer) | None => {
+                self.reports.values().filter_map(|report| report.unreachable.get(wanted)).min().copied()
+            }
+        }
+    }
+}
+
+const fn level(finding: &Finding) -> Severity {
+    if matches!(finding.kind, ProblemKind::NoQuorum | ProblemKind::NoLeader) {
+        Severity::Critical
+    } else {
+        Severity::Warning
+    }
+}
+
+fn stops_first_map(finding: &Finding) -> bool {
+    finding.service == "cluster" && level(finding) == Severity::Critical
+}
+
 fn summary(nodes: usize, findings: &[Finding], spare: Option<usize>) -> String {
     let state = match findings.first() {
-        Some(worst) => worst.headline(),
+        Some(Finding { what, advice: Some(_), .. }) => what.clone(),
+        // The text of a service says "this node", and has its cause and advice after the last colon.
+        Some(Finding { what, nodes, .. }) => {
+            let what = what.rsplit_once(": ").map_or(what.as_str(), |(what, _)| what);
+            format!("On {}: {}", listed(nodes), what.trim_end_matches('.'))
+        }
         None if nodes == 1 => "The only node is well".to_owned(),
         None => format!("All {nodes} nodes are well"),
     };

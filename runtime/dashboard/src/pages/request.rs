@@ -11,6 +11,7 @@ use synod::Node;
 use synod::protocols::vec_map::VecMap;
 use synod::services::entities::{Entities, Pools};
 use synod::services::members::Cluster;
+use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::recording::recorder::wall_ms;
@@ -44,6 +45,11 @@ impl PageRequest<'_> {
         right.is_none_or(self.may_read)
     }
 
+    /// Whether problems and statuses may name all kinds, documents and stores to the client.
+    pub(super) fn may_see_all_names(&self) -> bool {
+        (self.may_read)("")
+    }
+
     /// The reports by node. With the parameter `node`, only that one's.
     pub(super) async fn ask<T: DeserializeOwned>(&self, question: Question) -> VecMap<String, T> {
         let MemberReports { mut answers, silent } =
@@ -65,9 +71,18 @@ impl PageRequest<'_> {
     pub(super) async fn pools(&self) -> Vec<Arc<Entities>> {
         let Some(pools) = self.node.service::<Pools>() else { return Vec::new() };
         if pools.known().is_empty() {
-            let _late = timeout(POOLS_TIMEOUT, pools.all()).await;
+            // Without a majority the search takes longer than a page may, so it goes on for the next one.
+            let ((done, is_done), searched) = (oneshot::channel(), pools.clone());
+            self.cluster.spawn_task(async move { drop(done.send(searched.all().await)) });
+            let _late = timeout(POOLS_TIMEOUT, is_done).await;
         }
         pools.known()
+    }
+
+    /// The rows of pools, or null if this node could not find out whether there are any.
+    pub(super) fn pool_rows(&self, rows: Vec<impl Into<Value>>) -> Value {
+        let is_empty = |pools: Arc<Pools>| pools.has_listing() && pools.known().is_empty();
+        if rows.is_empty() && !self.node.service().is_some_and(is_empty) { Value::Null } else { rows.into() }
     }
 
     /// Adds the fields that every answer has.

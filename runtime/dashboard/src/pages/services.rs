@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use futures_util::future::join;
 use serde_json::{Value, json};
-use synod_gateway::HttpResult;
+use synod_gateway::{HttpResult, redact_statuses};
 
 use super::figures::{ClusterFigures, rate_row};
 use super::request::PageRequest;
@@ -64,7 +64,10 @@ pub(super) async fn stores(request: &PageRequest<'_>) -> HttpResult<Value> {
 
 pub(super) async fn statuses(request: &PageRequest<'_>) -> HttpResult<Value> {
     let mut services = BTreeMap::<String, BTreeMap<String, Value>>::new();
-    for (node, statuses) in request.statuses().await {
+    for (node, mut statuses) in request.statuses().await {
+        if !request.may_see_all_names() {
+            redact_statuses(&mut statuses);
+        }
         for (service, status) in statuses {
             services.entry(service).or_default().insert(node.clone(), status);
         }

@@ -64,7 +64,9 @@ pub async fn page(
 
 async fn serve(request: RouteRequest) -> HttpResult<HttpResponse> {
     let (name, query) = (request.parameter("page")?, request.http().query_string());
-    let page = page(request.node(), &name, query, &|key| request.may_read(key)).await?;
+    // The empty key stands for the names in problems and statuses.
+    let may_read = |key: &str| request.may_read(key) || key.is_empty() && request.check_administer().is_ok();
+    let page = page(request.node(), &name, query, &may_read).await?;
     Ok(HttpResponse::Ok().insert_header((X_CONTENT_TYPE_OPTIONS, "nosniff")).json(page))
 }
 

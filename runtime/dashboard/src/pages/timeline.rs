@@ -25,8 +25,12 @@ pub(super) async fn page(request: &PageRequest<'_>) -> HttpResult<Value> {
     let kind = kind.map_err(|error| HttpError::bad_request(format!("kind: {error}")))?;
     let reports: VecMap<String, Vec<ObservedEvent>> =
         request.ask(Question::Events { kind, count: request.share(REPORTED_EVENTS) }).await;
+    let may_see = |event: &ObservedEvent| {
+        request.may_see(event.right.as_deref())
+            && (event.kind != EventKind::Problem || request.may_see_all_names())
+    };
     let (events, hidden): (Vec<_>, Vec<_>) =
-        merged(&reports).into_iter().partition(|(event, _)| request.may_see(event.right.as_deref()));
+        merged(&reports).into_iter().partition(|(event, _)| may_see(event));
     let row = |(event, observers): &(&ObservedEvent, Vec<&str>)| {
         let (ObservedEvent { at_ms, kind, level, text, .. }, mut seen_by) = (event, observers.clone());
         seen_by.sort_unstable();

@@ -15,8 +15,6 @@ const CHECKPOINT_INTERVAL: u64 = 10;
 const CHECKPOINTS_MAX: usize = 6;
 /// The number of samples over which a node's rate of requests is averaged.
 const RATE_SAMPLES: usize = 5;
-/// Errors are a problem if they are most requests of so many samples, and at least so many.
-const FAILING: (usize, u64) = (30, 10);
 
 pub(crate) struct SampleRing {
     samples: VecDeque<Sample>,
@@ -131,13 +129,6 @@ impl SampleRing {
         let served =
             points.filter(|(subject, _)| [Subject::App, Subject::Proxy, Subject::Data].contains(subject));
         served.map(|(_, point)| point.requests).sum::<u64>() as f64 / RATE_SAMPLES as f64
-    }
-
-    pub(super) fn is_failing(&self, wanted: Subject) -> bool {
-        let points = self.samples.iter().rev().take(FAILING.0).flat_map(|sample| &sample.points);
-        let mut sum = Point::default();
-        points.filter(|(subject, _)| *subject == wanted).for_each(|(_, point)| sum.add(point));
-        sum.errors >= FAILING.1 && sum.errors > sum.requests / 2
     }
 }
 

@@ -45,7 +45,7 @@ pub(crate) struct HealthReport {
     /// The term and leader of the node's replica of the first map.
     pub(crate) first_map: Option<(u64, Option<String>)>,
     pub(crate) leaderless_since_ms: Option<u64>,
-    /// The members of the first map whose vote does not count.
+    /// The members of the first map whose vote does not count. Only dashboards of release 8216cee read it.
     pub(crate) uncounted: BTreeSet<String>,
     /// The members that the node's probes do not reach, and since when.
     pub(crate) unreachable: BTreeMap<String, u64>,

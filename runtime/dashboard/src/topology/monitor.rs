@@ -6,7 +6,9 @@ use std::time::Duration;
 use actix_web::HttpResponse;
 use actix_web::http::StatusCode;
 use actix_web::web::Bytes;
+use futures_util::future::BoxFuture;
 use synod::Node;
+use synod::node::{Problem, ProblemKind};
 use synod::services::members::Cluster;
 use synod::services::{Service, ServiceError};
 use synod::storage::Worker;
@@ -38,7 +40,16 @@ struct TopologyMonitor {
     worker: OnceLock<Arc<dyn Worker>>,
 }
 
-impl Service for TopologyMonitor {}
+impl Service for TopologyMonitor {
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        let (points, advice) =
+            (self.warnings.points(), "mend the links that `synod topology` shows as broken");
+        let text = format!("the failure of {} would split the cluster: {advice}", points.join(", "));
+        let problem =
+            (!points.is_empty()).then(|| Problem::new("network", text).of_kind(ProblemKind::Network));
+        Box::pin(async { problem.into_iter().collect() })
+    }
+}
 
 /// Lets a member of a cluster answer surveys and watch for articulation points. An `App` does this by itself.
 ///

@@ -20,6 +20,10 @@ export const actors = {
   question: "Which kinds are busy, slow or failing, and where are their shards?",
   async load(query) {
     const [data, shards] = await Promise.all([get("/ui/api/entities"), get("/ui/api/shards", { pool: query.pool })]);
+    if (data.pools === null) {
+      const unknown = "This node cannot read the pools of entities yet. The first map may have no majority.";
+      return () => [verdict("warning", unknown), gaps(data)];
+    }
     return () => [
       answer(data, shards),
       gaps(data),

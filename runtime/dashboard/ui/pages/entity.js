@@ -26,7 +26,7 @@ export const entity = {
     ]);
     return () => [
       entityForm(
-        pools.flatMap((pool) => pool.kinds),
+        (pools ?? []).flatMap((pool) => pool.kinds),
         query,
       ),
       content,

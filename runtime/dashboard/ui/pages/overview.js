@@ -137,9 +137,9 @@ function figures({ nodes, spare, leader }) {
       "May still fail",
       spare ? plural(spare, "node") : "none",
       spare === null
-        ? "A majority is lost already"
+        ? "A quorum is lost, or unknown"
         : spare > 0
-          ? "without stopping the first map or a shard"
+          ? "without stopping a group, shard or store"
           : "The next failure can stop writes",
     ],
     ["Leader", leader ?? "none", leader ? "decides who is a member" : "Members cannot change now"],

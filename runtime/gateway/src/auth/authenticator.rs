@@ -175,6 +175,11 @@ impl Caller {
         request.extensions().get::<Self>().cloned().ok_or(Fault::Unauthenticated(NO_TOKEN))
     }
 
+    /// Whether problems and statuses may name all kinds, documents and stores to it.
+    pub(crate) fn may_see_all_names(&self) -> bool {
+        [Need::Read(""), Need::Administer].into_iter().any(|need| self.check(None, need).is_ok())
+    }
+
     /// Refuses what the caller has no right to. `group` is the one whose map is meant.
     pub(crate) fn check(&self, group: Option<&str>, need: Need<'_>) -> Result<(), Fault> {
         match self {

@@ -12,7 +12,8 @@ use futures_util::future::join;
 use synod::node::{Node, Serving};
 use synod::services::kv::Consistency;
 
-use crate::backend::status::{Role, Status, StatusReport};
+use crate::auth::authenticator::Caller;
+use crate::backend::status::{Role, Status, StatusReport, redact_statuses};
 use crate::fault::Fault;
 use crate::request::deadline::Deadline;
 use crate::request::query::Query;
@@ -135,6 +136,10 @@ pub(crate) async fn status(request: HttpRequest, state: Data<GatewayState>) -> R
             report.awaiting_upgrade = node.fixes_awaiting_upgrade().into_iter().map(str::to_owned).collect();
         }
         (report.problems, report.services) = join(node.problems(), node.statuses()).await;
+        if !Caller::of(&request)?.may_see_all_names() {
+            report.problems.iter_mut().for_each(synod::node::Problem::redact);
+            redact_statuses(&mut report.services);
+        }
     }
     Ok(HttpResponse::Ok().json(report))
 }

@@ -20,5 +20,6 @@ pub(crate) mod set_aside;
 pub(crate) mod shards;
 pub(crate) mod snapshot;
 pub(crate) mod table;
+mod verdict;
 pub(crate) mod workflow_admin;
 pub(crate) mod workflows;

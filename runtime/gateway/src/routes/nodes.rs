@@ -65,7 +65,12 @@ pub(crate) async fn list(request: HttpRequest, state: Data<GatewayState>) -> Res
     let deadline = query.deadline(&request, &state.config)?;
     let after = query.number("after")?.unwrap_or_default();
     let Ok(status) = state.first.nodes(after, deadline.left()).await;
-    Ok(HttpResponse::Ok().json(Nodes::of(&status)))
+    let mut spare = status.spare();
+    // The view gives only an upper limit: a voter that is up may lag, or have lost its disk.
+    if let Some(node) = state.first.node().filter(|_| spare > Some(0)) {
+        spare = spare.min(Some(node.recent_verdict().await.spare_voters.unwrap_or_default()));
+    }
+    Ok(HttpResponse::Ok().json(Nodes::of(&status, spare)))
 }
 
 /// `PUT /nodes/{node}/drain`
@@ -119,7 +124,7 @@ fn named(request: &HttpRequest) -> String {
 }
 
 impl Nodes {
-    fn of(status: &ClusterStatus) -> Self {
+    fn of(status: &ClusterStatus, spare: Option<usize>) -> Self {
         let node = |(name, member): (&PeerName, &ClusterMember)| {
             let duty = if status.leader.as_ref() == Some(name) {
                 Some("leader")
@@ -139,8 +144,8 @@ impl Nodes {
         };
         Self {
             view: status.view.number,
-            spare: status.leader.as_ref().and(status.spare()),
-            summary: summary(status),
+            spare: status.leader.as_ref().and(spare),
+            summary: summary(status, spare),
             nodes: status.view.members.iter().map(node).collect(),
         }
     }
@@ -169,7 +174,7 @@ impl MemberNode {
 }
 
 /// One sentence: what the cluster survives.
-fn summary(status: &ClusterStatus) -> String {
+fn summary(status: &ClusterStatus, spare: Option<usize>) -> String {
     let electors: BTreeSet<&PeerName> = status.voters.iter().chain(&status.witnesses).collect();
     let down = electors
         .iter()
@@ -181,7 +186,8 @@ fn summary(status: &ClusterStatus) -> String {
         several => format!(", {} are down", several.join(" and ")),
     };
     let voters = electors.len();
-    match status.spare() {
+    let down = if spare < status.spare() { down + ", and not all are known to count" } else { down };
+    match spare {
         _ if voters == 0 => "This node does not know who votes.".to_owned(),
         None => format!("The cluster has lost its majority: start the missing voters{down}."),
         Some(_) if status.leader.is_none() => {

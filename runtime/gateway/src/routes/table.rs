@@ -7,7 +7,7 @@ use crate::request::key::KEYS;
 use crate::routes::map::{kv, leases, txn};
 use crate::routes::{backup, cluster_backup, entities, entity_admin, feeds, groups, health, recovery};
 use crate::routes::{leader, members, nodes, pools, registers, sends, set_aside, shards, snapshot};
-use crate::routes::{workflow_admin, workflows};
+use crate::routes::{verdict, workflow_admin, workflows};
 use crate::routing::{Right, Route};
 
 const GET: Method = Method::GET;
@@ -24,6 +24,8 @@ pub(crate) fn built_in() -> Vec<Route> {
     routes.extend(of_groups());
     routes.extend(of_a_map().map(|route| route.below("/groups/{group}")));
     routes.extend(of_the_cluster());
+    routes.push(Route::new(GET, "/status/verdict", Right::client(), verdict::get));
+    routes.push(Route::new(GET, "/status/may-stop", Right::client(), verdict::may_stop));
     routes.extend(of_entity_admin());
     routes.push(Route::new(GET, "/feeds/{kind}/{shard}", Right::read("entities/{kind}/"), feeds::get));
     routes.extend(of_workflows());

@@ -95,6 +95,13 @@ impl Pools {
         self.routes.read().pools.values().cloned().collect()
     }
 
+    /// Whether this node has read the list of pools since its start.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_listing(&self) -> bool {
+        self.routes.read().listed.is_some()
+    }
+
     /// The pool of a kind. For a kind that no host has claimed it is `default`, if the cluster has that pool.
     pub async fn of_kind(&self, kind: &str) -> Option<Arc<Entities>> {
         let known = self.known_of_kind(kind);

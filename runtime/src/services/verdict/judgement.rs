@@ -3,6 +3,7 @@
 use serde::Serialize;
 use synod_protocols::vec_map::VecMap;
 
+use crate::node::ProblemKind;
 use crate::services::verdict::cluster_facts::{ClusterFacts, Contact, SurveyedNode};
 use crate::services::verdict::copies::{CopyCondition, MergedSet, merge};
 use crate::services::verdict::copy_findings::{members, of_copies, subject};
@@ -44,8 +45,9 @@ impl ClusterFacts {
     pub fn judge(&self) -> Verdict {
         let sets = merge(self);
         let (mut findings, mut of_nodes) = (of_copies(self, &sets), of_nodes(self, &sets));
-        // A node's own report on its copies adds nothing to the same finding from the facts.
-        of_nodes.retain(|own| !findings.iter().any(|it| (it.kind, &it.service) == (own.kind, &own.service)));
+        // A leader also reports lost members as its own problem, for programs that read no verdict.
+        let is_lost_member = |it: &Finding| it.kind == ProblemKind::CopyLost && it.service == "replicas";
+        of_nodes.retain(|own| !(is_lost_member(own) && findings.iter().any(is_lost_member)));
         findings.extend(of_nodes);
         findings.sort_by_key(|it| (!it.needs_operator, it.kind, it.service != "cluster", it.pool.is_none()));
         let spare = |pick: fn(&&MergedSet) -> bool| sets.iter().filter(pick).map(|it| it.spare(&[])).min()?;

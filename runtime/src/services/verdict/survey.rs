@@ -39,7 +39,14 @@ impl Node {
     /// Asks all members for their facts now, and judges them. It needs no majority, and takes at most three seconds.
     #[boxed]
     pub async fn verdict(&self) -> Verdict {
-        survey(self, TIMEOUT).await.judge()
+        self.verdict_within(TIMEOUT).await
+    }
+
+    /// The same for a caller that may have less time.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn verdict_within(&self, limit: Duration) -> Verdict {
+        survey(self, limit.min(TIMEOUT)).await.judge()
     }
 
     /// A verdict that callers share, within a second. Do not stop nodes by it.

@@ -133,3 +133,47 @@ async fn an_added_route_has_options_a_deadline_and_errors_of_its_own() {
     }
     served.stop().await;
 }
+
+/// Names a document in its problem and its status.
+struct Documents;
+
+impl Service for Documents {
+    fn problems(&self) -> BoxFuture<'_, Vec<synod::node::Problem>> {
+        Box::pin(async { vec![synod::node::Problem::new("config", "salaries is refused")] })
+    }
+
+    fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
+        Box::pin(async { Some(("config", json!(["salaries"]))) })
+    }
+}
+
+#[actix_web::test]
+async fn the_verdict_names_documents_only_to_a_client_with_the_right_and_checks_its_query() {
+    let directory = tempfile::tempdir().unwrap();
+    let served = start(directory.path()).await;
+    served.node.add_service(Arc::new(Documents));
+    for line in ["GET /status", "GET /status/verdict"] {
+        for (client, _) in CLIENTS {
+            let text = ask(&served, client, None, line).await.1;
+            assert!(
+                text.contains("config") && text.contains("salaries") == (client == "admin"),
+                "{client}: {text}"
+            );
+        }
+    }
+    for (client, query, status) in [
+        ("", "nodes=only", 401),
+        ("nothing", "nodes=only", 409),
+        ("admin", "nodes=other", 404),
+        ("admin", "nodes=only,", 400),
+        ("admin", "for_good=true", 400),
+        ("admin", "nodes=only&for_good=yes", 400),
+    ] {
+        assert_eq!(
+            ask(&served, client, None, &format!("GET /status/may-stop?{query}")).await.0,
+            status,
+            "{query}"
+        );
+    }
+    served.stop().await;
+}

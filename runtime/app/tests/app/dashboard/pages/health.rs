@@ -9,7 +9,7 @@ use synod::node::{Problem, Service};
 use synod::services::kv::{Call, Put};
 use tokio::time::sleep;
 
-use super::world::{PAGES, SHARDS, each, events, now_ms, page, run, seconds, until};
+use super::world::{PAGES, SHARDS, each, events, now_ms, page, page_for, run, seconds, until};
 
 /// A program's own service. It has a problem while it has a backlog, and takes two seconds to report a status.
 #[derive(Default)]
@@ -182,6 +182,15 @@ fn a_node_without_a_majority_answers_every_page_also_after_its_restart() {
 }
 
 #[test]
+fn pools_that_cannot_be_read_are_unknown() {
+    run(4, &["bare", "thin"], async |cluster| {
+        assert_eq!(page(&cluster.node("bare").await, "entities").await["pools"], json!([]));
+        cluster.kill("bare");
+        assert_eq!(page(&cluster.node("thin").await, "entities").await["pools"], Value::Null);
+    });
+}
+
+#[test]
 fn the_weakest_shard_limits_the_nodes_that_may_fail() {
     run(4, &["a", "b", "c", "d", "e"], async |cluster| {
         let overview = page(&cluster.node("a").await, "overview").await;
@@ -194,7 +203,7 @@ fn a_node_without_the_dashboard_is_not_taken_for_dead() {
     run(5, &["bare", "old"], async |cluster| {
         let overview = page(&cluster.node("bare").await, "overview").await;
         assert_eq!(overview["silent"], json!([{ "node": "old", "reason": "no_dashboard" }]));
-        assert_eq!(each(&overview["findings"], "what"), ["old runs, but reports nothing"]);
+        assert_eq!(overview["verdict"], "ok", "its facts need no dashboard");
     });
 }
 
@@ -252,6 +261,11 @@ fn a_programs_service_shows_its_problem_since_it_began_and_its_slow_status() {
             (&json!("3 tickets wait: open a counter"), &json!(["thin"]))
         );
         assert!((begun_ms..begun_ms + 6_000).contains(&finding["since_ms"].as_u64().unwrap()), "{finding}");
+
+        for name in ["overview", "events"] {
+            let limited = page_for(&node, name, &["other/"]).await.to_string();
+            assert!(!limited.contains("tickets wait"), "{limited}");
+        }
 
         assert_eq!(page(&node, "statuses").await["silent"], json!([]), "a slow service silences no node");
         let statuses = until(&node, "statuses?node=thin", 5, |it| !it["services"]["tickets"].is_null()).await;

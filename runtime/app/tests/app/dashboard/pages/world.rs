@@ -40,11 +40,10 @@ impl Tally {
 
 /// Runs `test` once all nodes with a dashboard answer and the cluster has settled.
 pub(super) fn run<R>(seed: u64, names: &[&str], test: impl AsyncFnOnce(SimCluster) -> R) -> R {
-    let findings = usize::from(names.contains(&"old"));
     let settled = async |cluster: SimCluster| {
         let is_settled = |it: &Value| {
             let states = each(&it["nodes"], "state");
-            states == vec!["up"; names.len()] && it["findings"].as_array().unwrap().len() == findings
+            states == vec!["up"; names.len()] && it["findings"].as_array().unwrap().is_empty()
         };
         let node = cluster.node(names[0]).await;
         until(&node, "overview", 60, is_settled).await;
