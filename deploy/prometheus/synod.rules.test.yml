@@ -2,6 +2,108 @@
 rule_files: [synod.rules.yml]
 evaluation_interval: 15s
 tests:
+  # Each kind of problem gives one alert, however many voters show it. In the cluster "calm" it ends within a minute.
+  - interval: 1m
+    input_series:
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="no_quorum", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="no_leader", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="b", kind="no_quorum", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="calm", instance="c", kind="no_quorum", service="cluster"}', values: "1 0x40" }
+    alert_rule_test:
+      - { eval_time: 30s, alertname: SynodDataUnavailable, exp_alerts: [] }
+      - eval_time: 2m
+        alertname: SynodDataUnavailable
+        exp_alerts:
+          - exp_labels: { severity: critical, job: synod, kind: no_quorum }
+            exp_annotations: &SynodDataUnavailable
+              summary: "Data takes no requests"
+              action: "Run synod status. Start the nodes that it names, and keep their disks."
+          - exp_labels: { severity: critical, job: synod, kind: no_leader }
+            exp_annotations: *SynodDataUnavailable
+
+  - interval: 1m
+    input_series:
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="disk_hung", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="disk_full", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="copy_lost", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="b", kind="disk_hung", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="calm", instance="c", kind="disk_hung", service="cluster"}', values: "1 0x40" }
+    alert_rule_test:
+      - { eval_time: 90s, alertname: SynodCopiesAtRisk, exp_alerts: [] }
+      - eval_time: 3m
+        alertname: SynodCopiesAtRisk
+        exp_alerts:
+          - exp_labels: { severity: critical, job: synod, kind: disk_hung }
+            exp_annotations: &SynodCopiesAtRisk
+              summary: "A running node cannot keep its copies"
+              action: "Stop no other node. synod status names the node and what to do."
+          - exp_labels: { severity: critical, job: synod, kind: disk_full }
+            exp_annotations: *SynodCopiesAtRisk
+          - exp_labels: { severity: critical, job: synod, kind: copy_lost }
+            exp_annotations: *SynodCopiesAtRisk
+
+  - interval: 1m
+    input_series:
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="node_down", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="copy_missing", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="no_spare_host", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="network", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="clock_offset", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="certificate", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="backup", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="failing_requests", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="failing_steps", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="b", kind="node_down", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="calm", instance="c", kind="node_down", service="cluster"}', values: "1 0x40" }
+      - { series: 'synod_problems{job="synod", instance="a", service="cluster"}', values: "1x40" }
+    alert_rule_test:
+      - { eval_time: 270s, alertname: SynodNeedsOperator, exp_alerts: [] }
+      - { eval_time: 6m, alertname: SynodProblem, exp_alerts: [] }
+      - eval_time: 6m
+        alertname: SynodNeedsOperator
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, kind: node_down }
+            exp_annotations: &SynodNeedsOperator
+              summary: "The cluster needs an operator"
+              action: "Run synod status. It says what is wrong and what to do."
+          - exp_labels: { severity: warning, job: synod, kind: copy_missing }
+            exp_annotations: *SynodNeedsOperator
+          - exp_labels: { severity: warning, job: synod, kind: no_spare_host }
+            exp_annotations: *SynodNeedsOperator
+          - exp_labels: { severity: warning, job: synod, kind: network }
+            exp_annotations: *SynodNeedsOperator
+          - exp_labels: { severity: warning, job: synod, kind: clock_offset }
+            exp_annotations: *SynodNeedsOperator
+          - exp_labels: { severity: warning, job: synod, kind: certificate }
+            exp_annotations: *SynodNeedsOperator
+          - exp_labels: { severity: warning, job: synod, kind: backup }
+            exp_annotations: *SynodNeedsOperator
+          - exp_labels: { severity: warning, job: synod, kind: failing_requests }
+            exp_annotations: *SynodNeedsOperator
+          - exp_labels: { severity: warning, job: synod, kind: failing_steps }
+            exp_annotations: *SynodNeedsOperator
+
+  - interval: 1m
+    input_series:
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="copy_behind", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="no_facts", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="a", kind="mixed_versions", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="synod", instance="b", kind="copy_behind", service="cluster"}', values: "1x40" }
+      - { series: 'synod_cluster_problems{job="calm", instance="c", kind="copy_behind", service="cluster"}', values: "1 0x40" }
+    alert_rule_test:
+      - { eval_time: 1770s, alertname: SynodNoProgress, exp_alerts: [] }
+      - eval_time: 31m
+        alertname: SynodNoProgress
+        exp_alerts:
+          - exp_labels: { severity: warning, job: synod, kind: copy_behind }
+            exp_annotations: &SynodNoProgress
+              summary: "A refill, start or upgrade does not end"
+              action: "Run synod status, and check the nodes that it names."
+          - exp_labels: { severity: warning, job: synod, kind: no_facts }
+            exp_annotations: *SynodNoProgress
+          - exp_labels: { severity: warning, job: synod, kind: mixed_versions }
+            exp_annotations: *SynodNoProgress
+
   # The cluster "calm" has an articulation point for half a minute. In the other one, b was not told of it.
   - interval: 15s
     input_series:

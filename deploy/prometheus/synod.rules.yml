@@ -23,9 +23,45 @@ groups:
           summary: "Services or shards with a replica that knows no leader: {{ $value }}"
           action: "Run synod status at several nodes: is a majority of the voters up, do they reach each other, and do their disks have room?"
 
-      # Paused workflows have an alert of their own.
+      # The verdict of synod status, which each voter shows. docs/operations/problems.md has a row for each kind.
+      - alert: SynodDataUnavailable
+        expr: max by (job, kind) (synod_cluster_problems{kind=~"no_quorum|no_leader"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Data takes no requests"
+          action: "Run synod status. Start the nodes that it names, and keep their disks."
+
+      - alert: SynodCopiesAtRisk
+        expr: max by (job, kind) (synod_cluster_problems{kind=~"disk_hung|disk_full|copy_lost"}) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "A running node cannot keep its copies"
+          action: "Stop no other node. synod status names the node and what to do."
+
+      - alert: SynodNeedsOperator
+        expr: max by (job, kind) (synod_cluster_problems{kind=~"node_down|copy_missing|no_spare_host|network|clock_offset|certificate|backup|failing_requests|failing_steps"}) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster needs an operator"
+          action: "Run synod status. It says what is wrong and what to do."
+
+      - alert: SynodNoProgress
+        expr: max by (job, kind) (synod_cluster_problems{kind=~"copy_behind|no_facts|mixed_versions"}) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "A refill, start or upgrade does not end"
+          action: "Run synod status, and check the nodes that it names."
+
+      # Paused workflows have an alert of their own, and so have the kinds above.
       - alert: SynodProblem
-        expr: synod_problems{service!="workflows"} > 0
+        expr: >-
+          synod_problems{service!="workflows"} > 0 unless on (job, service) (
+            synod_cluster_problems > 0 unless on (job, service) synod_cluster_problems{kind="service"} > 0
+          )
         for: 1m
         labels: { severity: critical }
         annotations:

@@ -4,7 +4,7 @@ import { addressOf, addressWith } from "../address.js";
 import { get } from "../api.js";
 import { h } from "../dom.js";
 import { count, duration, greatest, latency, list, plural, quote, quotedNames, rate, subject, sum } from "../format.js";
-import { badge, bar, choice, gaps, nodeLink, section, verdictOf } from "../parts.js";
+import { badge, bar, choice, gaps, nodeLink, section, verdict, verdictOf } from "../parts.js";
 import { shardMap } from "../shard_map.js";
 import { rateColumns, table } from "../table.js";
 import { entityForm } from "./entity.js";
