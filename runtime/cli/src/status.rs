@@ -64,7 +64,7 @@ impl StatusCommand {
     /// When an address gives no status, or a problem needs an operator.
     pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
         let options = self.connection.options(&self.map);
-        let mut answers = ask_everybody(&self.connection.of(&self.map))?;
+        let mut answers = ask_everybody(&self.connection.clone().of(&self.map))?;
         let is_reached = answers.iter().any(|answer| answer.status.is_some());
         let verdict = if is_reached { ask_findings(&self.connection) } else { Ok(Some(Vec::new())) };
         if let Ok(Some(findings)) = &verdict

@@ -361,7 +361,9 @@ async fn what_the_alerts_and_the_dashboard_read_is_served() {
         let (read, served) = (metrics_in(&read), metrics_in(&text));
         // These belong to features of `App`, whose tests look for their metrics.
         let is_of_app = |name: &str| {
-            ["synod_backup_", "synod_registry_", "synod_topology_"].iter().any(|it| name.starts_with(it))
+            ["synod_app_", "synod_backup_", "synod_proxy_", "synod_registry_", "synod_topology_"]
+                .iter()
+                .any(|it| name.starts_with(it))
         };
         let missing: Vec<_> = read.difference(&served).filter(|it| !is_of_app(it)).collect();
         assert!(read.len() > 5 && missing.is_empty(), "{file}: {missing:?}");
