@@ -36,6 +36,8 @@ pub mod prng;
 pub mod protocol;
 pub mod quorum;
 pub mod raft;
+#[doc(hidden)]
+pub mod repair;
 pub mod resilience;
 mod ring;
 pub mod session;

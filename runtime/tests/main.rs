@@ -12,6 +12,7 @@ mod operator;
 mod ownership;
 mod quic_nodes;
 mod readback;
+mod repair;
 mod replicated;
 
 // What the tests share.

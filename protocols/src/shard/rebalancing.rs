@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::shard::placement::{MoveReason, Placement, ShardPlace, ShardReplica};
+use crate::shard::placement::{MoveReason, Placement, REPLICAS, ShardPlace, ShardReplica};
 use crate::types::NodeId;
 
 /// Maximum number of removed hosts that are told what to erase, should they come back.
@@ -41,6 +41,16 @@ impl Placement {
             moves.into_iter().take(room).for_each(|next| self.begin(next));
         }
         self.rank(&targets);
+    }
+
+    /// Dismisses hosts that are lost in this view, unless shards would be left with fewer replicas. Returns whether there are enough other hosts.
+    #[doc(hidden)]
+    pub fn replace_hosts(&mut self, view: u64, lost: &BTreeSet<NodeId>, up: &BTreeSet<NodeId>) -> bool {
+        let has_spare = up.difference(lost).filter(|node| self.wants(**node)).count() >= REPLICAS;
+        if has_spare {
+            lost.iter().for_each(|node| self.dismiss(view, *node));
+        }
+        has_spare
     }
 
     /// The hosts for which moves wait.
@@ -98,7 +108,8 @@ impl Placement {
         let is_lost =
             |it: &ShardReplica| !self.wants(it.node) && (!up.contains(&it.node) || it.since == place.epoch);
         let is_stuck = place.moving.is_some() && place.replicas.iter().any(|it| !it.leaves && is_lost(it));
-        if is_stuck && !place.replicas.iter().all(is_lost) {
+        // Without most of its nodes the shard waits. One that returns must not have to erase its replica.
+        if is_stuck && 2 * place.replicas.iter().filter(|it| is_lost(it)).count() <= place.replicas.len() {
             let replicas =
                 place.replicas.iter().map(|it| ShardReplica { leaves: is_lost(it), ..*it }).collect();
             self.shards[shard] =

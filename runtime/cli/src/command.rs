@@ -21,6 +21,7 @@ use crate::output::Form;
 use crate::proxy::ProxyCommand;
 use crate::recovery::RecoverCommand;
 use crate::register::RegisterCommand;
+use crate::repair::RepairCommand;
 use crate::restore::RestoreCommand;
 use crate::service::ServiceCommand;
 use crate::shards::ShardsCommand;
@@ -77,6 +78,7 @@ enum Command {
     Backup(BackupCommand),
     Restore(RestoreCommand),
     Recover(RecoverCommand),
+    Repair(RepairCommand),
     Upgrade(UpgradeCommand),
     #[command(flatten)]
     Tool(ToolCommand),
@@ -138,6 +140,7 @@ impl Cli {
             Command::Bft(bft) => bft.run(form),
             Command::Ca(ca) => ca.run(form),
             Command::Token(token) => token.run(form),
+            Command::Repair(repair) => repair.run(form),
             Command::Upgrade(upgrade) => upgrade.run(form),
             Command::Snapshot(snapshot) => snapshot.run(form),
             Command::Backup(backup) => backup.skipping(sections()).run(form),

@@ -20,6 +20,7 @@ mod pools;
 mod proxy;
 mod recovery;
 mod register;
+mod repair;
 mod service;
 mod set_aside;
 mod shards;

@@ -76,6 +76,7 @@ impl StatusCommand {
             Form::People => print(
                 text(&answers)
                     + &mends(&uncounted(&answers), &options)
+                    + &repair_notes(&answers)
                     + &upgrade_note(&answers).unwrap_or_default(),
             )?,
             Form::Programs => print_json(&answers)?,
@@ -227,6 +228,12 @@ fn registry_line(answers: &[Answered]) -> Option<String> {
             counted(passing.saturating_add(warning).saturating_add(critical), "instance"),
         ),
     })
+}
+
+fn repair_notes(answers: &[Answered]) -> String {
+    let reports = answers.iter().flat_map(|answer| &answer.status);
+    let notes = crate::repair::notes(&reports.filter_map(|it| it.services.get("repair")).collect::<Vec<_>>());
+    notes.iter().map(|note| format!("note: {}\n", printable(note))).collect()
 }
 
 /// Names the fixes that wait for the end of an upgrade.

@@ -12,6 +12,7 @@ mod demo;
 mod lab;
 mod node;
 mod reference;
+mod repair;
 mod scenario;
 mod scripts;
 mod stored_cluster;

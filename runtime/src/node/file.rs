@@ -205,6 +205,8 @@ struct Members {
     /// `NodeConfig` has no field for it. Programs read it as a section.
     #[serde(rename = "found_with_majority")]
     _found_with_majority: bool,
+    #[serde(rename = "repair_after_ms")]
+    _repair_after_ms: u64,
 }
 
 #[derive(Deserialize)]

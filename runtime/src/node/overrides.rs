@@ -10,7 +10,7 @@ use crate::node::key_type::KeyType;
 use crate::node::value_errors::ValueErrors;
 
 /// Every key there is, but for those that name peers.
-pub(super) const KEYS: [&str; 59] = [
+pub(super) const KEYS: [&str; 60] = [
     "cluster",
     "node",
     "directory",
@@ -42,6 +42,7 @@ pub(super) const KEYS: [&str; 59] = [
     "members.voters",
     "members.witnesses",
     "members.found_with_majority",
+    "members.repair_after_ms",
     "tls.authority",
     "tls.certificate",
     "tls.key",

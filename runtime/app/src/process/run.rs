@@ -50,6 +50,7 @@ pub fn run_node(app: App, config: PathBuf, options: NodeOptions) -> Result<(), F
 
 fn run_logged(mut app: App, file: NodeFile, input: Input, log: &Log) -> Result<(), Failure> {
     let config = file.config(&app.sections())?;
+    let members = Members::read(&file)?;
     let settings = app.read_settings(Source::File(&file.path, &file.set)).map_err(Failure::of)?;
     let (name, routes) = (ProgramName { name: app.name, version: app.version }, app.operator_routes());
     let mut listeners = Listeners::prepare(&file, &config, name, app.server, routes)?;
@@ -62,7 +63,7 @@ fn run_logged(mut app: App, file: NodeFile, input: Input, log: &Log) -> Result<(
         let uncaught = |error| Failure::new(format!("cannot catch signals: {error}"));
         let mut ends = Ends::listen(input).map_err(uncaught)?;
         let identity = IdentityFiles::read(config.tls.clone());
-        let builder = (app.configure)(builder(&file, &config)?);
+        let builder = (app.configure)(builder(&members, &config)?);
         let reloads = ReloadSignals::catch().map_err(uncaught)?;
         let node = tokio::select! {
             started = builder.start() => started.map_err(Failure::of)?,
@@ -74,7 +75,7 @@ fn run_logged(mut app: App, file: NodeFile, input: Input, log: &Log) -> Result<(
         log.attach(&node);
         actix_rt::spawn(identity.follow(node.clone(), reloads));
         let served = tokio::select! {
-            served = serve(app.program, &node, &config, settings, &mut listeners) => served,
+            served = serve(app.program, &node, &config, &members, settings, &mut listeners) => served,
             reason = ends.next() => {
                 tracing::info!(reason, "shutting down; a signal after two seconds ends the process at once");
                 Ok(())
@@ -102,16 +103,28 @@ fn run_logged(mut app: App, file: NodeFile, input: Input, log: &Log) -> Result<(
     })
 }
 
-fn builder(file: &NodeFile, config: &NodeConfig) -> Result<NodeBuilder, Failure> {
-    /// The key of `[members]` for which `NodeConfig` has no field.
-    #[derive(Deserialize)]
-    struct Members {
-        #[serde(default)]
-        found_with_majority: bool,
+/// The keys of `[members]` for which `NodeConfig` has no field.
+#[derive(Deserialize)]
+struct Members {
+    #[serde(default)]
+    found_with_majority: bool,
+    repair_after_ms: Option<u64>,
+}
+
+impl Members {
+    fn read(file: &NodeFile) -> Result<Self, Failure> {
+        let members: Self = file.section("members")?;
+        if members.repair_after_ms.is_some_and(|delay| delay < 1_000) {
+            let rule = "has to be at least 1000; `synod repair suspend` turns repair off";
+            return Err(Failure::new(format!("{}: members.repair_after_ms {rule}", file.path.display())));
+        }
+        Ok(members)
     }
+}
+
+fn builder(members: &Members, config: &NodeConfig) -> Result<NodeBuilder, Failure> {
     let builder = NodeBuilder::from_config(config).map_err(Failure::of)?;
-    let Members { found_with_majority } = file.section("members")?;
-    Ok(if found_with_majority { builder.found_with_majority() } else { builder })
+    Ok(if members.found_with_majority { builder.found_with_majority() } else { builder })
 }
 
 /// Starts the services and listeners, and serves until the node leaves its cluster. The caller stops the listeners.
@@ -119,11 +132,15 @@ async fn serve(
     program: Program,
     node: &Node,
     config: &NodeConfig,
+    members: &Members,
     settings: Arc<dyn Settings>,
     listeners: &mut Listeners,
 ) -> Result<(), Failure> {
     let services = Services::enter(node, entry(config)).await?;
     let cluster = services.cluster.clone();
+    if let Some(delay) = members.repair_after_ms {
+        cluster.set_repair_delay(Duration::from_millis(delay));
+    }
     let serving = async {
         program.start(node, &cluster, &*settings).await?;
         listeners.start(node, config, services, settings).await?;

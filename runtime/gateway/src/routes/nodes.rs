@@ -4,6 +4,7 @@
 
 use std::collections::BTreeSet;
 
+use actix_web::http::Method;
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use serde::{Deserialize, Serialize};
@@ -113,6 +114,20 @@ pub(crate) async fn finish_upgrade(
         Err(UpgradeError::Map(error)) => Err(error.into()),
         Err(refusal) => Err(Fault::Upgrade(refusal)),
     }
+}
+
+/// `PUT, DELETE /admin/repair/suspension`
+pub(crate) async fn suspend_repair(
+    request: HttpRequest,
+    state: Data<GatewayState>,
+) -> Result<HttpResponse, Fault> {
+    let (deadline, suspends) = (deadline_of(&request, &state)?, request.method() == Method::PUT);
+    let cluster = state.first.node().and_then(|node| node.cluster().ok());
+    let cluster = cluster.ok_or_else(|| Fault::NoRoute(request.path().to_owned()))?;
+    let change =
+        async { if suspends { cluster.suspend_repair().await } else { cluster.resume_repair().await } };
+    deadline.finish(change).await??;
+    Ok(HttpResponse::Ok().json(serde_json::json!({ "suspended": suspends })))
 }
 
 fn deadline_of(request: &HttpRequest, state: &GatewayState) -> Result<Deadline, Fault> {

@@ -109,7 +109,7 @@ fn of_groups() -> [Route; 4] {
     ]
 }
 
-fn of_the_cluster() -> [Route; 19] {
+fn of_the_cluster() -> [Route; 21] {
     let (drain, remove) = (Right::admin("lets nodes be drained"), Right::admin("lets nodes be removed"));
     let drop_send = Right::admin("lets sends be dropped");
     [
@@ -128,6 +128,8 @@ fn of_the_cluster() -> [Route; 19] {
         Route::new(DELETE, "/nodes/{node}", remove, nodes::remove),
         Route::new(PUT, "/nodes/{node}/drain", remove, nodes::drain),
         Route::new(DELETE, "/nodes/{node}/drain", remove, nodes::cancel_drain),
+        Route::new(PUT, "/admin/repair/suspension", Right::admin("suspends repair"), nodes::suspend_repair),
+        Route::new(DELETE, "/admin/repair/suspension", Right::admin("resumes repair"), nodes::suspend_repair),
         Route::new(POST, "/admin/upgrade/finish", Right::admin("finishes upgrades"), nodes::finish_upgrade),
         Route::new(GET, "/healthz", Right::OPEN, health::healthz),
         Route::new(GET, "/readyz", Right::OPEN, health::readyz),

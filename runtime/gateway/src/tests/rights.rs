@@ -98,6 +98,8 @@ async fn each_request_needs_its_rights() {
         ("DELETE /leases/1", "", [403, 403, 0, 403, 403, 403]),
         ("GET /nodes", "", [0, 0, 0, 0, 0, 0]),
         ("PUT /nodes/n/drain", "", [403, 403, 403, 403, 404, 403]),
+        ("PUT /admin/repair/suspension", "", [403, 403, 403, 403, 404, 403]),
+        ("DELETE /admin/repair/suspension", "", [403, 403, 403, 403, 404, 403]),
         ("DELETE /nodes/n/drain", "", [403, 403, 403, 403, 404, 403]),
         // This node is in no cluster.
         ("GET /shards/lost", "", [409, 409, 409, 409, 409, 409]),

@@ -28,6 +28,7 @@ use crate::services::members::tasks::event_log::log_events;
 use crate::services::members::tasks::follower::follow;
 use crate::services::members::tasks::identification::{agree, await_entries, maintain};
 use crate::services::members::tasks::prober::{host, watch_over};
+use crate::services::members::tasks::repair::repair;
 use crate::services::members::view::View;
 use crate::services::replicated::Replicas;
 use crate::services::verdict::serve_facts;
@@ -105,6 +106,8 @@ impl Cluster {
             replicas.records.get_or_init(|| Arc::new(records));
         }
         cluster.spawn_task(replace_leavers(local.clone()));
+        node.add_service(local.repair.clone());
+        cluster.spawn_task(repair(local.clone()));
         cluster.spawn_task(watch_over(local.clone(), detector));
         match system.env().spawner.worker("members") {
             Ok(worker) => cluster.spawn_task(remember(local.clone(), worker)),

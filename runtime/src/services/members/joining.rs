@@ -7,6 +7,7 @@ use synod_macros::boxed;
 use synod_transport::PeerName;
 use tokio::time::{Instant, sleep};
 
+use crate::actor::ActorSystem;
 use crate::address::node_id;
 use crate::node::{Founders, Group, KV, Node, Profile};
 use crate::services::error::ServiceError;
@@ -22,6 +23,8 @@ use crate::services::members::tasks::identification::check_first_map;
 const PAUSE: Duration = Duration::from_millis(200);
 /// How often the log tells that nobody has answered yet.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a founder tries only the addresses of its file.
+const FALLBACK_DELAY: Duration = Duration::from_secs(3);
 
 /// How a node becomes a member of its cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -85,12 +88,13 @@ impl Cluster {
         let memory = recall(node).await;
         prepare(node.system(), &founders, memory.as_ref());
         let joins = founders.voters.is_empty() || has_lost_its_cluster(node, &founders).await?;
+        let fallback = memory.clone().filter(|_| !joins);
         let (founders, others) = if joins {
             let memory = match memory {
                 Some(memory) => memory,
                 None => ask(node).await,
             };
-            memory.connect(node);
+            memory.connect(node.system());
             (memory.others_than(node.name())?, memory.everybody())
         } else {
             (founders, others)
@@ -105,7 +109,18 @@ impl Cluster {
             Kv::new(node.replicated_by(KV, &group, Map::default()).await?, limits)
         };
         check_first_map(node, &map).await?;
-        Self::begin(node, map, founders, profile).await
+        let cluster = Self::begin(node, map, founders, profile).await?;
+        if let Some(memory) = fallback {
+            let local = cluster.local.clone();
+            // The other founders may be gone for good.
+            cluster.spawn_task(async move {
+                sleep(FALLBACK_DELAY).await;
+                if local.view().number == 0 {
+                    memory.connect(&local.system);
+                }
+            });
+        }
+        Ok(cluster)
     }
 }
 
@@ -172,10 +187,10 @@ impl SavedMembers {
     }
 
     /// Keeps links to those it tells of.
-    fn connect(&self, node: &Node) {
+    fn connect(&self, system: &ActorSystem) {
         for (name, endpoint) in &self.endpoints {
-            if let Some(name) = PeerName::new(name).filter(|name| name != node.name()) {
-                node.system().core.links.learn(&name, endpoint);
+            if let Some(name) = PeerName::new(name).filter(|name| name != system.name()) {
+                system.core.links.learn(&name, endpoint);
             }
         }
     }

@@ -16,6 +16,7 @@ use crate::address::node_id;
 use crate::node::Founders;
 use crate::services::kv::{Kv, receives_changes};
 use crate::services::members::messages::{MapMembers, MembersReply, ViewChanges};
+use crate::services::members::repair::state::SelfRepair;
 use crate::services::members::view::{MemberState, View};
 use crate::services::members::view_history::ViewHistory;
 
@@ -26,6 +27,7 @@ pub(crate) const REPORT_LIFETIME: Duration = Duration::from_secs(15);
 pub(crate) struct LocalView {
     pub(crate) system: ActorSystem,
     pub(crate) map: Kv,
+    pub(crate) repair: Arc<SelfRepair>,
     founders: Founders,
     view: Mutex<ViewHistory>,
     /// One channel for each subscriber. A shared one wakes its receivers in random order, and a simulation would not repeat.
@@ -55,6 +57,7 @@ impl LocalView {
     pub(crate) fn new(system: ActorSystem, map: Kv, founders: Founders) -> Self {
         let state = State { core: MapMembers::of(&founders), ..State::default() };
         Self {
+            repair: Arc::new(SelfRepair::new(&system)),
             system,
             map,
             founders,

@@ -17,7 +17,7 @@ use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::recovery_epoch::is_recovering;
 use crate::services::entities::routing::locator::status_on;
-use crate::services::members::{Cluster, MemberState, View};
+use crate::services::members::{Cluster, MemberState, RepairProgress, View};
 
 /// How often the placement is read while shards move, and otherwise.
 const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
@@ -108,9 +108,11 @@ impl Controller<'_> {
 
     fn decide(&mut self, placement: &mut Placement, view: &View) -> Result<(), PlacementError> {
         let LocalReplicas { node, host, .. } = self.replicas;
+        let has_left = placement.hosts.get(&node.id()).is_some_and(|own| own.left.is_some());
+        let may_enrol = !has_left || self.cluster.local.repair.may_host_again();
         for (name, member) in &view.members {
             match member.state {
-                MemberState::Up if name == node.name() => {
+                MemberState::Up if name == node.name() && may_enrol => {
                     let (zone, weight) = (member.zone.clone(), host.options.weight);
                     placement.enrol(
                         view.number,
@@ -124,6 +126,7 @@ impl Controller<'_> {
         }
         let mut up = host.placements.reachable()?;
         up.retain(|node| placement.hosts.contains_key(node));
+        self.replace_lost(placement, view, &up);
         if up != self.up.0 {
             (self.up, self.settled) = ((up, Instant::now()), None);
         } else if self.first_host(placement) == Some(node.id())
@@ -135,6 +138,27 @@ impl Controller<'_> {
             self.settled = (*placement == before).then_some(before);
         }
         Ok(())
+    }
+
+    /// Lets shards move away from the hosts that self-repair names, and reports what is left.
+    fn replace_lost(&self, placement: &mut Placement, view: &View, up: &BTreeSet<NodeId>) {
+        let (repair, pool) = (&self.cluster.local.repair, &self.replicas.host.placements.pool);
+        let down = view.members.iter().filter(|(_, member)| member.state == MemberState::Down);
+        let mut lost = &repair.lost_hosts() & &down.map(|(name, _)| node_id(name)).collect();
+        let has_spare = placement.replace_hosts(view.number, &lost, up);
+        let kept = |node: &NodeId| placement.shards.iter().filter(|place| place.on(*node).is_some()).count();
+        lost.retain(|node| kept(node) > 0);
+        let (pending, mut shortages) = (lost.iter().map(kept).sum::<usize>(), Vec::new());
+        if !has_spare && pending > 0 {
+            let nodes = lost.iter().map(|node| placement.name_of(*node)).collect::<Vec<_>>().join(", ");
+            let text = format!("no spare host can take the shards of {nodes}: start {nodes}, or add a host");
+            shortages.push(pool.label(&text));
+        }
+        let before = repair.report_pool(pool.placement_key(), RepairProgress { pending, shortages });
+        if before != pending && self.first_host(placement) == Some(self.replicas.node.id()) {
+            let text = pool.label("self-repair: replicas left to move");
+            tracing::info!(node = %self.replicas.node.name(), pending, "{text}");
+        }
     }
 }
 

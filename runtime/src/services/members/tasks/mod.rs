@@ -7,3 +7,4 @@ pub(crate) mod event_log;
 pub(crate) mod follower;
 pub(crate) mod identification;
 pub(crate) mod prober;
+pub(crate) mod repair;

@@ -12,3 +12,4 @@ pub(crate) mod problems;
 pub(crate) mod progress_server;
 pub(crate) mod replicas;
 pub(crate) mod server;
+pub(crate) mod vote_repair;

@@ -1,0 +1,74 @@
+//! `synod repair`, and the notes of `synod status` on self-repair.
+
+use clap::{Args, Subcommand};
+use serde_json::Value;
+use ureq::http::Method;
+
+use crate::client::{Client, Connection, Path, TimeLimit};
+use crate::failure::Failure;
+use crate::nodes::{change, read};
+use crate::output::{Form, print, print_json};
+
+/// Suspends and resumes self-repair, which replaces the votes and shards of nodes that stay down.
+#[derive(Args, Debug)]
+pub(crate) struct RepairCommand {
+    #[command(subcommand)]
+    action: RepairAction,
+}
+
+#[derive(Subcommand, Debug)]
+enum RepairAction {
+    /// Keeps the cluster from beginning repairs, for maintenance. Restarts do not end that.
+    Suspend {
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Lets the cluster repair itself again. The time for which a node was down meanwhile counts.
+    Resume {
+        #[command(flatten)]
+        connection: Connection,
+    },
+}
+
+impl RepairCommand {
+    /// Runs the command.
+    ///
+    /// # Errors
+    /// The node refuses, or the first map has no majority.
+    pub(crate) fn run(self, form: Form) -> Result<(), Failure> {
+        let (connection, method, text) = match self.action {
+            RepairAction::Suspend { connection } => {
+                (connection, Method::PUT, "Self-repair is suspended until `synod repair resume`.\n")
+            }
+            RepairAction::Resume { connection } => (connection, Method::DELETE, "Self-repair is on.\n"),
+        };
+        let request = change(method, Path::new("/admin/repair/suspension"));
+        let answer: Value = read(&Client::new(&connection)?.call(&request, TimeLimit::of(&connection))?)?;
+        match form {
+            Form::People => print(text),
+            Form::Programs => print_json(&answer),
+        }
+    }
+}
+
+/// Sentences from the `services.repair` of the nodes.
+pub(crate) fn notes(statuses: &[&Value]) -> Vec<String> {
+    if statuses.iter().any(|status| status["suspended"] == true) {
+        return vec!["self-repair is suspended until `synod repair resume`".to_owned()];
+    }
+    // Every host of a pool reports all its replicas, and only the leader of a group its votes.
+    let counts = |field: &'static str| statuses.iter().filter_map(move |status| status[field].as_u64());
+    let votes = counts("pending_votes").fold(0, u64::saturating_add);
+    let replicas = counts("pending_replicas").max().unwrap_or_default();
+    let note = |member: &Value| {
+        let node = member["node"].as_str().unwrap_or_default();
+        if member["overdue"] == true {
+            format!(
+                "self-repair replaces {node}; left to move at these nodes: {votes} votes, {replicas} replicas of shards"
+            )
+        } else {
+            format!("self-repair replaces {node} in {} s, unless it returns", member["due_in_s"])
+        }
+    };
+    statuses.first().and_then(|status| status["down"].as_array()).into_iter().flatten().map(note).collect()
+}

@@ -1,0 +1,236 @@
+//! The task of self-repair on each node. It keeps only timers in memory, so a restart can delay a repair but never hasten one.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_protocols::NodeId;
+use synod_protocols::raft::Role;
+use synod_protocols::repair::{Downtime, RepairMember, RepairRoster, RepairStanding};
+use synod_protocols::vec_map::VecMap;
+use synod_transport::PeerName;
+use tokio::time::{Instant, sleep};
+
+use crate::address::node_id;
+use crate::node::Node;
+use crate::services::kv::{Consistency, KvError, receives_entries};
+use crate::services::members::local_view::LocalView;
+use crate::services::members::repair::row::RepairRow;
+use crate::services::members::repair::state::{PROBLEMS_MAX, RepairFindings, RepairProgress};
+use crate::services::members::view::{ClusterMember, MemberState, View};
+use crate::services::replicated::Replicas;
+
+/// The pause between two rounds, for each hundred members.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How often a node without the first map's data reads the row while nothing is due.
+const IDLE_READ_INTERVAL: Duration = Duration::from_secs(60);
+/// How long shards wait for the first map's vote to move.
+const VOTE_TIMEOUT: Duration = Duration::from_secs(20);
+/// Maximum number of groups that one leader repairs at a time.
+const CHANGES_MAX: usize = 4;
+
+struct RepairController {
+    local: Arc<LocalView>,
+    downtimes: VecMap<NodeId, Downtime>,
+    row: RepairRow,
+    /// When the row was read. `None` after a failure.
+    read: Option<Instant>,
+    /// The lost members, and when that set last changed.
+    lost: (BTreeSet<NodeId>, Instant),
+}
+
+/// Runs until the node ends.
+pub(crate) async fn repair(local: Arc<LocalView>) {
+    let mut controller = RepairController {
+        local: local.clone(),
+        downtimes: VecMap::new(),
+        row: RepairRow::default(),
+        read: None,
+        lost: (BTreeSet::new(), Instant::now()),
+    };
+    loop {
+        let before = local.view();
+        let pause = POLL_INTERVAL * (1 + before.members.len() as u32 / 100);
+        sleep(pause).await;
+        // No member can rejoin while the first map does not answer, so that time does not count.
+        if controller.read.is_some() {
+            controller.count(&before, pause);
+        }
+        if let Err(error) = controller.step().await {
+            tracing::debug!(node = %local.system.name(), %error, "self-repair waits for the first map");
+            controller.read = None;
+            local.repair.report_findings(None);
+            local.repair.report_votes(RepairProgress::default());
+        }
+    }
+}
+
+impl RepairController {
+    fn count(&mut self, view: &View, time: Duration) {
+        let counted = |(name, member): (&PeerName, &ClusterMember)| {
+            let node = node_id(name);
+            let mut downtime = self.downtime(node);
+            match member.state {
+                MemberState::Down => downtime.add_down(time),
+                MemberState::Up | MemberState::Leaving => downtime.add_up(time),
+                MemberState::Joining => downtime.add_down(Duration::ZERO),
+                MemberState::Removed => return None,
+            }
+            Some((node, downtime))
+        };
+        self.downtimes = view.members.iter().filter_map(counted).collect();
+    }
+
+    async fn step(&mut self) -> Result<(), KvError> {
+        let status = self.local.map.status().await.ok();
+        let is_voter = status.as_ref().is_some_and(|it| it.voters.contains(&it.id));
+        let has_data = status.as_ref().is_some_and(receives_entries);
+        let is_due = self.downtimes.keys().any(|node| self.time_left(*node).is_zero());
+        let is_old = self.read.is_none_or(|at| at.elapsed() >= IDLE_READ_INTERVAL);
+        if has_data {
+            self.read_row(Consistency::Stale).await?;
+        }
+        if self.row.has_work() || !has_data && (is_voter || is_due || is_old || self.row.is_suspended) {
+            self.read_row(Consistency::Linearizable).await?;
+        }
+        let view = self.local.view();
+        if status.is_some_and(|it| it.role == Role::Leader) && view.number > 0 {
+            self.mark(&view).await?;
+        }
+        let roster = (self.row.has_work() && !self.row.is_suspended).then(|| self.roster(&view));
+        let lost = roster.as_ref().map(|it| it.with(RepairStanding::Lost)).unwrap_or_default();
+        if lost != self.lost.0 {
+            self.lost = (lost, Instant::now());
+        }
+        self.local.repair.report_findings(Some(self.findings(&view)));
+        let progress = match &roster {
+            Some(roster) => self.move_votes(roster, &view).await?,
+            None => RepairProgress::default(),
+        };
+        let pending = progress.pending;
+        if self.local.repair.report_votes(progress) != pending && roster.is_some() {
+            tracing::info!(node = %self.local.system.name(), pending, "self-repair: votes left to move");
+        }
+        Ok(())
+    }
+
+    async fn read_row(&mut self, consistency: Consistency) -> Result<(), KvError> {
+        self.row = RepairRow::read(&self.local.map, consistency).await?.0;
+        self.read = Some(Instant::now());
+        Ok(())
+    }
+
+    /// Writes which members are overdue.
+    async fn mark(&mut self, view: &View) -> Result<(), KvError> {
+        let overdue = |row: &RepairRow| -> BTreeSet<NodeId> {
+            let members = view.members.iter().map(|(name, member)| (node_id(name), member.state));
+            let is_overdue = |(node, state): &(NodeId, MemberState)| match state {
+                MemberState::Removed => false,
+                _ if row.overdue.contains(node) => !self.downtime(*node).is_stable(),
+                MemberState::Down => !row.is_suspended && self.time_left(*node).is_zero(),
+                MemberState::Joining | MemberState::Up | MemberState::Leaving => false,
+            };
+            members.filter(is_overdue).map(|(node, _)| node).collect()
+        };
+        if overdue(&self.row) != self.row.overdue {
+            let row = RepairRow::amend(&self.local.map, &|row| row.overdue = overdue(row)).await?;
+            let members = names(view, &(&row.overdue - &self.row.overdue));
+            if !members.is_empty() {
+                tracing::warn!(node = %self.local.system.name(), members, "self-repair begins for members that are down for too long");
+            }
+            self.row = row;
+        }
+        Ok(())
+    }
+
+    fn roster(&self, view: &View) -> RepairRoster {
+        let member = |(name, member): (&PeerName, &ClusterMember)| {
+            let standing = match (member.state, self.row.overdue.contains(&node_id(name))) {
+                (MemberState::Up, false) => RepairStanding::Up,
+                (MemberState::Up, true) => RepairStanding::Returned,
+                (MemberState::Down, true) => RepairStanding::Lost,
+                (MemberState::Down, false)
+                | (MemberState::Joining | MemberState::Leaving | MemberState::Removed, _) => {
+                    RepairStanding::Absent
+                }
+            };
+            (node_id(name), RepairMember::new(standing, &member.zone, &member.roles))
+        };
+        view.members.iter().map(member).collect()
+    }
+
+    fn findings(&self, view: &View) -> RepairFindings {
+        let (own, mut lost_hosts) = (node_id(self.local.system.name()), self.lost.0.clone());
+        if self.lost.1.elapsed() < VOTE_TIMEOUT {
+            // Every move of a shard needs the first map, so that gets the network first.
+            lost_hosts = &lost_hosts - &self.local.core().founders().voters.iter().map(node_id).collect();
+        }
+        let left = |node| (!self.row.overdue.contains(&node)).then(|| self.time_left(node));
+        let down = view.members.iter().filter(|(_, member)| member.state == MemberState::Down);
+        RepairFindings {
+            is_suspended: self.row.is_suspended,
+            down: down.map(|(name, _)| (name.to_string(), left(node_id(name)))).collect(),
+            lost_hosts,
+            has_just_returned: self.row.overdue.contains(&own) && !self.downtime(own).is_stable(),
+        }
+    }
+
+    /// Takes one step in the groups that this node leads.
+    async fn move_votes(&self, roster: &RepairRoster, view: &View) -> Result<RepairProgress, KvError> {
+        let (local, mut progress, mut changes) = (&self.local, RepairProgress::default(), 0);
+        let Some(replicas) = Node::around(&local.system).and_then(|node| node.service::<Replicas>()) else {
+            return Ok(progress);
+        };
+        // The machine of a witness is not meant to hold data.
+        let witnesses = local.founders().witnesses.iter().map(node_id).collect();
+        let spares = &roster.with(RepairStanding::Up) - &witnesses;
+        for service in replicas.led_maps() {
+            let stand_ins = self.row.stand_ins(&service);
+            let has_room = changes < CHANGES_MAX;
+            let offered = if has_room { spares.clone() } else { BTreeSet::new() };
+            let Some(step) = replicas.plan_votes(&service, roster, offered, &stand_ins).await else {
+                continue;
+            };
+            progress.pending += step.lost.len();
+            if !has_room {
+                continue;
+            }
+            if !step.unreplaced.is_empty() && progress.shortages.len() < PROBLEMS_MAX {
+                progress.shortages.push(shortage(&service, &names(view, &step.unreplaced)));
+            }
+            if step.stand_ins != stand_ins {
+                RepairRow::amend(&local.map, &|row| row.set_stand_ins(&service, &step.stand_ins)).await?;
+            }
+            changes += usize::from(step.change.is_some() || step.is_changing && step.unreplaced.is_empty());
+            if let Some(change) = step.change {
+                let voters = names(view, &change.voters);
+                tracing::info!(node = %local.system.name(), service, voters, "self-repair changes the voters");
+                replicas.begin_change(&service, change).await;
+            }
+        }
+        Ok(progress)
+    }
+
+    fn downtime(&self, node: NodeId) -> Downtime {
+        self.downtimes.get(&node).copied().unwrap_or_default()
+    }
+
+    fn time_left(&self, node: NodeId) -> Duration {
+        self.local.repair.delay.lock().saturating_sub(self.downtime(node).total())
+    }
+}
+
+fn shortage(service: &str, nodes: &str) -> String {
+    let group = service
+        .split('/')
+        .nth(1)
+        .map_or_else(|| "the first map".to_owned(), |name| format!("the group {name}"));
+    format!(
+        "no spare member can take the vote of {nodes} in {group}: start {nodes}, or add a node in the same zone"
+    )
+}
+
+fn names(view: &View, nodes: &BTreeSet<NodeId>) -> String {
+    let names = view.members.keys().filter(|name| nodes.contains(&node_id(name)));
+    names.map(PeerName::as_str).collect::<Vec<_>>().join(", ")
+}
