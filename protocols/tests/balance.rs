@@ -2,6 +2,7 @@
 
 mod ejection;
 mod hashing;
+mod mixes;
 mod strategies;
 mod sweep;
 mod traffic;

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use super::config::BalancerConfig;
 use super::failure_window::FailureWindow;
 use super::pick::{Pick, Reason};
 use crate::types::Timestamp;
@@ -16,6 +17,12 @@ pub(super) const PENALTY_TIME: Duration = Duration::from_millis(100);
 
 /// The share of its weight with which a backend begins its slow start.
 const INITIAL_SHARE: f64 = 0.1;
+
+/// The share of errors follows about this many calls.
+const ERROR_CALLS: f64 = 32.0;
+
+/// A call counts as abandoned if its caller drops it after this time or later.
+const ABANDONED_AFTER: Duration = Duration::from_millis(20);
 
 /// A target of calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,7 +68,11 @@ pub(super) struct TrackedBackend {
     pub(super) backend: Backend,
     /// Changes when the open calls are written off, so that their reports are ignored.
     pub(super) generation: u64,
+    /// Its generation when it entered the list.
+    pub(super) first_generation: u64,
     pub(super) open_calls: u32,
+    /// Calls and streams that the owner holds. An ejection does not write them off.
+    pub(super) held: u32,
     pub(super) calls: u64,
     pub(super) failures: u64,
     /// The peak EWMA, in seconds.
@@ -74,10 +85,20 @@ pub(super) struct TrackedBackend {
     pub(super) last_choice: u64,
     /// Calls that started after the last successful one.
     pub(super) unanswered: u32,
+    /// The number of its youngest call that got an answer.
+    last_answered: u64,
     /// For how long calls were open since `unanswered` reached [`CALLS_TO_STALL`], up to `silence_counted`.
     silence: Duration,
     silence_counted: Timestamp,
     pub(super) failures_in_a_row: u32,
+    /// Calls that were abandoned one after the other since the last answer. Those that overlap count once.
+    pub(super) abandoned_in_a_row: u32,
+    /// When that number last grew or was cleared.
+    abandoned_counted: Timestamp,
+    /// The moving share of calls that failed, were abandoned, or had a useless answer.
+    pub(super) error_share: f64,
+    /// The last call that ended was such a call.
+    has_just_erred: bool,
     pub(super) window: FailureWindow,
     pub(super) ejected_until: Option<Timestamp>,
     /// Recent ejections and failed trials.
@@ -93,7 +114,9 @@ impl TrackedBackend {
         Self {
             backend,
             generation,
+            first_generation: generation,
             open_calls: 0,
+            held: 0,
             calls: 0,
             failures: 0,
             latency: None,
@@ -102,9 +125,14 @@ impl TrackedBackend {
             last_chosen: now,
             last_choice: 0,
             unanswered: 0,
+            last_answered: 0,
             silence: Duration::ZERO,
             silence_counted: now,
             failures_in_a_row: 0,
+            abandoned_in_a_row: 0,
+            abandoned_counted: now,
+            error_share: 0.0,
+            has_just_erred: false,
             window: FailureWindow::default(),
             ejected_until: None,
             ejections: 0,
@@ -140,6 +168,24 @@ impl TrackedBackend {
         self.silence
     }
 
+    /// How likely its next call is to fail, for comparisons. From 1 on, its last call failed or its answers are overdue.
+    pub(super) fn risk(&self, now: Timestamp) -> f64 {
+        let is_overdue = self.unanswered >= CALLS_TO_STALL
+            && self.silence(now).as_secs_f64() > self.latency.map_or(0.0, |it| (2.0 * it).min(1.0));
+        self.error_share + f64::from(is_overdue || self.has_just_erred)
+    }
+
+    pub(super) fn mostly_fails(&self) -> bool {
+        self.error_share > 0.5
+    }
+
+    /// Whether an ejected backend may well be better than this one.
+    pub(super) fn is_doubtful(&self, now: Timestamp, config: &BalancerConfig) -> bool {
+        self.mostly_fails()
+            || self.failures_in_a_row.max(self.abandoned_in_a_row) >= config.failures_to_eject
+            || self.silence(now) > config.slow_call
+    }
+
     pub(super) fn start_call(&mut self, now: Timestamp, choice: u64) {
         (self.silence, self.silence_counted) = (self.silence(now), now);
         (self.last_chosen, self.last_choice) = (now, choice);
@@ -165,15 +211,53 @@ impl TrackedBackend {
         });
         self.measured = now;
         self.penalised.take_if(|failed| pick.started >= failed.after(PENALTY_TIME));
-        self.unanswered = (self.calls - pick.number).min(u64::from(self.open_calls)) as u32;
-        (self.silence, self.failures_in_a_row) = (Duration::ZERO, 0);
+        self.record_answer(now, pick);
+        (self.failures_in_a_row, self.has_just_erred) = (0, false);
+        // Ends at zero, because arithmetic on subnormal numbers is slow.
+        self.error_share = (self.error_share * (1.0 - 1.0 / ERROR_CALLS) - f64::EPSILON).max(0.0);
         self.window.present(now).calls += 1;
     }
 
-    pub(super) fn record_failure(&mut self, now: Timestamp) {
+    /// An answer shows that the backend has not stalled, unless a younger call has shown that before.
+    pub(super) fn record_answer(&mut self, now: Timestamp, pick: &Pick) {
+        if pick.number < self.last_answered {
+            return;
+        }
+        self.last_answered = pick.number;
+        self.unanswered = (self.calls - pick.number).min(u64::from(self.open_calls)) as u32;
+        (self.silence, self.abandoned_in_a_row, self.abandoned_counted) = (Duration::ZERO, 0, now);
+    }
+
+    /// Turns a success, which has lowered the share already, into an error.
+    pub(super) fn record_useless(&mut self) {
+        (self.error_share, self.has_just_erred) = ((self.error_share + 1.0 / ERROR_CALLS).min(1.0), true);
+    }
+
+    fn record_error(&mut self) {
+        self.has_just_erred = true;
+        self.error_share += (1.0 - self.error_share) / ERROR_CALLS;
+    }
+
+    pub(super) fn record_cancel(&mut self, now: Timestamp, pick: &Pick) {
+        self.record_wait(now, pick);
+        if now.since(pick.started) < ABANDONED_AFTER {
+            return;
+        }
+        self.record_error();
+        if pick.started >= self.abandoned_counted {
+            self.latency.get_or_insert(now.since(pick.started).as_secs_f64());
+            (self.abandoned_in_a_row, self.abandoned_counted) =
+                (self.abandoned_in_a_row.saturating_add(1), now);
+        }
+    }
+
+    pub(super) fn record_failure(&mut self, now: Timestamp, pick: &Pick) {
+        self.record_error();
         self.penalised = Some(now);
         self.failures += 1;
-        self.failures_in_a_row = self.failures_in_a_row.saturating_add(1);
+        // Old calls still time out after the backend has recovered.
+        self.failures_in_a_row =
+            self.failures_in_a_row.saturating_add((pick.number >= self.last_answered).into());
         let bucket = self.window.present(now);
         bucket.calls += 1;
         bucket.failures += 1;
@@ -194,6 +278,9 @@ impl TrackedBackend {
             failures: self.failures,
             ejected_until: self.ejected_until,
             ejections: self.ejections,
+            first_generation: self.first_generation,
+            held: self.held,
+            last_choice: self.last_choice,
             ..Self::new(now, self.backend, generation)
         };
     }

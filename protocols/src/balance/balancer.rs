@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use super::backend::{Backend, BackendStatus, TrackedBackend};
 use super::candidates::CandidateList;
-use super::config::BalancerConfig;
-use super::ejection::{Baseline, EjectionCause, EjectionEvent, ejection_time, max_ejected};
+use super::config::{BalancerConfig, Strategy};
+use super::ejection::{Baseline, EjectionCause, EjectionEvent, ejection_time, has_worse_peer, max_ejected};
 use super::pick::{Pick, PickOutcome, Reason};
-use super::strategies::ChoiceContext;
+use super::strategies::{ChoiceContext, PROBE_ROUNDS, is_preferred};
 use crate::prng::Prng;
 use crate::types::Timestamp;
 
@@ -17,7 +17,9 @@ use crate::types::Timestamp;
 const MAX_EVENTS: usize = 64;
 
 /// The time until a trial that does not wait for the end of the ejection.
-const EARLY_TRIAL: Duration = Duration::from_secs(1);
+const EARLY_TRIAL: Duration = Duration::from_millis(100);
+/// The time until the next trial, if the caller has dropped one.
+const REPEATED_TRIAL: Duration = Duration::from_secs(1);
 
 /// Spreads the calls of one caller over the backends of one service.
 ///
@@ -35,7 +37,7 @@ pub struct Balancer {
     baseline: Baseline,
     /// The time and position of the earliest trial.
     next_trial: Option<(Timestamp, usize)>,
-    /// Set if an outlier could not be ejected. An ejected backend may be better by now, so its trial is early.
+    /// Set if a backend in use does badly. An ejected backend may be better by now, so its trial is early.
     early_trial: Option<Timestamp>,
     choices: u64,
     cursor: usize,
@@ -114,22 +116,28 @@ impl Balancer {
     /// That one is chosen only if no other is available.
     pub fn choose(&mut self, now: Timestamp, hash_key: Option<u64>, avoid: Option<u64>) -> Option<Pick> {
         let slow_call = self.baseline.slow_call(&self.config);
+        let sticky_key = hash_key
+            .filter(|_| self.config.has_sticky_keys && self.config.strategy == Strategy::ConsistentHash);
+        self.baseline.has_sticky_keys |= sticky_key.is_some();
         // A stalled backend reports nothing and may not be chosen again, so each choice examines one in turn.
         let examined = self.choices.checked_rem(self.candidates.positions.len() as u64)?;
-        self.eject_if_stalled(now, self.candidates.positions[examined as usize], slow_call);
+        self.eject_if_stalled(now, self.candidates.positions[examined as usize]);
 
-        let trial = if avoid.is_none() { self.start_trial(now, slow_call) } else { None };
+        let trial = if avoid.is_none() { self.start_trial(now, sticky_key, slow_call) } else { None };
         let (position, reason) = match trial {
             Some(position) => (position, Reason::Trial),
             None => loop {
                 let (position, reason) = self.select(now, hash_key, avoid, slow_call);
-                if !self.eject_if_stalled(now, position, slow_call) {
+                if !self.eject_if_stalled(now, position) {
                     break (position, reason);
                 }
             },
         };
         self.choices += 1;
         let tracked = &mut self.backends[position];
+        if self.next_trial.is_some() && trial.is_none() && tracked.is_doubtful(now, &self.config) {
+            self.early_trial.get_or_insert(now.after(EARLY_TRIAL));
+        }
         tracked.start_call(now, self.choices);
         Some(Pick {
             position,
@@ -142,8 +150,11 @@ impl Balancer {
         })
     }
 
-    /// Ends a call. Has no effect if its backend was removed or ejected since the choice.
+    /// Ends a call. Has no effect on a backend that was removed or ejected since the choice.
     pub fn report(&mut self, now: Timestamp, pick: Pick, outcome: PickOutcome) {
+        if outcome == PickOutcome::Success && now.since(pick.started) > self.config.slow_call {
+            self.baseline.record_slow_success(now, &pick);
+        }
         let is_of_pick = |position: &usize| {
             self.backends.get(*position).is_some_and(|tracked| {
                 (tracked.backend.key, tracked.generation) == (pick.key, pick.generation)
@@ -161,17 +172,43 @@ impl Balancer {
         match outcome {
             PickOutcome::Success => {
                 tracked.record_success(now, &pick, self.config.decay);
-                self.baseline.record_success(now, pick.started);
+                return self.baseline.record_success(now, pick.started);
             }
-            PickOutcome::Failure => {
-                tracked.record_wait(now, &pick);
-                tracked.record_failure(now);
-                self.baseline.record_failure(now);
-                if let Some(cause) = self.baseline.judge_failures(now, tracked, &self.config) {
-                    self.eject(now, position, cause);
+            PickOutcome::Failure | PickOutcome::ErrorAnswer => {
+                if outcome == PickOutcome::ErrorAnswer {
+                    tracked.record_answer(now, &pick);
                 }
+                tracked.record_wait(now, &pick);
+                tracked.record_failure(now, &pick);
+                self.baseline.record_failure(now);
             }
-            PickOutcome::Cancelled => tracked.record_wait(now, &pick),
+            PickOutcome::Cancelled => tracked.record_cancel(now, &pick),
+        }
+        if let Some(cause) = self.baseline.judge(now, &mut self.backends, position, outcome, &self.config) {
+            self.eject(now, position, cause);
+        }
+    }
+
+    /// Adds to a reported success that its answer was a refusal, or broke off.
+    ///
+    /// That never ejects a backend. One with more such answers than the others gets at most its share of the calls.
+    pub fn report_useless(&mut self, pick: Pick) {
+        if let Some(tracked) = self.backend_of(pick) {
+            tracked.record_useless();
+        }
+    }
+
+    /// Counts the call as load until [`release`](Self::release), also after its report. Use it for streams.
+    pub fn hold(&mut self, pick: Pick) {
+        if let Some(tracked) = self.backend_of(pick) {
+            tracked.held = tracked.held.saturating_add(1);
+        }
+    }
+
+    /// Ends one [`hold`](Self::hold).
+    pub fn release(&mut self, pick: Pick) {
+        if let Some(tracked) = self.backend_of(pick) {
+            tracked.held = tracked.held.saturating_sub(1);
         }
     }
 
@@ -203,6 +240,12 @@ impl Balancer {
         self.listed - self.candidates.positions.len()
     }
 
+    /// `None` if the backend has left the list since the choice.
+    fn backend_of(&mut self, pick: Pick) -> Option<&mut TrackedBackend> {
+        let position = self.position_of(pick.key)?;
+        Some(&mut self.backends[position]).filter(|tracked| tracked.first_generation <= pick.generation)
+    }
+
     fn select(
         &mut self,
         now: Timestamp,
@@ -231,8 +274,9 @@ impl Balancer {
         context.choose(hash_key)
     }
 
-    fn eject_if_stalled(&mut self, now: Timestamp, position: usize, slow_call: Duration) -> bool {
-        self.baseline.has_stalled(now, &self.backends[position], slow_call)
+    fn eject_if_stalled(&mut self, now: Timestamp, position: usize) -> bool {
+        self.baseline.has_stalled(now, &self.backends[position], &self.config)
+            && !has_worse_peer(&self.backends, position)
             && self.eject(now, position, EjectionCause::Stall)
     }
 
@@ -242,6 +286,7 @@ impl Balancer {
             self.early_trial.get_or_insert(now.after(EARLY_TRIAL));
             return false;
         }
+        self.early_trial.take_if(|_| self.next_trial.is_none());
         let tracked = &mut self.backends[position];
         if tracked.joined.is_some_and(|joined| now.since(joined) >= self.config.max_ejection_time) {
             tracked.ejections = 0;
@@ -260,13 +305,26 @@ impl Balancer {
     }
 
     /// Prolongs the ejection as if the trial had failed, so that a trial without a report blocks nothing.
-    fn start_trial(&mut self, now: Timestamp, slow_call: Duration) -> Option<usize> {
+    fn start_trial(&mut self, now: Timestamp, sticky_key: Option<u64>, slow_call: Duration) -> Option<usize> {
         let is_early = self.early_trial.take_if(|due| *due <= now).is_some();
-        let (due, position) = self.next_trial.filter(|&(due, _)| due <= now || is_early)?;
+        let is_due = |&(due, _): &(Timestamp, usize)| due <= now || is_early;
+        let (mut due, mut position) = self.next_trial.filter(is_due)?;
+        if is_early || sticky_key.is_some() {
+            // Only a key that would return to the backend tries it.
+            let owner = sticky_key.map(|key| (key, self.select(now, sticky_key, None, slow_call).0));
+            let at = |position: usize| self.backends[position].backend;
+            let may_try = |to| owner.is_none_or(|(key, owner)| is_preferred(key, at(to), at(owner)));
+            let trials = self.trials().filter(|trial| is_due(trial) && may_try(trial.1));
+            (due, position) = trials.min_by_key(|trial| self.backends[trial.1].last_choice)?;
+        }
         let tracked = &mut self.backends[position];
+        if self.choices - tracked.last_choice < PROBE_ROUNDS * self.listed as u64 {
+            return None;
+        }
         if due > now {
             if tracked.open_calls > 0 {
-                return None;
+                // The open trial may be a long poll. Trials that overlap count as one.
+                return Some(position);
             }
             // A failed early trial does not make the ejection longer.
             tracked.ejections = tracked.ejections.saturating_sub(1);
@@ -291,8 +349,9 @@ impl Balancer {
                 self.baseline.record_success(now, pick.started);
                 self.end_ejection(now, position);
             }
-            PickOutcome::Cancelled if !was_slow => tracked.ejected_until = Some(now.after(EARLY_TRIAL)),
-            PickOutcome::Failure | PickOutcome::Cancelled => {
+            _ if tracked.open_calls > 0 => return,
+            PickOutcome::Cancelled if !was_slow => tracked.ejected_until = Some(now.after(REPEATED_TRIAL)),
+            PickOutcome::Failure | PickOutcome::ErrorAnswer | PickOutcome::Cancelled => {
                 tracked.failures += 1;
                 tracked.ejections = tracked.ejections.saturating_add(1);
                 let duration = ejection_time(&self.config, tracked.ejections);

@@ -40,6 +40,9 @@ pub struct BalancerConfig {
     pub min_local_percent: u32,
     /// For the consistent hash: maximum open calls of a backend, relative to its share. Minimum 100, default 125.
     pub load_bound_percent: u32,
+    /// For the consistent hash: a key leaves its backend only if that fails. Load, slow start and long calls move none.
+    /// Default false.
+    pub has_sticky_keys: bool,
     /// The number of failures that ejects a backend: in a row, or within 10 s at four times the others' rate.
     /// Minimum 1, default 5.
     pub failures_to_eject: u32,
@@ -62,11 +65,18 @@ impl BalancerConfig {
             slow_start: Duration::from_secs(10),
             min_local_percent: 50,
             load_bound_percent: 125,
+            has_sticky_keys: false,
             failures_to_eject: 5,
             ejection_time: Duration::from_secs(10),
             max_ejection_time: Duration::from_secs(120),
             max_ejected_percent: 50,
         }
+    }
+
+    /// The defaults of calls and routes: a key stays with its backend, and other calls are balanced by peak EWMA.
+    #[must_use]
+    pub fn sticky() -> Self {
+        Self { has_sticky_keys: true, ..Self::new(Strategy::ConsistentHash) }
     }
 }
 

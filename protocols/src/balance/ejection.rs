@@ -8,6 +8,7 @@ use std::time::Duration;
 use super::backend::TrackedBackend;
 use super::config::BalancerConfig;
 use super::failure_window::FailureWindow;
+use super::pick::{Pick, PickOutcome};
 use crate::types::Timestamp;
 
 /// An outlier's failure rate, or its time without a success, is this many times the usual one.
@@ -15,6 +16,24 @@ const OUTLIER_FACTOR: f64 = 4.0;
 
 /// The mean latency follows about this many calls.
 const MEAN_CALLS: f64 = 64.0;
+
+/// This many calls without an answer show a stall even among long polls.
+const CALLS_TO_PROVE_STALL: u32 = 256;
+
+/// For how long the baseline keeps the time of long calls.
+const LONG_CALL_MEMORY: Duration = Duration::from_secs(600);
+
+/// A run of errors shows an outlier if the best other backend would have it with a lower probability.
+const RUN_PROBABILITY: f64 = 1e-10;
+
+/// With sticky keys, one user who repeats a failing request makes a run. So it has to be this many times as long.
+const STICKY_RUN_FACTOR: u32 = 4;
+
+/// A backend is worse than another if its share of errors is higher by this much.
+const WORSE_SHARE: f64 = 0.2;
+
+/// Maximum number of backends with which an outlier is compared.
+const COMPARED_MAX: usize = 16;
 
 /// Why a backend was ejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,9 +88,29 @@ pub(super) struct Baseline {
     /// The start of the youngest call that succeeded.
     last_success: Option<Timestamp>,
     pub(super) window: FailureWindow,
+    /// Calls have had sticky keys, so a needless ejection would end sessions.
+    pub(super) has_sticky_keys: bool,
+    /// The backend and the latency of the last slow success.
+    last_slow: Option<(u64, Duration)>,
+    /// A latency with which two backends have succeeded, as in long polls, and until when it counts.
+    long_call: Option<(Duration, Timestamp)>,
 }
 
 impl Baseline {
+    pub(super) fn record_slow_success(&mut self, now: Timestamp, pick: &Pick) {
+        let latency = now.since(pick.started);
+        if let Some((key, other)) = self.last_slow.replace((pick.key, latency))
+            && key != pick.key
+            && latency.min(other) >= self.long_call(now)
+        {
+            self.long_call = Some((latency.min(other), now.after(LONG_CALL_MEMORY)));
+        }
+    }
+
+    fn long_call(&self, now: Timestamp) -> Duration {
+        self.long_call.filter(|&(_, until)| now < until).map_or(Duration::ZERO, |(latency, _)| latency)
+    }
+
     pub(super) fn record_success(&mut self, now: Timestamp, started: Timestamp) {
         let calls = if self.last_success.is_some() { MEAN_CALLS } else { 1.0 };
         self.mean_latency += (now.since(started).as_secs_f64() - self.mean_latency) / calls;
@@ -91,21 +130,49 @@ impl Baseline {
     }
 
     /// A service that is slow as a whole has no stalled backend: a much younger call must have succeeded.
-    pub(super) fn has_stalled(&self, now: Timestamp, tracked: &TrackedBackend, slow_call: Duration) -> bool {
+    pub(super) fn has_stalled(
+        &self,
+        now: Timestamp,
+        tracked: &TrackedBackend,
+        config: &BalancerConfig,
+    ) -> bool {
         let silence = tracked.silence(now);
+        let is_proven = tracked.unanswered >= CALLS_TO_PROVE_STALL;
+        if silence <= config.slow_call || (self.has_sticky_keys && !is_proven) {
+            return false;
+        }
+        let slow_call =
+            if is_proven { config.slow_call } else { self.slow_call(config).max(self.long_call(now)) };
         silence > slow_call && self.last_success.is_some_and(|success| now.since(success) <= silence / 2)
     }
 
-    /// Whether the failures of a backend that has just failed make it an outlier.
-    pub(super) fn judge_failures(
+    /// Whether the backend at `position` is an outlier after a call that did not succeed.
+    pub(super) fn judge(
         &mut self,
         now: Timestamp,
-        tracked: &mut TrackedBackend,
+        backends: &mut [TrackedBackend],
+        position: usize,
+        outcome: PickOutcome,
         config: &BalancerConfig,
     ) -> Option<EjectionCause> {
-        if tracked.failures_in_a_row >= config.failures_to_eject {
-            return Some(EjectionCause::FailuresInARow);
+        let TrackedBackend { failures_in_a_row, abandoned_in_a_row, .. } = backends[position];
+        let limit = config.failures_to_eject.max(1);
+        let is_unusual = |run| {
+            run >= limit && !has_worse_peer(backends, position) && is_improbable(now, backends, position, run)
+        };
+        let has_run = match outcome {
+            PickOutcome::Success => return None,
+            PickOutcome::Cancelled => return is_unusual(abandoned_in_a_row).then_some(EjectionCause::Stall),
+            PickOutcome::Failure => failures_in_a_row >= limit,
+            PickOutcome::ErrorAnswer if self.has_sticky_keys => {
+                is_unusual(failures_in_a_row / STICKY_RUN_FACTOR)
+            }
+            PickOutcome::ErrorAnswer => is_unusual(failures_in_a_row),
+        };
+        if has_run || self.has_sticky_keys || has_worse_peer(backends, position) {
+            return has_run.then_some(EjectionCause::FailuresInARow);
         }
+        let tracked = &mut backends[position];
         let (own, all) = (tracked.window.total(now), self.window.total(now));
         // One failure is added, so that a few successes do not make the others look perfect.
         let others = (all.failures.saturating_sub(own.failures) + 1) as f64
@@ -114,6 +181,22 @@ impl Baseline {
             && own.failures as f64 >= OUTLIER_FACTOR * others * own.calls as f64;
         is_outlier.then_some(EjectionCause::FailureRate)
     }
+}
+
+/// A page that fails everywhere makes runs of errors too, so a run is compared with the best other backend.
+fn is_improbable(now: Timestamp, backends: &[TrackedBackend], position: usize, run: u32) -> bool {
+    let risk = others(backends, position).map(|other| other.risk(now)).fold(1.0, f64::min);
+    (0..run.min(100)).map(|_| risk).product::<f64>() < RUN_PROBABILITY
+}
+
+/// Whether an ejection would move calls to a backend that does worse.
+pub(super) fn has_worse_peer(backends: &[TrackedBackend], position: usize) -> bool {
+    others(backends, position).any(|other| other.error_share > backends[position].error_share + WORSE_SHARE)
+}
+
+fn others(backends: &[TrackedBackend], position: usize) -> impl Iterator<Item = &TrackedBackend> {
+    let others = backends[position + 1..].iter().chain(&backends[..position]);
+    others.filter(|other| other.backend.weight > 0 && other.ejected_until.is_none()).take(COMPARED_MAX)
 }
 
 /// The time of a backend's ejection number `ejections`, from 1.

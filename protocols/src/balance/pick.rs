@@ -50,10 +50,13 @@ pub enum Reason {
 pub enum PickOutcome {
     /// The backend answered. That includes an answer that rejects a bad request.
     Success,
-    /// The backend was unreachable, answered with a fault of its own, or timed out.
+    /// The backend was unreachable, lost the call, or timed out.
     Failure,
     /// The caller dropped the call, or never made it.
     Cancelled,
+    /// The backend answered with a fault that may concern only this request, such as status 500.
+    /// That ejects it only while another backend does much better.
+    ErrorAnswer,
 }
 
 impl fmt::Display for Reason {

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::backend::{CALLS_TO_STALL, PENALTY_TIME, TrackedBackend};
+use super::backend::{Backend, CALLS_TO_STALL, PENALTY_TIME, TrackedBackend};
 use super::candidates::CandidateList;
 use super::config::{BalancerConfig, Strategy};
 use super::pick::Reason;
@@ -19,6 +19,12 @@ const EQUAL_SECONDS: f64 = 0.005;
 /// A backend that loses every comparison is rechecked after this time, and [`RECHECK_ROUNDS`] calls per candidate.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 const RECHECK_ROUNDS: u64 = 10;
+
+/// Minimum number of calls per candidate between a backend's last call and any recheck or trial.
+pub(super) const PROBE_ROUNDS: u64 = 3;
+
+/// Risks of failure count as equal within this difference.
+const EQUAL_RISK: f64 = 0.02;
 
 /// Maximum number of draws that slow start or `avoid` can reject.
 const REDRAWS: usize = 8;
@@ -47,6 +53,7 @@ impl ChoiceContext<'_> {
             (Strategy::RoundRobin, _) => (self.round_robin(), Reason::NextInTurn),
             (Strategy::WeightedRoundRobin, _) => (self.weighted_round_robin(), Reason::NextInTurn),
             (Strategy::LeastConnections, _) => self.least_connections(),
+            (Strategy::ConsistentHash, Some(key)) if self.config.has_sticky_keys => self.sticky_hash(key),
             (Strategy::ConsistentHash, Some(key)) => self.consistent_hash(key),
             (Strategy::PeakEwma, _) | (Strategy::ConsistentHash, None) => self.better_of_two(),
         };
@@ -104,8 +111,22 @@ impl ChoiceContext<'_> {
         if let Some(index) = recheck.filter(|&index| index != best) {
             return (index, Reason::Recheck);
         }
+        // A backend that fails has few open calls, and must not get more than its turn for that.
+        let in_turn = (self.choices % self.count as u64) as usize;
+        let may_fail_fast = least == 0.0 || self.at(best).failures_in_a_row > 0;
+        if may_fail_fast && self.is_riskier(best, in_turn) && !self.is_avoided(in_turn) {
+            return (in_turn, Reason::NextInTurn);
+        }
         *self.cursor = best + 1;
         (best, Reason::FewestOpenCalls)
+    }
+
+    fn sticky_hash(&self, key: u64) -> (usize, Reason) {
+        let owner = self.highest_rank(key, |_| true).unwrap_or(0);
+        if !self.is_avoided(owner) {
+            return (owner, Reason::HashOwner);
+        }
+        (self.highest_rank(key, |index| index != owner).unwrap_or(owner), Reason::HashOverflow)
     }
 
     fn consistent_hash(&self, key: u64) -> (usize, Reason) {
@@ -133,10 +154,11 @@ impl ChoiceContext<'_> {
 
     /// Each candidate draws an exponential time from `key` at the rate of its weight. The shortest ranks highest.
     fn highest_rank(&self, key: u64, is_allowed: impl Fn(usize) -> bool) -> Option<usize> {
-        let key = Prng::new(key).next_u64();
         let (mut best, mut shortest) = (None, f64::INFINITY);
         for index in 0..self.count {
-            let (draw, weight) = (Prng::fork(key, self.at(index).backend.key).unit(), self.weight(index));
+            let Backend { key: backend, weight, .. } = self.at(index).backend;
+            let weight = if self.config.has_sticky_keys { f64::from(weight) } else { self.weight(index) };
+            let draw = hash_draw(key, backend);
             // The logarithm is at least `draw`, so most candidates do not need it.
             if draw < shortest * weight && is_allowed(index) {
                 let time = -(1.0 - draw).ln() / weight;
@@ -155,6 +177,10 @@ impl ChoiceContext<'_> {
             return (if self.is_avoided(first) { second } else { first }, Reason::OnlyChoice);
         }
         let (winner, loser) = if self.is_better(second, first) { (second, first) } else { (first, second) };
+        // Failures can make a backend look fast and idle. The riskier one wins only as the first draw, which is its share.
+        if self.is_riskier(winner, loser) && (winner != first || self.exceeds_share(winner, loser)) {
+            return (loser, Reason::BetterOfTwo);
+        }
         if self.needs_recheck(loser) { (loser, Reason::Recheck) } else { (winner, Reason::BetterOfTwo) }
     }
 
@@ -180,10 +206,24 @@ impl ChoiceContext<'_> {
         latencies.0 * (self.load(one) * lighter + 1.0) < latencies.1 * (self.load(other) * lighter + 1.0)
     }
 
+    fn is_riskier(&self, one: usize, other: usize) -> bool {
+        let risk = self.at(one).risk(self.now);
+        risk > EQUAL_RISK && risk > self.at(other).risk(self.now) + EQUAL_RISK
+    }
+
+    /// A backend in its slow start is rarely the first draw.
+    fn exceeds_share(&self, one: usize, other: usize) -> bool {
+        self.load(one) > self.load(other)
+            || (self.at(one).mostly_fails() && self.at(other).share(self.now, self.config.slow_start) < 1.0)
+    }
+
     /// Without rechecks, a backend that loses would keep its bad estimate, and never fail often enough to be ejected.
     /// A repeated call is not used for one.
     fn needs_recheck(&self, index: usize) -> bool {
         let tracked = self.at(index);
+        if self.choices - tracked.last_choice < PROBE_ROUNDS * self.count as u64 {
+            return false;
+        }
         let idle = self.now.since(tracked.last_chosen);
         let is_due = match tracked.penalised {
             Some(failed) => {
@@ -210,7 +250,7 @@ impl ChoiceContext<'_> {
     }
 
     fn load(&self, index: usize) -> f64 {
-        f64::from(self.at(index).open_calls) / self.weight(index)
+        f64::from(self.at(index).open_calls.max(self.at(index).held)) / self.weight(index)
     }
 
     fn weight(&self, index: usize) -> f64 {
@@ -225,4 +265,14 @@ impl ChoiceContext<'_> {
     fn at(&self, index: usize) -> &TrackedBackend {
         &self.backends[self.candidates.positions[index]]
     }
+}
+
+/// Whether a sticky key prefers `one` to `other`.
+pub(super) fn is_preferred(key: u64, one: Backend, other: Backend) -> bool {
+    let time = |backend: Backend| -(1.0 - hash_draw(key, backend.key)).ln() / f64::from(backend.weight);
+    (!one.is_local_zone, time(one)) < (!other.is_local_zone, time(other))
+}
+
+fn hash_draw(key: u64, backend: u64) -> f64 {
+    Prng::fork(Prng::new(key).next_u64(), backend).unit()
 }

@@ -32,6 +32,25 @@ pub struct BreakerConfig {
     pub trials: u32,
     /// Trials without a result fail this long after the last one began. Set it above your longest call. Default 10 s.
     pub trial_timeout: Duration,
+    /// If set, failures count only once all calls have failed for this long, and any success closes the breaker.
+    /// Not set by default.
+    pub outage_after: Option<Duration>,
+}
+
+impl BreakerConfig {
+    /// A breaker that refuses almost no call that would succeed. It is the default for balanced calls.
+    ///
+    /// It opens for 0.1 s at a time while all calls fail. Every call in between is a trial, so a long one blocks no other.
+    #[must_use]
+    pub fn for_outages() -> Self {
+        Self {
+            open_for: Duration::from_millis(100),
+            longest_open: Duration::from_millis(100),
+            trials: u32::MAX,
+            outage_after: Some(Duration::from_secs(2)),
+            ..Self::default()
+        }
+    }
 }
 
 impl Default for BreakerConfig {
@@ -47,6 +66,7 @@ impl Default for BreakerConfig {
             longest_open: Duration::from_secs(16),
             trials: 3,
             trial_timeout: Duration::from_secs(10),
+            outage_after: None,
         }
     }
 }
@@ -111,6 +131,8 @@ pub struct Breaker {
     /// Calls, failures and slow calls.
     recent: SlidingWindow<3>,
     failures_in_a_row: u32,
+    /// The first failure since the last success, for `outage_after`.
+    failing_since: Option<Timestamp>,
     doublings: u32,
     trials_running: u32,
     trials_passed: u32,
@@ -127,6 +149,7 @@ impl Breaker {
             until: Timestamp(0),
             recent: SlidingWindow::new(config.window),
             failures_in_a_row: 0,
+            failing_since: None,
             doublings: 0,
             trials_running: 0,
             trials_passed: 0,
@@ -174,7 +197,7 @@ impl Breaker {
 
     /// Counts the result of a call, unless the state has changed since its permit was issued.
     pub fn report(&mut self, now: Timestamp, permit: Permit, result: CallResult) {
-        if permit.generation != self.generation {
+        if !self.is_in_outage(now, result) || permit.generation != self.generation {
             return;
         }
         let is_trial = self.state == BreakerState::HalfOpen;
@@ -198,6 +221,23 @@ impl Breaker {
             if self.trials_passed == self.config.trials {
                 self.enter(BreakerState::Closed, now.after(self.config.window));
             }
+        }
+    }
+
+    /// Applies `outage_after`, and returns whether the result is left to count.
+    fn is_in_outage(&mut self, now: Timestamp, result: CallResult) -> bool {
+        let Some(time) = self.config.outage_after else { return true };
+        match result {
+            CallResult::Success => {
+                if self.failing_since.take().is_some()
+                    && (self.failures_in_a_row > 0 || self.state != BreakerState::Closed)
+                {
+                    self.enter(BreakerState::Closed, now);
+                }
+                false
+            }
+            CallResult::Failure => now.since(*self.failing_since.get_or_insert(now)) >= time,
+            CallResult::Cancelled => true,
         }
     }
 

@@ -184,3 +184,25 @@ fn events_that_nobody_takes_are_limited() {
     }
     assert_eq!((balancer.ejected(), std::iter::from_fn(|| balancer.take_event()).count()), (100, 64));
 }
+
+#[test]
+fn a_hung_backend_gets_a_small_share_of_rare_and_impatient_calls() {
+    for strategy in STRATEGIES {
+        for gap in [1_700, 60_000] {
+            let mut traffic = Traffic::of(strategy, &[1; 2]);
+            traffic.gap = gap;
+            let [hung] = counts(&traffic.run_with(100 * gap, &[0], Some((PickOutcome::Cancelled, 1_500))));
+            assert!(hung <= 20, "{strategy:?}, every {gap} ms: {hung}");
+        }
+    }
+}
+
+#[test]
+fn error_answers_eject_a_backend_only_if_another_has_none() {
+    for (failing, ejected) in [(&[0][..], 1), (&[0, 1, 2], 0)] {
+        let mut traffic = Traffic::of(Strategy::PeakEwma, &[1; 3]);
+        traffic.run_well(1_000);
+        traffic.run_with(3_000, failing, Some((PickOutcome::ErrorAnswer, 1)));
+        assert_eq!(traffic.balancer.ejected(), ejected);
+    }
+}

@@ -2,7 +2,7 @@
 
 use synod_protocols::balance::{Backend, Balancer, BalancerConfig, PickOutcome, Reason, Strategy};
 
-use super::traffic::{Traffic, at, weighted};
+use super::traffic::{DEAD, Traffic, WELL, at, weighted};
 
 /// The backend of each of 5,000 keys.
 fn owners(seed: u64, backends: Vec<Backend>) -> Vec<u64> {
@@ -63,4 +63,20 @@ fn a_hot_key_overflows_at_the_load_bound_and_comes_back() {
     }
     assert_eq!(balancer.choose(at(1), Some(42), None).unwrap().key, owner);
     assert_eq!(balancer.choose(at(1), None, None).unwrap().reason, Reason::BetterOfTwo);
+}
+
+#[test]
+fn a_sticky_key_leaves_its_backend_only_while_that_fails() {
+    let sticky = || Traffic::new(BalancerConfig::sticky(), 1, weighted(&[1; 3]));
+    let owners = sticky().run_well(40_000);
+    let (long_poll, error) = (Some((PickOutcome::Success, 5_000)), Some((PickOutcome::ErrorAnswer, 1)));
+    for (answer, millis) in [(long_poll, 20_000), (error, 300), (DEAD, 20_000)] {
+        let mut traffic = sticky();
+        let picks = traffic.run(40_000, |now, key| if key == 0 && now < millis { answer } else { WELL });
+        for ((time, pick), (_, owner)) in picks.iter().zip(&owners) {
+            let may_move = answer == DEAD && owner.key == 0 && *time < 31_000;
+            assert!(pick.key == owner.key || may_move, "{answer:?} at {time} ms: {pick}");
+        }
+        assert_eq!(traffic.events.is_empty(), answer != DEAD);
+    }
 }
