@@ -45,7 +45,7 @@ impl Document {
         Ok(document)
     }
 
-    /// As [`Document::new`] for a file in UTF-8 or UTF-16. Without a format, a text that begins with `{` is JSON, and any other TOML.
+    /// As [`Document::new`] for a file in UTF-8 or UTF-16. Without a format, a text that begins with `{` or is a JSON array is JSON, and any other TOML.
     ///
     /// # Errors
     /// As [`Document::new`], and for another encoding.
@@ -55,11 +55,11 @@ impl Document {
             return Err(too_large());
         }
         let text = decode(bytes)?;
-        let is_object = text.trim_start_matches('\u{feff}').trim_start().starts_with('{');
-        Self::new(
-            format.unwrap_or(if is_object { DocumentFormat::Json } else { DocumentFormat::Toml }),
-            &text,
-        )
+        let start = text.trim_start_matches('\u{feff}').trim_start();
+        // In TOML, `["x"]` would be an empty table.
+        let is_json =
+            start.starts_with('{') || serde_json::from_str::<Vec<serde::de::IgnoredAny>>(start).is_ok();
+        Self::new(format.unwrap_or(if is_json { DocumentFormat::Json } else { DocumentFormat::Toml }), &text)
     }
 
     /// The syntax of the text.

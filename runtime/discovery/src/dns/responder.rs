@@ -8,11 +8,13 @@ use synod::telemetry::{CounterFamily, Metrics};
 
 use crate::dns::zone::{Lookup, Zone};
 
-/// Maximum size of a response over UDP. Larger datagrams may be fragmented.
-const DATAGRAM_MAX: u16 = 1232;
+/// Maximum size of a response over UDP, if the client offers that much.
+const DATAGRAM_MAX: u16 = 65_507;
+/// The size that this server offers for queries.
+const OFFERED_BYTES: u16 = 1232;
 /// The size of the smallest record, an A record with a compressed name.
 const RECORD_MIN: usize = 16;
-/// Maximum number of records in an answer over TCP.
+/// Maximum number of records in an answer.
 const RECORDS_MAX: usize = 1000;
 
 /// How a query arrived.
@@ -64,7 +66,7 @@ impl Responder {
         response.add_query(query.clone());
         if let Some(asked) = &request.edns {
             let mut edns = Edns::new();
-            edns.set_max_payload(DATAGRAM_MAX).set_dnssec_ok(asked.flags().dnssec_ok);
+            edns.set_max_payload(OFFERED_BYTES).set_dnssec_ok(asked.flags().dnssec_ok);
             response.set_edns(edns);
             if asked.version() != 0 {
                 return ResponseCode::BADVERS;

@@ -20,7 +20,7 @@ const ID_BYTES: usize = 256;
 /// Leaves room for `service:` and a number around the id of an instance.
 const CHECK_ID_BYTES: usize = 300;
 const HOST_BYTES: usize = 253;
-/// Maximum size of a tag, a zone, a key of metadata and the name of a check.
+/// Maximum size of a zone, a key of metadata and the name of a check.
 const WORD_BYTES: usize = 256;
 /// Maximum size of a value of metadata and of the target of a check.
 const VALUE_BYTES: usize = 1024;
@@ -127,7 +127,7 @@ fn fields(instance: &Instance) -> Result<(), String> {
     within("weight", instance.weight, WEIGHT)?;
     text("zone", &instance.zone, WORD_BYTES)?;
     within("the number of tags", instance.tags.len(), 0..=ENTRIES_MAX)?;
-    instance.tags.iter().try_for_each(|tag| text("a tag", tag, WORD_BYTES))?;
+    instance.tags.iter().try_for_each(|tag| text("a tag", tag, INSTANCE_BYTES))?;
     within("the number of entries of metadata", instance.metadata.len(), 0..=ENTRIES_MAX)?;
     instance.metadata.iter().try_for_each(|(key, value)| {
         text("a key of metadata", key, WORD_BYTES)?;

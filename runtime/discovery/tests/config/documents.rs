@@ -66,3 +66,10 @@ fn a_value_of_another_type_is_reported_in_one_short_line() {
     assert!(error.starts_with("line 2: invalid type") && error.len() < 400, "{error}");
     assert!(!error.contains(char::is_control), "{error:?}");
 }
+
+#[test]
+fn an_array_is_json_and_the_header_of_a_table_is_toml() {
+    for (text, format) in [("[\"x\"]", Json), (" [[1], 2]", Json), ("[x]", Toml), ("[\"x\"]\na = 1", Toml)] {
+        assert_eq!(Document::from_bytes(None, text.as_bytes()).unwrap().format(), format, "{text}");
+    }
+}

@@ -30,7 +30,7 @@ async fn an_answer_that_does_not_fit_is_truncated_and_complete_over_tcp() {
     let mut stream = TcpStream::connect(client.server).await.unwrap();
     for (line, over_tcp_min) in [("AAAA web.service", 1000), ("SRV web.service", 600)] {
         for (query, most) in
-            [(query(line), 512), (with_edns(line, 800, 0), 800), (with_edns(line, 4096, 0), 1232)]
+            [(query(line), 512), (with_edns(line, 800, 0), 800), (with_edns(line, 4096, 0), 4096)]
         {
             let (response, size) = client.exchange(&query).await;
             assert!(
