@@ -1,10 +1,12 @@
 //! [`ActorClient`]: balanced and protected asks to the actors that share a name.
 
+use std::any::type_name;
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
 use futures_util::TryFutureExt;
+use serde::Serialize;
 use synod::Node;
 use synod::actor::{Accepts, ActorRef, Interface, RemoteMessage};
 use synod::error::{AskError, Cause};
@@ -64,7 +66,11 @@ impl<I: Interface> ActorClient<I> {
             let ask = reference::<I>(&callable).map(|actor| actor.ask(message.clone()).deadline(time_left));
             async { ask.ok_or(AskError::not_executed(Cause::NoSuchActor))?.await }.map_err(Failure::of_ask)
         };
-        self.callee.run(options, send).await.map(|(answer, _slot)| answer)
+        let (answer, slot) = self.callee.run(options, send).await?;
+        if is_err(&answer) {
+            slot.report_useless();
+        }
+        Ok(answer)
     }
 
     /// The state of the breaker, and why each actor gets messages or not.
@@ -72,6 +78,14 @@ impl<I: Interface> ActorClient<I> {
     pub fn explain(&self) -> Explanation {
         self.callee.explain()
     }
+}
+
+/// Whether an answer of any type is a `Result::Err`. The encoder stops within the name of the variant.
+fn is_err<T: Serialize>(answer: &T) -> bool {
+    let mut start = [0; 3];
+    type_name::<T>().starts_with("core::result::Result<")
+        && serde_json::to_writer(&mut start[..], answer).is_err()
+        && start == *b"{\"E"
 }
 
 /// The kept reference has another type only if two interfaces share a name.

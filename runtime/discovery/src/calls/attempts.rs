@@ -1,5 +1,6 @@
 //! [`Callee::run`]: one call, from its admission over its attempts to its result.
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,11 +14,19 @@ use crate::calls::error::{CallCause, FailedCall, Failure, FailureKind};
 use crate::calls::explanation::Explanation;
 use crate::calls::policy::CallOptions;
 use crate::calls::pool::{Callable, Chosen, InstancePool};
-use crate::calls::protection::{CallSlot, Protection};
+use crate::calls::protection::Protection;
 
 /// The timeout of an attempt counts only if the attempt had its usual time divided by this.
 /// Otherwise callers with little time left could eject healthy instances.
 const FAIR_TIME_DIVISOR: u32 = 10;
+
+/// A call's place in the bulkhead, and its load on its instance. Dropping it frees both.
+#[must_use]
+pub struct CallSlot {
+    callee: Arc<Callee>,
+    /// Of the attempt that succeeded.
+    pick: Option<Pick>,
+}
 
 /// The shared state behind all clients with one name, kind and policy.
 pub(super) struct Callee {
@@ -52,20 +61,20 @@ struct LastFailure<E> {
 impl Callee {
     /// Makes a call. The future of `send` has to end by [`AttemptPlan::until`].
     pub(super) async fn run<T, E, F: Future<Output = Result<T, Failure<E>>>>(
-        &self,
+        self: &Arc<Self>,
         options: CallOptions,
         mut send: impl FnMut(AttemptPlan) -> F,
     ) -> Result<(T, CallSlot), FailedCall<E>> {
         let Protection { callee, policy, .. } = &*self.protection;
-        let (slot, admission, pauses) = self.protection.admit().map_err(|refusal| self.explained(refusal))?;
+        let (admission, pauses) = self.protection.admit().map_err(|refusal| self.explained(refusal))?;
+        let mut slot = CallSlot { callee: self.clone(), pick: None };
         let deadline = options.deadline.map_or(policy.deadline, |it| it.min(policy.deadline));
         let until = Instant::now() + deadline;
-        let (retry, shares) = match Retry::new(until, pauses) {
-            retry if options.is_repeatable && policy.attempts > 1 => (retry.repeatable(), 2),
-            retry => (retry, 1),
+        let retry = match Retry::new(until, pauses) {
+            retry if options.is_repeatable && policy.attempts > 1 => retry.repeatable(),
+            retry => retry,
         };
-        let attempt_time =
-            |deadline: Duration| policy.attempt_timeout.unwrap_or(deadline / shares).min(deadline);
+        let attempt_time = |deadline: Duration| policy.attempt_timeout.unwrap_or(deadline).min(deadline);
         let (time, usual_time) = (attempt_time(deadline), attempt_time(policy.deadline));
         let last = Mutex::new(LastFailure::none());
         let resolver = CallResolver { callee: self, hash_key: options.hash_key, attempts: 0, avoid: None };
@@ -74,10 +83,11 @@ impl Callee {
             let choice = chosen.as_ref().map(|chosen| (chosen.callable.clone(), chosen.pick));
             let is_fair = until - now >= usual_time / FAIR_TIME_DIVISOR;
             let timeout_counts_as = if is_fair { PickOutcome::Failure } else { PickOutcome::Cancelled };
-            observe(send(AttemptPlan { until, choice }), chosen, timeout_counts_as, &last)
+            observe(self, send(AttemptPlan { until, choice }), chosen, timeout_counts_as, &last)
         });
         let kind = match attempts.await {
-            Ok(answer) => {
+            Ok((answer, pick)) => {
+                slot.pick = pick;
                 admission.finish(Ok(()), CallResult::Success);
                 return Ok((answer, slot));
             }
@@ -111,6 +121,32 @@ impl Callee {
     }
 }
 
+impl CallSlot {
+    /// Reports that the answer was a refusal, or that its body broke off.
+    ///
+    /// An instance with more such answers than the others gets at most its share of the calls, however fast it is.
+    pub fn report_useless(&self) {
+        if let Some((pool, pick)) = self.callee.pool.as_ref().zip(self.pick) {
+            pool.report_useless(pick);
+        }
+    }
+}
+
+impl Drop for CallSlot {
+    fn drop(&mut self) {
+        self.callee.protection.release();
+        if let Some((pool, pick)) = self.callee.pool.as_ref().zip(self.pick) {
+            pool.release(pick);
+        }
+    }
+}
+
+impl fmt::Debug for CallSlot {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("CallSlot").field(&self.callee.protection.callee).finish()
+    }
+}
+
 impl AttemptPlan {
     pub(super) fn into_choice(self) -> (Arc<Callable>, Pick) {
         self.choice.expect("the client of a service has a pool, which chose an instance")
@@ -127,24 +163,33 @@ pub(super) async fn limited<T, E>(
 
 /// Awaits one attempt, and tells the balancer how it ended.
 async fn observe<T, E>(
+    callee: &Callee,
     attempt: impl Future<Output = Result<T, Failure<E>>>,
     mut chosen: Option<Chosen<'_>>,
     timeout_counts_as: PickOutcome,
     last: &Mutex<LastFailure<E>>,
-) -> Result<T, FailureKind> {
+) -> Result<(T, Option<Pick>), FailureKind> {
     let result = attempt.await;
     let outcome = match result.as_ref().map_err(|failure| failure.kind) {
+        Err(kind) if kind.is_error_answer && !kind.is_callers_fault => PickOutcome::ErrorAnswer,
         Ok(_) | Err(FailureKind { cause: CallCause::Answer, .. }) => PickOutcome::Success,
         Err(FailureKind { cause: CallCause::Timeout, .. }) => timeout_counts_as,
         Err(kind) if kind.is_callers_fault => PickOutcome::Cancelled,
         Err(_) => PickOutcome::Failure,
     };
     let is_out = chosen.as_mut().is_some_and(|chosen| chosen.report(outcome));
-    result.map_err(|Failure { error, kind }| {
+    let pick = chosen.as_ref().map(|chosen| chosen.pick);
+    result.map(|answer| (answer, pick)).map_err(|Failure { error, kind }| {
+        if let (PickOutcome::Success, Some(pool), Some(pick)) = (outcome, &callee.pool, pick) {
+            pool.report_useless(pick);
+            pool.release(pick);
+        }
+        let is_tolerated = kind.cause == CallCause::Answer || callee.protection.is_for_outages();
         let for_breaker = match outcome {
             PickOutcome::Success => CallResult::Success,
+            PickOutcome::ErrorAnswer if is_tolerated => CallResult::Success,
             // The many calls that wait at one stalled instance must not open the breaker for the healthy ones.
-            PickOutcome::Failure if !is_out => CallResult::Failure,
+            PickOutcome::Failure | PickOutcome::ErrorAnswer if !is_out => CallResult::Failure,
             _ => CallResult::Cancelled,
         };
         let was_last_resort =

@@ -87,6 +87,8 @@ pub(super) struct FailureKind {
     is_passing: bool,
     /// It shows nothing about the callee.
     pub(super) is_callers_fault: bool,
+    /// The callee has answered with a fault that may concern only this request.
+    pub(super) is_error_answer: bool,
 }
 
 impl<E> Failure<E> {
@@ -105,6 +107,15 @@ impl<E> Failure<E> {
     /// The call's outcome is unknown, because only you can tell whether such an answer follows an effect.
     pub const fn answer(error: E) -> Self {
         Self::of(Some(error), CallCause::Answer, Outcome::Unknown)
+    }
+
+    /// The callee has answered with a fault of its own, such as a status 5xx, which may concern only this request.
+    ///
+    /// That ejects the instance only while another does much better, and does not open the default breaker of a service.
+    #[must_use]
+    pub const fn answered(mut self) -> Self {
+        self.kind.is_error_answer = true;
+        self
     }
 
     /// The attempt is not repeated, for example because it has used up the request's body.
@@ -132,7 +143,10 @@ impl<E> Failure<E> {
 
     const fn of(error: Option<E>, cause: CallCause, outcome: Outcome) -> Self {
         let is_passing = !matches!(cause, CallCause::Answer);
-        Self { error, kind: FailureKind { cause, outcome, is_passing, is_callers_fault: false } }
+        Self {
+            error,
+            kind: FailureKind { cause, outcome, is_passing, is_callers_fault: false, is_error_answer: false },
+        }
     }
 }
 
@@ -148,10 +162,17 @@ impl Failure<AskError> {
             // Not after a panic: the message would make the next actor panic too.
             _ => error.is_passing(),
         };
+        let is_error_answer = matches!(error.cause, Cause::Panicked | Cause::Unsupported | Cause::Decode);
         let is_callers_fault = matches!(error.cause, Cause::Encode | Cause::TooLarge | Cause::Unbound);
         Self {
             error: Some(error),
-            kind: FailureKind { cause, outcome: error.outcome, is_passing, is_callers_fault },
+            kind: FailureKind {
+                cause,
+                outcome: error.outcome,
+                is_passing,
+                is_callers_fault,
+                is_error_answer,
+            },
         }
     }
 }
@@ -165,7 +186,13 @@ impl<E> From<E> for Failure<E> {
 impl FailureKind {
     /// No attempt was made, and the call ends.
     pub(super) const fn refused(cause: CallCause) -> Self {
-        Self { cause, outcome: Outcome::NotExecuted, is_passing: false, is_callers_fault: false }
+        Self {
+            cause,
+            outcome: Outcome::NotExecuted,
+            is_passing: false,
+            is_callers_fault: false,
+            is_error_answer: false,
+        }
     }
 }
 

@@ -16,11 +16,11 @@ mod service_client;
 mod table;
 
 pub use actor_client::ActorClient;
+pub use attempts::CallSlot;
 pub use dependency::Dependency;
 pub use error::{CallCause, ClientError, FailedCall, Failure};
 pub use explanation::{Explanation, InstanceExplanation, Standing};
 pub use policy::{CallOptions, Policy};
-pub use protection::CallSlot;
 pub use service_client::{CallTarget, ServiceClient};
 #[doc(no_inline)]
 pub use synod::protocols::balance::{BalancerConfig, Strategy};

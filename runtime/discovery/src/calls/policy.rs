@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use synod::address::stable_hash;
-use synod::protocols::balance::{BalancerConfig, Strategy};
+use synod::protocols::balance::BalancerConfig;
 use synod::protocols::resilience::{BreakerConfig, RetryBudgetConfig};
 use synod::retry::Backoff;
 
@@ -20,7 +20,8 @@ pub struct Policy {
     pub(super) attempts: u32,
     pub(super) backoff: Backoff,
     pub(super) budget: RetryBudgetConfig,
-    pub(super) breaker: BreakerConfig,
+    /// `None` for the default of the kind of client.
+    pub(super) breaker: Option<BreakerConfig>,
     pub(super) max_concurrent: u32,
     /// Calls, period and burst.
     pub(super) rate_limit: Option<(u32, Duration, u32)>,
@@ -29,6 +30,7 @@ pub struct Policy {
     pub(super) keep_last_list: Duration,
     /// If not empty, they replace the registry's instances.
     pub(super) addresses: Vec<(String, u16)>,
+    pub(super) scope: Option<String>,
 }
 
 /// What differs from one call to the next.
@@ -48,14 +50,14 @@ impl Default for Policy {
             attempts: 3,
             backoff: Backoff::between(Duration::from_millis(10), Duration::from_secs(1)).jitter(50),
             budget: RetryBudgetConfig::default(),
-            breaker: BreakerConfig::default(),
+            breaker: None,
             max_concurrent: 1_024,
             rate_limit: None,
-            // It balances calls without a key by peak EWMA.
-            balancer: BalancerConfig::new(Strategy::ConsistentHash),
+            balancer: BalancerConfig::sticky(),
             tags: BTreeSet::new(),
             keep_last_list: Duration::from_secs(30),
             addresses: Vec::new(),
+            scope: None,
         }
     }
 }
@@ -66,7 +68,7 @@ impl Policy {
         Self { deadline: deadline.min(LONGEST), ..self }
     }
 
-    /// The time for one attempt. By default a repeatable call has half of the deadline, and any other all of it.
+    /// The time for one attempt. By default it has all that is left of the deadline.
     pub fn attempt_timeout(self, timeout: Duration) -> Self {
         Self { attempt_timeout: Some(timeout.min(LONGEST)), ..self }
     }
@@ -88,13 +90,15 @@ impl Policy {
     }
 
     /// The circuit breaker, which counts each call once, by its last attempt. A trial may take until the deadline.
+    ///
+    /// The default is [`BreakerConfig::for_outages`], and for a dependency [`BreakerConfig::default`].
     pub fn breaker(self, breaker: BreakerConfig) -> Self {
-        Self { breaker, ..self }
+        Self { breaker: Some(breaker), ..self }
     }
 
     /// The circuit breaker never opens.
     pub fn without_breaker(mut self) -> Self {
-        let breaker = &mut self.breaker;
+        let breaker = self.breaker.get_or_insert_default();
         (breaker.failure_percent, breaker.consecutive_failures, breaker.slow_call) = (u32::MAX, 0, None);
         self
     }
@@ -109,7 +113,7 @@ impl Policy {
         Self { rate_limit: Some((calls, period, burst)), ..self }
     }
 
-    /// How instances are chosen and ejected. The default is the consistent hash for calls with a key, and peak EWMA for others.
+    /// How instances are chosen and ejected. The default is [`BalancerConfig::sticky`].
     pub fn balancer(self, balancer: BalancerConfig) -> Self {
         Self { balancer, ..self }
     }
@@ -132,6 +136,12 @@ impl Policy {
     pub fn addresses(self, addresses: Vec<(String, u16)>) -> Self {
         Self { addresses, ..self }
     }
+
+    /// Shares no state with clients of another scope. The node does not limit the number of such clients, so the caller has to.
+    #[doc(hidden)]
+    pub fn scope(self, scope: &str) -> Self {
+        Self { scope: Some(scope.to_owned()), ..self }
+    }
 }
 
 impl CallOptions {
@@ -145,7 +155,7 @@ impl CallOptions {
         Self { is_repeatable: true, ..self }
     }
 
-    /// Calls with one key go to one instance, unless it fails or is overloaded. Only the consistent hash uses the key.
+    /// Calls with one key go to one instance, unless it fails. Only the consistent hash uses the key.
     pub fn key(self, key: impl AsRef<[u8]>) -> Self {
         Self { hash_key: Some(stable_hash(key.as_ref())), ..self }
     }

@@ -11,7 +11,9 @@ use synod::Node;
 use synod::actor::ActorSystem;
 use synod::address::stable_hash;
 use synod::protocols::Timestamp;
-use synod::protocols::balance::{Backend, Balancer, EjectionCause, EjectionEvent, Pick, PickOutcome, Reason};
+use synod::protocols::balance::{
+    Backend, Balancer, EjectionCause, EjectionEvent, Pick, PickOutcome, Reason, Strategy,
+};
 use synod::services::members::View;
 use synod::transport::PeerName;
 use tokio::sync::watch;
@@ -123,11 +125,29 @@ impl InstancePool {
     pub(super) fn choose(&self, hash_key: Option<u64>, avoid: Option<u64>) -> Result<Chosen<'_>, CallCause> {
         let (now, mut state) = self.up_to_date();
         let pick = state.balancer.choose(now, hash_key, avoid).ok_or(state.why_empty)?;
+        if self.counts_streams() {
+            state.balancer.hold(pick);
+        }
         self.record_events(&mut state);
         let is_last_resort = state.last_resort_until.is_some();
         let entry = &mut state.entries[pick.position];
         entry.last_reason = Some(pick.reason);
         Ok(Chosen { callable: entry.callable.clone(), pick, is_last_resort, pool: Some(self) })
+    }
+
+    /// Ends the load of an attempt that succeeded, after its body.
+    pub(super) fn release(&self, pick: Pick) {
+        if self.counts_streams() {
+            self.state.lock().balancer.release(pick);
+        }
+    }
+
+    pub(super) fn report_useless(&self, pick: Pick) {
+        self.state.lock().balancer.report_useless(pick);
+    }
+
+    fn counts_streams(&self) -> bool {
+        self.protection.policy.balancer.strategy == Strategy::LeastConnections
     }
 
     /// The choice that the next call would get. It changes nothing.
@@ -289,7 +309,11 @@ impl InstancePool {
             let entry = &mut state.entries[position];
             let instance = entry.callable.instance.id.as_str();
             if let EjectionEvent::Ejected { cause, duration, .. } = event {
-                tracing::warn!(%callee, instance, %cause, ?duration, "an instance is ejected");
+                if cause == EjectionCause::FailedTrial {
+                    tracing::debug!(%callee, instance, ?duration, "a trial call has failed");
+                } else {
+                    tracing::warn!(%callee, instance, %cause, ?duration, "an instance is ejected");
+                }
                 metrics.ejections.inc();
                 entry.last_ejection = Some(cause);
             } else {
@@ -312,12 +336,17 @@ impl Drop for InstancePool {
 
 impl Chosen<'_> {
     /// Ends the attempt. Returns whether it failed at an instance that gets no further calls.
+    ///
+    /// After a success, call [`InstancePool::release`].
     pub(super) fn report(&mut self, outcome: PickOutcome) -> bool {
         let Some(pool) = self.pool.take() else { return false };
         let mut state = pool.state.lock();
         state.balancer.report(pool.protection.clock.now(), self.pick, outcome);
+        if outcome != PickOutcome::Success && pool.counts_streams() {
+            state.balancer.release(self.pick);
+        }
         pool.record_events(&mut state);
-        outcome == PickOutcome::Failure
+        matches!(outcome, PickOutcome::Failure | PickOutcome::ErrorAnswer)
             && state.balancer.status(self.pick.key).is_none_or(|status| status.ejected_until.is_some())
     }
 }

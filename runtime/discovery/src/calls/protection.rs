@@ -1,6 +1,5 @@
 //! [`Protection`]: the bulkhead, circuit breaker, rate limit and retry budget of one callee, and the guards of a call.
 
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,10 +20,6 @@ use crate::calls::policy::Policy;
 
 /// The minimum time between two warnings about the limits of one callee.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
-
-/// A call's place in the bulkhead. Dropping it frees the place.
-#[must_use]
-pub struct CallSlot(Arc<Protection>);
 
 /// What all calls to one callee under one policy share, apart from the instances.
 pub(super) struct Protection {
@@ -59,7 +54,7 @@ impl Protection {
         clock: Arc<dyn Clock>,
         seed: u64,
     ) -> Self {
-        let mut breaker = policy.breaker;
+        let mut breaker = policy.breaker.unwrap_or_default();
         // A call that ends by its deadline must not count as lost.
         breaker.trial_timeout = breaker.trial_timeout.max(policy.deadline + Duration::from_secs(1));
         let limits = Mutex::new(CallLimits {
@@ -73,19 +68,15 @@ impl Protection {
         Self { callee, policy, metrics, clock, limits }
     }
 
-    /// Admits a call. A refused call takes nothing from any limit.
-    pub(super) fn admit<E>(self: &Arc<Self>) -> Result<(CallSlot, Admission<'_>, Pauses), FailedCall<E>> {
+    /// Admits a call, which has to [`release`](Self::release) its place. A refused call takes nothing from any limit.
+    pub(super) fn admit<E>(&self) -> Result<(Admission<'_>, Pauses), FailedCall<E>> {
         let (now, mut limits) = (self.clock.now(), self.limits.lock());
         match self.acquire(&mut limits, now) {
             Ok(permit) => {
                 limits.budget.deposit(now);
                 self.metrics.in_progress.inc();
                 let pauses = self.policy.backoff.pauses(limits.rng.next_u64());
-                Ok((
-                    CallSlot(self.clone()),
-                    Admission { protection: self, permit: Some(permit), started: now },
-                    pauses,
-                ))
+                Ok((Admission { protection: self, permit: Some(permit), started: now }, pauses))
             }
             Err((cause, retry_after)) => {
                 self.metrics.result(Err(cause)).inc();
@@ -95,6 +86,17 @@ impl Protection {
                 Err(FailedCall::refused(self.callee.clone(), cause, retry_after))
             }
         }
+    }
+
+    /// Frees a place in the bulkhead.
+    pub(super) fn release(&self) {
+        self.limits.lock().bulkhead.release();
+        self.metrics.in_progress.dec();
+    }
+
+    /// Whether the breaker opens only while no call gets an answer.
+    pub(super) fn is_for_outages(&self) -> bool {
+        self.policy.breaker.is_some_and(|breaker| breaker.outage_after.is_some())
     }
 
     /// Takes a retry from the budget and the rate limit, unless the breaker has opened meanwhile.
@@ -158,6 +160,10 @@ impl Protection {
     fn record_change(&self, before: BreakerState, after: BreakerState) {
         self.gauge_of(before).map(Gauge::dec);
         self.gauge_of(after).map(Gauge::inc);
+        // Such a breaker has trials ten times a second.
+        if self.is_for_outages() && ![before, after].contains(&BreakerState::Closed) {
+            return;
+        }
         if let BreakerState::Open(cause) = after {
             self.metrics.openings.inc();
             tracing::warn!(callee = %self.callee, %cause, "a circuit breaker has opened");
@@ -217,18 +223,5 @@ impl Drop for Admission<'_> {
             self.protection.metrics.cancelled().inc();
             self.report(CallResult::Cancelled);
         }
-    }
-}
-
-impl Drop for CallSlot {
-    fn drop(&mut self) {
-        self.0.limits.lock().bulkhead.release();
-        self.0.metrics.in_progress.dec();
-    }
-}
-
-impl fmt::Debug for CallSlot {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("CallSlot").field(&self.0.callee).finish()
     }
 }

@@ -8,12 +8,11 @@ use synod::Node;
 use synod::protocols::balance::{Pick, Reason};
 use tokio::time::Instant;
 
-use crate::calls::attempts::{AttemptPlan, Callee, limited};
+use crate::calls::attempts::{AttemptPlan, CallSlot, Callee, limited};
 use crate::calls::error::{CallCause, ClientError, FailedCall, Failure};
 use crate::calls::explanation::Explanation;
 use crate::calls::policy::{CallOptions, Policy};
 use crate::calls::pool::{Callable, Reach};
-use crate::calls::protection::CallSlot;
 use crate::calls::table::CalleeTable;
 use crate::registry::RegisteredInstance;
 
@@ -85,7 +84,7 @@ impl ServiceClient {
 
     /// Like [`call_with`](Self::call_with), for an answer whose body follows. Keep the slot until the body has ended.
     ///
-    /// Deadline, breaker and balancer judge the call up to its answer. The bulkhead counts it until you drop the slot.
+    /// Deadline, breaker and balancer judge the call up to its answer. The bulkhead and least connections count it until you drop the slot.
     ///
     /// # Errors
     /// [`FailedCall`].

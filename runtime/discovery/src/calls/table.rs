@@ -12,7 +12,7 @@ use synod::Node;
 use synod::address::stable_hash;
 use synod::node::Problem;
 use synod::protocols::prng::Prng;
-use synod::protocols::resilience::BreakerState;
+use synod::protocols::resilience::{BreakerConfig, BreakerState};
 use synod::services::Service;
 
 use crate::calls::attempts::Callee;
@@ -22,7 +22,7 @@ use crate::calls::policy::Policy;
 use crate::calls::pool::{InstancePool, PoolSources, Reach};
 use crate::calls::protection::Protection;
 
-/// Maximum number of entries. It also bounds the labels of the metrics.
+/// Maximum number of entries without a scope. It also bounds the labels of the metrics.
 const MAX_CALLEES: usize = 1_024;
 const MAX_NAME_BYTES: usize = 256;
 /// Maximum number of callees in the node's problems, and in its status.
@@ -36,7 +36,6 @@ struct State {
     /// Registered with the first entry. Two threads may each add a table to the node, but only the first gets entries.
     families: Option<CallFamilies>,
     by_name: BTreeMap<Arc<str>, Vec<CalleeEntry>>,
-    entries: usize,
     lookups: u64,
 }
 
@@ -52,12 +51,13 @@ impl CalleeTable {
         node: &Node,
         name: &str,
         reach: Option<Reach>,
-        policy: Policy,
+        mut policy: Policy,
     ) -> Result<Arc<Callee>, ClientError> {
         let is_unsafe = |letter: char| letter.is_control() || matches!(letter, '"' | '\\');
         if name.is_empty() || name.len() > MAX_NAME_BYTES || name.contains(is_unsafe) {
             return Err(ClientError::Name);
         }
+        policy.breaker.get_or_insert_with(|| reach.map(|_| BreakerConfig::for_outages()).unwrap_or_default());
         let table = node.service::<Self>().unwrap_or_else(|| {
             node.add_service(Arc::new(Self::default()));
             node.service().expect("a node keeps its services")
@@ -71,9 +71,7 @@ impl CalleeTable {
             return Ok(entry.callee.clone());
         }
         let sources = reach.map(|_| PoolSources::of(node)).transpose()?;
-        if state.entries == MAX_CALLEES {
-            state.remove_one_unused().ok_or(ClientError::TooMany(MAX_CALLEES))?;
-        }
+        state.make_room(&policy)?;
         let metrics = state.families.get_or_insert_with(|| CallFamilies::register(node.metrics())).of(name);
         let mut rng = Prng::fork(node.env().seed ^ stable_hash(name.as_bytes()), lookups);
         let clock = node.env().clock.clone();
@@ -87,7 +85,6 @@ impl CalleeTable {
             callee: callee.clone(),
             last_lookup: lookups,
         });
-        state.entries += 1;
         Ok(callee)
     }
 
@@ -97,14 +94,27 @@ impl CalleeTable {
 }
 
 impl State {
+    /// Entries with a scope and those without are counted apart.
+    fn make_room(&mut self, policy: &Policy) -> Result<(), ClientError> {
+        let is_full = self.entries_like(policy).count() >= MAX_CALLEES;
+        if is_full && self.remove_one_unused(policy).is_none() && policy.scope.is_none() {
+            return Err(ClientError::TooMany(MAX_CALLEES));
+        }
+        Ok(())
+    }
+
+    fn entries_like(&self, policy: &Policy) -> impl Iterator<Item = &CalleeEntry> {
+        let all = self.by_name.values().flatten();
+        all.filter(|entry| entry.callee.protection.policy.scope.is_some() == policy.scope.is_some())
+    }
+
     /// Removes the entry without a client that was looked up longest ago.
-    fn remove_one_unused(&mut self) -> Option<()> {
-        let unused = self.by_name.values().flatten().filter(|entry| Arc::strong_count(&entry.callee) == 1);
+    fn remove_one_unused(&mut self, policy: &Policy) -> Option<()> {
+        let unused = self.entries_like(policy).filter(|entry| Arc::strong_count(&entry.callee) == 1);
         let oldest = unused.min_by_key(|entry| entry.last_lookup)?;
         let (name, last_lookup) = (oldest.callee.protection.callee.clone(), oldest.last_lookup);
         let same_name = self.by_name.get_mut(&name)?;
         same_name.retain(|entry| entry.last_lookup != last_lookup);
-        self.entries -= 1;
         if same_name.is_empty() {
             self.by_name.remove(&name);
             self.families.as_ref()?.remove(&name);

@@ -90,12 +90,12 @@ fn only_what_was_not_executed_is_repeated_unless_the_call_is_repeatable() {
 }
 
 #[test]
-fn attempts_share_the_deadline() {
+fn an_attempt_has_the_whole_deadline_unless_it_has_its_own_timeout() {
     let (policy, twice) = (Policy::default().backoff(Backoff::NONE), CallOptions::new().repeatable());
     let cases: [(_, _, &[u64]); 6] = [
         (policy.clone(), CallOptions::new(), &[5_000]),
-        (policy.clone(), twice, &[2_500, 2_500]),
-        (policy.clone(), twice.deadline(seconds(3)), &[1_500, 1_500]),
+        (policy.clone(), twice, &[5_000]),
+        (policy.clone(), twice.deadline(seconds(3)), &[3_000]),
         (policy.clone(), twice.deadline(Duration::ZERO), &[]),
         (policy.clone().attempts(1), twice.deadline(Duration::MAX), &[5_000]),
         (policy.deadline(Duration::MAX).attempt_timeout(ms(100)), twice, &[100, 100, 100]),

@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 use synod::Node;
 use synod::error::Outcome;
 use synod_discovery::calls::{
-    BalancerConfig, BreakerState, CallCause, CallOptions, CallTarget, FailedCall, Failure, Policy,
-    ServiceClient, Standing, Strategy,
+    BalancerConfig, BreakerConfig, BreakerState, CallCause, CallOptions, CallTarget, FailedCall, Failure,
+    Policy, ServiceClient, Standing, Strategy,
 };
 use synod_discovery::registry::{Check, Health, Instance, Registry};
 use tokio::time::sleep;
@@ -183,7 +183,7 @@ fn a_client_explains_an_ejection_which_a_new_address_ends() {
 fn calls_that_time_out_together_at_one_instance_leave_the_breaker_closed() {
     on_one_node(async |node, registry| {
         register(&registry, ["a", "b"].map(stock)).await;
-        let stock = client(&node, in_turn());
+        let stock = client(&node, in_turn().breaker(BreakerConfig::default()));
         let attempt = async |to: CallTarget| match to.address() {
             "a.test" => pending().await,
             _ => Attempt::Ok(String::new()),
@@ -237,5 +237,47 @@ fn calls_stay_in_the_zone_of_their_node_until_its_instances_fail() {
         assert_eq!(answering(&client, "").await, "ew");
         registry.deregister("y").await.unwrap();
         assert_eq!([answering(&client, "").await, answering(&client, "w").await], ["w", "e"]);
+    });
+}
+
+#[test]
+fn least_connections_counts_a_stream_until_it_ends() {
+    on_one_node(async |node, registry| {
+        register(&registry, [stock("a"), stock("b").tag("long".repeat(500))]).await;
+        let stock =
+            client(&node, Policy::default().balancer(BalancerConfig::new(Strategy::LeastConnections)));
+        let attempt = |to: CallTarget| ready(Attempt::Ok(to.instance().id.clone()));
+        let mut open = Vec::new();
+        for _ in 0..2 {
+            while open.len() < 40 {
+                open.push(stock.call_streaming(CallOptions::new(), attempt).await.unwrap());
+            }
+            open.retain(|(id, _)| id == "a");
+            assert_eq!(open.len(), 20);
+        }
+    });
+}
+
+#[test]
+fn quick_refusals_attract_no_calls_and_a_failing_request_stops_no_other() {
+    on_one_node(async |node, registry| {
+        register(&registry, ["a", "b", "c"].map(stock)).await;
+        let (stock, mut refused) = (client(&node, Policy::default()), 0);
+        let attempt = async |to: CallTarget| {
+            if to.instance().id == "a" {
+                return Err(Failure::answer("not found"));
+            }
+            sleep(ms(50)).await;
+            Ok(())
+        };
+        for _ in 0..200 {
+            refused += u32::from(stock.call(attempt).await.is_err());
+        }
+        assert!(refused < 90, "{refused}");
+        for _ in 0..30 {
+            join_all((0..30).map(|_| stock.call(|_| ready(Attempt::Err(Failure::unknown("503")))))).await;
+            call(&stock, CallOptions::new(), "").await.unwrap();
+            sleep(ms(100)).await;
+        }
     });
 }
