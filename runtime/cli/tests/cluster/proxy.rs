@@ -14,7 +14,7 @@ fn routes_are_checked_applied_explained_and_rolled_back() {
         format!(
             "[[route]]\r\nname = 'carts'\r\npath = '/carts/{{id}}'\r\nmethods = ['POST']\r\nto.service = 'carts'\r\n\
              [[route]]\r\nname = 'ops'\r\npath = '{path}'\r\nrewrite = '/{{x}}'\r\naccess_log = true\r\n\
-             to.addresses = ['{}']\r\n",
+             to.addresses = ['{}']\r\n[defaults]\r\naccess_log = true\r\n",
             cluster.address(1)
         )
     };
@@ -68,6 +68,10 @@ fn routes_are_checked_applied_explained_and_rolled_back() {
         line.contains(&format!("path=\"/v1/healthz\" status={status}")) && !line.contains("secret"),
         "{line}"
     );
+    for (path, status) in [("/nowhere", 404), ("/v1/a%2Fb", 400)] {
+        http::request(gateway, "GET", path, "").unwrap();
+        cluster.process(0).stderr.line_with(&format!("path={path:?} status={status}"));
+    }
 }
 
 #[test]

@@ -43,7 +43,12 @@ impl Authentication {
             }
             Self::Jwt(issuer) => {
                 let claims = issuer.verify(bearer_token(head)?).map_err(invalid_token)?;
-                let name = claims.get("sub").and_then(Value::as_str).unwrap_or_default().to_owned();
+                let name = match claims.get("sub") {
+                    Some(Value::String(name)) => name.clone(),
+                    // A float is rounded, so two clients could get one name.
+                    Some(Value::Number(number)) if !number.is_f64() => number.to_string(),
+                    _ => return Err(invalid_token("it lacks a sub that is a text or a whole number")),
+                };
                 ClientIdentity { name, claims }
             }
         };
@@ -69,12 +74,18 @@ impl Authentication {
 impl ClientIdentity {
     /// A string as it is, and any other value as JSON.
     pub(crate) fn claim(&self, name: &str) -> Option<Cow<'_, str>> {
-        match self.claims.get(name)? {
+        match nested(&self.claims, name)? {
             Value::Null => None,
             Value::String(text) => Some(text.into()),
             other => Some(other.to_string().into()),
         }
     }
+}
+
+/// A dot leads into an object, unless it is part of a claim's name, as in a URL.
+fn nested<'a>(claims: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
+    let below = |(dot, _): (usize, &str)| nested(claims.get(&name[..dot])?.as_object()?, &name[dot + 1..]);
+    claims.get(name).or_else(|| name.rmatch_indices('.').find_map(below))
 }
 
 fn client_of_token(head: &Parts, route: &str, tokens: Option<&TokenFile>) -> Result<String, ProxyError> {

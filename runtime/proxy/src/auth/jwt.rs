@@ -24,14 +24,18 @@ impl JwtIssuer {
     pub(crate) fn new(
         name: &str,
         issuer: &str,
-        audience: &str,
+        audiences: &[String],
         leeway: Option<Duration>,
         keys: Vec<JwtKey>,
     ) -> Self {
         let mut validation = Validation::default();
-        validation.set_required_spec_claims(&["exp", "sub", "iss", "aud"]);
+        validation.set_required_spec_claims(&["exp", "iss"]);
         validation.set_issuer(&[issuer]);
-        validation.set_audience(&[audience]);
+        // Without audiences, a token that has `aud` is refused (RFC 7519 §4.1.3).
+        if !audiences.is_empty() {
+            validation.required_spec_claims.insert("aud".to_owned());
+            validation.set_audience(audiences);
+        }
         validation.validate_nbf = true;
         validation.leeway = leeway.unwrap_or(DEFAULT_LEEWAY).as_secs();
         let with_validation = |key: JwtKey| {
@@ -61,7 +65,7 @@ impl JwtIssuer {
                 ErrorKind::ImmatureSignature => "it is not valid yet",
                 ErrorKind::InvalidIssuer => "it has another issuer",
                 ErrorKind::InvalidAudience => "it is for another audience",
-                ErrorKind::MissingRequiredClaim(_) => "it lacks one of exp, sub, iss and aud",
+                ErrorKind::MissingRequiredClaim(_) => "it lacks one of exp, iss and aud",
                 _ => "it is malformed",
             });
         }

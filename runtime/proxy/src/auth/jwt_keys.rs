@@ -31,14 +31,22 @@ struct KeySet {
 }
 
 impl JwtKey {
-    /// The keys of a JSON Web Key Set (RFC 7517), without those for encryption.
+    /// The keys of a JSON Web Key Set that can verify a token. Others are skipped (RFC 7517 §5), unless they are private.
     pub(crate) fn of_set(text: &str) -> Result<Vec<Self>, String> {
         let set: KeySet =
             serde_json::from_str(text).map_err(|error| format!("jwks is no key set: {error}"))?;
         let signing = set.keys.iter().zip(1..).filter(|(key, _)| key["use"] != "enc");
-        let keys =
-            signing.map(|(key, number)| Self::of_jwk(key).map_err(|it| format!("key {number} of jwks {it}")));
-        let keys: Vec<Self> = keys.collect::<Result<_, _>>()?;
+        let (mut keys, mut first_fault) = (Vec::new(), None);
+        for (written, number) in signing {
+            match Self::of_jwk(written).map_err(|fault| format!("key {number} of jwks {fault}")) {
+                Ok(key) => keys.push(key),
+                Err(fault) if written.get("d").is_some() => return Err(fault),
+                Err(fault) => first_fault = first_fault.or(Some(fault)),
+            }
+        }
+        if let Some(fault) = first_fault.filter(|_| keys.is_empty()) {
+            return Err(fault);
+        }
         if !(1..=KEYS_MAX).contains(&keys.len()) {
             return Err(format!("jwks needs 1 to {KEYS_MAX} keys for signatures"));
         }

@@ -93,7 +93,7 @@ impl Cors {
         }
     }
 
-    fn allows(&self, origin: &HeaderValue) -> bool {
+    pub(crate) fn allows(&self, origin: &HeaderValue) -> bool {
         self.origins.as_ref().is_none_or(|origins| origins.iter().any(|known| origin == known))
     }
 }

@@ -50,7 +50,11 @@ impl HeaderEdits {
         let mut values = values.into_iter().flatten();
         for (name, template) in &self.set {
             if let Some(value) = values.next().or_else(|| template.constant()?.parse().ok()) {
-                headers.insert(name, value);
+                if value.is_empty() && template.is_optional() {
+                    headers.remove(name);
+                } else {
+                    headers.insert(name, value);
+                }
             }
         }
     }

@@ -1,17 +1,22 @@
 //! The conditions of one route on host, path, method and headers.
 
 use hyper::Method;
-use hyper::header::{HOST, HeaderMap, HeaderName, HeaderValue};
+use hyper::header::{ACCESS_CONTROL_REQUEST_HEADERS, HOST, HeaderMap, HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 
 use crate::document::error::{Checked, Mistake, read};
 use crate::document::header_edits::header_name;
 use crate::document::path_pattern::PathPattern;
 use crate::document::syntax::{Key, RouteSyntax, Text};
+use crate::message::hop_by_hop::lists;
 
 /// Those of HTTP, its extensions and caches. With a mistyped one, requests would pass a route's rules by, and reach a later route.
 const METHODS: &str = "GET HEAD POST PUT DELETE OPTIONS TRACE PATCH QUERY PURGE BAN LINK UNLINK SEARCH REPORT ACL \
                        PROPFIND PROPPATCH MKCOL MKCALENDAR COPY MOVE LOCK UNLOCK";
+
+/// A browser can send these headers although its preflight has not announced them.
+const UNANNOUNCED: [&str; 6] =
+    ["accept", "accept-language", "content-language", "content-type", "cookie", "range"];
 
 /// An empty list sets no condition.
 #[derive(Debug)]
@@ -50,7 +55,7 @@ impl Matcher {
         })
     }
 
-    /// A preflight has none of the request's headers, so the conditions on them hold for it.
+    /// For a preflight, a condition holds if the request that follows may have the header.
     pub(crate) fn check(&self, request: &Candidate<'_>) -> Result<(), Mismatch<'_>> {
         if !self.path.matches(request.path) {
             return Err(Mismatch::Path);
@@ -58,7 +63,11 @@ impl Matcher {
         if !self.hosts.is_empty() && !self.has_host(host_of(request.headers)) {
             return Err(Mismatch::Host);
         }
-        for (name, expected) in self.headers.iter().filter(|_| !request.is_preflight) {
+        let may_follow =
+            |name: &HeaderName| UNANNOUNCED.contains(&name.as_str()) || announces(request.headers, name);
+        for (name, expected) in
+            self.headers.iter().filter(|(name, _)| !(request.is_preflight && may_follow(name)))
+        {
             let mut values = request.headers.get_all(name).iter();
             if !values.any(|value| expected.as_ref().is_none_or(|expected| expected == value)) {
                 return Err(Mismatch::Header(name));
@@ -68,6 +77,11 @@ impl Matcher {
             return Err(Mismatch::Method);
         }
         Ok(())
+    }
+
+    /// Whether the request that follows this preflight is sure to meet the conditions on headers.
+    pub(crate) fn is_decided_by(&self, preflight: &HeaderMap) -> bool {
+        self.headers.iter().all(|(name, value)| value.is_none() && announces(preflight, name))
     }
 
     /// Whether it matches every request that `other` matches.
@@ -109,6 +123,10 @@ impl<'a> Candidate<'a> {
     pub(crate) fn of(head: &'a Parts) -> Self {
         Self { path: head.uri.path(), method: &head.method, headers: &head.headers, is_preflight: false }
     }
+}
+
+fn announces(preflight: &HeaderMap, name: &HeaderName) -> bool {
+    lists(preflight, &ACCESS_CONTROL_REQUEST_HEADERS, name.as_str())
 }
 
 /// Without the port and a last dot.

@@ -40,6 +40,8 @@ pub(crate) struct ProxyRoute {
     pub(crate) response_headers: HeaderEdits,
     pub(crate) key: Option<Template>,
     pub(crate) timeout: Duration,
+    /// The document sets `timeout` or `attempt_timeout`.
+    pub(crate) has_own_timeout: bool,
     pub(crate) has_access_log: bool,
     pub(crate) targets: Vec<WeightedTarget>,
     /// Above 0.
@@ -51,9 +53,11 @@ pub(crate) struct ProxyRoute {
 pub(crate) struct WeightedTarget {
     pub(crate) target: RouteTarget,
     pub(crate) weight: u64,
-    /// The name in the metrics of calls. Targets with the same name and policy share breaker and balancer.
+    /// The name in the metrics of calls.
     pub(crate) callee: String,
     pub(crate) policy: Policy,
+    /// The name of its route, which shares its breaker, balancer and limits with no other.
+    pub(crate) scope: String,
 }
 
 #[derive(Debug)]
@@ -103,6 +107,7 @@ impl ProxyRoute {
             request_headers: HeaderEdits::read(route.request_headers.as_ref(), scope)?,
             response_headers: HeaderEdits::read(route.response_headers.as_ref(), scope)?,
             key: route.key.as_ref().map(|it| read(it, |it| key(it, scope))).transpose()?,
+            has_own_timeout: route.timeout.is_some() || route.attempt_timeout.is_some(),
             has_access_log: route.access_log.unwrap_or(false),
             total_weight: targets.iter().map(|it| it.weight).sum(),
             repeatable: if route.retries.as_ref().is_some_and(|it| *it.get_ref() == 0) {
@@ -204,7 +209,7 @@ fn targets(
                 (format!("entities/{}", entity.kind), entity_policy(policy, route, entity.wait()))
             }
         };
-        Ok(WeightedTarget { target, weight: weight(written), callee, policy })
+        Ok(WeightedTarget { target, weight: weight(written), callee, policy, scope: name.to_owned() })
     };
     written.iter().map(weighted).collect()
 }
@@ -227,10 +232,12 @@ fn policy(route: &RouteSyntax, timeout: Duration) -> Checked<Policy> {
         policy = policy.attempt_timeout(time);
     }
     if let Some(strategy) = route.balancer {
-        policy = policy.balancer(BalancerConfig::new(strategy));
+        let mut config = BalancerConfig::sticky();
+        config.strategy = strategy;
+        policy = policy.balancer(config);
     }
     Ok(match route.breaker.as_ref().map(|it| &it.get_ref().0) {
-        None => policy,
+        None => policy.breaker(BreakerConfig::for_outages()),
         Some(None) => policy.without_breaker(),
         Some(Some(syntax)) => policy.breaker(breaker(syntax)?),
     })

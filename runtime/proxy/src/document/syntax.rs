@@ -118,7 +118,7 @@ pub(super) struct HeaderEditsSyntax {
 #[serde(deny_unknown_fields)]
 pub(super) struct JwtSyntax {
     pub(super) issuer: String,
-    pub(super) audience: String,
+    pub(super) audience: Key<toml::Value>,
     pub(super) jwks: Key<String>,
     pub(super) public_key: Key<String>,
     pub(super) secret: Key<String>,

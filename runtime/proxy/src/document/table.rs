@@ -19,13 +19,15 @@ use crate::document::syntax::{DocumentSyntax, JwtSyntax, RouteSyntax};
 /// The name of the routes in the configuration centre.
 pub const ROUTES_DOCUMENT: &str = "synod-proxy";
 const ROUTES_MAX: usize = 1_000;
-/// A node has 1,024 clients of `calls`, and uses those of two documents during a change.
+/// Bounds the labels of the metrics of calls.
 const CALLEES_MAX: usize = 400;
 
 /// The routes of a document that has no mistake.
 pub struct RouteTable {
     pub(crate) routes: Vec<ProxyRoute>,
     pub(crate) identity_headers: IdentityHeaders,
+    /// `[defaults]` has `access_log`, which then includes the requests that reach no route.
+    pub(crate) logs_unrouted: bool,
 }
 
 impl RouteTable {
@@ -94,11 +96,15 @@ impl RouteTable {
             }
             routes.push(route);
         }
-        Ok(Self::of(routes))
+        Ok(Self { logs_unrouted: syntax.defaults.access_log == Some(true), ..Self::of(routes) })
     }
 
     fn of(routes: Vec<ProxyRoute>) -> Self {
-        Self { identity_headers: IdentityHeaders::of(routes.iter().map(|it| &it.request_headers)), routes }
+        Self {
+            identity_headers: IdentityHeaders::of(routes.iter().map(|it| &it.request_headers)),
+            routes,
+            logs_unrouted: false,
+        }
     }
 }
 
@@ -152,5 +158,13 @@ fn issuer(name: &str, written: &Spanned<JwtSyntax>) -> Checked<JwtIssuer> {
         (None, None, Some(secret)) => vec![read(secret, |text| JwtKey::of_secret(text))?],
         _ => return Err(Mistake::at(written, "give exactly one of jwks, public_key and secret")),
     };
-    Ok(JwtIssuer::new(name, &syntax.issuer, &syntax.audience, syntax.leeway.map(|it| it.0), keys))
+    let audiences = syntax.audience.as_ref().map(|it| read(it, audiences)).transpose()?.unwrap_or_default();
+    Ok(JwtIssuer::new(name, &syntax.issuer, &audiences, syntax.leeway.map(|it| it.0), keys))
+}
+
+fn audiences(written: &toml::Value) -> Result<Vec<String>, String> {
+    let items = written.as_array().map_or(std::slice::from_ref(written), Vec::as_slice);
+    let texts: Option<Vec<_>> = items.iter().map(|item| item.as_str().map(str::to_owned)).collect();
+    let rule = "audience is a text or a list of texts: leave it out for tokens without aud";
+    texts.filter(|texts| !texts.is_empty()).ok_or_else(|| rule.to_owned())
 }

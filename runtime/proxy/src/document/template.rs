@@ -47,6 +47,8 @@ enum Variable {
     Query(String),
     Header(HeaderName),
     Claim(String),
+    /// Empty if the token lacks it.
+    OptionalClaim(String),
     Client,
     Address,
 }
@@ -75,7 +77,7 @@ impl Template {
     pub(super) fn parse_path(text: &str, scope: TemplateScope<'_>) -> Result<Self, String> {
         let template = Self::parse(text, scope)?;
         let sample = template.sample();
-        if text.contains(['?', '#']) {
+        if sample.contains(['?', '#']) {
             return Err("a rewritten path has no query: the request's query stays".to_owned());
         }
         if text.split('$').skip(1).any(|after| after.starts_with(|it: char| it.is_ascii_digit() || it == '{'))
@@ -106,7 +108,17 @@ impl Template {
 
     /// Whether a value comes from the client's token.
     pub(crate) fn uses_identity(&self) -> bool {
-        self.0.iter().any(|piece| matches!(piece, Piece::Variable(_, Variable::Client | Variable::Claim(_))))
+        self.0.iter().any(|piece| {
+            matches!(
+                piece,
+                Piece::Variable(_, Variable::Client | Variable::Claim(_) | Variable::OptionalClaim(_))
+            )
+        })
+    }
+
+    /// Whether it is nothing but an optional claim.
+    pub(super) fn is_optional(&self) -> bool {
+        matches!(self.0[..], [Piece::Variable(_, Variable::OptionalClaim(_))])
     }
 
     pub(crate) fn uses_address(&self) -> bool {
@@ -170,7 +182,10 @@ impl Variable {
             Some(("header", key)) => {
                 key.parse().map(Self::Header).map_err(|_| format!("{key:?} is no header"))
             }
-            Some(("claim", key)) if scope.has_claims => Ok(Self::Claim(key.to_owned())),
+            Some(("claim", key)) if scope.has_claims => Ok(match key.strip_suffix('?') {
+                Some(key) => Self::OptionalClaim(key.to_owned()),
+                None => Self::Claim(key.to_owned()),
+            }),
             Some(("claim", _)) => {
                 Err(format!("{{{name}}} needs auth = \"jwt.NAME\" in each route that uses it"))
             }
@@ -194,6 +209,7 @@ impl Variable {
             Self::Header(header) => only(head.headers.get_all(header).iter())
                 .and_then(|value| str::from_utf8(value.as_bytes()).map(Cow::Borrowed).map_err(|_| NO_TEXT)),
             Self::Claim(claim) => identity.and_then(|identity| identity.claim(claim)).ok_or(MISSING),
+            Self::OptionalClaim(claim) => Ok(identity.and_then(|it| it.claim(claim)).unwrap_or_default()),
             Self::Client => identity.map(|identity| Cow::Borrowed(identity.name.as_str())).ok_or(MISSING),
             Self::Address => Ok(address.to_canonical().to_string().into()),
         };

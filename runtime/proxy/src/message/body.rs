@@ -16,6 +16,8 @@ use synod::error::Outcome;
 use tokio::time::{Sleep, sleep};
 
 use crate::message::error::ProxyError;
+use crate::message::framing::peer_error;
+use crate::message::grpc;
 use crate::message::upload::{Upload, UploadState};
 
 /// A body in memory, or a stream from a client or an instance. The default is empty.
@@ -25,6 +27,7 @@ pub struct Body {
     /// The number of bytes that were taken.
     bytes: u64,
     is_complete: bool,
+    has_error_trailers: bool,
     on_end: Option<Box<dyn FnOnce(BodyEnd)>>,
 }
 
@@ -36,6 +39,8 @@ pub struct BodyEnd {
     pub bytes: u64,
     /// False if the sender failed or the receiver left before the end.
     pub is_complete: bool,
+    /// It ended with a status of gRPC other than OK.
+    pub(crate) has_error_trailers: bool,
 }
 
 /// Gets the error of a client's stream. HTTP/2 reports only that a request was reset, not that its body is the reason.
@@ -47,6 +52,7 @@ enum Content {
     Memory(Bytes, Option<Box<HeaderMap>>),
     Request(Box<RequestStream>),
     Response(Incoming),
+    Boxed(Pin<Box<dyn HttpBody<Data = Bytes, Error = ProxyError>>>),
 }
 
 /// The body of a client's request, with its limits.
@@ -89,8 +95,12 @@ impl Body {
         Self::of(Content::Response(incoming))
     }
 
+    pub(crate) fn of_stream(stream: impl HttpBody<Data = Bytes, Error = ProxyError> + 'static) -> Self {
+        Self::of(Content::Boxed(Box::pin(stream)))
+    }
+
     const fn of(content: Content) -> Self {
-        Self { content, bytes: 0, is_complete: false, on_end: None }
+        Self { content, bytes: 0, is_complete: false, has_error_trailers: false, on_end: None }
     }
 
     /// Calls `ended` when the body is dropped. The server drops the body of a 101 when its tunnel ends.
@@ -129,7 +139,7 @@ impl Body {
     pub(crate) fn failure(&self) -> Option<BodyFailure> {
         match &self.content {
             Content::Request(stream) => Some(stream.failure.clone()),
-            Content::Memory(..) | Content::Response(_) => None,
+            Content::Memory(..) | Content::Response(_) | Content::Boxed(_) => None,
         }
     }
 
@@ -144,7 +154,7 @@ impl Body {
     pub(crate) fn upload(&self) -> Option<Upload> {
         match &self.content {
             Content::Request(stream) => Some(stream.upload.clone()),
-            Content::Memory(..) | Content::Response(_) => None,
+            Content::Memory(..) | Content::Response(_) | Content::Boxed(_) => None,
         }
     }
 
@@ -154,7 +164,7 @@ impl Body {
             Content::Memory(data, trailers) => {
                 Some(Self::of(Content::Memory(data.clone(), trailers.clone())))
             }
-            Content::Request(_) | Content::Response(_) => None,
+            Content::Request(_) | Content::Response(_) | Content::Boxed(_) => None,
         }
     }
 }
@@ -170,6 +180,7 @@ impl HttpBody for Body {
             Content::Memory(_, trailers) => trailers.take().map(|trailers| Ok(Frame::trailers(*trailers))),
             Content::Request(stream) => ready!(stream.poll_frame(this.bytes, context))
                 .map(|frame| frame.map_err(|error| stream.failure.get_or_init(|| error).clone())),
+            Content::Boxed(stream) => ready!(stream.as_mut().poll_frame(context)),
             Content::Response(incoming) => {
                 ready!(Pin::new(incoming).poll_frame(context)).map(|frame| frame.map_err(broken_response))
             }
@@ -177,7 +188,10 @@ impl HttpBody for Body {
         match &frame {
             Some(Ok(frame)) => match frame.data_ref() {
                 Some(data) => this.bytes += data.len() as u64,
-                None => this.is_complete = true,
+                None => {
+                    this.is_complete = true;
+                    this.has_error_trailers = frame.trailers_ref().is_some_and(grpc::is_error);
+                }
             },
             Some(Err(_)) => {}
             None => this.is_complete = true,
@@ -190,6 +204,7 @@ impl HttpBody for Body {
             Content::Memory(data, trailers) => data.is_empty() && trailers.is_none(),
             Content::Request(stream) => stream.incoming.is_end_stream(),
             Content::Response(incoming) => incoming.is_end_stream(),
+            Content::Boxed(stream) => stream.is_end_stream(),
         }
     }
 
@@ -198,6 +213,7 @@ impl HttpBody for Body {
             Content::Memory(data, _) => SizeHint::with_exact(data.len() as u64),
             Content::Request(stream) => stream.incoming.size_hint(),
             Content::Response(incoming) => incoming.size_hint(),
+            Content::Boxed(stream) => stream.size_hint(),
         }
     }
 }
@@ -209,6 +225,11 @@ impl RequestStream {
         let Poll::Ready(frame) = Pin::new(&mut self.incoming).poll_frame(context) else {
             self.upload.set(UploadState::WaitsForClient);
             ready!(self.pause.get_or_insert_with(|| Box::pin(sleep(self.pause_max))).as_mut().poll(context));
+            if self.upload.may_pause() {
+                self.pause = None;
+                context.waker().wake_by_ref();
+                return Poll::Pending;
+            }
             let message =
                 format!("the client sent nothing of the body for {} ms", self.pause_max.as_millis());
             return Poll::Ready(Some(Err(ProxyError::new(
@@ -242,7 +263,7 @@ impl Drop for Body {
     fn drop(&mut self) {
         if let Some(ended) = self.on_end.take() {
             let is_complete = self.is_complete || self.size_hint().exact() == Some(0) || self.is_end_stream();
-            ended(BodyEnd { bytes: self.bytes, is_complete });
+            ended(BodyEnd { bytes: self.bytes, is_complete, has_error_trailers: self.has_error_trailers });
         }
     }
 }
@@ -272,6 +293,11 @@ pub(crate) fn too_large(bytes_max: u64) -> ProxyError {
 }
 
 fn broken_response(error: hyper::Error) -> ProxyError {
-    ProxyError::new(StatusCode::BAD_GATEWAY, "bad_response", format_args!("the response broke off: {error}"))
+    let cause = match peer_error(&error).filter(|error| error.is_reset()).and_then(h2::Error::reason) {
+        Some(h2::Reason::CANCEL) => grpc::CANCELLED,
+        Some(h2::Reason::REFUSED_STREAM) | None => "bad_response",
+        Some(_) => grpc::RESET,
+    };
+    ProxyError::new(StatusCode::BAD_GATEWAY, cause, format_args!("the response broke off: {error}"))
         .with_outcome(Outcome::Unknown)
 }

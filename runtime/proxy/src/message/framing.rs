@@ -1,5 +1,7 @@
 //! The sizes, the stream and the executor with which hyper runs connections to clients and to instances.
 
+use std::error::Error;
+
 use hyper::rt::Executor;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -23,4 +25,9 @@ impl<F: Future + 'static> Executor<F> for LocalExecutor {
     fn execute(&self, future: F) {
         tokio::task::spawn_local(future);
     }
+}
+
+/// The RST_STREAM or GOAWAY of the peer that caused this error.
+pub(crate) fn peer_error(error: &hyper::Error) -> Option<&h2::Error> {
+    error.source()?.downcast_ref::<h2::Error>().filter(|error| error.is_remote())
 }

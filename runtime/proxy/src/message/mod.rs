@@ -3,6 +3,7 @@
 pub(crate) mod body;
 pub(crate) mod error;
 pub(crate) mod framing;
+pub(crate) mod grpc;
 pub(crate) mod hop_by_hop;
 pub(crate) mod path;
 pub(crate) mod upload;

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use hyper::header::HeaderValue;
 use hyper::http::request::Parts;
-use hyper::{Method, Response};
+use hyper::{Method, Response, StatusCode};
 use tokio::time::Instant;
 
 use crate::document::route::ProxyRoute;
 use crate::message::body::Body;
-use crate::routing::metrics::RouteMetrics;
+use crate::routing::metrics::{NO_ROUTE, RouteMetrics};
 use crate::server::handler::RequestFacts;
 
 /// As nginx records a client that left before its answer.
@@ -26,7 +26,7 @@ pub(super) struct RequestRecord<'a> {
 
 pub(super) struct LogLine {
     route: String,
-    method: Method,
+    method: Option<Method>,
     path: String,
     address: IpAddr,
     id: HeaderValue,
@@ -41,17 +41,7 @@ impl<'a> RequestRecord<'a> {
         head: &Parts,
         facts: &RequestFacts,
     ) -> Self {
-        let line = route.has_access_log.then(|| {
-            Box::new(LogLine {
-                route: route.name.clone(),
-                method: head.method.clone(),
-                path: head.uri.path().to_owned(),
-                address: facts.client,
-                id: facts.id.clone(),
-                client: None,
-                instance: None,
-            })
-        });
+        let line = route.has_access_log.then(|| Box::new(LogLine::new(&route.name, Some(head), facts)));
         Self { metrics: Some(metrics), started: Instant::now(), line }
     }
 
@@ -85,10 +75,33 @@ impl Drop for RequestRecord<'_> {
     }
 }
 
+/// Logs a request that has reached no route.
+pub(super) fn log_unrouted(
+    head: Option<&Parts>,
+    facts: &RequestFacts,
+    status: StatusCode,
+    cause: &'static str,
+) {
+    LogLine::new(NO_ROUTE, head, facts).write(status.as_u16(), Some(cause), 0, Duration::ZERO);
+}
+
 impl LogLine {
+    fn new(route: &str, head: Option<&Parts>, facts: &RequestFacts) -> Self {
+        Self {
+            route: route.to_owned(),
+            method: head.map(|head| head.method.clone()),
+            path: head.map_or("", |head| head.uri.path()).to_owned(),
+            address: facts.client,
+            id: facts.id.clone(),
+            client: None,
+            instance: None,
+        }
+    }
+
     fn write(&self, status: u16, cause: Option<&'static str>, bytes: u64, time: Duration) {
         let Self { route, method, path, address, id, client, instance } = self;
         let (id, ms) = (id.to_str().unwrap_or_default(), time.as_micros() as f64 / 1000.0);
+        let method = method.as_ref().map_or("-", Method::as_str);
         tracing::info!(
             target: "synod_proxy::access",
             %route, %method, path, status, cause, bytes, ms, %address, client, instance, id, "request"

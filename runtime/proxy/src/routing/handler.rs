@@ -28,7 +28,7 @@ use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
 use crate::network::counted_address;
-use crate::routing::access_log::RequestRecord;
+use crate::routing::access_log::{RequestRecord, log_unrouted};
 use crate::routing::live_table::{LiveRoute, LiveTable};
 use crate::routing::service::Routing;
 use crate::routing::trace_headers;
@@ -162,6 +162,7 @@ impl Handler for RouteHandler {
             Err(allowed) => {
                 let (response, cause) = no_route(&shared.0, &allowed);
                 unmatched.record(response.status().as_u16(), Some(cause), Duration::ZERO);
+                self.refused(Some(&head), &facts, response.status(), cause);
                 return response;
             }
         };
@@ -188,14 +189,33 @@ impl Handler for RouteHandler {
         routed.record.finish(&mut response, cause);
         response
     }
+
+    fn refused(&self, head: Option<&Parts>, facts: &RequestFacts, status: StatusCode, cause: &'static str) {
+        if self.table().0.table.logs_unrouted {
+            log_unrouted(head, facts, status, cause);
+        }
+    }
 }
 
 /// The route that answers this request as a preflight of CORS.
+///
+/// A preflight has no values of headers. If those decide between routes, the first one that allows the origin answers.
 fn preflight_route(table: &RouteTable, head: &Parts) -> Option<usize> {
     let method = preflight_method(head)?;
-    let position =
-        table.find(&Candidate { method: &method, is_preflight: true, ..Candidate::of(head) }).ok()?;
-    table.routes[position].cors.is_some().then_some(position)
+    let (origin, mut first) = (head.headers.get(ORIGIN)?, None);
+    let request = Candidate { method: &method, is_preflight: true, ..Candidate::of(head) };
+    for (position, route) in
+        table.routes.iter().enumerate().filter(|(_, it)| it.matcher.check(&request).is_ok())
+    {
+        if route.cors.as_ref().is_some_and(|cors| cors.allows(origin)) {
+            return Some(position);
+        }
+        if route.matcher.is_decided_by(&head.headers) {
+            return route.cors.is_some().then_some(position);
+        }
+        first = first.or(route.cors.is_some().then_some(position));
+    }
+    first
 }
 
 /// Every template sees the request as the client sent it.

@@ -10,6 +10,7 @@ use synod::telemetry::{Counter, CounterFamily, Histogram, HistogramFamily, Label
 use synod_gateway::FailingRoutes;
 
 use crate::document::route::ProxyRoute;
+use crate::document::target::RouteTarget;
 
 /// The label of requests that match no route. No route can have this name.
 pub(super) const NO_ROUTE: &str = "(none)";
@@ -89,9 +90,9 @@ impl RouteFamilies {
             counter
         };
         let of_route = |route: &ProxyRoute| {
-            let targets =
-                route.targets.iter().filter(|_| route.targets.len() > 1).map(|it| it.target.to_string());
+            let targets = route.targets.iter().filter(|_| route.targets.len() > 1).zip(1..);
             targets
+                .map(|(it, number)| target_name(&it.target, number))
                 .map(|target| TargetMetrics(CLASSES.map(|class| series(&route.name, &target, class))))
                 .collect()
         };
@@ -143,6 +144,14 @@ impl TargetMetrics {
 
 fn class_of(status: u16) -> usize {
     usize::from(status / 100).clamp(1, CLASSES.len()) - 1
+}
+
+/// Clients that may not read the routes read the metrics, so fixed addresses appear as the number of their target.
+fn target_name(target: &RouteTarget, number: usize) -> String {
+    match target {
+        RouteTarget::Http(http) if http.service.is_none() => format!("addresses {number}"),
+        RouteTarget::Http(_) | RouteTarget::Actor(_) | RouteTarget::Entity(_) => target.to_string(),
+    }
 }
 
 /// A tag may be any text, and labels are not escaped.

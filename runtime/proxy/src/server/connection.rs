@@ -15,9 +15,8 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
-use crate::message::framing::{
-    BUFFER_BYTES_MAX, ByteStream, LocalExecutor, STREAM_WINDOW_BYTES, STREAMS_MAX,
-};
+use crate::message::framing::{BUFFER_BYTES_MAX, ByteStream, STREAM_WINDOW_BYTES, STREAMS_MAX};
+use crate::server::activity::StreamExecutor;
 use crate::server::exchange::{ConnectionContext, Exchanges};
 use crate::server::handler::Handler;
 use crate::server::socket::ClientSocket;
@@ -26,8 +25,8 @@ use crate::server::socket::ClientSocket;
 const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(500);
 /// Maximum time for which the rest of a request is read and discarded. Closing earlier resets the connection, which can destroy the response.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of bytes of one HTTP/2 connection that wait for instances.
-const CONNECTION_WINDOW_BYTES: u32 = 4 * STREAM_WINDOW_BYTES;
+/// Maximum number of bytes of one HTTP/2 connection that wait for instances. No stream can take the window of another.
+const CONNECTION_WINDOW_BYTES: u32 = STREAMS_MAX * STREAM_WINDOW_BYTES;
 
 pub(super) async fn serve<H: Handler>(
     stream: TcpStream,
@@ -81,6 +80,7 @@ async fn serve_http1<H: Handler>(socket: ClientSocket, context: Rc<ConnectionCon
         (Ok(()), Some((upgrade, _open))) => return tunnel(socket, &read_buf, upgrade).await,
         // Without the closing message of TLS, so that the client sees that the response is incomplete.
         (Err(error), _) if !error.is_parse() => return Err(io::Error::other(error)),
+        (Err(error), _) => context.report_bad_head(&error),
         _ => {}
     }
     socket.shutdown().await?;
@@ -99,7 +99,7 @@ async fn tunnel(mut client: ClientSocket, early: &[u8], upgrade: OnUpgrade) -> i
 }
 
 async fn serve_http2<H: Handler>(socket: ClientSocket, context: Rc<ConnectionContext<H>>) -> io::Result<()> {
-    let mut builder = http2::Builder::new(LocalExecutor);
+    let mut builder = http2::Builder::new(StreamExecutor(context.activity.clone()));
     builder
         .max_concurrent_streams(STREAMS_MAX)
         .max_header_list_size(context.worker.settings.max_header_bytes);

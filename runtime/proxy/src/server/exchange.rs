@@ -11,14 +11,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use hyper::body::{Body as HttpBody, Incoming, SizeHint};
+use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
 use hyper::header::{CONNECTION, HeaderValue};
 use hyper::service::Service;
 use hyper::upgrade::OnUpgrade;
-use hyper::{Request, Response, StatusCode, Version};
+use hyper::{HeaderMap, Request, Response, StatusCode, Version};
 
 use crate::message::body::{Body, FrameResult};
 use crate::message::error::ProxyError;
+use crate::message::grpc;
 use crate::server::activity::{Activity, OpenRequest};
 use crate::server::admission::{admit, ambiguous_length};
 use crate::server::forwarding::{Forwarding, RequestIds, X_REQUEST_ID};
@@ -38,6 +39,7 @@ pub(super) struct WorkerContext<H> {
 pub(super) struct ConnectionContext<H> {
     pub(super) worker: Rc<WorkerContext<H>>,
     pub(super) activity: Rc<Activity>,
+    peer: IpAddr,
     forwarding: Forwarding,
     /// The instance's end of a tunnel, after a 101. The request is open until the body is dropped.
     pub(super) tunnel: RefCell<Option<(OnUpgrade, ResponseBody)>>,
@@ -52,13 +54,30 @@ pub(super) struct ResponseBody {
     body: Body,
     failure: Option<Box<ProxyError>>,
     request: Option<OpenRequest>,
+    /// A failure becomes a status in the trailers.
+    is_grpc: bool,
 }
 
 impl<H: Handler> ConnectionContext<H> {
     pub(super) fn new(worker: Rc<WorkerContext<H>>, activity: Rc<Activity>, peer: IpAddr) -> Rc<Self> {
         let scheme = if worker.settings.is_tls() { "https" } else { "http" };
         let forwarding = Forwarding::new(peer, scheme, &worker.settings.trusted_proxies);
-        Rc::new(Self { worker, activity, forwarding, tunnel: RefCell::new(None) })
+        Rc::new(Self { worker, activity, peer, forwarding, tunnel: RefCell::new(None) })
+    }
+
+    /// hyper has answered a head that it cannot parse.
+    pub(super) fn report_bad_head(&self, error: &hyper::Error) {
+        let status = if error.is_parse_too_large() {
+            StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE
+        } else {
+            StatusCode::BAD_REQUEST
+        };
+        let facts = self.facts(self.peer, self.worker.ids.of(&HeaderMap::new()));
+        self.worker.handler.refused(None, &facts, status, "bad_head");
+    }
+
+    fn facts(&self, client: IpAddr, id: HeaderValue) -> RequestFacts {
+        RequestFacts { client, is_tls: self.worker.settings.is_tls(), id }
     }
 
     fn check(&self, request: &mut Request<Incoming>, open: &OpenRequest) -> Result<IpAddr, ProxyError> {
@@ -69,18 +88,27 @@ impl<H: Handler> ConnectionContext<H> {
         self.forwarding.apply(request.headers_mut(), &self.worker.settings.trusted_proxies)
     }
 
-    fn refuse(&self, error: ProxyError, version: Version) -> Response<Body> {
+    fn refuse(&self, error: ProxyError, request: Request<Incoming>, id: HeaderValue) -> Response<Body> {
+        let (mut head, _) = request.into_parts();
+        let client = self.forwarding.apply(&mut head.headers, &self.worker.settings.trusted_proxies);
+        let facts = self.facts(client.unwrap_or(self.peer), id);
+        self.worker.handler.refused(Some(&head), &facts, error.status, error.cause);
         tracing::debug!(cause = error.cause, "the API gateway refused a request: {error}");
         self.worker.metrics.requests_refused.inc();
         let mut response = error.into_response();
-        if version != Version::HTTP_2 {
+        if head.version != Version::HTTP_2 {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
         response
     }
 
     fn finish(&self, response: Response<Body>, id: HeaderValue, open: OpenRequest) -> Response<ResponseBody> {
-        let mut response = response.map(|body| ResponseBody { body, failure: None, request: Some(open) });
+        self.activity.awaits_response.set(false);
+        let is_grpc = open.is_http2()
+            && response.body().size_hint().exact().is_none()
+            && grpc::is_grpc(response.headers());
+        let mut response =
+            response.map(|body| ResponseBody { body, failure: None, request: Some(open), is_grpc });
         // Not the instance's version. hyper lowers it for a client with HTTP/1.0.
         *response.version_mut() = Version::HTTP_11;
         response.headers_mut().insert(X_REQUEST_ID, id);
@@ -101,11 +129,16 @@ impl<H: Handler> Service<Request<Incoming>> for Exchanges<H> {
 
     fn call(&self, mut request: Request<Incoming>) -> Self::Future {
         let connection = self.0.clone();
-        let (open, id) = (connection.activity.begin_request(), connection.worker.ids.of(request.headers()));
+        let (activity, id) = (&connection.activity, connection.worker.ids.of(request.headers()));
+        let open = if request.version() == Version::HTTP_2 {
+            activity.begin_stream()
+        } else {
+            activity.begin_request()
+        };
         let client = match connection.check(&mut request, &open) {
             Ok(client) => client,
             Err(error) => {
-                let response = connection.finish(connection.refuse(error, request.version()), id, open);
+                let response = connection.finish(connection.refuse(error, request, id.clone()), id, open);
                 return Box::pin(std::future::ready(Ok(response)));
             }
         };
@@ -113,7 +146,7 @@ impl<H: Handler> Service<Request<Incoming>> for Exchanges<H> {
         let settings = &connection.worker.settings;
         let pause_max = Duration::from_millis(settings.body_timeout_ms);
         let request = request.map(|body| Body::of_request(body, settings.body_bytes_max(), pause_max));
-        let facts = RequestFacts { client, is_tls: settings.is_tls(), id: id.clone() };
+        let facts = connection.facts(client, id.clone());
         Box::pin(async move {
             let response = connection.worker.handler.handle(request, facts).await;
             Ok(connection.finish(response, id, open))
@@ -136,6 +169,9 @@ impl HttpBody for ResponseBody {
             None => {}
         }
         match ready!(polled) {
+            Some(Err(failure)) if self.is_grpc => {
+                Poll::Ready(Some(Ok(Frame::trailers(grpc::trailers(failure.cause)))))
+            }
             // hyper discards its buffer after an error. The pause lets it write the head and the bytes before the error.
             Some(Err(failure)) => {
                 self.failure = Some(Box::new(failure));

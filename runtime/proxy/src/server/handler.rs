@@ -3,7 +3,8 @@
 use std::net::IpAddr;
 
 use hyper::header::HeaderValue;
-use hyper::{Request, Response};
+use hyper::http::request::Parts;
+use hyper::{Request, Response, StatusCode};
 
 use crate::message::body::Body;
 
@@ -15,6 +16,16 @@ pub trait Handler: 'static {
     /// The request has `Forwarded`, `X-Forwarded-*` and `X-Request-Id`. Of the hop-by-hop headers, only `TE: trailers` and the
     /// upgrade to a WebSocket remain. Return the 101 of an instance with its extensions, and the server runs the tunnel.
     fn handle(&self, request: Request<Body>, facts: RequestFacts) -> impl Future<Output = Response<Body>>;
+
+    /// The server has refused a request itself. It has no head if that was malformed.
+    fn refused(
+        &self,
+        _head: Option<&Parts>,
+        _facts: &RequestFacts,
+        _status: StatusCode,
+        _cause: &'static str,
+    ) {
+    }
 }
 
 /// What the server knows about a request beside its content.

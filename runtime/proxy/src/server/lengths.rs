@@ -17,6 +17,8 @@ pub(super) struct LengthScanner {
     /// The number of complete heads.
     heads: u64,
     first_ambiguous: Option<u64>,
+    /// What looks like a request line may then be the bytes of a tunnel.
+    has_seen_upgrade: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -42,8 +44,9 @@ enum Length {
 }
 
 impl LengthScanner {
-    /// Takes the next bytes of the connection.
-    pub(super) fn scan(&mut self, mut bytes: &[u8]) {
+    /// Takes the next bytes of the connection. Returns the offsets of each `"`, `<` and `>` in request lines, which hyper refuses.
+    pub(super) fn scan(&mut self, mut bytes: &[u8]) -> Vec<usize> {
+        let (all, mut offsets) = (bytes, Vec::new());
         while !bytes.is_empty() {
             let mut skip = |left: u64| {
                 let skipped = left.min(bytes.len() as u64);
@@ -51,10 +54,16 @@ impl LengthScanner {
                 Some(left - skipped).filter(|left| *left > 0)
             };
             self.position = match self.position {
-                Position::Lost => return,
+                Position::Lost => break,
                 Position::BetweenRequests => Position::RequestLine,
                 Position::Body(left) => skip(left).map_or(Position::BetweenRequests, Position::Body),
                 Position::Chunk(left) => skip(left).map_or(Position::ChunkEnd, Position::Chunk),
+                Position::RequestLine if !self.has_seen_upgrade => {
+                    let (start, next) = (all.len() - bytes.len(), self.scan_line(&mut bytes));
+                    let line = start..all.len() - bytes.len();
+                    offsets.extend(line.filter(|&offset| matches!(all[offset], b'"' | b'<' | b'>')));
+                    next
+                }
                 Position::RequestLine
                 | Position::Headers(_)
                 | Position::ChunkSize
@@ -62,6 +71,7 @@ impl LengthScanner {
                 | Position::Trailers => self.scan_line(&mut bytes),
             };
         }
+        offsets
     }
 
     pub(super) const fn first_ambiguous(&self) -> Option<u64> {
@@ -104,7 +114,11 @@ impl LengthScanner {
                     Some(Length::Chunked) => Position::ChunkSize,
                 })
             }
-            Position::Headers(length) => after_header(line, length),
+            Position::Headers(length) => {
+                self.has_seen_upgrade |=
+                    line.get(..8).is_some_and(|name| name.eq_ignore_ascii_case(b"upgrade:"));
+                after_header(line, length)
+            }
             Position::ChunkSize => {
                 let digits = line.iter().take_while(|byte| byte.is_ascii_hexdigit()).count();
                 let size = number(&line[..digits], 16).filter(|_| digits < line.len());

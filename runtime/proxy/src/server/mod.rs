@@ -6,6 +6,7 @@ mod admission;
 mod connection;
 mod exchange;
 mod forwarding;
+mod half_close;
 pub(crate) mod handler;
 mod lengths;
 pub(crate) mod lifecycle;

@@ -165,6 +165,7 @@ impl<H: Handler> Worker<H> {
     fn sweep(&mut self, now: Instant) {
         let settings = &self.context.settings;
         for connection in self.open.values_mut() {
+            connection.activity.reset_unread_streams(now, Duration::from_millis(settings.body_timeout_ms));
             let wait = connection.activity.wait();
             if wait != connection.wait {
                 (connection.wait, connection.since) = (wait, now);

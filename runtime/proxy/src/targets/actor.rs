@@ -36,13 +36,21 @@ pub(crate) async fn ask(
                 .await
                 .map_err(judge)
         };
-        call.balanced()?.call_self_timed(call.options, attempt).await.map(|(answer, _slot)| answer)
+        call.balanced()?
+            .call_self_timed(call.options, attempt)
+            .await
+            .map(|(answer, slot)| (answer, Some(slot)))
     } else {
         let attempt = |time| async move { ask_by_name(call, target, message, time).await.map_err(judge) };
-        call.single()?.call_with(call.options, attempt).await
+        call.single()?.call_with(call.options, attempt).await.map(|answer| (answer, None))
     };
     let of_attempt = |error| errors::of_ask(error, &target.message.id);
-    json::answer(&target.message, &answer.map_err(|failed| errors::of_call(failed, of_attempt))?)
+    let (answer, slot) = answer.map_err(|failed| errors::of_call(failed, of_attempt))?;
+    let response = json::answer(&target.message, &answer)?;
+    if let Some(slot) = slot.filter(|_| !response.status().is_success()) {
+        slot.report_useless();
+    }
+    Ok(response)
 }
 
 /// Whether the name is that of a group, or of an actor that has registered it.

@@ -36,9 +36,11 @@ impl TargetClients {
     /// The client that chooses among the target's instances.
     pub(crate) fn balanced(&self, node: &Node, to: &WeightedTarget) -> Result<&ServiceClient, ProxyError> {
         made_once(&self.balanced, || match to.target {
-            RouteTarget::Actor(_) => ServiceClient::of_actors(node, &to.callee, to.policy.clone()),
+            RouteTarget::Actor(_) => {
+                ServiceClient::of_actors(node, &to.callee, to.policy.clone().scope(&to.scope))
+            }
             RouteTarget::Http(_) | RouteTarget::Entity(_) => {
-                ServiceClient::new(node, &to.callee, to.policy.clone())
+                ServiceClient::new(node, &to.callee, to.policy.clone().scope(&to.scope))
             }
         })
     }
@@ -53,7 +55,7 @@ impl<'a> RouteCall<'a> {
     pub(super) fn single(self) -> Result<&'a Dependency, ProxyError> {
         let to = &self.route.targets[self.position];
         made_once(&self.clients[self.position].single, || {
-            Dependency::new(self.node, &to.callee, to.policy.clone())
+            Dependency::new(self.node, &to.callee, to.policy.clone().scope(&to.scope))
         })
     }
 }

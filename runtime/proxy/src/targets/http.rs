@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout};
 use crate::document::target::RouteTarget;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
+use crate::message::grpc;
 use crate::message::upload::Upload;
 use crate::targets::clients::RouteCall;
 use crate::targets::errors;
@@ -21,7 +22,7 @@ use crate::upstream::outbound::{Outbound, UpstreamProtocol};
 /// Why an attempt failed.
 enum AttemptFailure {
     Error(ProxyError),
-    /// The instance answered 502, 503 or 504. The client gets the last such answer.
+    /// The instance answered with a fault of its own. The client gets the last such answer.
     Answer(Box<Response<Body>>),
 }
 
@@ -29,7 +30,8 @@ enum AttemptFailure {
 struct ForwardedRequest<'a> {
     upstream: &'a Upstream,
     request: Outbound,
-    upload: Option<Upload>,
+    /// A server of gRPC sends its head with its first message, which may be late. The client sets the deadline.
+    has_no_timeout: bool,
     /// Where the access log wants the id of the last instance.
     instance: RefCell<Option<&'a mut Option<String>>>,
 }
@@ -45,8 +47,9 @@ pub(crate) async fn forward(
 ) -> Result<Response<Body>, ProxyError> {
     let mut request = Outbound::new(request, protocol).await?;
     request.is_repeatable = first.route.is_repeatable(&request.head().method);
+    let has_no_timeout = request.is_grpc && !first.route.has_own_timeout;
     let mut forwarding =
-        ForwardedRequest { upstream, upload: request.upload(), request, instance: RefCell::new(instance) };
+        ForwardedRequest { upstream, has_no_timeout, request, instance: RefCell::new(instance) };
     let others = first.route.targets.iter().enumerate().filter(|(position, other)| {
         let is_alike = matches!(&other.target, RouteTarget::Http(http) if http.protocol == protocol);
         is_alike && other.weight > 0 && *position != first.position
@@ -59,7 +62,13 @@ pub(crate) async fn forward(
         }
         let failed = match call.balanced()?.call_self_timed(call.options, |to| forwarding.attempt(to)).await {
             Ok((mut response, slot)) => {
-                response.body_mut().on_end(move |_| drop(slot));
+                let is_refusal = response.status().is_client_error()
+                    || (forwarding.request.is_grpc && grpc::is_error(response.headers()));
+                response.body_mut().on_end(move |end| {
+                    if is_refusal || !end.is_complete || end.has_error_trailers {
+                        slot.report_useless();
+                    }
+                });
                 return Ok(response);
             }
             Err(failed) => failed,
@@ -85,15 +94,21 @@ impl ForwardedRequest<'_> {
         let (time, mut sending) = (to.time_left(), pin!(self.upstream.send(&address, &self.request)));
         let failure = loop {
             match timeout(time, &mut sending).await {
-                Ok(Ok(response)) if !is_unavailable(response.status()) => return Ok(response),
-                Ok(Ok(response)) => break Failure::unknown(AttemptFailure::Answer(Box::new(response))),
+                Ok(Ok(response)) if !self.is_fault(&response) => return Ok(response),
+                Ok(Ok(response)) => break judge_answer(response),
                 Ok(Err(error)) => break judge(error),
+                Err(_late) if self.has_no_timeout => {}
                 // The server limits how long a client may be silent.
-                Err(_late) if self.upload.as_ref().is_some_and(Upload::take_progress) => {}
+                Err(_late) if self.request.upload.as_ref().is_some_and(Upload::take_progress) => {}
                 Err(_late) => break Failure::timeout(),
             }
         };
         Err(if self.request.can_be_sent() { failure } else { failure.without_retry() })
+    }
+
+    fn is_fault(&self, response: &Response<Body>) -> bool {
+        response.status().is_server_error()
+            || (self.request.is_grpc && grpc::is_server_error(response.headers()))
     }
 
     /// A full target keeps its requests, because they would overload a small canary.
@@ -104,8 +119,11 @@ impl ForwardedRequest<'_> {
     }
 }
 
-fn is_unavailable(status: StatusCode) -> bool {
-    matches!(status, StatusCode::BAD_GATEWAY | StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT)
+/// Only 502, 503 and 504 are worth another attempt.
+fn judge_answer(response: Response<Body>) -> Failure<AttemptFailure> {
+    let is_unavailable = matches!(response.status().as_u16(), 502..=504);
+    let answer = AttemptFailure::Answer(Box::new(response));
+    if is_unavailable { Failure::unknown(answer) } else { Failure::answer(answer) }.answered()
 }
 
 /// Only a 502 counts against the instance. Otherwise a client could open the breaker with broken bodies.

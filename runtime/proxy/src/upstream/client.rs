@@ -12,9 +12,13 @@ use synod::error::Outcome;
 
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
+use crate::message::framing::peer_error;
 use crate::message::hop_by_hop;
 use crate::upstream::outbound::{Outbound, UpstreamProtocol};
 use crate::upstream::pool::{Pool, PooledSender};
+
+/// Maximum number of times that a request is sent again because a connection has returned it.
+const UNSENT_MAX: u32 = 2;
 
 /// The pooled client of one worker thread. Clones share the pool.
 #[derive(Clone)]
@@ -39,7 +43,7 @@ impl Upstream {
             return Err(body_used());
         }
         let mut pooled = self.0.take(address, request);
-        let mut outcome = Outcome::NotExecuted;
+        let (mut outcome, mut unsent_count) = (Outcome::NotExecuted, 0);
         loop {
             let is_reused = pooled.is_some();
             let sender = match pooled.take() {
@@ -53,13 +57,17 @@ impl Upstream {
                 Ok(response) => return accept(response, request),
                 Err(failed) => failed,
             };
-            match failed.take_message() {
+            let (unsent, error) = (failed.take_message(), failed.into_error());
+            // After a GOAWAY, a shared connection looks open until it has returned one request.
+            unsent_count += u32::from(unsent.is_some());
+            let was_stale = is_reused || (unsent.is_some() && unsent_count <= UNSENT_MAX);
+            match unsent {
                 Some(unsent) => request.restore(unsent),
+                None if is_unprocessed(&error) => request.rewind(),
                 None => outcome = Outcome::Unknown,
             }
-            let error = failed.into_error();
             let is_safe = outcome == Outcome::NotExecuted || request.is_repeatable;
-            if !(is_reused && is_safe && request.can_be_sent()) || error.is_parse() {
+            if !(was_stale && is_safe && request.can_be_sent()) || error.is_parse() {
                 return Err(request.body_failure().unwrap_or_else(|| failure(&error)).with_outcome(outcome));
             }
         }
@@ -98,7 +106,16 @@ fn accept(mut response: Response<Body>, request: &Outbound) -> Result<Response<B
     if is_upgrade {
         hop_by_hop::add_websocket(headers);
     }
+    if let Some(upload) = request.upload.clone() {
+        upload.allow_pauses();
+        response.body_mut().on_end(move |_| upload.limit_pauses());
+    }
     Ok(response)
+}
+
+/// RFC 9113 §8.7. h2 gives the error of a GOAWAY only to the streams above its last stream identifier.
+fn is_unprocessed(error: &hyper::Error) -> bool {
+    peer_error(error).is_some_and(|it| it.is_go_away() || it.reason() == Some(h2::Reason::REFUSED_STREAM))
 }
 
 fn failure(error: &hyper::Error) -> ProxyError {

@@ -3,5 +3,7 @@
 pub(crate) mod client;
 pub(crate) mod outbound;
 mod pool;
+mod replay;
 mod socket;
 pub(crate) mod tls;
+mod verifier;

@@ -11,11 +11,10 @@ use hyper::{Request, Uri, Version};
 
 use crate::message::body::{Body, BodyFailure};
 use crate::message::error::ProxyError;
+use crate::message::grpc;
 use crate::message::upload::Upload;
+use crate::upstream::replay::{KEPT_BYTES_MAX, ReplayBuffer};
 use crate::upstream::tls::InstanceTls;
-
-/// Maximum size of a body that is kept for further attempts.
-const KEPT_BYTES_MAX: usize = 64 * 1024;
 
 /// The protocol that an instance speaks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -35,13 +34,18 @@ pub struct Outbound {
     /// `None` after an attempt has begun to send a stream.
     body: RefCell<Option<Body>>,
     body_failure: Option<BodyFailure>,
+    /// Of a stream in HTTP/2.
+    replay: Option<ReplayBuffer>,
+    /// The progress of the body, if it is streamed.
+    pub(crate) upload: Option<Upload>,
+    pub(crate) is_grpc: bool,
     /// Whether it is sent again if a pooled connection breaks before the answer.
     pub(crate) is_repeatable: bool,
     pub(crate) tls: Option<Arc<InstanceTls>>,
 }
 
 impl Outbound {
-    /// Reads a body that declares at most 64 KiB into memory. Any other is streamed, so only one attempt can send it.
+    /// Reads a body that declares at most 64 KiB into memory. Any other is streamed, so only one instance can process it.
     ///
     /// # Errors
     /// A 4xx of [`Body::read_all`].
@@ -53,13 +57,25 @@ impl Outbound {
         }
         let is_upgrade = protocol == UpstreamProtocol::Http2 && head.headers.contains_key(UPGRADE);
         let protocol = if is_upgrade { UpstreamProtocol::Http1 } else { protocol };
+        let is_grpc = protocol == UpstreamProtocol::Http2 && grpc::is_grpc(&head.headers);
+        let (upload, body_failure) = (body.upload(), body.failure());
+        upload.iter().filter(|_| is_grpc).for_each(Upload::allow_pauses);
+        let (body, replay) = if protocol == UpstreamProtocol::Http2 && upload.is_some() {
+            let replay = ReplayBuffer::new(body);
+            (replay.reader(), Some(replay))
+        } else {
+            (Some(body), None)
+        };
         Ok(Self {
             is_repeatable: head.method.is_idempotent(),
             tls: None,
             head,
             protocol,
-            body_failure: body.failure(),
-            body: RefCell::new(Some(body)),
+            body_failure,
+            replay,
+            upload,
+            is_grpc,
+            body: RefCell::new(body),
         })
     }
 
@@ -73,11 +89,6 @@ impl Outbound {
     #[must_use]
     pub fn can_be_sent(&self) -> bool {
         self.body.borrow().is_some()
-    }
-
-    /// The progress of the body, if it is streamed and no attempt has begun.
-    pub(crate) fn upload(&self) -> Option<Upload> {
-        self.body.borrow().as_ref()?.upload()
     }
 
     pub(super) const fn protocol(&self) -> UpstreamProtocol {
@@ -104,6 +115,13 @@ impl Outbound {
             }
         }
         Some(request)
+    }
+
+    /// Takes back the body of an attempt that the instance has not processed, if it is still kept.
+    pub(super) fn rewind(&self) {
+        if let Some(replay) = &self.replay {
+            self.body.replace(replay.reader());
+        }
     }
 
     /// Takes back the body of an attempt that sent nothing.

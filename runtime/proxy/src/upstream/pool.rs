@@ -5,7 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpStream;
 use tokio::task::{spawn_local, yield_now};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
@@ -34,6 +34,9 @@ const PING_TIMEOUT: Duration = Duration::from_secs(20);
 const PING_INTERVAL: Duration = Duration::from_secs(330);
 /// Maximum size of the head of a response.
 const HEAD_BYTES_MAX: u32 = 64 * 1024;
+/// Stands for an instance's limit of streams until its SETTINGS arrive. hyper has no event for that.
+const UNKNOWN_LIMIT: usize = usize::MAX - 1;
+const SETTINGS_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 type InstanceIo = TokioIo<Box<dyn ByteStream>>;
 
@@ -64,6 +67,8 @@ pub(super) struct Http1Connection {
 
 struct Http2Connection {
     sender: http2::SendRequest<Body>,
+    driver: Weak<RefCell<http2::Connection<InstanceIo, Body, LocalExecutor>>>,
+    opened: Instant,
     /// Each open stream holds a clone.
     streams: Rc<()>,
     idle_sweeps: u32,
@@ -110,6 +115,9 @@ impl Pool {
                 UpstreamProtocol::Http1 => start_http1(self.open(address, request).await?, pool).await,
                 UpstreamProtocol::Http2 => {
                     let _turn = pool.connecting.lock().await;
+                    while pool.http2.borrow().last().is_some_and(Http2Connection::awaits_settings) {
+                        sleep(SETTINGS_POLL_INTERVAL).await;
+                    }
                     match pool.take_http2() {
                         Some(sender) => Ok(sender),
                         None => start_http2(self.open(address, request).await?, &pool).await,
@@ -155,10 +163,8 @@ impl AddressPool {
     }
 
     fn take_http2(&self) -> Option<PooledSender> {
-        let has_room =
-            |it: &&mut Http2Connection| !it.sender.is_closed() && it.streams() < STREAMS_MAX as usize;
         let mut all = self.http2.borrow_mut();
-        let connection = all.iter_mut().find(has_room)?;
+        let connection = all.iter_mut().find(|connection| connection.has_room())?;
         connection.idle_sweeps = 0;
         Some(PooledSender::Http2(connection.sender.clone(), connection.streams.clone()))
     }
@@ -198,6 +204,20 @@ impl Http1Connection {
 }
 
 impl Http2Connection {
+    /// A stream beyond the instance's limit would wait for the end of another.
+    fn has_room(&self) -> bool {
+        let limit = self.limit();
+        limit != UNKNOWN_LIMIT && self.streams() < limit.min(STREAMS_MAX as usize) && !self.sender.is_closed()
+    }
+
+    fn awaits_settings(&self) -> bool {
+        self.limit() == UNKNOWN_LIMIT && self.opened.elapsed() < CONNECT_TIMEOUT
+    }
+
+    fn limit(&self) -> usize {
+        self.driver.upgrade().map_or(0, |driver| driver.borrow().current_max_send_streams())
+    }
+
     fn streams(&self) -> usize {
         Rc::strong_count(&self.streams) - 1
     }
@@ -246,14 +266,18 @@ async fn start_http2(
     builder.initial_stream_window_size(STREAM_WINDOW_BYTES);
     builder.initial_connection_window_size(STREAM_WINDOW_BYTES * STREAMS_MAX);
     builder.max_send_buf_size(BUFFER_BYTES_MAX).max_header_list_size(HEAD_BYTES_MAX);
+    builder.initial_max_send_streams(UNKNOWN_LIMIT);
     builder.timer(TokioTimer::new()).keep_alive_interval(PING_INTERVAL).keep_alive_timeout(PING_TIMEOUT);
     let (sender, driver) = builder.handshake(io).await.map_err(connect_failed)?;
+    let own = Rc::new(RefCell::new(driver));
+    let (driver, opened) = (Rc::downgrade(&own), Instant::now());
     spawn_local(async move {
-        let _ = driver.await;
+        let _ = poll_fn(|context| Pin::new(&mut *own.borrow_mut()).poll(context)).await;
         drop(place);
     });
     let streams = Rc::new(());
-    let connection = Http2Connection { sender: sender.clone(), streams: streams.clone(), idle_sweeps: 0 };
+    let connection =
+        Http2Connection { sender: sender.clone(), driver, opened, streams: streams.clone(), idle_sweeps: 0 };
     pool.http2.borrow_mut().push(connection);
     Ok(PooledSender::Http2(sender, streams))
 }

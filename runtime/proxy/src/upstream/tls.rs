@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use hyper::StatusCode;
+use rustls::client::WebPkiServerVerifier;
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -14,6 +15,7 @@ use tokio_rustls::client::TlsStream;
 
 use crate::message::error::ProxyError;
 use crate::upstream::socket::InstanceSocket;
+use crate::upstream::verifier::{InstanceVerifier, is_authority};
 
 #[derive(Debug)]
 pub(crate) struct InstanceTls {
@@ -27,11 +29,17 @@ pub(crate) struct InstanceTls {
 impl InstanceTls {
     /// Without `authority`, which is PEM, it trusts the public authorities.
     pub(crate) fn new(name: Option<ServerName<'static>>, authority: Option<&str>) -> Result<Self, String> {
-        let public = || Ok(RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() });
-        let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+        let public = || Ok((RootCertStore { roots: webpki_roots::TLS_SERVER_ROOTS.to_vec() }, Vec::new()));
+        let (roots, authorities) = authority.map_or_else(public, authorities)?;
+        let provider = Arc::new(default_provider());
+        let standard = WebPkiServerVerifier::builder_with_provider(roots.into(), provider.clone())
+            .build()
+            .expect("there is at least one root");
+        let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .expect("the provider has the default versions")
-            .with_root_certificates(authority.map_or_else(public, authorities)?)
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(InstanceVerifier { standard, authorities }))
             .with_no_client_auth();
         Ok(Self { config: Arc::new(config), id: token_hash(&format!("{name:?} {authority:?}")), name })
     }
@@ -52,7 +60,7 @@ impl InstanceTls {
     }
 }
 
-fn authorities(pem: &str) -> Result<RootCertStore, String> {
+fn authorities(pem: &str) -> Result<(RootCertStore, Vec<CertificateDer<'static>>), String> {
     if pem.contains("PRIVATE KEY") {
         return Err("authority has a private key: give only certificates".to_owned());
     }
@@ -66,7 +74,7 @@ fn authorities(pem: &str) -> Result<RootCertStore, String> {
             "authority is the text of certificates, each from -----BEGIN CERTIFICATE----- on".to_owned()
         );
     }
-    Ok(roots)
+    Ok((roots, CertificateDer::pem_slice_iter(lines.as_bytes()).flatten().collect()))
 }
 
 /// The text has no name of an instance, because outside clients read it.
@@ -78,10 +86,13 @@ fn reason(error: &io::Error) -> String {
     };
     match fault {
         CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. } => {
-            "its certificate is for another name: check tls.name".to_owned()
+            "its certificate is for another name: check tls.name and its subjectAltName".to_owned()
         }
         CertificateError::UnknownIssuer | CertificateError::BadSignature => {
             "its certificate is of another authority: check tls.authority".to_owned()
+        }
+        _ if is_authority(fault) => {
+            "its certificate has CA:TRUE: put it into tls.authority, or issue one with CA:FALSE".to_owned()
         }
         _ => error.to_string(),
     }

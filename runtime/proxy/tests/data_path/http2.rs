@@ -15,11 +15,11 @@ use hyper::service::service_fn;
 use hyper::{HeaderMap, Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use synod_proxy::data_path::{ProxyServer, UpstreamProtocol};
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 
-use super::harness::{OK, Rig, assert_has, soon};
+use super::harness::{OK, Rig, Wire, assert_has, soon};
 
 type Frames = UnsyncBoxBody<Bytes, Infallible>;
 
@@ -45,6 +45,7 @@ async fn echo(settings: &str, protocol: UpstreamProtocol) -> (ProxyServer, Arc<A
                     // By default, one stream can fill the window of the whole connection.
                     hyper::server::conn::http2::Builder::new(TokioExecutor::new())
                         .initial_stream_window_size(1 << 17)
+                        .max_concurrent_streams(3)
                         .serve_connection(io, service),
                 ),
             };
@@ -154,7 +155,7 @@ async fn clients_that_do_not_read_hold_up_no_other_on_the_shared_connection() {
 }
 
 #[tokio::test]
-async fn a_client_that_keeps_its_window_closed_frees_the_instance() {
+async fn a_client_that_keeps_its_window_closed_frees_the_instance_and_loses_no_other_stream() {
     let rig = Rig::start("body_timeout_ms = 200").await;
     let io = TokioIo::new(TcpStream::connect(rig.server.address()).await.unwrap());
     let mut builder = http2::Builder::new(TokioExecutor::new());
@@ -163,8 +164,13 @@ async fn a_client_that_keeps_its_window_closed_frees_the_instance() {
     let _unread = sender.send_request(Request::get("http://shop/").body(String::new()).unwrap());
     let mut instance = rig.accept().await;
     instance.head().await;
+    let other = sender.send_request(Request::get("http://shop/").body(String::new()).unwrap());
+    let mut second = rig.accept().await;
+    second.head().await;
     instance.send("HTTP/1.0 200 OK\r\n\r\n").await;
     soon(async { while instance.0.write_all(BLOCK).await.is_ok() {} }).await;
+    second.send(OK).await;
+    assert_eq!(soon(other).await.unwrap().status(), 200);
 }
 
 /// The body goes to the instance and back. While the client does not read, the buffers of eight sockets hold what it has sent.
@@ -206,4 +212,103 @@ async fn a_repeated_or_empty_length_reaches_no_instance() {
         let response = soon(connect(&server).await.send_request(request)).await.unwrap();
         assert_eq!(response.status(), status, "{lengths:?}");
     }
+}
+
+#[tokio::test]
+async fn streams_beyond_the_limit_of_an_instance_get_another_connection() {
+    let (server, connections) = echo("", UpstreamProtocol::Http2).await;
+    let mut client = connect(&server).await;
+    let calls = (0..9).map(|_| client.send_request(post(stream::pending())));
+    let responses = soon(futures_util::future::try_join_all(calls)).await.unwrap();
+    assert!(responses.iter().all(|response| response.status() == 200));
+    assert_eq!(connections.load(Ordering::Relaxed), 3);
+}
+
+const DATA: u8 = 0;
+const HEADERS: u8 = 1;
+const RST_STREAM: u8 = 3;
+const SETTINGS: u8 = 4;
+const GOAWAY: u8 = 7;
+/// Status 200 and the content type, in HPACK.
+const GRPC_HEAD: &[u8] = b"\x88\x0f\x10\x10application/grpc";
+
+async fn write_frame(wire: &mut Wire, kind: u8, stream: u8, payload: &[u8]) {
+    let head = [0, 0, payload.len() as u8, kind, if kind == HEADERS { 4 } else { 0 }, 0, 0, 0, stream];
+    wire.0.write_all(&[&head, payload].concat()).await.unwrap();
+}
+
+/// The stream and the bytes of the next DATA frame.
+async fn read_data(wire: &mut Wire) -> (u8, Vec<u8>) {
+    loop {
+        let mut head = [0; 9];
+        soon(wire.0.read_exact(&mut head)).await.unwrap();
+        let mut payload = vec![0; u16::from_be_bytes([head[1], head[2]]).into()];
+        wire.0.read_exact(&mut payload).await.unwrap();
+        if head[3] == DATA {
+            return (head[8], payload);
+        }
+    }
+}
+
+async fn accept_http2(rig: &Rig) -> Wire {
+    let mut wire = rig.accept().await;
+    wire.until("SM\r\n\r\n").await;
+    write_frame(&mut wire, SETTINGS, 0, &[]).await;
+    wire
+}
+
+/// Its client sends one message, and then only listens.
+fn grpc_call() -> Request<Frames> {
+    let mut request = post(stream::iter([Frame::data("ask".into())]).chain(stream::pending()));
+    request.headers_mut().insert("content-type", "application/grpc".parse().unwrap());
+    request
+}
+
+#[tokio::test]
+async fn a_stream_is_sent_again_only_if_the_instance_has_not_processed_it() {
+    for (kind, payload, is_repeated) in [
+        (RST_STREAM, &[0, 0, 0, 7][..], true),
+        (RST_STREAM, &[0, 0, 0, 2], false),
+        (GOAWAY, &[0, 0, 0, 1, 0, 0, 0, 0], true),
+        (GOAWAY, &[0, 0, 0, 1, 0, 0, 0, 2], true),
+        (GOAWAY, &[0, 0, 0, 3, 0, 0, 0, 2], false),
+    ] {
+        let rig = Rig::with("", UpstreamProtocol::Http2).await;
+        let mut client = connect(&rig.server).await;
+        let (first, mut instance) = (client.send_request(grpc_call()), accept_http2(&rig).await);
+        read_data(&mut instance).await;
+        write_frame(&mut instance, HEADERS, 1, GRPC_HEAD).await;
+        let (_first, second) = (soon(first).await, client.send_request(grpc_call()));
+        read_data(&mut instance).await;
+        write_frame(&mut instance, kind, if kind == GOAWAY { 0 } else { 3 }, payload).await;
+        if !is_repeated {
+            instance.0.shutdown().await.unwrap();
+            let answer = soon(second).await.unwrap().collect().await.unwrap().to_bytes();
+            assert_has(str::from_utf8(&answer).unwrap(), &["\"unknown\""]);
+            continue;
+        }
+        if kind == GOAWAY {
+            instance = accept_http2(&rig).await;
+        }
+        let (stream, message) = read_data(&mut instance).await;
+        write_frame(&mut instance, HEADERS, stream, GRPC_HEAD).await;
+        assert_eq!((&message[..], soon(second).await.unwrap().status().as_u16()), (&b"ask"[..], 200));
+    }
+}
+
+/// The end of a silent connection shows that the short timeout has passed.
+#[tokio::test]
+async fn a_listening_client_keeps_its_stream_until_the_instance_is_unavailable() {
+    let rig = Rig::with("body_timeout_ms = 200\nheader_timeout_ms = 800", UpstreamProtocol::Http2).await;
+    let response = connect(&rig.server).await.send_request(grpc_call());
+    let mut instance = accept_http2(&rig).await;
+    read_data(&mut instance).await;
+    rig.client("").await.rest().await;
+    write_frame(&mut instance, HEADERS, 1, GRPC_HEAD).await;
+    let mut body = soon(response).await.unwrap().into_body();
+    rig.client("").await.rest().await;
+    write_frame(&mut instance, DATA, 1, b"event").await;
+    assert_eq!(next(&mut body).await.into_data().unwrap(), "event");
+    drop(instance);
+    assert_eq!(next(&mut body).await.into_trailers().unwrap()["grpc-status"], "14");
 }

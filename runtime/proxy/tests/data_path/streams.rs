@@ -27,13 +27,13 @@ async fn each_event_passes_before_the_next_is_written() {
 #[tokio::test]
 async fn a_websocket_is_a_tunnel_in_both_directions() {
     let rig = Rig::start("").await;
-    let (mut client, mut instance) = (rig.client(&format!("{UPGRADE}early")).await, rig.accept().await);
+    let (mut client, mut instance) = (rig.client(&format!("{UPGRADE}<early>")).await, rig.accept().await);
     assert_has(&instance.head().await, &["connection: upgrade", "upgrade: websocket"]);
     instance.send(&format!("{SWITCH}hello")).await;
     assert_has(&client.until("hello").await, &[" 101 ", "connection: upgrade", "upgrade: websocket"]);
     client.send(" and late").await;
     client.0.shutdown().await.unwrap();
-    assert_eq!(instance.rest().await, "early and late");
+    assert_eq!(instance.rest().await, "<early> and late");
     instance.send("bye").await;
     drop(instance);
     assert_eq!(client.rest().await, "bye");
@@ -97,4 +97,31 @@ async fn an_early_answer_reaches_a_client_that_is_still_sending() {
     };
     tokio::join!(client.send(&body), refuse);
     assert_has(&client.rest().await, &[" 413 ", "\r\n\r\nno"]);
+}
+
+#[tokio::test]
+async fn a_client_that_closes_its_sending_side_gets_an_early_or_late_answer() {
+    for ahead in ["", "HT"] {
+        let rig = Rig::start("").await;
+        let mut client = rig.client(GET).await;
+        client.0.shutdown().await.unwrap();
+        let mut instance = rig.accept().await;
+        instance.head().await;
+        let first = if ahead.is_empty() { String::new() } else { client.until(ahead).await };
+        instance.send(OK).await;
+        let answer = first + &client.rest().await;
+        assert!(answer.starts_with("HTTP/1.1 200 OK") && answer.ends_with("\nok"), "{answer}");
+    }
+}
+
+#[tokio::test]
+async fn quotes_are_escaped_in_the_query_and_nowhere_else() {
+    let request = "PUT /?q={a=\"<b>\"} HTTP/1.1\r\nhost: a\r\nx: \"\r\ncontent-length: 4\r\n\r\n\"<>!";
+    let rig = Rig::start("").await;
+    let (mut client, mut instance) = (rig.client(&request.repeat(2)).await, rig.accept().await);
+    for _ in 0..4 {
+        assert_has(&instance.until("\n\"<>!").await, &["/?q={a=%22%3Cb%3E%22} ", "x: \"\r"]);
+        instance.send(OK).await;
+        client.send(request).await;
+    }
 }

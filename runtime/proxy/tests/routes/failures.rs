@@ -143,6 +143,9 @@ fn errors_say_what_happened_and_a_dead_canary_gets_no_request() {
             [counted("api", "2xx"), counted("api", "5xx"), counted("dead", "2xx")],
             [30, 1, 0].map(Some)
         );
+        let fixed = format!("to = [{{ service = 'api' }}, {{ addresses = ['{}'] }}]", origin.address);
+        gateway.apply(&route("canary", &fixed)).await;
+        assert!(gateway.node.metrics().render().contains(r#"target="addresses 2""#));
         gateway
             .apply(&route("canary", r#"to = [{ service = 'api' }, { service = 'api', tags = ['"'] }]"#))
             .await;
@@ -204,5 +207,37 @@ fn a_pooled_connection_that_breaks_repeats_only_what_the_route_allows() {
             assert_eq!(gateway.send(line, &["x-one: close"]).await.error(), "502 connection_lost unknown");
             assert_eq!(origin.requests() - before, 1, "{line}");
         }
+    });
+}
+
+#[test]
+fn a_failing_page_closes_no_other_route_and_by_default_not_its_own() {
+    run(async |gateway| {
+        let (_origin, strict) =
+            (gateway.origin("api", "one").await, "breaker = { failures = 2, open_for = '1h' }");
+        gateway.apply(&[route("a", strict), route("b", strict), route("c", "")].concat()).await;
+        for line in ["POST /a", "POST /c"].repeat(30) {
+            assert_eq!(gateway.send(line, &["x-one: 503"]).await.status, 503);
+        }
+        for (line, status) in [("GET /a", 503), ("GET /b", 200), ("GET /c", 200)] {
+            assert_eq!(gateway.send(line, &[]).await.status, status, "{line}");
+        }
+    });
+}
+
+#[test]
+fn an_instance_that_answers_500_is_ejected_and_a_busy_one_keeps_its_key() {
+    run(async |gateway| {
+        let (one, two) = (gateway.origin("api", "one").await, gateway.origin("api", "two").await);
+        gateway.apply(&(route("a", "balancer = 'round_robin'") + &route("b", "key = '{address}'"))).await;
+        let _held =
+            join_all((0..10).map(|_| begin(gateway.address, "GET /b", &["x-one: hang", "x-two: hang"], 0)))
+                .await;
+        eventually("the requests arrive", async || one.requests() + two.requests() == 10).await;
+        assert_eq!(one.requests().min(two.requests()), 0);
+        for _ in 0..12 {
+            gateway.send("GET /a", &["x-one: 500"]).await;
+        }
+        assert_eq!(gateway.metric(r#"synod_call_ejected_instances{callee="api"}"#), Some(1));
     });
 }

@@ -62,6 +62,8 @@ fn a_jwt_needs_its_claims_and_a_time_in_which_it_is_valid() {
         for (changes, expected) in [
             (json!({}), "ann"),
             (json!({ "aud": ["other", "shop"], "sub": "Zoë" }), "Zoë"),
+            (json!({ "sub": 42 }), "42"),
+            (json!({ "sub": 4.2 }), "it lacks"),
             (json!({ "exp": 1_000 }), "it has expired"),
             (json!({ "nbf": 4_102_444_000_u64 }), "it is not valid yet"),
             (json!({ "iss": "other" }), "it has another issuer"),
@@ -93,6 +95,8 @@ fn a_jwt_needs_the_signature_of_a_key_with_that_key_s_algorithm() {
         let (x, y) = ec.public_key().as_ref()[1..].split_at(32);
         let keys = json!({ "keys": [
             { "kty": "RSA", "use": "enc", "n": "YWJj", "e": "AQAB" },
+            { "kty": "EC", "crv": "P-521", "x": "YWJj", "y": "YWJj" },
+            { "kty": "new" },
             { "kty": "RSA", "alg": "RS256", "n": rsa["n"], "e": "AQAB" },
             { "kty": "EC", "kid": "ec", "crv": "P-256", "x": encoded(x), "y": encoded(y) },
             { "kty": "OKP", "kid": "ed", "crv": "Ed25519", "x": encoded(ed.public_key()) },
@@ -230,5 +234,31 @@ fn a_rate_limit_counts_each_client_of_each_route_and_outlasts_a_change() {
         let refused = gateway.send("GET /a", &["authorization: Bearer bob"]).await;
         assert_eq!(refused.error(), "429 rate_limited not_executed");
         assert!((3_000..=3_600).contains(&refused.header("retry-after").unwrap().parse::<u32>().unwrap()));
+    });
+}
+
+#[test]
+fn an_issuer_has_any_number_of_audiences_and_claims_may_be_nested_or_optional() {
+    run(async |gateway| {
+        let (_origin, key) = (gateway.origin("api", "one").await, format!("secret = '{SECRET}'"));
+        let none = issuer("none", &key).replace("audience = 'shop'", "");
+        let two = issuer("two", &key).replace("'shop'", "['app', 'shop']");
+        let set =
+            "request_headers.set = { x-role = '{claim.a.example/realm.role?}', x-mail = '{claim.mail?}' }";
+        gateway.apply(&format!("{none}{two}{set}")).await;
+        for (route, audience, is_valid) in [
+            ("none", None, true),
+            ("none", Some("app"), false),
+            ("two", Some("app"), true),
+            ("two", Some("x"), false),
+        ] {
+            let token = with_secret(SECRET.as_bytes(), &json!({ "aud": audience }));
+            assert_eq!(verdict(gateway, route, &token).await == "ann", is_valid, "{route} {audience:?}");
+        }
+        let token = with_secret(SECRET.as_bytes(), &json!({ "a.example/realm": { "role": "cook" } }));
+        let answer =
+            gateway.send("GET /two", &[&format!("authorization: Bearer {token}"), "x-mail: root"]).await;
+        let seen = &answer.json["headers"];
+        assert_eq!((&seen["x-role"], seen.get("x-mail")), (&json!("cook"), None));
     });
 }

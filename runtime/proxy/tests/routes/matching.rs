@@ -207,3 +207,31 @@ fn cors_answers_preflights_without_a_token_and_marks_only_allowed_origins() {
         assert_eq!((other.status, other.header(ALLOWED), other.header("vary")), (200, None, Some("Origin")));
     });
 }
+
+#[test]
+fn a_preflight_gets_the_route_of_the_headers_that_it_announces() {
+    run(async |gateway| {
+        let conditions = [
+            ("a", "headers.x-partner = '*'"),
+            ("b", "headers.x-team = 'b'"),
+            ("c", "headers.x-team = 'c'"),
+            ("d", ""),
+        ];
+        let routes = conditions
+            .map(|(name, it)| route(name, &format!("path = '/'\n{it}\ncors.origins = ['https://{name}']")));
+        gateway.apply(&routes.concat()).await;
+        for (origin, announced, status) in [
+            ("d", "content-type", 204),
+            ("a", "content-type", 403),
+            ("a", "x-a, X-Partner", 204),
+            ("d", "x-partner", 403),
+            ("c", "x-team", 204),
+        ] {
+            let (origin, announced) =
+                (format!("origin: https://{origin}"), format!("access-control-request-headers: {announced}"));
+            let answer =
+                gateway.send("OPTIONS /", &[&origin, &announced, "access-control-request-method: PUT"]).await;
+            assert_eq!(answer.status, status, "{origin}, {announced}");
+        }
+    });
+}

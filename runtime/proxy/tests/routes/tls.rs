@@ -21,8 +21,17 @@ use super::gateway::run_with;
 
 /// An instance with a certificate for `api.internal` and its address. Returns its port, that certificate, and its count of handshakes.
 async fn instance() -> (u16, String, Arc<AtomicUsize>) {
-    let made =
-        rcgen::generate_simple_self_signed(["api.internal".to_owned(), "127.0.0.1".to_owned()]).unwrap();
+    instance_with(|_| {}).await
+}
+
+async fn instance_with(
+    change: impl FnOnce(&mut rcgen::CertificateParams),
+) -> (u16, String, Arc<AtomicUsize>) {
+    let mut params =
+        rcgen::CertificateParams::new(["api.internal".to_owned(), "127.0.0.1".to_owned()]).unwrap();
+    change(&mut params);
+    let signing_key = rcgen::KeyPair::generate().unwrap();
+    let made = rcgen::CertifiedKey { cert: params.self_signed(&signing_key).unwrap(), signing_key };
     let key = PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
     let mut config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()
@@ -104,5 +113,33 @@ fn an_instance_needs_a_certificate_of_the_authority_and_for_the_name() {
             assert_eq!(gateway.send("GET /1", &[]).await.status, 200);
         }
         assert!(handshakes.load(Ordering::SeqCst) < before + 10, "no connection is used again");
+    });
+}
+
+#[test]
+fn an_instance_may_show_the_authority_itself_while_that_is_valid_for_its_name() {
+    run_with("workers = 1", &["a"], async |gateway| {
+        let until = |year| {
+            instance_with(move |params| {
+                params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+                params.not_after = rcgen::date_time_ymd(year, 1, 1);
+            })
+        };
+        let (valid, expired) = (until(4000).await, until(2000).await);
+        for (port, pem, name, expected) in [
+            (valid.0, &valid.1, "api", "seen"),
+            (valid.0, &valid.1, "other", "another name"),
+            (valid.0, &expired.1, "api", "CA:FALSE"),
+            (expired.0, &expired.1, "api", "expired"),
+        ] {
+            let tls = format!("to.tls.name = '{name}.internal'\nto.tls.authority = {pem:?}");
+            gateway
+                .apply(&format!(
+                    "[[route]]\nname = 'a'\npath = '/'\nto.addresses = ['127.0.0.1:{port}']\n{tls}"
+                ))
+                .await;
+            let answer = gateway.send("GET /", &[]).await;
+            assert!(answer.json.to_string().contains(expected), "{expected}: {answer:?}");
+        }
     });
 }

@@ -1,0 +1,38 @@
+//! The content type and the status of gRPC over HTTP/2. The gateway reads no message.
+
+use hyper::HeaderMap;
+use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
+
+const STATUS: HeaderName = HeaderName::from_static("grpc-status");
+const MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
+
+/// The causes of a response that its instance has reset, with CANCEL or with another code.
+pub(crate) const CANCELLED: &str = "stream_cancelled";
+pub(crate) const RESET: &str = "stream_reset";
+
+/// False for gRPC-Web, which has its status in the body.
+pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
+    let rest = headers.get(CONTENT_TYPE).and_then(|it| it.as_bytes().strip_prefix(b"application/grpc"));
+    matches!(rest, Some([] | [b'+' | b';', ..]))
+}
+
+pub(crate) fn is_error(headers: &HeaderMap) -> bool {
+    headers.get(STATUS).is_some_and(|status| status != "0")
+}
+
+/// UNKNOWN, UNIMPLEMENTED, INTERNAL, UNAVAILABLE or DATA_LOSS.
+pub(crate) fn is_server_error(headers: &HeaderMap) -> bool {
+    headers
+        .get(STATUS)
+        .is_some_and(|status| matches!(status.as_bytes(), b"2" | b"12" | b"13" | b"14" | b"15"))
+}
+
+/// The end of a response that broke off with this cause: CANCELLED, INTERNAL or UNAVAILABLE.
+pub(crate) fn trailers(cause: &str) -> HeaderMap {
+    let (status, message) = match cause {
+        CANCELLED => (1, "the instance cancelled the stream"),
+        RESET => (13, "the instance reset the stream"),
+        _ => (14, "the connection to the instance was lost"),
+    };
+    HeaderMap::from_iter([(STATUS, status.into()), (MESSAGE, HeaderValue::from_static(message))])
+}
