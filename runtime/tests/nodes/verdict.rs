@@ -82,6 +82,7 @@ fn table_of_the_facts_of_a_copy() {
         (json!({ "own": "behind" }), "CopyBehind/c/c"),
         (json!({ "own": "leaderless" }), "CopyBehind/c/c"),
         (json!({ "own": "lost" }), "CopyLost!/c/c"),
+        (json!({ "own": "reverted" }), "CopyLost!/c/c"),
         (json!({ "own": "full" }), "DiskFull! CopyMissing!/c/c"),
         (json!({ "own": "of a later version" }), "CopyMissing!/c/c"),
         (json!({ "has_last_copy": true }), "/abc/ab"),

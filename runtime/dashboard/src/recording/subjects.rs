@@ -24,7 +24,6 @@ pub(crate) enum Subject {
     Pools,
     Settings,
     Actors,
-    Registry,
 }
 
 /// The counters of a node by subject and name.
@@ -95,8 +94,6 @@ const GAUGES: &[(Subject, &str, &str, (&str, &str))] = &[
     (Subject::Actors, "restarts", "synod_actor_restarts", ALL),
     (Subject::Actors, "dead_letters", "synod_dead_letters", ALL),
     (Subject::Actors, "waiting_messages", "synod_feed_messages", ALL),
-    (Subject::Registry, "instances", "synod_registry_instances", ALL),
-    (Subject::Registry, "critical", "synod_registry_instances", ("health", "critical")),
 ];
 const ALL: (&str, &str) = ("", "");
 
@@ -110,7 +107,7 @@ impl Subject {
         match self {
             Self::Proxy => Some("config/synod-proxy".to_owned()),
             Self::Entities => Some(format!("entities/{name}/")),
-            Self::Calls | Self::Registry => Some(format!("services/{name}")),
+            Self::Calls => Some(format!("services/{name}")),
             Self::Stores => Some(format!("stores/{name}/")),
             Self::Settings => Some(format!("config/{name}")),
             Self::App | Self::Data | Self::Caches | Self::Pools | Self::Actors => None,
@@ -139,7 +136,6 @@ impl Subject {
             Self::Caches => "cache",
             Self::Pools => "pool",
             Self::Settings => "document",
-            Self::Registry => "service",
             Self::App | Self::Data | Self::Actors => "",
         }
     }

@@ -48,6 +48,8 @@ pub(super) fn merge(facts: &ClusterFacts) -> Vec<MergedSet> {
             let of_node = nodes.get(&member.as_str()).copied().unwrap_or(Some(CopyCondition::Silent));
             let of_copy = match (reported.get(member).copied(), set.others.get(member).copied()) {
                 (None, None | Some(CopyState::Behind)) => None,
+                // A volume that returns after its replacement takes itself for set back.
+                (Some(CopyState::Reverted), told @ Some(CopyState::Lost)) => told,
                 (own, told) => own.max(told),
             };
             let of_copy = of_copy.map_or(CopyCondition::Absent, CopyCondition::Reported);

@@ -119,6 +119,7 @@ fn own_state(status: &Status) -> Option<CopyState> {
         // Only a leader could give it a vote.
         (false, None) => None,
         _ if !status.space => Some(CopyState::Full),
+        _ if status.flaws.get(&status.id) == Some(&Flaw::SetBack) => Some(CopyState::Reverted),
         (false, Some(_)) => Some(CopyState::Behind),
         (true, None) => Some(CopyState::Leaderless),
         (true, Some(_)) => Some(CopyState::Current),
