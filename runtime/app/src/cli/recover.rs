@@ -271,7 +271,7 @@ impl Plan<'_> {
             );
         }
         steps.push(format!(
-            "On each lost node, empty the data directory. In its file, remove [members] and [peers], and set join = \"{endpoint}\". Start it. \
+            "On each lost node, move the data directory aside and keep it: it may hold the last replicas of stores. In its file, remove [members] and [peers], and set join = \"{endpoint}\". Start it. \
              Nodes without a vote keep their directories."
         ));
         steps.push("Give each new voter its vote: synod member add NODE".to_owned());

@@ -87,7 +87,7 @@ async fn outdated(local: &LocalView) -> Option<String> {
     identity.is_later_than(status.last_index).then(|| {
         format!(
             "this node's first map is from before the recovery of cluster {identity}: \
-             move its groups and shards to other nodes, then empty its directory"
+             move its groups and shards to other nodes, then move its directory aside"
         )
     })
 }
