@@ -82,7 +82,9 @@ fn copy_set(local: &LocalStores, name: &str, entry: &StoreEntry) -> CopySet {
     // The saved ring may name a disk that has been replaced since.
     let best = if local.is_synced() { CopyState::Current } else { CopyState::Behind };
     set.own = own_copy(local, entry).map(|state| state.max(best));
-    set.has_last_copy = entry.status.as_ref().is_some_and(|it| it.has_last_copy || it.lacks_sources);
+    // A busy machine gives no status.
+    let may_have_one = set.own.is_some() && !entry.has_failed && entry.row.definition.level != Level::Quorum;
+    set.has_last_copy = entry.status.as_ref().map_or(may_have_one, |it| it.has_last_copy || it.lacks_sources);
     set.recovery_advice = Some(format!(
         "If the disks are lost for good, remove those nodes with `synod nodes remove`, and see `synod store status {name}`."
     ));

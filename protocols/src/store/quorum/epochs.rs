@@ -167,7 +167,8 @@ impl QuorumStore {
             is_older_copy: if is_set_aside { awaits_operator() } else { is_excluded },
             is_set_aside,
             has_caught_up: self.has_caught_up && self.is_holder,
-            has_last_copy: self.is_eventual() && (is_set_aside || (self.is_holder && !is_replicated)),
+            has_last_copy: self.is_eventual()
+                && (is_set_aside || self.has_returned() || (self.is_holder && !is_replicated)),
             unreachable: self.peers().into_iter().filter(|peer| self.is_down(*peer)).collect(),
             hints,
             hint_bytes,

@@ -6,6 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{NodeId, StoreId};
 
+/// The `since` of a member of the earlier ring that is never a source again, because its loss was accepted.
+const GIVEN_UP: u64 = u64::MAX;
+
 /// A node with one disk. The same node with another disk is another member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -66,15 +69,20 @@ impl Layout {
                 .holders
                 .iter()
                 .chain(sources)
-                .find(|it| (it.node, it.disk) == (member.node, member.disk));
+                .find(|it| (it.node, it.disk) == (member.node, member.disk) && it.since != GIVEN_UP);
             RingMember { since: known.map_or(epoch, |known| known.since), ..member }
         }));
         let leaving = self.holders.iter().filter(|holder| !gone.contains(&holder.node));
         let holders = by_node(members.iter().chain(leaving).cloned());
         let previous = self.previous.clone().unwrap_or_else(|| self.members.clone());
-        let next =
+        let mut next =
             Self { epoch, members, previous: Some(previous), holders, accepts_older_copies: false, ..*self };
         let loses_more = self.previous().iter().any(|it| self.has_records(it) && !next.has_records(it));
+        if self.accepts_loss && loses_more {
+            for lost in next.previous.iter_mut().flatten().filter(|it| !self.has_records(it)) {
+                lost.since = GIVEN_UP;
+            }
+        }
         Self { accepts_loss: self.accepts_loss && !loses_more, ..next }
     }
 

@@ -126,6 +126,12 @@ impl QuorumStore {
         self.meta.layout.holders().iter().find(|it| self.is_own(it)).map(|it| it.since)
     }
 
+    /// Whether this disk has been a holder, and the layout still names the one that took its place.
+    pub(super) fn has_returned(&self) -> bool {
+        let is_successor = |it: &RingMember| it.node == self.config.id && it.disk != self.config.disk;
+        !self.is_unused && !self.meta.has_handed_over && self.meta.layout.holders().iter().any(is_successor)
+    }
+
     /// Whether a source has reported and sent no horizon, as one of an earlier release does.
     fn has_source_without_horizon(&self) -> bool {
         let layout = &self.meta.layout;

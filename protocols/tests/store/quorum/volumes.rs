@@ -118,6 +118,33 @@ fn an_accepted_loss_does_not_cover_the_next_one() {
 }
 
 #[test]
+fn volumes_that_were_given_up_are_no_sources_after_a_further_loss() {
+    let mut cluster = Cluster::new(3, 3, quorum(3, 2, 2));
+    let given_up = [2, 3].map(|node| unmount(&mut cluster, node));
+    cluster.publish(cluster.layout.accept_loss());
+    cluster.add(1, "k", "v");
+    let last = unmount(&mut cluster, 1);
+    given_up.into_iter().for_each(|volume| mount(&mut cluster, volume));
+    assert!(cluster.status(2).lacks_sources && cluster.try_read(2, "k").is_err());
+    mount(&mut cluster, last);
+    cluster.publish(cluster.layout.accept_loss());
+    cluster.finish_move();
+    assert_eq!(cluster.read(2, "k"), ["v"]);
+}
+
+#[test]
+fn a_returned_volume_has_a_last_copy_before_the_layout_names_it() {
+    let mut cluster = Cluster::new(3, 3, eventual(3, 1, 1));
+    cluster.partition(&[3]);
+    cluster.add(3, "k", "only");
+    let (_, disk, records) = unmount(&mut cluster, 3);
+    (cluster.node(3).config.disk, cluster.node(3).disk) = (disk, records);
+    cluster.restart(3);
+    cluster.publish(cluster.layout.clone());
+    assert!(cluster.status(3).has_last_copy);
+}
+
+#[test]
 fn an_older_copy_that_starts_during_a_move_revives_no_key() {
     for replication in [quorum(3, 2, 2), eventual(3, 1, 1)] {
         let mut cluster = Cluster::new(4, 3, replication);
