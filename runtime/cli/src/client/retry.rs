@@ -98,7 +98,7 @@ impl Client {
                     endpoint: endpoint.clone(),
                     reason,
                     unknown: unknown && wrote,
-                    time_limit,
+                    time_limit: (!is_over).then_some(time_limit),
                 });
             }
             thread::sleep(pause);
@@ -118,7 +118,8 @@ pub(crate) struct CallError {
     endpoint: Endpoint,
     reason: String,
     unknown: bool,
-    time_limit: TimeLimit,
+    /// `None` if the call ended because the request may not be repeated.
+    time_limit: Option<TimeLimit>,
 }
 
 impl CallError {
@@ -131,7 +132,10 @@ impl CallError {
 impl fmt::Display for CallError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { endpoint, reason, unknown, time_limit } = self;
-        write!(f, "no answer within {:?}, the last attempt at {endpoint} said: {reason}", time_limit.0)?;
+        if let Some(TimeLimit(limit)) = time_limit {
+            write!(f, "no answer within {limit:?}, ")?;
+        }
+        write!(f, "the last attempt at {endpoint} said: {reason}")?;
         let effect = if *unknown { "; whether the write took effect is unknown" } else { "" };
         f.write_str(effect)
     }
