@@ -76,12 +76,11 @@ impl Authenticator {
     pub(crate) fn admit(&self, request: &ServiceRequest, open: &[String]) -> Result<(), Fault> {
         let caller = match &self.clients {
             None => Caller::Anybody,
-            Some(_)
-                if open.iter().any(|path| path == request.path()) || request.method() == Method::OPTIONS =>
-            {
-                return Ok(());
-            }
-            Some(clients) => Caller::Known(find(&clients.borrow(), request)?),
+            Some(_) if request.method() == Method::OPTIONS => return Ok(()),
+            Some(clients) => match find(&clients.borrow(), request) {
+                Err(_) if open.iter().any(|path| path == request.path()) => return Ok(()),
+                found => Caller::Known(found?),
+            },
         };
         request.extensions_mut().insert(caller);
         Ok(())

@@ -9,7 +9,7 @@ use actix_web::http::header::{ACCEPT, CONTENT_TYPE};
 use actix_web::web::Data;
 use actix_web::{HttpRequest, HttpResponse};
 use futures_util::future::join;
-use synod::node::{Node, Serving};
+use synod::node::{Node, Problem, Serving};
 use synod::services::kv::Consistency;
 
 use crate::auth::authenticator::Caller;
@@ -32,7 +32,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// `GET /readyz`: all services are ready. The node knows a leader and has applied what was committed when it first asked that one. What the node itself knows to
 /// be committed says little: one that was away for long has no more than it had, and a snapshot before it.
-pub(crate) async fn readyz(state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
+pub(crate) async fn readyz(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
     let deadline = Deadline::new(state.config.timeout);
     let status = deadline.wait(state.first.status()).await?.map_err(Fault::NotReady)?;
     if state.stopping.has_begun() {
@@ -46,14 +46,14 @@ pub(crate) async fn readyz(state: Data<GatewayState>) -> Result<HttpResponse, Fa
     {
         return Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })));
     }
-    check_services(&state).await?;
+    check_services(&request, &state).await?;
     // A voter that was removed while it was down never learns that from a leader.
     if (status.role == Role::Outsider || status.leader.is_none()) && !is_voter(&state, &status).await {
         if !is_ready_without_first_map(&state).await {
             reach_leader(&state, deadline).await?;
         }
         // A node with a new disk learns only from the leader what it has to hold.
-        check_services(&state).await?;
+        check_services(&request, &state).await?;
         return Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })));
     }
     if let Some(reason) = state.caught_up.missing(&status) {
@@ -68,18 +68,18 @@ pub(crate) async fn readyz(state: Data<GatewayState>) -> Result<HttpResponse, Fa
         let reason = |error| format!("it has not caught up with the leader: {error}");
         deadline.wait(read).await?.map_err(|error| Fault::NotReady(reason(error)))?;
         state.caught_up.know();
-        check_services(&state).await?;
+        check_services(&request, &state).await?;
     }
     Ok(HttpResponse::Ok().json(serde_json::json!({ "ready": true })))
 }
 
 /// `GET /servingz`: callers may come. Replicas need not have caught up, and some services need no first map.
-pub(crate) async fn servingz(state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
+pub(crate) async fn servingz(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
     if state.stopping.has_begun() {
         return Err(Fault::NotReady("the node shuts down".to_owned()));
     }
     let serving = match state.first.node() {
-        Some(node) => node.serving().await.map_err(|problem| Fault::NotReady(problem.text))?,
+        Some(node) => node.serving().await.map_err(|problem| not_ready(&request, problem))?,
         None => Serving::Neutral,
     };
     if serving == Serving::Neutral {
@@ -88,9 +88,17 @@ pub(crate) async fn servingz(state: Data<GatewayState>) -> Result<HttpResponse, 
     Ok(HttpResponse::Ok().json(serde_json::json!({ "serving": true })))
 }
 
-async fn check_services(state: &GatewayState) -> Result<(), Fault> {
+/// A probe needs no token, and a reason may name a document or a store.
+fn not_ready(request: &HttpRequest, mut problem: Problem) -> Fault {
+    if !Caller::of(request).is_ok_and(|caller| caller.may_see_all_names()) {
+        problem.redact();
+    }
+    Fault::NotReady(problem.text)
+}
+
+async fn check_services(request: &HttpRequest, state: &GatewayState) -> Result<(), Fault> {
     let Some(node) = state.first.node() else { return Ok(()) };
-    node.readiness().await.map_err(|problem| Fault::NotReady(problem.text))
+    node.readiness().await.map_err(|problem| not_ready(request, problem))
 }
 
 async fn reach_leader(state: &GatewayState, deadline: Deadline) -> Result<(), Fault> {
@@ -137,7 +145,7 @@ pub(crate) async fn status(request: HttpRequest, state: Data<GatewayState>) -> R
         }
         (report.problems, report.services) = join(node.problems(), node.statuses()).await;
         if !Caller::of(&request)?.may_see_all_names() {
-            report.problems.iter_mut().for_each(synod::node::Problem::redact);
+            report.problems.iter_mut().for_each(Problem::redact);
             redact_statuses(&mut report.services);
         }
     }

@@ -7,6 +7,8 @@ use actix_web::{HttpRequest, HttpResponse};
 use serde_json::json;
 use synod::services::entities::Entities;
 
+use crate::auth::authenticator::Caller;
+use crate::auth::clients::Need;
 use crate::fault::Fault;
 use crate::request::query::Query;
 use crate::state::gateway_state::GatewayState;
@@ -17,10 +19,21 @@ const DEFAULT: &str = "default";
 pub(crate) async fn list(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse, Fault> {
     let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
     let pools = deadline.wait(all(&state)).await??;
-    let kinds = |name| state.first.pools().map(|pools| pools.kinds(name)).unwrap_or_default();
+    let caller = Caller::of(&request)?;
+    let kinds = |name: &str| {
+        let mut kinds = state.first.pools().map(|pools| pools.kinds(name)).unwrap_or_default();
+        kinds.retain(|kind| may_see(&caller, kind));
+        kinds
+    };
     let pools: Vec<_> =
         pools.iter().map(|it| json!({ "name": it.name(), "kinds": kinds(it.name()) })).collect();
     Ok(HttpResponse::Ok().json(json!({ "pools": pools })))
+}
+
+fn may_see(caller: &Caller, kind: &str) -> bool {
+    let key = format!("entities/{kind}/");
+    let has = |need: Need<'_>| caller.check(None, need).is_ok();
+    has(Need::Administer) || has(Need::Read(&key)) || has(Need::Write(&key))
 }
 
 /// The pool of the parameter `pool`. Without one it is `default`, or the only pool.

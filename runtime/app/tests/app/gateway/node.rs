@@ -536,6 +536,45 @@ async fn a_certificate_is_a_problem_in_the_last_quarter_of_its_validity() {
 }
 
 #[actix_web::test]
+async fn probes_and_pools_give_names_only_to_clients_with_a_right_to_them() {
+    use futures_util::future::BoxFuture;
+    use synod::node::{Problem, Service};
+
+    struct LacksDocument;
+    impl Service for LacksDocument {
+        fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
+            Box::pin(async { Err(Problem::new("config", "cannot read wages")) })
+        }
+    }
+    let (directory, mut config) = (tempfile::tempdir().unwrap(), Config::loopback(0));
+    let clients = [("all", ""), ("other", "entities/cart/")].map(|(name, prefix)| {
+        let hash = synod_gateway::token_hash(name);
+        format!("[[client]]\nname = '{name}'\ntoken_sha256 = '{hash}'\nread = ['{prefix}']\n")
+    });
+    std::fs::write(config.tokens.insert(directory.path().join("tokens.toml")), clients.concat()).unwrap();
+    let served = Served::with(&directory.path().join("data"), &["only"], config).await;
+    served.node.add_service(Arc::new(LacksDocument));
+    let kinds = Kinds::default().with::<Count, Counts>("wages");
+    let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+    served.node.host_pool("one", ["only"], kinds, options).await.unwrap();
+    for (path, statuses) in
+        [("/readyz", [503, 503]), ("/servingz", [503, 503]), ("/shards/pools", [200, 401])]
+    {
+        eventually("a reader of all keys gets the name", async || {
+            let mut answer = served.send("GET", path, &[("Authorization", "Bearer all")], "").await;
+            answer.body_mut().read_to_string().unwrap().contains("wages")
+        })
+        .await;
+        for (token, status) in ["Bearer other", "Bearer unknown"].into_iter().zip(statuses) {
+            let mut answer = served.send("GET", path, &[("Authorization", token)], "").await;
+            let text = answer.body_mut().read_to_string().unwrap();
+            assert!(answer.status().as_u16() == status && !text.contains("wages"), "{path}, {token}: {text}");
+        }
+    }
+    served.stop().await;
+}
+
+#[actix_web::test]
 async fn a_condition_on_a_register_needs_the_right_to_read() {
     let (directory, mut config) = (tempfile::tempdir().unwrap(), Config::loopback(0));
     let client =
