@@ -37,6 +37,7 @@ def render(box: Sandbox) -> None:
         if "--write" in sys.argv:
             file.write_text(text)
         assert file.read_text() == text, f"{file.name} is not the chart's output: run this script with --write"
+        assert f"configMap: {{ name: {name} }}" not in text, "it would replace the settings of running pods of 0.2.0"
     for change, cause in [
         ("node.image=", "set node.image"),
         ("services.orders.replicas=2", "fewer than its 3 founders"),

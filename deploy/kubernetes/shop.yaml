@@ -46,7 +46,8 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: shop
+  # Pods from the manifests of 0.2.0 need their own map, without this suffix, until they are replaced.
+  name: shop-config
 data:
   gateway.toml: "proxy.listen = \"0.0.0.0:8000\"\n"
   orders.toml: "app.provider = \"service:provider\"\nregistry.tags = [\"stable\"]\n"
@@ -173,7 +174,7 @@ spec:
             - { name: own, mountPath: /etc/synod/own/tls.key, subPathExpr: $(SYNOD_NODE)-key.pem }
       volumes:
         - name: config
-          configMap: { name: shop }
+          configMap: { name: shop-config }
         - name: keys
           secret:
             secretName: shop-keys
@@ -293,7 +294,7 @@ spec:
             - { name: own, mountPath: /etc/synod/own/tls.key, subPathExpr: $(SYNOD_NODE)-key.pem }
       volumes:
         - name: config
-          configMap: { name: shop }
+          configMap: { name: shop-config }
         - name: keys
           secret:
             secretName: shop-keys
@@ -408,7 +409,7 @@ spec:
             - { name: own, mountPath: /etc/synod/own/tls.key, subPathExpr: $(SYNOD_NODE)-key.pem }
       volumes:
         - name: config
-          configMap: { name: shop }
+          configMap: { name: shop-config }
         - name: keys
           secret:
             secretName: shop-keys
@@ -521,7 +522,7 @@ spec:
             - { name: own, mountPath: /etc/synod/own/tls.key, subPathExpr: $(SYNOD_NODE)-key.pem }
       volumes:
         - name: config
-          configMap: { name: shop }
+          configMap: { name: shop-config }
         - name: keys
           secret:
             secretName: shop-keys
@@ -634,7 +635,7 @@ spec:
             - { name: own, mountPath: /etc/synod/own/tls.key, subPathExpr: $(SYNOD_NODE)-key.pem }
       volumes:
         - name: config
-          configMap: { name: shop }
+          configMap: { name: shop-config }
         - name: keys
           secret:
             secretName: shop-keys

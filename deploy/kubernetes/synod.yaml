@@ -19,7 +19,8 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: synod
+  # Pods from the manifests of 0.2.0 need their own map, without this suffix, until they are replaced.
+  name: synod-config
 data:
   synod.toml: ""
 ---
@@ -147,7 +148,7 @@ spec:
             - { name: own, mountPath: /etc/synod/own/tls.key, subPathExpr: $(SYNOD_NODE)-key.pem }
       volumes:
         - name: config
-          configMap: { name: synod }
+          configMap: { name: synod-config }
         - name: keys
           secret:
             secretName: synod-keys

@@ -4,7 +4,8 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $name }}
+  # Pods from the manifests of 0.2.0 need their own map, without this suffix, until they are replaced.
+  name: {{ $name }}-config
 data:
   {{- range $services }}
   {{ .name }}.toml: {{ quote .config }}
@@ -88,7 +89,7 @@ spec:
             {{- end }}
       volumes:
         - name: config
-          configMap: { name: {{ $name }} }
+          configMap: { name: {{ $name }}-config }
         - name: keys
           secret:
             secretName: {{ $name }}-keys

@@ -56,7 +56,7 @@ spec:
         - name: data
           persistentVolumeClaim: { claimName: data-{{ $pod }} }
         - name: config
-          configMap: { name: {{ $name }} }
+          configMap: { name: {{ $name }}-config }
         {{- include "synod.bucketVolume" $ | nindent 8 }}
 {{- end }}
 {{- end }}
