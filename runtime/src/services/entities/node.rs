@@ -126,7 +126,7 @@ impl Node {
         Projections::host(self, &kinds);
         resources.quarantine.watch_kinds(&kinds);
         let metrics = HostMetrics::new(self, &placements.pool, &kinds);
-        let workflows = WorkflowHost::new(system.clone(), kinds.clone(), &metrics.step_failures);
+        let workflows = WorkflowHost::new(self, kinds.clone(), &metrics.step_failures);
         let host = HostContext {
             system,
             kinds,

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use synod::error::Cause;
+use synod::node::ProblemKind;
 use synod::prelude::*;
 use synod::services::entities::{WorkflowHandle, WorkflowOptions, WorkflowStatus};
 
 use crate::entities::workflows::job::Action::{Ask, Call, Change, Join, Panic, Signal, Sleep};
 use crate::entities::workflows::job::{JobFollow, Mishap, results, seconds, step, with_jobs, with_options};
+use crate::entities::world::NAMES;
 
 async fn assert_pauses(workflow: &WorkflowHandle<JobFollow>) {
     let status = workflow.status(Duration::from_secs(5)).await;
@@ -36,6 +38,28 @@ fn each_step_is_retried_and_can_fail_for_good() {
             ["a=7"],
             "after 3 + 3 attempts"
         );
+    });
+}
+
+#[test]
+fn a_step_that_keeps_failing_is_a_problem_long_before_the_pause() {
+    with_jobs(async |site| {
+        let reported = async || {
+            let mut problems = Vec::new();
+            for name in NAMES {
+                problems.extend(site.world.node(name).problems().await);
+            }
+            problems.into_iter().find(|it| it.kind == ProblemKind::FailingSteps).map(|it| it.text)
+        };
+        site.set("pay", Some(Mishap::Fails));
+        let workflow = site.start("w", &[step("pay", Call)]).await;
+        seconds(20).await;
+        let text = reported().await.unwrap();
+        assert!(text.contains("pay") && text.contains("it is down"), "{text}");
+        site.set("pay", None);
+        seconds(75).await;
+        assert_eq!(reported().await, None);
+        assert_eq!(results(&workflow).await, ["pay=1"]);
     });
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-use crate::node::{Node, Problem, Service};
+use crate::node::{Node, Problem, ProblemKind, Service};
 use crate::services::entities::persistence::side_counts::SideCounts;
 use crate::services::entities::pool::PoolName;
 use crate::telemetry::{Gauge, GaugeFamily};
@@ -52,6 +52,7 @@ impl Service for WorkflowGauges {
             count => format!("{count} workflows are"),
         };
         let text = format!("{subject} paused: `synod workflows list --state paused` says why");
-        Box::pin(ready(vec![Problem::new("workflows", self.pool.label(&text))]))
+        let problem = Problem::new("workflows", self.pool.label(&text));
+        Box::pin(ready(vec![problem.of_kind(ProblemKind::FailingSteps)]))
     }
 }

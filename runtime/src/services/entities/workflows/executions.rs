@@ -8,11 +8,12 @@ use synod_protocols::vec_map::VecMap;
 use tokio::sync::oneshot;
 
 use crate::actor::ActorSystem;
+use crate::node::Node;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::workflows::execution::Execution;
 use crate::services::entities::workflows::history::WorkflowEnd;
 use crate::services::entities::workflows::name::WorkflowName;
-use crate::services::entities::workflows::resources::KindResources;
+use crate::services::entities::workflows::resources::{FailingSteps, KindResources};
 use crate::services::entities::workflows::wakers::ReadyWorkflows;
 use crate::telemetry::{Counter, CounterFamily};
 
@@ -26,12 +27,14 @@ pub(crate) struct WorkflowHost {
 }
 
 impl WorkflowHost {
-    pub(crate) fn new(system: ActorSystem, kinds: Kinds, failures: &CounterFamily) -> Arc<Self> {
+    pub(crate) fn new(node: &Node, kinds: Kinds, failures: &CounterFamily) -> Arc<Self> {
         let resources = |kind: &str| {
             let failures = failures.get_or_create_owned(&vec![("kind", kind.to_owned())]);
             (kind.to_owned(), KindResources::new(kinds.workflows(kind).options.calls_max, failures))
         };
-        let by_kind = kinds.names().map(resources).collect();
+        let all: Vec<_> = kinds.names().map(resources).collect();
+        node.add_service(Arc::new(FailingSteps(all.clone())));
+        let (system, by_kind) = (node.system().clone(), all.into_iter().collect());
         Arc::new(Self { system, kinds, by_kind, other_kinds: KindResources::new(0, Counter::default()) })
     }
 

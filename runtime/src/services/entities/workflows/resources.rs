@@ -2,14 +2,26 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
+use futures_util::future::{BoxFuture, ready};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
+use tokio::time::Instant;
 
+use crate::node::{Problem, ProblemKind, Service};
 use crate::services::entities::workflows::name::WorkflowName;
 use crate::telemetry::Counter;
 
 /// About how much memory the functions take that stay in memory while they wait.
 const CACHE_BYTES: usize = 16 << 20;
+/// A step is a problem from this failed attempt on. By default it comes after about five seconds.
+const REPORTED_ATTEMPT_MIN: u32 = 8;
+/// How long a failed attempt is a problem. By default the next one comes within a minute.
+const REPORTED_FOR: Duration = Duration::from_secs(70);
+
+/// Reports the kinds of one pool whose steps keep failing.
+pub(super) struct FailingSteps(pub(super) Vec<(String, Arc<KindResources>)>);
 
 pub(crate) struct KindResources {
     pub(super) calls: Arc<Semaphore>,
@@ -18,12 +30,28 @@ pub(crate) struct KindResources {
     failures: Counter,
     /// The second in which a failure was last logged.
     logged_at: AtomicU64,
+    /// The time, step and reason of the last failure that is a problem.
+    failing: Mutex<Option<(Instant, String, String)>>,
+}
+
+impl Service for FailingSteps {
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        Box::pin(ready(self.0.iter().filter_map(|(kind, resources)| resources.problem(kind)).collect()))
+    }
 }
 
 impl KindResources {
     pub(crate) fn new(calls_max: usize, failures: Counter) -> Arc<Self> {
         let [calls, cache] = [calls_max, CACHE_BYTES].map(|permits| Arc::new(Semaphore::new(permits)));
-        Arc::new(Self { calls, cache, failures, logged_at: u64::MAX.into() })
+        Arc::new(Self { calls, cache, failures, logged_at: u64::MAX.into(), failing: Mutex::default() })
+    }
+
+    fn problem(&self, kind: &str) -> Option<Problem> {
+        let (_, step, reason) = self.failing.lock().clone().filter(|(at, ..)| at.elapsed() < REPORTED_FOR)?;
+        let text = format!(
+            "the step {step:?} of the kind {kind} keeps failing with {reason:?}: check what it calls"
+        );
+        Some(Problem::new("workflows", text).of_kind(ProblemKind::FailingSteps))
     }
 
     /// Counts a failed attempt, and logs at most one a second.
@@ -35,6 +63,9 @@ impl KindResources {
         reason: &str,
         now_ms: u64,
     ) {
+        if attempt >= REPORTED_ATTEMPT_MIN {
+            *self.failing.lock() = Some((Instant::now(), step.to_owned(), format!("{reason:.200}")));
+        }
         let (total, second) = (self.failures.inc() + 1, now_ms / 1_000);
         if self.logged_at.swap(second, Ordering::Relaxed) != second {
             let (entity, id) = (name.entity(), name.id());
