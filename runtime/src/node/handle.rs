@@ -348,12 +348,23 @@ impl Node {
         }
     }
 
+    /// From now on the node's copies count in no verdict. For a process that closes its ports before [`Node::shutdown`].
+    #[doc(hidden)]
+    pub fn announce_shutdown(&self) {
+        self.inner.services.announce_shutdown();
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.inner.services.is_stopping()
+    }
+
     /// Ends the node in order: hands leadership over, lets actors and protocols finish, makes the log durable, gives the
     /// directory back, closes the links. Each phase takes at most `grace`. What is asked of the node meanwhile is refused.
     ///
     /// Before these phases, it waits for [`Service::stop_serving`] of every service.
     #[boxed]
     pub async fn shutdown(&self, grace: Duration) {
+        self.announce_shutdown();
         join_all(self.inner.services.all().iter().map(|service| service.stop_serving())).await;
         tracing::info!(node = %self.name(), "shutting down: handing over to other nodes");
         let services = self.inner.services.all();

@@ -129,6 +129,7 @@ pub(super) struct Services(Mutex<State>);
 #[derive(Default)]
 struct State {
     services: Vec<Arc<dyn Service>>,
+    is_stopping: bool,
     has_ended: bool,
     /// The result of the last call for problems, and when it ended.
     problems: Option<(Instant, Vec<Problem>)>,
@@ -231,6 +232,14 @@ impl Services {
         };
         // Of two services with one name, the first counts.
         join_all(self.all().into_iter().rev().map(report)).await.into_iter().flatten().collect()
+    }
+
+    pub(super) fn announce_shutdown(&self) {
+        self.0.lock().is_stopping = true;
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.0.lock().is_stopping
     }
 
     pub(super) fn end(&self) {

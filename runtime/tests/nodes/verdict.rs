@@ -16,7 +16,7 @@ use synod::services::verdict::Absence::{Permanent, Temporary};
 use synod::services::verdict::{ClusterFacts, Verdict};
 use synod::sim::{Boot, SimCluster, seeds};
 use synod::transport::PeerName;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::entities::ledger::{Ledger, Ledgers};
 
@@ -236,6 +236,24 @@ fn a_clock_that_ran_ahead_is_named_by_its_own_node_too() {
         cluster.drift("a", 0);
         until_it_says(node, "The clock of a is 3.0 s ahead of the others").await;
         assert!(metrics(node).await.contains("synod_clock_offset_seconds{member=\"a\"} "));
+    });
+}
+
+struct OpenRequest;
+
+impl Service for OpenRequest {
+    fn stop_serving(&self) -> BoxFuture<'_, ()> {
+        Box::pin(pending())
+    }
+}
+
+#[test]
+fn a_node_that_is_shutting_down_is_no_spare() {
+    run(&VOTERS, async |cluster, node| {
+        let stopping = cluster.node("c").await.0;
+        stopping.add_service(Arc::new(OpenRequest));
+        assert!(timeout(SECOND, stopping.shutdown(SECOND)).await.is_err());
+        assert!(node.verdict().await.may_stop(&["b"], Temporary).is_err());
     });
 }
 

@@ -91,6 +91,7 @@ fn run_logged(mut app: App, file: NodeFile, input: Input, log: &Log) -> Result<(
             }
         };
         let close = async {
+            node.announce_shutdown();
             listeners.stop().await;
             node.shutdown(GRACE).await;
         };

@@ -22,7 +22,7 @@ const TEXT_BYTES_MAX: usize = 1_000;
 /// Maximum number of replicated things of a node.
 const SETS_MAX: usize = 100_000;
 
-/// Asks for the [`NodeFacts`] in JSON. A node that has ended gives `None`.
+/// Asks for the [`NodeFacts`] in JSON. A node that is shutting down gives `None`.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "Option<String>")]
 #[wire(id = "synod.facts.Ask")]
@@ -55,8 +55,8 @@ impl Handler<AskFacts> for FactServer {
     fn handle(&mut self, AskFacts { limit_ms }: AskFacts, _: &mut Context<Self>) -> Self::Result {
         let (local, limit) = (self.0.clone(), Duration::from_millis(limit_ms.into()));
         Box::pin(async move {
-            let facts = collect(&Node::around(&local.system)?, &local, limit).await;
-            serde_json::to_string(&facts).ok()
+            let node = Node::around(&local.system).filter(|node| !node.is_stopping())?;
+            serde_json::to_string(&collect(&node, &local, limit).await).ok()
         })
     }
 }
