@@ -177,7 +177,7 @@ pub(crate) fn problems<'a>(
         texts.push(if status.is_set_aside {
             format!("{node} has keys of the store {name} from before it left the ring, and may have their only copies. To use them, although deleted keys may come back: `synod store accept-loss {name}`. To give them up, move its directory aside and start it empty")
         } else {
-            format!("{node} runs on an older copy of its directory, so the store {name} does not use its keys. Move the directory aside and start it empty. To use them, although deleted keys may come back: `synod store accept-loss {name}`")
+            format!("{node} runs on an older copy of its directory, so the store {name} does not use its keys. Wait until `synod nodes may-stop --for-good {node}` names no queue. Move the directory aside and start it empty. To use them, although deleted keys may come back: `synod store accept-loss {name}`")
         });
     }
     if statuses.any(|(_, status)| status.lacks_sources && !status.has_all_writes) {

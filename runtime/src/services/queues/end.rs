@@ -1,7 +1,7 @@
 //! This node's end of one queue, as its sender, its receiver and the messages that were handed out share it.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -62,6 +62,7 @@ pub(crate) struct QueueEnd {
     pub(super) turn: Semaphore,
     /// How many have asked for a confirmation: each has a number.
     askers: AtomicU64,
+    is_durable: AtomicBool,
     log: Log,
     /// How it was opened for sending, and the stream.
     pub(super) opened: Opening<(SenderOptions, StreamId), QueueError>,
@@ -88,6 +89,7 @@ impl QueueEnd {
             bytes: Semaphore::new(0),
             turn: Semaphore::new(1),
             askers: AtomicU64::new(0),
+            is_durable: AtomicBool::new(false),
             log,
             opened: Opening::default(),
             receiver: Mutex::default(),
@@ -111,6 +113,7 @@ impl QueueEnd {
             let end = end.upgrade().ok_or(CommandError::Stopped)?;
             match reply {
                 Reply::Producing { stream, unconfirmed, messages, bytes } => {
+                    end.is_durable.store(options.0.durable, Ordering::Relaxed);
                     end.messages.add_permits(messages);
                     end.bytes.add_permits(bytes);
                     end.meters.unconfirmed.inc_by(unconfirmed as i64);
@@ -128,6 +131,7 @@ impl QueueEnd {
     pub(crate) async fn resume(&self, options: ProducerOptions) -> Result<(), QueueError> {
         match self.command(Command::Resume(options)).await? {
             Reply::Producing { unconfirmed, .. } => {
+                self.is_durable.store(true, Ordering::Relaxed);
                 self.meters.unconfirmed.inc_by(unconfirmed as i64);
                 Ok(())
             }
@@ -136,6 +140,11 @@ impl QueueEnd {
             Reply::Refused(_) => Ok(()),
             reply => unreachable!("{reply:?} to who resumes"),
         }
+    }
+
+    /// Whether this node's disk has messages that no handler has confirmed.
+    pub(super) fn has_durable_backlog(&self) -> bool {
+        self.is_durable.load(Ordering::Relaxed) && self.meters.unconfirmed.get() > 0
     }
 
     /// Completes when a message is confirmed.

@@ -66,6 +66,17 @@ impl Queues {
 impl Service for Queues {}
 
 impl Node {
+    /// The durable queues with unconfirmed messages, as a sentence calls them. No other disk has those messages.
+    pub(crate) async fn queues_with_backlog(&self) -> Vec<String> {
+        let queues = self.service::<Queues>().expect("every node starts with this service");
+        let (openings, mut names) = (Vec::from_iter(queues.ends.lock().values().cloned()), Vec::new());
+        for opening in openings {
+            let end = opening.opened().await.filter(|end| end.has_durable_backlog());
+            names.extend(end.map(|end| format!("the queue {}", end.name)));
+        }
+        names
+    }
+
     /// Sends to a queue: what is accepted is delivered until a receiver's handler confirms it. A node sends to a queue with one set of options.
     /// Nodes that send to one queue know nothing of each other: each has an order of its own.
     ///

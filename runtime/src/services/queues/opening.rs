@@ -29,6 +29,11 @@ impl<T: Clone, E> Opening<T, E> {
         *open = opened.as_ref().ok().cloned();
         opened
     }
+
+    /// The value, if it is open. It waits while a caller opens it.
+    pub(super) async fn opened(&self) -> Option<T> {
+        self.0.lock().await.open.clone()
+    }
 }
 
 impl<T, E> Default for Opening<T, E> {

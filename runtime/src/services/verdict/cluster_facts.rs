@@ -49,6 +49,8 @@ pub(super) enum Contact {
 #[serde(default)]
 pub(super) struct NodeFacts {
     pub(super) sets: Vec<CopySet>,
+    /// The names of data that is not replicated, and that only this node's disk has.
+    pub(super) unreplicated: Vec<String>,
     pub(super) problems: Vec<Problem>,
     pub(super) unreachable: BTreeSet<String>,
     /// Its clock when it received the question, and when it answered.

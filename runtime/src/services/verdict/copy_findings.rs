@@ -92,8 +92,8 @@ fn describe(fault: CopyFault, sets: &[&MergedSet]) -> Finding {
         CopyFault::Reverted => {
             let nodes = members(sets, is_reverted);
             let what = format!("{has} a copy on {} that lacks writes which it acknowledged", listed(&nodes));
-            let advice =
-                "The disk was set back. Stop the node, move its directory aside, and start it empty.";
+            let advice = "The disk was set back. Wait until `synod nodes may-stop --for-good` names no queue. \
+                 Stop the node, move its directory aside, and start it empty.";
             Finding::new(ProblemKind::CopyLost, what, advice, nodes)
         }
         CopyFault::Missing => {

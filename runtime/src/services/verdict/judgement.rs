@@ -27,6 +27,8 @@ pub struct Verdict {
     pub(super) clock_offsets_ms: Vec<(String, i64)>,
     #[serde(skip)]
     contacts: VecMap<String, Contact>,
+    #[serde(skip)]
+    unreplicated: VecMap<String, Vec<String>>,
 }
 
 /// For how long nodes stop.
@@ -59,6 +61,11 @@ impl ClusterFacts {
             spare_shards: spare(|it| it.set.pool.is_some()),
             clock_offsets_ms: self.clock_offsets_ms().iter().map(|it| (it.0.to_owned(), it.1)).collect(),
             contacts: self.nodes.iter().map(|it| (it.name.clone(), contact(it))).collect(),
+            unreplicated: self
+                .nodes
+                .iter()
+                .map(|it| (it.name.clone(), it.facts.unreplicated.clone()))
+                .collect(),
             sets,
         }
     }
@@ -91,7 +98,8 @@ impl Verdict {
         reasons.extend(weak.values().map(|sets| too_few(sets)));
         for node in nodes.iter().filter(|_| is_final) {
             let held = self.sets.iter().filter(|it| it.last_copies.contains(*node));
-            let held: Vec<String> = held.map(|it| it.set.name.clone()).collect();
+            let unreplicated = self.unreplicated.lookup(*node).into_iter().flatten();
+            let held: Vec<String> = unreplicated.chain(held.map(|it| &it.set.name)).cloned().collect();
             if !held.is_empty() {
                 reasons.push(format!("{node} may hold the last copy of writes to {}", listed(&held)));
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use actix::{Actor, Context, Handler, Message, ResponseFuture};
-use futures_util::future::{join, join_all};
+use futures_util::future::{join_all, join3};
 use serde::{Deserialize, Serialize};
 use synod_macros::{Remote, Wire, interface};
 use tokio::time::timeout;
@@ -64,8 +64,11 @@ impl Handler<AskFacts> for FactServer {
 async fn collect(node: &Node, local: &LocalView, limit: Duration) -> NodeFacts {
     let (received_ms, services) = (wall_ms(node), node.services());
     let reports = join_all(services.iter().map(|service| timeout(limit, service.facts())));
-    let (reports, mut problems) = join(reports, node.problems_within(limit)).await;
-    let is_late = reports.iter().any(Result::is_err);
+    let queues = timeout(limit, node.queues_with_backlog());
+    let (reports, queues, mut problems) = join3(reports, queues, node.problems_within(limit)).await;
+    let is_late = reports.iter().any(Result::is_err) || queues.is_err();
+    let mut unreplicated = queues.unwrap_or_default();
+    unreplicated.truncate(PROBLEMS_MAX);
     let mut sets: Vec<_> = reports.into_iter().flatten().flatten().collect();
     if is_late || sets.len() > SETS_MAX {
         sets.truncate(SETS_MAX);
@@ -86,5 +89,5 @@ async fn collect(node: &Node, local: &LocalView, limit: Duration) -> NodeFacts {
     let suspects = local.unreachable().remove(node.name()).unwrap_or_default();
     let unlinked = suspects.iter().filter(|name| local.system.core.links.member(name.as_str()).is_none());
     let unreachable = unlinked.map(ToString::to_string).collect();
-    NodeFacts { sets, problems, unreachable, wall_ms: (received_ms, wall_ms(node)) }
+    NodeFacts { sets, unreplicated, problems, unreachable, wall_ms: (received_ms, wall_ms(node)) }
 }
