@@ -1,4 +1,4 @@
-//! An operator who trusts the verdict and readiness blindly, while clients use the maps, the entities and a store of each level.
+//! An operator who trusts the verdict and readiness blindly, while clients use every durable service and a store of each level.
 //!
 //! No acknowledged write is lost, a lasting fault is reported within 30 s, and a healthy cluster needs no operator.
 //! The operator of the runtime's own tests covers what no verdict allows: lost majorities, recoveries and restores.
@@ -9,38 +9,45 @@ mod fleet;
 #[path = "../../tests/entities/ledger.rs"]
 mod ledger;
 mod machine;
+mod services;
+
+use std::panic::catch_unwind;
 
 use synod::protocols::raft::Role;
-use synod::sim::for_each_seed;
+use synod::services::queues::{ReceiverOptions, SenderOptions};
+use synod::services::verdict::Absence;
+use synod::sim::seeds;
 use synod::storage::SimDisk;
 use tokio::time::sleep;
 
 use crate::operator::actions::{Action, operate};
 use crate::operator::clients::Kind;
 use crate::operator::fleet::{Fleet, Layout, Name, TIMEOUT};
-use crate::world::seconds;
+use crate::world::{THREE, seconds, until};
 
 #[test]
 fn no_seed_misleads_an_operator_who_trusts_the_verdict() {
-    for_each_seed(2..3, |seed| {
-        let layout = Layout::ALL[seed as usize % Layout::ALL.len()];
-        println!("seed {seed}: {layout:?}");
-        operate(seed, layout, |operator| {
-            Box::pin(async move {
-                let fleet = &operator.fleet;
-                for _ in 0..4 {
-                    operator
-                        .act(fleet.pick(Action::ALL), fleet.pick(fleet.layout.nodes.iter().copied()))
-                        .await;
-                    match fleet.pick(0..4) {
-                        0 => operator.check().await,
-                        1 => operator.repair().await,
-                        _ => {}
-                    }
-                }
-                operator.check().await;
-            })
-        });
+    let failed = Vec::from_iter(seeds(2..3).filter(|seed| catch_unwind(|| act_at_random(*seed)).is_err()));
+    assert!(failed.is_empty(), "the seeds {failed:?} failed: SYNOD_SEEDS={} repeats the first", failed[0]);
+}
+
+#[test]
+fn a_node_keeps_its_disk_until_its_queue_is_delivered() {
+    crate::world::run(1, &THREE, async |cluster| {
+        let (a, b) = (cluster.node("a").await, cluster.node("b").await);
+        let may_stop = async |absence| b.verdict().await.may_stop(&["a"], absence);
+        a.reliable_sender("notes", SenderOptions::jobs()).await.unwrap().send(1).await.unwrap();
+        until("a may go", async || may_stop(Absence::Permanent).await.is_ok()).await;
+        a.reliable_sender("mails", SenderOptions::jobs().durable()).await.unwrap().send(1).await.unwrap();
+        let refusal = Err(vec!["a may hold the last copy of writes to the queue mails".to_owned()]);
+        assert_eq!(may_stop(Absence::Permanent).await, refusal);
+        cluster.restart("a");
+        cluster.node("a").await;
+        until("a may restart", async || may_stop(Absence::Temporary).await.is_ok()).await;
+        assert_eq!(may_stop(Absence::Permanent).await, refusal);
+        let mut inbox = b.reliable_receiver::<u32>("mails", ReceiverOptions::one_at_a_time()).await.unwrap();
+        inbox.next().await.unwrap().confirm();
+        until("a may go again", async || may_stop(Absence::Permanent).await.is_ok()).await;
     });
 }
 
@@ -79,6 +86,25 @@ fn a_node_whose_disk_hangs_is_not_ready_and_hands_over() {
             assert!(operator.act(Action::HangDisk, name).await && !fleet.is_ready(name).await);
             fleet.until("it leads nothing", seconds(5), async || !leaders(fleet).await.contains(&name)).await;
             assert!(!operator.act(Action::Stop, if name == "a" { "b" } else { "a" }).await);
+        })
+    });
+}
+
+fn act_at_random(seed: u64) {
+    let layout = Layout::ALL[seed as usize % Layout::ALL.len()];
+    println!("seed {seed}: {layout:?}");
+    operate(seed, layout, |operator| {
+        Box::pin(async move {
+            let fleet = &operator.fleet;
+            for _ in 0..4 {
+                operator.act(fleet.pick(Action::ALL), fleet.pick(fleet.layout.nodes.iter().copied())).await;
+                match fleet.pick(0..4) {
+                    0 => operator.check().await,
+                    1 => operator.repair().await,
+                    _ => {}
+                }
+            }
+            operator.check().await;
         })
     });
 }

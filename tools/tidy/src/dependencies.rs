@@ -135,7 +135,7 @@ pub(crate) const CRATES: &[CrateRules] = &[
     },
     CrateRules {
         package: "synod-store",
-        layer: 6,
+        layer: 7,
         internal: &["synod", "synod-macros", "synod-gateway", "synod-app"],
         external: External::Except(OF_LOWER_LAYERS),
     },
@@ -147,25 +147,25 @@ pub(crate) const CRATES: &[CrateRules] = &[
     },
     CrateRules {
         package: "shop",
-        layer: 7,
+        layer: 8,
         internal: &["synod-app", "synod-proxy"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-cli-core",
-        layer: 7,
+        layer: 8,
         internal: &["synod", "synod-app"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-tools",
-        layer: 8,
+        layer: 9,
         internal: &["synod", "synod-gateway", "synod-app", "synod-cli-core", "synod-store", "synod-bft"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-cli",
-        layer: 9,
+        layer: 10,
         internal: &[
             "synod",
             "synod-gateway",
@@ -181,25 +181,25 @@ pub(crate) const CRATES: &[CrateRules] = &[
     },
     CrateRules {
         package: "synod-app-samples",
-        layer: 7,
+        layer: 8,
         internal: &["synod-app"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-samples",
-        layer: 7,
+        layer: 8,
         internal: &["synod", "synod-gateway", "synod-bft"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
         package: "synod-compatible",
-        layer: 9,
+        layer: 10,
         internal: &["synod"],
         external: External::Except(OF_LOWER_LAYERS),
     },
-    CrateRules { package: "synod-tests", layer: 9, internal: &[], external: External::Only(&[]) },
-    CrateRules { package: "synod-allocations", layer: 9, internal: &[], external: External::Only(&[]) },
-    CrateRules { package: "synod-compatible-app", layer: 9, internal: &[], external: External::Only(&[]) },
+    CrateRules { package: "synod-tests", layer: 10, internal: &[], external: External::Only(&[]) },
+    CrateRules { package: "synod-allocations", layer: 10, internal: &[], external: External::Only(&[]) },
+    CrateRules { package: "synod-compatible-app", layer: 10, internal: &[], external: External::Only(&[]) },
 ];
 
 /// Checks the manifest of every member.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::LocalBoxFuture;
+use futures_util::future::{LocalBoxFuture, join_all};
 use synod::address::node_id;
 use synod::node::ProblemKind;
 use synod::protocols::raft::{Duty, Role};
@@ -13,10 +13,12 @@ use synod::services::replicated::Change;
 use synod::services::verdict::{Absence, Finding};
 use synod::sim::simulate;
 use synod::storage::SimDisk;
+use synod_store::{Level, Stores};
 use tokio::time::sleep;
 
 use crate::operator::clients::{Clients, Kind};
 use crate::operator::fleet::{Fleet, GROUP, Layout, Name, TIMEOUT, within};
+use crate::operator::services::roster;
 use crate::world::{peer, seconds};
 
 /// The time within which a lasting fault has to be reported.
@@ -27,6 +29,8 @@ const LEAVE_TIMEOUT: Duration = seconds(2);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Action {
     Stop,
+    /// The node stays down until self-repair has done what it can. It may lose its disk too.
+    Abandon,
     HangDisk,
     FillDisk,
     WrongClock,
@@ -40,8 +44,9 @@ pub(super) enum Action {
 }
 
 impl Action {
-    pub(super) const ALL: [Self; 9] = [
+    pub(super) const ALL: [Self; 10] = [
         Self::Stop,
+        Self::Abandon,
         Self::HangDisk,
         Self::FillDisk,
         Self::WrongClock,
@@ -141,6 +146,10 @@ impl Operator {
                 self.stop(name).await;
                 lasts(ProblemKind::NodeDown);
             }
+            Action::Abandon => {
+                self.abandon(name).await;
+                lasts(ProblemKind::NodeDown);
+            }
             Action::HangDisk => {
                 machine.hang();
                 lasts(ProblemKind::DiskHung);
@@ -182,6 +191,25 @@ impl Operator {
             self.fleet.running()[name].node.shutdown(seconds(5)).await;
         }
         self.fleet.kill(name);
+    }
+
+    async fn abandon(&self, name: Name) {
+        let (fleet, held) = (&self.fleet, self.clients.weak_writes.write().await);
+        let loses_disk = fleet.pick([true, false]) && self.may_stop(name, Absence::Permanent).await.is_some();
+        fleet.kill(name);
+        if loses_disk {
+            *fleet.machines[name].disk.lock() = SimDisk::default();
+        }
+        drop(held);
+        let has_to_move = |it: &Finding| {
+            let moves = it.pool.is_some() || ["first map", GROUP].iter().any(|word| it.what.contains(word));
+            moves && it.kind == ProblemKind::CopyMissing && it.nodes.iter().any(|it| it == name)
+        };
+        let has_ended = async || {
+            let findings = fleet.verdict().await.findings;
+            findings.iter().any(|it| it.kind == ProblemKind::NoSpareHost) || !findings.iter().any(has_to_move)
+        };
+        fleet.until(&format!("self-repair replaces {name}, or lacks a spare"), TIMEOUT, has_ended).await;
     }
 
     async fn wipe(&self, name: Name) -> Option<()> {
@@ -266,13 +294,49 @@ impl Operator {
             self.replace(Kind::Group, name).await;
         } else if text.contains(&format!("{name} lost its disk and has no vote in the service")) {
             self.replace(Kind::Service, name).await;
+        } else if text.contains("Make a new key") && finding.nodes.iter().any(|it| it == name) {
+            println!("  {name} gets a new key");
+            *machine.key_number.lock() += 1;
+            self.fleet.kill(name);
+            self.fleet.start(name);
+        } else if text.contains("add it with `synod bft approve`") && finding.nodes[0] == name {
+            self.approve_keys().await;
+        } else if text.contains(&format!("{name} has keys of the store")) {
+            println!("  keeps the keys, because: {text}");
+            self.keep_keys(&text).await;
         } else if text.contains(&format!("{name} runs on an older copy"))
             || text.contains("start it empty") && finding.nodes == [name]
         {
             println!("  empties {name}, because: {text}");
-            let _held = self.clients.weak_writes.write().await;
+            self.empty(name, &text).await;
+        }
+    }
+
+    async fn empty(&self, name: Name, advice: &str) {
+        let _held = self.clients.weak_writes.write().await;
+        let names_no_queue = async || {
+            let answer = self.fleet.verdict().await.may_stop(&[name], Absence::Permanent);
+            !answer.is_err_and(|reasons| reasons.concat().contains("queue"))
+        };
+        if !advice.contains("names no queue") || within(LEAVE_TIMEOUT, names_no_queue).await {
             self.fleet.restart_on(name, SimDisk::default());
         }
+    }
+
+    /// Runs `synod bft approve` at all members.
+    async fn approve_keys(&self) {
+        let next = roster(self.fleet.layout.auditors, |name| *self.fleet.machines[name].key_number.lock());
+        let auditors = self.fleet.running().into_values().filter_map(|it| it.auditor);
+        join_all(auditors.map(async |it| it.approve(&next, seconds(3)).await)).await;
+    }
+
+    /// Of the two choices in the advice, takes the one that loses no write.
+    async fn keep_keys(&self, advice: &str) -> Option<()> {
+        let level = Level::ALL.into_iter().find(|it| advice.contains(&format!("accept-loss {it}`")))?;
+        let stores = Stores::of(&self.fleet.pick(self.fleet.running().into_values()).node).ok()?;
+        let accepted = stores.accept_loss(level.as_str()).await;
+        self.clients.forget_deletes(level);
+        accepted.ok().map(drop)
     }
 
     /// Does what `synod member replace` does.

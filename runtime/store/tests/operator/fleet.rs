@@ -13,20 +13,25 @@ use synod::protocols::prng::Prng;
 use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::kv::{Consistency, Kv, KvLimits};
 use synod::services::members::{Cluster, Entry};
+use synod::services::queues::ReliableSender;
 use synod::services::verdict::Verdict;
 use synod::sim::Simulation;
 use synod::storage::SimDisk;
+use synod_bft::{BftClient, Byzantine};
 use synod_store::{Level, StoreDefinition, Stores};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::operator::ledger::{Ledger, Ledgers};
 use crate::operator::machine::Machine;
+use crate::operator::services::{Audit, Bookings, Received, open_audit, open_queue};
 use crate::world::{FIVE, FOUR, THREE, peer, seconds};
 
 pub(super) type Name = &'static str;
 
 pub(super) const GROUP: &str = "orders";
 pub(super) const TIMEOUT: Duration = seconds(90);
+/// So short that self-repair often runs while the operator acts.
+const REPAIR_DELAY: Duration = seconds(8);
 const PORT: u16 = 7000;
 
 #[derive(Clone, Copy, Debug)]
@@ -38,20 +43,22 @@ pub(super) struct Layout {
     hosts: &'static [Name],
     /// Only the hosts run a named pool. Every node with data runs the pool `default`.
     pool: &'static str,
+    /// The members of the Byzantine group, which needs four.
+    pub(super) auditors: &'static [Name],
 }
 
 impl Layout {
     pub(super) const THREE: Self =
-        Self { nodes: &THREE, voters: &THREE, witnesses: &[], hosts: &THREE, pool: "default" };
+        Self { nodes: &THREE, voters: &THREE, witnesses: &[], hosts: &THREE, pool: "default", auditors: &[] };
     pub(super) const ONE_VOTER_AND_POOL: Self =
         Self { nodes: &FOUR, voters: &["a"], hosts: &["b", "c", "d"], pool: "stock", ..Self::THREE };
     pub(super) const ALL: [Self; 7] = [
         Self::THREE,
-        Self { nodes: &FOUR, ..Self::THREE },
+        Self { nodes: &FOUR, auditors: &FOUR, ..Self::THREE },
         Self { voters: &["a", "b"], witnesses: &["c"], hosts: &["a", "b"], ..Self::THREE },
-        Self::ONE_VOTER_AND_POOL,
-        Self { nodes: &FIVE, hosts: &["c", "d", "e"], pool: "stock", ..Self::THREE },
-        Self { nodes: &FIVE, voters: &FIVE, hosts: &FIVE, ..Self::THREE },
+        Self { auditors: &FOUR, ..Self::ONE_VOTER_AND_POOL },
+        Self { nodes: &FIVE, hosts: &["c", "d", "e"], pool: "stock", auditors: &FOUR, ..Self::THREE },
+        Self { nodes: &FIVE, voters: &FIVE, hosts: &FIVE, auditors: &FIVE, ..Self::THREE },
         Self { nodes: &["a"], voters: &["a"], hosts: &["a"], ..Self::THREE },
     ];
 
@@ -67,6 +74,10 @@ pub(super) struct Member {
     pub(super) cluster: Cluster,
     pub(super) groups: Groups,
     pub(super) service: Kv,
+    pub(super) queue: Rc<ReliableSender<u32>>,
+    pub(super) received: Received,
+    pub(super) auditor: Option<Byzantine<Audit>>,
+    pub(super) audit: Option<BftClient<Audit>>,
 }
 
 pub(super) struct Fleet {
@@ -74,6 +85,7 @@ pub(super) struct Fleet {
     pub(super) layout: Layout,
     pub(super) machines: BTreeMap<Name, Arc<Machine>>,
     started: Rc<RefCell<BTreeMap<Name, Result<Member, String>>>>,
+    received: Received,
     rng: RefCell<Prng>,
 }
 
@@ -82,7 +94,8 @@ impl Fleet {
     pub(super) async fn found(simulation: Simulation, layout: Layout) -> Self {
         let machines = layout.nodes.iter().map(|name| (*name, Arc::default())).collect();
         let rng = RefCell::new(Prng::fork(simulation.seed(), 8));
-        let fleet = Self { simulation, layout, machines, started: Rc::default(), rng };
+        let fleet =
+            Self { simulation, layout, machines, started: Rc::default(), received: Rc::default(), rng };
         layout.nodes.iter().for_each(|name| fleet.start(name));
         for name in layout.nodes {
             fleet.until(&format!("{name} is ready"), TIMEOUT, async || fleet.is_ready(name).await).await;
@@ -126,10 +139,11 @@ impl Fleet {
             Node::builder("sim", name).log(LogOptions::sim()).raft(raft).bind(([0, 0, 0, 0], PORT).into());
         let builder = builder.join(others.map(|other| self.simulation.endpoint(&peer(other), PORT)));
         let (layout, started, machine) = (self.layout, self.started.clone(), self.machines[name].clone());
+        let (key_number, received) = (*machine.key_number.lock(), self.received.clone());
         self.simulation.start(&peer(name), |env| {
             let builder = builder.env(machine.env(env));
             async move {
-                let member = Box::pin(program(builder, name, layout)).await;
+                let member = Box::pin(program(builder, name, layout, key_number, received)).await;
                 started.borrow_mut().insert(name, member.map_err(|error| error.to_string()));
             }
         });
@@ -192,23 +206,33 @@ pub(super) async fn within(limit: Duration, holds: impl AsyncFn() -> bool) -> bo
     true
 }
 
-async fn program(builder: NodeBuilder, name: Name, layout: Layout) -> Result<Member, Box<dyn Error>> {
-    let Layout { nodes, voters, witnesses, hosts, pool } = layout;
+async fn program(
+    builder: NodeBuilder,
+    name: Name,
+    layout: Layout,
+    key_number: u8,
+    received: Received,
+) -> Result<Member, Box<dyn Error>> {
+    let Layout { nodes, voters, witnesses, hosts, pool, auditors } = layout;
     let (node, mut entry) = (builder.start().await?, Entry::default());
     if voters.contains(&name) || witnesses.contains(&name) {
         entry.founders = layout.founders(voters);
     }
     let cluster = Cluster::enter(&node, entry).await?;
+    cluster.set_repair_delay(REPAIR_DELAY);
     cluster.entrust(&node.registers("default", voters).await?);
     let groups = Groups::start(&node, cluster.map().clone(), [], KvLimits::default());
     Stores::start(&node).await?;
     if hosts.contains(&name) || pool == "default" && !witnesses.contains(&name) {
         let options = EntityOptions { shards: 2, ..EntityOptions::default() };
-        node.host_pool(pool, hosts, Kinds::default().with::<Ledger, Ledgers>("ledger"), options).await?;
+        let kinds = Kinds::default().with::<Ledger, Ledgers>("ledger").entity::<Bookings>();
+        node.host_pool(pool, hosts, kinds, options).await?;
     } else {
         let _pools = node.reach_pools();
     }
     let others = nodes.iter().filter(|other| !hosts.contains(other) && !witnesses.contains(other));
     let service = node.kv_by("prices", &Group::of(hosts).witnesses(witnesses).others(others)).await?;
-    Ok(Member { node, cluster, groups, service })
+    let queue = Rc::new(open_queue(&node, received.clone()).await?);
+    let (auditor, audit) = open_audit(&node, auditors, key_number).await?;
+    Ok(Member { node, cluster, groups, service, queue, received, auditor, audit })
 }

@@ -22,6 +22,8 @@ pub(super) struct Machine {
     /// The node's own volume, while it runs without it.
     pub(super) unmounted: Mutex<Option<SimDisk>>,
     pub(super) clock_offset_seconds: Mutex<i64>,
+    /// How many new keys its Byzantine member has got.
+    pub(super) key_number: Mutex<u8>,
     /// `Some` while the disk hangs.
     held: Mutex<Option<HeldJobs>>,
 }
