@@ -125,7 +125,7 @@ fn five_nodes_lose_two_founders_and_no_write() {
         let client = scope.spawn(move || {
             let goes_on =
                 |_: &usize| stopped.recv_timeout(Duration::from_millis(50)) == Err(RecvTimeoutError::Timeout);
-            (0..).take_while(goes_on).inspect(|&number| until("a write", || site.write(number))).count()
+            (0..).take_while(goes_on).inspect(|&number| drop(until("a write", || site.write(number)))).count()
         });
         for (founder, process) in nodes.iter_mut().enumerate().take(2) {
             *process = None;

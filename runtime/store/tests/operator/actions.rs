@@ -333,7 +333,7 @@ impl Operator {
     /// Of the two choices in the advice, takes the one that loses no write.
     async fn keep_keys(&self, advice: &str) -> Option<()> {
         let level = Level::ALL.into_iter().find(|it| advice.contains(&format!("accept-loss {it}`")))?;
-        let stores = Stores::of(&self.fleet.pick(self.fleet.running().into_values()).node).ok()?;
+        let stores = Stores::of(&self.fleet.pick(self.fleet.running().into_values()).node)?;
         let accepted = stores.accept_loss(level.as_str()).await;
         self.clients.forget_deletes(level);
         accepted.ok().map(drop)
