@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use synod_app::discovery::config::{Document, DocumentStatus, ReaderState, ReaderStatus, WriteReceipt};
-use synod_proxy::reports::{RouteExplanation, RouteList, RouteSummary};
+use synod_proxy::reports::{RouteExplanation, RouteList, RouteSummary, WithRules};
 use synod_proxy::{ROUTES_DOCUMENT, RouteTable};
 use ureq::http::Method;
 
@@ -66,7 +66,7 @@ enum ProxyAction {
     ///
     /// Exits with 2 if no route matches.
     Explain {
-        /// A URL, or a path.
+        /// A URL, or a path. The default scheme is https.
         url: String,
         /// Method of the request.
         #[arg(long, short = 'X', default_value = "GET")]
@@ -104,16 +104,20 @@ impl ProxyCommand {
                 })
             }
             ProxyAction::Routes => {
-                let list: RouteList = read(&client()?.get(Path::new("/proxy/routes"))?)?;
+                let list: WithRules<RouteList> = read(&client()?.get(Path::new("/proxy/routes"))?)?;
                 show(form, &list, || table(&list))
             }
             ProxyAction::Explain { url, method, header } => {
                 let path =
                     Path::new("/proxy/explain").with("url", url).with("method", method.to_ascii_uppercase());
                 let path = header.iter().fold(path, |path, header| path.with("header", header));
-                let explanation: RouteExplanation = read(&client()?.get(path)?)?;
+                let explanation: WithRules<RouteExplanation> = read(&client()?.get(path)?)?;
                 show(form, &explanation, || explained(&explanation))?;
-                explanation.route.map(drop).ok_or_else(|| Failure::new("no route matches").with_code(2))
+                explanation
+                    .report
+                    .route
+                    .map(drop)
+                    .ok_or_else(|| Failure::new("no route matches").with_code(2))
             }
         }
     }
@@ -180,7 +184,7 @@ fn source(version: Option<u64>) -> String {
     version.map_or_else(|| "no stored version".to_owned(), |version| format!("version {version}"))
 }
 
-fn table(list: &RouteList) -> String {
+fn table(WithRules { report: list, rules, .. }: &WithRules<RouteList>) -> String {
     if list.routes.is_empty() {
         return format!("no routes ({}): store some with `synod proxy apply FILE`", source(list.version));
     }
@@ -200,7 +204,9 @@ fn table(list: &RouteList) -> String {
             shortened(&printable(&targets(route)), TARGETS_WIDTH_MAX),
         ]);
     }
-    format!("{}{}, {}", table.render(), routes(list.routes.len()), source(list.version))
+    let rules: String =
+        rules.iter().map(|(name, rule)| printable(&format!("{name} {rule}")) + "\n").collect();
+    format!("{}{rules}{}, {}", table.render(), routes(list.routes.len()), source(list.version))
 }
 
 fn targets(route: &RouteSummary) -> String {
@@ -211,8 +217,8 @@ fn targets(route: &RouteSummary) -> String {
     shares.join("; ")
 }
 
-fn explained(explanation: &RouteExplanation) -> String {
-    let RouteExplanation { node, version, path, skipped, route } = explanation;
+fn explained(explanation: &WithRules<RouteExplanation>) -> String {
+    let RouteExplanation { node, version, path, skipped, route } = &explanation.report;
     let mut lines = vec![format!("{path} at {node}, {}", source(*version))];
     lines.extend(skipped.iter().map(|(name, reason)| format!("not {name}: {reason}")));
     if let Some(route) = route {
@@ -226,6 +232,7 @@ fn explained(explanation: &RouteExplanation) -> String {
             .try_for_each(|limit| write!(line, "; {limit}"))
             .expect("a string takes any text");
         lines.push(line);
+        lines.extend(explanation.rules.iter().map(|(_, rule)| format!("  it {rule}")));
         for target in &route.targets {
             lines.push(format!("  {} % to {}", target.percent, target.target));
             lines.extend(target.details.iter().map(|detail| format!("    {detail}")));

@@ -1,6 +1,7 @@
 //! `synod service`: registers instances of services, and shows their health.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
@@ -14,6 +15,7 @@ use crate::failure::Failure;
 use crate::output::{Form, print, print_json};
 use crate::shards::columns;
 use crate::table::printable;
+use crate::text;
 
 /// Registers instances of services, and shows their health.
 ///
@@ -89,8 +91,9 @@ struct InstanceName {
 /// An instance without a check is always passing. One with checks is critical until all of them pass.
 #[derive(Args, Debug)]
 #[command(
-    group(ArgGroup::new("active").multiple(true).args(["http", "tcp"])),
-    group(ArgGroup::new("checks").multiple(true).args(["ttl", "http", "tcp"])),
+    group(ArgGroup::new("active").multiple(true).args(["http", "grpc", "tcp"])),
+    group(ArgGroup::new("with_tls").multiple(true).args(["http", "grpc"])),
+    group(ArgGroup::new("checks").multiple(true).args(["ttl", "http", "grpc", "tcp"])),
     after_help = "Example:\n  synod service register stock stock-1 10.0.0.7:8000 --http http://10.0.0.7:8000/health"
 )]
 struct InstanceOptions {
@@ -114,13 +117,25 @@ struct InstanceOptions {
     /// Check: the instance is critical after this many seconds without `synod service heartbeat`.
     #[arg(long, value_name = "SECONDS", value_parser = seconds)]
     ttl: Option<Duration>,
-    /// Check: a node sends GET to this URL, and expects 2xx. Needs the right to administer.
+    /// Check: a node sends GET to this HTTP or HTTPS URL, and expects 2xx. Needs the right to administer.
     #[arg(long, value_name = "URL")]
     http: Option<String>,
+    /// Check: a node asks gRPC's health service at this address, which may end with /SERVICE. Needs the right to administer.
+    #[arg(long, value_name = "HOST:PORT")]
+    grpc: Option<String>,
+    /// Check with TLS, and expect a certificate for this name. Default: the check's host.
+    #[arg(long, value_name = "NAME", requires = "with_tls")]
+    check_tls_name: Option<String>,
+    /// Check with TLS, and trust the certificates of this PEM file. Default: the public authorities.
+    #[arg(long, value_name = "FILE", requires = "with_tls")]
+    check_tls_authority: Option<PathBuf>,
+    /// Check with TLS, and accept any certificate.
+    #[arg(long, requires = "with_tls", conflicts_with = "check_tls_authority")]
+    check_tls_skip_verify: bool,
     /// Check: a node connects to this address. Needs the right to administer.
     #[arg(long, value_name = "HOST:PORT")]
     tcp: Option<String>,
-    /// Seconds between two runs of --http and --tcp. Default 10.
+    /// Seconds between two runs of --http, --grpc and --tcp. Default 10.
     #[arg(long, value_name = "SECONDS", value_parser = seconds, requires = "active")]
     interval: Option<Duration>,
     /// Remove the instance after a check was critical for this many seconds. Default: never.
@@ -155,7 +170,7 @@ impl ServiceCommand {
             }
             ServiceAction::Register(options) => registry.change(
                 &options.instance,
-                &put(options.instance.path(), options.body()),
+                &put(options.instance.path(), options.body()?),
                 "registered",
             ),
             ServiceAction::Deregister(instance) => {
@@ -185,20 +200,41 @@ impl InstanceName {
 }
 
 impl InstanceOptions {
-    fn body(&self) -> Value {
+    fn body(&self) -> Result<Value, Failure> {
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let (interval_ms, after_ms) = (self.interval.map(ms), self.deregister_after.map(ms));
         let active = |kind: &str, target: &String| json!({ kind: target, "interval_ms": interval_ms, "deregister_after_ms": after_ms });
+        let tls = self.tls()?;
+        // Nodes of earlier versions refuse the field, also with null.
+        let with_tls = |mut check: Value| {
+            if let Some(tls) = &tls {
+                check["tls"] = tls.clone();
+            }
+            check
+        };
         let checks = [
             self.ttl.map(|ttl| json!({ "ttl_ms": ms(ttl), "deregister_after_ms": after_ms })),
-            self.http.as_ref().map(|url| active("http", url)),
+            self.http.as_ref().map(|url| with_tls(active("http", url))),
+            self.grpc.as_ref().map(|target| with_tls(active("grpc", target))),
             self.tcp.as_ref().map(|address| active("tcp", address)),
         ];
-        json!({
+        Ok(json!({
             "address": self.address.0, "port": self.address.1, "tags": self.tag, "weight": self.weight, "zone": self.zone,
             "metadata": self.meta.iter().cloned().collect::<BTreeMap<_, _>>(),
             "checks": checks.into_iter().flatten().collect::<Vec<_>>(),
-        })
+        }))
+    }
+
+    fn tls(&self) -> Result<Option<Value>, Failure> {
+        let authority = match &self.check_tls_authority {
+            Some(file) => {
+                Some(text::decode(&text::read(file)?).map_err(|error| error.in_file(file))?.into_owned())
+            }
+            None => None,
+        };
+        let (name, skip_verify) = (&self.check_tls_name, self.check_tls_skip_verify);
+        let has_tls = name.is_some() || authority.is_some() || skip_verify;
+        Ok(has_tls.then(|| json!({ "name": name, "authority": authority, "skip_verify": skip_verify })))
     }
 }
 

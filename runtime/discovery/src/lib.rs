@@ -21,5 +21,9 @@ pub mod config;
 pub mod consul;
 #[cfg(feature = "dns")]
 pub mod dns;
+#[doc(hidden)]
+pub mod outbound;
 pub mod registry;
 pub mod routes;
+#[doc(hidden)]
+pub mod upgrade;

@@ -82,8 +82,11 @@ async fn start(node: Node, section: ProxySection) -> Result<(), Box<dyn Error>> 
     let metrics = ServerMetrics::register(node.metrics());
     let server = port.serve(settings, &metrics, handler)?;
     tracing::info!(address = %server.address(), "serving the API gateway");
-    if let Some(tls) = &server.tls {
-        tls.files.watch(node.metrics(), Some(&node));
+    if let Some(address) = server.plain_address {
+        tracing::info!(%address, "the API gateway also listens without TLS");
+    }
+    for files in server.tls.iter().flat_map(|tls| &tls.files) {
+        files.watch(node.metrics(), Some(&node));
     }
     node.add_service(Arc::new(Proxy { server, metrics }));
     Ok(())
@@ -101,10 +104,14 @@ impl Service for Proxy {
     }
 
     fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
+        let files = self.server.tls.iter().flat_map(|tls| &tls.files);
+        let serials: Vec<_> = files.map(|files| files.certificate().serial).collect();
         let status = json!({
             "address": self.address(),
+            "http_address": self.server.plain_address,
             "connections": self.metrics.connections.get(),
-            "certificate_serial": self.server.tls.as_ref().map(|tls| tls.files.certificate().serial),
+            "certificate_serial": serials.first(),
+            "certificate_serials": serials,
         });
         Box::pin(ready(Some(("proxy_port", status))))
     }

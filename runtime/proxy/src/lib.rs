@@ -23,6 +23,7 @@
 mod auth;
 mod document;
 mod feature;
+mod login;
 mod message;
 mod network;
 mod rate_limit;
@@ -40,7 +41,7 @@ pub use routing::service::set_default_routes;
 /// The answers of the operator's routes, for `synod proxy`.
 #[doc(hidden)]
 pub mod reports {
-    pub use crate::routing::reports::{RouteExplanation, RouteList, RouteSummary, TargetSummary};
+    pub use crate::routing::reports::{RouteExplanation, RouteList, RouteSummary, TargetSummary, WithRules};
 }
 
 /// The rate limit without a port, for simulations.

@@ -19,8 +19,10 @@ pub(crate) type SettingFault = (&'static str, String);
 #[serde(default, deny_unknown_fields)]
 pub struct ProxySettings {
     pub(crate) listen: Option<SocketAddr>,
+    pub(crate) listen_http: Option<SocketAddr>,
     pub(crate) certificate: Option<PathBuf>,
     pub(crate) key: Option<PathBuf>,
+    pub(crate) certificates: Vec<CertificateFiles>,
     pub(crate) tokens: Option<PathBuf>,
     workers: Option<u64>,
     pub(crate) connections_max: usize,
@@ -36,12 +38,21 @@ pub struct ProxySettings {
     pub(crate) allow_encoded_slashes: bool,
 }
 
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields, expecting = "a table with certificate and key")]
+pub(crate) struct CertificateFiles {
+    pub(crate) certificate: PathBuf,
+    pub(crate) key: PathBuf,
+}
+
 impl Default for ProxySettings {
     fn default() -> Self {
         Self {
             listen: None,
+            listen_http: None,
             certificate: None,
             key: None,
+            certificates: Vec::new(),
             tokens: None,
             workers: None,
             connections_max: 10_000,
@@ -67,7 +78,13 @@ impl ProxySettings {
             (None, Some(_)) => return Err(("proxy.key", "needs proxy.certificate".to_owned())),
             _ => {}
         }
+        let has_tls = self.certificate.is_some() || !self.certificates.is_empty();
+        if self.listen_http.is_some() && !(has_tls && self.listen.is_some()) {
+            let reason = "needs proxy.listen with a certificate: for HTTP alone, set only proxy.listen";
+            return Err(("proxy.listen_http", reason.to_owned()));
+        }
         let ranges = [
+            ("proxy.certificates", self.certificates.len() as u64, 0..=100),
             ("proxy.workers", self.workers.unwrap_or(1), 1..=1024),
             ("proxy.connections_max", self.connections_max as u64, 1..=10_000_000),
             ("proxy.max_header_bytes", self.max_header_bytes.into(), 1024..=65_536),
@@ -81,10 +98,6 @@ impl ProxySettings {
             Some((key, _, range)) => Err((key, format!("has to be {} to {}", range.start(), range.end()))),
             None => Ok(()),
         }
-    }
-
-    pub(crate) const fn is_tls(&self) -> bool {
-        self.certificate.is_some()
     }
 
     pub(crate) fn workers(&self) -> usize {

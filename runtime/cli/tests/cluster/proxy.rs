@@ -14,7 +14,7 @@ fn routes_are_checked_applied_explained_and_rolled_back() {
         format!(
             "[[route]]\r\nname = 'carts'\r\npath = '/carts/{{id}}'\r\nmethods = ['POST']\r\nto.service = 'carts'\r\n\
              [[route]]\r\nname = 'ops'\r\npath = '{path}'\r\nrewrite = '/{{x}}'\r\naccess_log = true\r\n\
-             to.addresses = ['{}']\r\n[defaults]\r\naccess_log = true\r\n",
+             to.addresses = ['{}']\r\n[defaults]\r\nmax_body_bytes = 9\r\naccess_log = true\r\n",
             cluster.address(1)
         )
     };
@@ -56,6 +56,8 @@ fn routes_are_checked_applied_explained_and_rolled_back() {
             true,
             "it gets the path \"/healthz\" next instance: 127.0.0.1:",
         ),
+        ("proxy routes", true, "carts takes a body of at most 9 bytes"),
+        ("proxy explain /v1/a", true, "it takes a body of at most 9 bytes"),
         ("proxy explain /v1/%zz", false, "without two hex digits"),
     ];
     cluster.check(0, &script);

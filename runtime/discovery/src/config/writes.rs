@@ -13,6 +13,7 @@ use crate::config::error::{DocumentError, one_line};
 use crate::config::reports::survey;
 use crate::config::rule::ReleaseRule;
 use crate::config::state::{DocumentState, DocumentVersion, VersionInfo};
+use crate::upgrade;
 
 /// Names of documents that synod's own features read.
 pub(super) const RESERVED_PREFIX: &str = "synod-";
@@ -89,6 +90,10 @@ impl ConfigCentre {
         options: WriteOptions,
     ) -> Result<WriteReceipt, DocumentError> {
         let WriteOptions { author, comment, if_version, rule } = options;
+        if name.starts_with("synod-") {
+            // The check of such a document may ask for it.
+            upgrade::learn(&self.cluster).await;
+        }
         self.check(name, &document, &comment)?;
         let rule = match rule {
             Some(rule) => Some(self.resolve(name, rule).await?),

@@ -185,6 +185,7 @@ const fn kind(kind: &CheckKind) -> &'static str {
     match kind {
         CheckKind::Ttl => "ttl",
         CheckKind::Http(_) => "http",
+        CheckKind::Grpc(_) => "grpc",
         CheckKind::Tcp(_) => "tcp",
         CheckKind::Actor(_) => "actor",
     }

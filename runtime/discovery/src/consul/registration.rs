@@ -4,20 +4,11 @@ use serde_json::Value;
 use synod_gateway::HttpResult;
 
 use crate::consul::fields::Fields;
-use crate::registry::{Check, Instance};
+use crate::registry::{Check, CheckKind, CheckTls, Instance};
 
 /// The fields that select a kind of check which the registry does not run.
-const OTHER_CHECKS: [&str; 9] = [
-    "Args",
-    "Script",
-    "ScriptArgs",
-    "DockerContainerID",
-    "GRPC",
-    "H2PING",
-    "UDP",
-    "OSService",
-    "AliasService",
-];
+const OTHER_CHECKS: [&str; 8] =
+    ["Args", "Script", "ScriptArgs", "DockerContainerID", "H2PING", "UDP", "OSService", "AliasService"];
 
 /// The instance that `body` describes.
 pub(super) fn instance(body: &[u8], default_address: Option<String>) -> HttpResult<Instance> {
@@ -58,22 +49,32 @@ fn check(mut fields: Fields) -> HttpResult<Check> {
         check.failures = fields.take("FailuresBeforeCritical")?.unwrap_or(1);
     }
     fields.expect("Method", "GET")?;
-    // The registry follows no redirect and refuses `https`, so two of these change nothing.
-    fields.finish(&["Notes", "FailuresBeforeWarning", "DisableRedirects", "TLSSkipVerify"])?;
+    let (name, skip_verify) = (fields.take("TLSServerName")?, fields.take("TLSSkipVerify")? == Some(true));
+    let is_grpc_with_tls =
+        fields.take("GRPCUseTLS")? == Some(true) && matches!(check.kind, CheckKind::Grpc(_));
+    check.tls =
+        (is_grpc_with_tls || check.is_https()).then_some(CheckTls { name, authority: None, skip_verify });
+    // The registry follows no redirect.
+    fields.finish(&["Notes", "FailuresBeforeWarning", "DisableRedirects"])?;
     Ok(check)
 }
 
 fn kind(fields: &mut Fields) -> HttpResult<Check> {
     for name in OTHER_CHECKS {
         if fields.take::<Value>(name)?.is_some_and(|value| value != Value::Array(Vec::new())) {
-            return Err(fields.refusal(name, "such checks are not supported, so use TTL, HTTP or TCP"));
+            return Err(fields.refusal(name, "such checks are not supported, so use TTL, HTTP, GRPC or TCP"));
         }
     }
     let (ttl, interval) = (fields.take_duration("TTL")?, fields.take_duration("Interval")?);
-    match (ttl, fields.take::<String>("HTTP")?, fields.take::<String>("TCP")?, interval) {
-        (Some(ttl), None, None, None) => Ok(Check::ttl(ttl)),
-        (None, Some(url), None, Some(interval)) => Ok(Check::http(url, interval)),
-        (None, None, Some(address), Some(interval)) => Ok(Check::tcp(address, interval)),
-        _ => Err(fields.refusal("TTL", "a check has either a TTL, or an Interval and one of HTTP and TCP")),
+    let mut target = |name| fields.take::<String>(name);
+    match (ttl, target("HTTP")?, target("GRPC")?, target("TCP")?, interval) {
+        (Some(ttl), None, None, None, None) => Ok(Check::ttl(ttl)),
+        (None, Some(url), None, None, Some(interval)) => Ok(Check::http(url, interval)),
+        (None, None, Some(target), None, Some(interval)) => Ok(Check::grpc(target, interval)),
+        (None, None, None, Some(address), Some(interval)) => Ok(Check::tcp(address, interval)),
+        _ => {
+            Err(fields
+                .refusal("TTL", "a check has either a TTL, or an Interval and one of HTTP, GRPC and TCP"))
+        }
     }
 }

@@ -48,6 +48,19 @@ pub struct Check {
     /// The health before the first result. Default: critical.
     #[serde(default = "default_initial")]
     pub initial: Health,
+    /// The TLS of a check by HTTPS or gRPC. Without it, HTTPS trusts the public authorities, and gRPC has no TLS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<CheckTls>,
+}
+
+/// Which certificate a check accepts. By default it is from a public authority, and for the host that the check calls.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+#[must_use]
+pub struct CheckTls {
+    pub(crate) name: Option<String>,
+    pub(crate) authority: Option<String>,
+    pub(crate) skip_verify: bool,
 }
 
 /// What a check does.
@@ -57,12 +70,14 @@ pub struct Check {
 pub enum CheckKind {
     /// The instance sends heartbeats.
     Ttl,
-    /// A node sends `GET` to this `http://` URL. 2xx passes, 429 is a warning, and anything else fails.
+    /// A node sends `GET` to this `http://` or `https://` URL. 2xx passes, 429 is a warning, and anything else fails.
     Http(String),
     /// A node connects to this `host:port`.
     Tcp(String),
     /// A node asks the actor with this name for its [`HealthCheck`](crate::registry::HealthCheck). An empty name means the instance's own actor.
     Actor(String),
+    /// A node calls `grpc.health.v1.Health/Check` at this `host:port` or `host:port/service`. Only `SERVING` passes.
+    Grpc(String),
 }
 
 /// The last written result of a check.
@@ -96,6 +111,23 @@ impl fmt::Display for Health {
     }
 }
 
+impl CheckTls {
+    /// Sets the name that the certificate needs.
+    pub fn name(self, name: impl Into<String>) -> Self {
+        Self { name: Some(name.into()), ..self }
+    }
+
+    /// Trusts only the certificates of this PEM text, which may be the instance's own.
+    pub fn authority(self, pem: impl Into<String>) -> Self {
+        Self { authority: Some(pem.into()), ..self }
+    }
+
+    /// Accepts any certificate, also an expired one.
+    pub fn skip_verify(self) -> Self {
+        Self { skip_verify: true, ..self }
+    }
+}
+
 impl Check {
     /// A check that is critical once no heartbeat has come for `ttl`.
     #[must_use]
@@ -116,6 +148,17 @@ impl Check {
     /// A check of [`CheckKind::Actor`].
     pub fn actor(name: impl Into<String>, interval: Duration) -> Self {
         Self::new(CheckKind::Actor(name.into()), interval)
+    }
+
+    /// A check of [`CheckKind::Grpc`].
+    pub fn grpc(target: impl Into<String>, interval: Duration) -> Self {
+        Self::new(CheckKind::Grpc(target.into()), interval)
+    }
+
+    /// Sets the TLS of a check by HTTPS or gRPC.
+    #[must_use]
+    pub fn tls(self, tls: CheckTls) -> Self {
+        Self { tls: Some(tls), ..self }
     }
 
     /// Sets the id.
@@ -154,6 +197,14 @@ impl Check {
         !matches!(self.kind, CheckKind::Ttl)
     }
 
+    pub(crate) fn is_https(&self) -> bool {
+        matches!(&self.kind, CheckKind::Http(url) if url.get(..6).is_some_and(|it| it.eq_ignore_ascii_case("https:")))
+    }
+
+    pub(super) fn is_https_or_grpc(&self) -> bool {
+        self.is_https() || matches!(self.kind, CheckKind::Grpc(_))
+    }
+
     const fn new(kind: CheckKind, interval: Duration) -> Self {
         Self {
             id: String::new(),
@@ -165,6 +216,7 @@ impl Check {
             failures: default_failures(),
             deregister_after: None,
             initial: default_initial(),
+            tls: None,
         }
     }
 }

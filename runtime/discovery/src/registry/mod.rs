@@ -8,6 +8,7 @@ mod check;
 mod error;
 mod flapping;
 mod grace;
+mod grpc_probe;
 mod handle;
 mod heartbeats;
 mod instance;
@@ -28,7 +29,7 @@ mod tracker;
 mod validation;
 
 pub use actor_check::{CheckHealth, HealthCheck};
-pub use check::{Check, CheckKind, CheckState, Health};
+pub use check::{Check, CheckKind, CheckState, CheckTls, Health};
 pub use error::RegistryError;
 pub use handle::Registry;
 pub use instance::Instance;

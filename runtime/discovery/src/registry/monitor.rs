@@ -187,7 +187,7 @@ impl Monitor {
 
     async fn run_check(&self, instance: Arc<RegisteredInstance>, position: usize) -> MonitorEvent {
         let _permit = self.runs.acquire().await;
-        let (health, output) = probes::run(&instance, &instance.checks[position]).await;
+        let (health, output) = probes::run(Some(&instance), &instance.checks[position]).await;
         self.local.metrics.runs(health).inc();
         MonitorEvent::Ran(position, health, output)
     }

@@ -1,35 +1,39 @@
-//! One run of an active check: an HTTP request, a TCP connection, or a question to an actor.
+//! One run of an active check: an HTTP request, a call of gRPC, a TCP connection, or a question to an actor.
 
-use std::error::Error;
-use std::future::{pending, poll_fn};
-use std::pin::Pin;
-
-use hyper::body::{Body, Incoming};
-use hyper::client::conn::http1;
-use hyper::header::{CONNECTION, HOST, USER_AGENT};
-use hyper::{Request, StatusCode};
-use hyper_util::rt::TokioIo;
+use hyper::StatusCode;
+use synod_macros::boxed;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::outbound::http::{OutboundError, TlsChoice, fetch};
 use crate::registry::actor_check::{CheckHealth, HealthCheck};
 use crate::registry::check::{Check, CheckKind, Health};
+use crate::registry::grpc_probe;
 use crate::registry::list::RegisteredInstance;
-use crate::registry::validation::{OUTPUT_BYTES, http_target, one_line};
+use crate::registry::validation::{OUTPUT_BYTES, one_line, tls_of};
 
-/// Maximum size of a response's head, and of one read.
-const BUFFER_BYTES: usize = 32 << 10;
+type ProbeResult = Result<(Health, String), OutboundError>;
 
-type ProbeResult = Result<(Health, String), Box<dyn Error + Send + Sync>>;
+impl Check {
+    /// Runs a check by HTTP, gRPC or TCP once, without a node.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn probe(&self) -> (Health, String) {
+        run(None, self).await
+    }
+}
 
 /// Runs an active check within its timeout, and returns the health and the output.
-pub(super) async fn run(instance: &RegisteredInstance, check: &Check) -> (Health, String) {
+pub(super) async fn run(instance: Option<&RegisteredInstance>, check: &Check) -> (Health, String) {
     let result = async {
         match &check.kind {
-            CheckKind::Http(url) => http(url).await,
+            CheckKind::Http(url) => http(url, tls_of(check)?).await,
+            CheckKind::Grpc(target) => grpc(target, tls_of(check)?).await,
             CheckKind::Tcp(address) => tcp(address).await,
-            CheckKind::Actor(name) => actor(instance, check, name).await,
-            CheckKind::Ttl => unreachable!("a tracker runs only active checks"),
+            CheckKind::Actor(name) => {
+                actor(instance.ok_or("only a node can ask an actor")?, check, name).await
+            }
+            CheckKind::Ttl => Err("a check with a time to live is not run".into()),
         }
     };
     let (health, output) = match timeout(check.timeout, result).await {
@@ -46,44 +50,20 @@ async fn tcp(address: &str) -> ProbeResult {
 }
 
 /// Follows no redirect, and reads the beginning of the body only after a status that does not pass.
-async fn http(url: &str) -> ProbeResult {
-    let (address, uri) = http_target(url)?;
-    let request = Request::get(uri.path_and_query().map_or_else(|| "/".to_owned(), ToString::to_string))
-        .header(HOST, uri.authority().map_or("", |authority| authority.as_str()))
-        .header(USER_AGENT, "synod-health-check")
-        .header(CONNECTION, "close")
-        .body(String::new())?;
-    let stream = TokioIo::new(TcpStream::connect(address).await?);
-    let (mut sender, connection) = http1::Builder::new().max_buf_size(BUFFER_BYTES).handshake(stream).await?;
-    let exchange = async {
-        let response = sender.send_request(request).await?;
-        let status = response.status();
-        if status.is_success() {
-            return Ok((Health::Passing, format!("HTTP {status}")));
-        }
-        let health = if status == StatusCode::TOO_MANY_REQUESTS { Health::Warning } else { Health::Critical };
-        Ok((health, format!("HTTP {status} {}", beginning(response.into_body()).await)))
+async fn http(url: &str, tls: TlsChoice) -> ProbeResult {
+    let bytes_max = |status: StatusCode| if status.is_success() { 0 } else { OUTPUT_BYTES };
+    let (status, body) = fetch(url, tls, "synod-health-check", bytes_max).await?;
+    let health = match status {
+        _ if status.is_success() => Health::Passing,
+        StatusCode::TOO_MANY_REQUESTS => Health::Warning,
+        _ => Health::Critical,
     };
-    // The exchange also learns of the connection's error.
-    let connection = async {
-        let _ended = connection.await;
-        pending().await
-    };
-    tokio::select! {
-        biased;
-        result = exchange => result,
-        never = connection => never,
-    }
+    Ok((health, format!("HTTP {status} {}", String::from_utf8_lossy(&body))))
 }
 
-async fn beginning(mut body: Incoming) -> String {
-    let mut bytes = Vec::new();
-    while bytes.len() < OUTPUT_BYTES
-        && let Some(Ok(frame)) = poll_fn(|context| Pin::new(&mut body).poll_frame(context)).await
-    {
-        bytes.extend(frame.data_ref().into_iter().flatten().take(OUTPUT_BYTES));
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+async fn grpc(target: &str, tls: TlsChoice) -> ProbeResult {
+    Box::pin(grpc_probe::check(target, tls)).await?;
+    Ok((Health::Passing, "gRPC SERVING".to_owned()))
 }
 
 /// Asks the instance's own actor, or the named one. That of a bound instance has to be on its member.

@@ -93,7 +93,9 @@ impl InstanceRow {
 
     fn state_after(before: Option<&Self>, check: &Check) -> CheckState {
         let mut known = before.into_iter().flat_map(|row| row.instance.checks.iter().zip(&row.states));
-        match known.find(|(known, _)| known.id == check.id && known.kind == check.kind) {
+        match known
+            .find(|(known, _)| known.id == check.id && known.kind == check.kind && known.tls == check.tls)
+        {
             Some((_, state)) => state.clone(),
             None => CheckState { health: check.initial, output: String::new(), heartbeats: 0 },
         }

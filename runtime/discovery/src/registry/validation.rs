@@ -5,10 +5,13 @@ use std::net::{IpAddr, Ipv6Addr};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use hyper::Uri;
+use rustls::pki_types::ServerName;
 
-use crate::registry::check::{Check, CheckKind};
+use crate::outbound::http::{TlsChoice, parse_url};
+use crate::outbound::tls::{client_config, unverified_config};
+use crate::registry::check::{Check, CheckKind, CheckTls};
 use crate::registry::error::RegistryError;
+use crate::registry::grpc_probe::split_target;
 use crate::registry::instance::{Binding, Instance};
 
 /// Maximum number of registered instances. Names of actors do not count.
@@ -89,21 +92,23 @@ pub(super) fn one_line(text: &str) -> String {
     within.map(|(_, c)| if c.is_control() { ' ' } else { c }).collect::<String>().trim().to_owned()
 }
 
-/// The `host:port` to which an HTTP check connects, and the parsed URL.
-pub(super) fn http_target(url: &str) -> Result<(String, Uri), String> {
-    let form = || "the URL is not of the form http://HOST[:PORT][/PATH]".to_owned();
-    let uri: Uri = url.parse().map_err(|_| form())?;
-    let authority = match (uri.scheme_str(), uri.authority()) {
-        (Some("http"), Some(authority)) => authority,
-        (Some("https"), _) => return Err("https is not supported: use an http:// URL, or a TCP check".into()),
-        _ => return Err(form()),
+/// The TLS with which a check connects.
+pub(super) fn tls_of(check: &Check) -> Result<TlsChoice, String> {
+    let CheckTls { name, authority, skip_verify } = match &check.tls {
+        Some(tls) if check.is_https_or_grpc() => tls.clone(),
+        Some(_) => return Err("tls applies only to an https:// URL and to gRPC".into()),
+        None if check.is_https() => CheckTls::default(),
+        None => return Ok(None),
     };
-    if authority.as_str().contains('@') {
-        return Err("the URL has a user or password, which every reader of the service would see".into());
+    if name.as_deref().is_some_and(|name| ServerName::try_from(name).is_err()) {
+        return Err("tls.name is no host name or IP address".into());
     }
-    let has_port = authority.as_str() != authority.host();
-    let address = if has_port { authority.to_string() } else { format!("{authority}:80") };
-    if is_socket_address(&address) { Ok((address, uri)) } else { Err(form()) }
+    let config = match (skip_verify, authority) {
+        (true, Some(_)) => return Err("tls has authority or skip_verify, not both".into()),
+        (true, None) => unverified_config()?,
+        (false, authority) => client_config(authority.as_deref())?,
+    };
+    Ok(Some((config, name)))
 }
 
 fn fields(instance: &Instance) -> Result<(), String> {
@@ -157,9 +162,20 @@ fn check(check: &Check, instance: &Instance) -> Result<(), String> {
     if let Some(time) = check.deregister_after {
         within("the time before deregistration", time, DEREGISTER_AFTER)?;
     }
+    tls_of(check)?;
     match &check.kind {
         CheckKind::Ttl => Ok(()),
-        CheckKind::Http(url) => text("the URL", url, VALUE_BYTES).and_then(|()| http_target(url).map(drop)),
+        CheckKind::Http(url) => {
+            text("the URL", url, VALUE_BYTES)?;
+            let is_valid = is_socket_address(&parse_url(url)?.0);
+            is_valid
+                .then_some(())
+                .ok_or_else(|| "the URL is not of the form http://HOST[:PORT][/PATH]".into())
+        }
+        CheckKind::Grpc(target) if is_socket_address(split_target(target).0) => {
+            text("the target", target, VALUE_BYTES)
+        }
+        CheckKind::Grpc(_) => Err("the target is not of the form HOST:PORT[/SERVICE]".into()),
         CheckKind::Tcp(address) if is_socket_address(address) => Ok(()),
         CheckKind::Tcp(_) => Err("the address is not of the form HOST:PORT".into()),
         CheckKind::Actor(name)

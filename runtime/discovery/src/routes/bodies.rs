@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use synod_gateway::{HttpError, HttpResult, RouteRequest};
 
-use crate::registry::{Check, CheckKind, Health, Instance};
+use crate::registry::{Check, CheckKind, CheckTls, Health, Instance};
 
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -25,7 +25,7 @@ pub(super) struct InstanceBody {
     checks: Vec<CheckBody>,
 }
 
-/// A check, with exactly one of `ttl_ms`, `http`, `tcp` and `actor`. Answers show checks in the same form.
+/// A check, with exactly one of `ttl_ms`, `http`, `grpc`, `tcp` and `actor`. Answers show checks in the same form.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields, expecting = "an object")]
 pub(super) struct CheckBody {
@@ -37,9 +37,13 @@ pub(super) struct CheckBody {
     #[serde(skip_serializing_if = "Option::is_none")]
     http: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    grpc: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     tcp: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     actor: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tls: Option<CheckTls>,
     #[serde(skip_serializing_if = "Option::is_none")]
     interval_ms: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -129,11 +133,13 @@ impl CheckBody {
             timeout_ms: Some(ms(check.timeout)),
             successes: Some(check.successes),
             failures: Some(check.failures),
+            tls: check.tls.clone(),
             ..common()
         };
         match &check.kind {
             CheckKind::Ttl => Self { ttl_ms: Some(ms(check.interval)), ..common() },
             CheckKind::Http(url) => Self { http: Some(url.clone()), ..active() },
+            CheckKind::Grpc(target) => Self { grpc: Some(target.clone()), ..active() },
             CheckKind::Tcp(address) => Self { tcp: Some(address.clone()), ..active() },
             CheckKind::Actor(name) => Self { actor: Some(name.clone()), ..active() },
         }
@@ -143,17 +149,18 @@ impl CheckBody {
         let interval = self.interval_ms.map_or(DEFAULT_INTERVAL, Duration::from_millis);
         let has_active_fields =
             self.interval_ms.or(self.timeout_ms).is_some() || self.successes.or(self.failures).is_some();
-        let mut check = match (self.ttl_ms, self.http, self.tcp, self.actor) {
-            (Some(_), None, None, None) if has_active_fields => {
+        let mut check = match (self.ttl_ms, self.http, self.tcp, self.actor, self.grpc) {
+            (Some(_), None, None, None, None) if has_active_fields => {
                 return Err("has ttl_ms, so it takes no interval_ms, timeout_ms, successes or failures");
             }
-            (Some(ttl_ms), None, None, None) => Check::ttl(Duration::from_millis(ttl_ms)),
-            (None, Some(url), None, None) => Check::http(url, interval),
-            (None, None, Some(address), None) => Check::tcp(address, interval),
-            (None, None, None, Some(name)) => Check::actor(name, interval),
-            _ => return Err("needs exactly one of ttl_ms, http, tcp and actor"),
+            (Some(ttl_ms), None, None, None, None) => Check::ttl(Duration::from_millis(ttl_ms)),
+            (None, Some(url), None, None, None) => Check::http(url, interval),
+            (None, None, Some(address), None, None) => Check::tcp(address, interval),
+            (None, None, None, Some(name), None) => Check::actor(name, interval),
+            (None, None, None, None, Some(target)) => Check::grpc(target, interval),
+            _ => return Err("needs exactly one of ttl_ms, http, grpc, tcp and actor"),
         };
-        (check.id, check.name) = (self.id, self.name);
+        (check.id, check.name, check.tls) = (self.id, self.name, self.tls);
         check.timeout = self.timeout_ms.map_or(check.timeout, Duration::from_millis);
         check.successes = self.successes.unwrap_or(check.successes);
         check.failures = self.failures.unwrap_or(check.failures);

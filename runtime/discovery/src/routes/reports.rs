@@ -127,7 +127,9 @@ fn reasons(instance: &RegisteredInstance) -> Vec<String> {
 fn check_reason((check, state): (&Check, &CheckState)) -> String {
     let detail = match (state.output.as_str(), &check.kind) {
         ("", CheckKind::Ttl) => "no heartbeat has said that it is passing",
-        ("", CheckKind::Http(_) | CheckKind::Tcp(_) | CheckKind::Actor(_)) => "it has not passed yet",
+        ("", CheckKind::Http(_) | CheckKind::Grpc(_) | CheckKind::Tcp(_) | CheckKind::Actor(_)) => {
+            "it has not passed yet"
+        }
         (output, _) => output,
     };
     format!("check {} is {}: {detail}", check.id, state.health)

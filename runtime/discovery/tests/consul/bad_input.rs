@@ -15,7 +15,7 @@ async fn a_bad_registration_names_its_field_and_changes_nothing() {
         (r#""Namespace": "team""#, "field Namespace: "),
         (r#""Weights": {"Passing": 65536}"#, "weight"),
         (r#""Check": {"Args": ["true"], "Interval": "1s"}"#, "Check.Args: such checks are not supported"),
-        (r#""Checks": [{"TTL": "1s"}, {"grpc": "a:1"}]"#, "Checks[1].GRPC: such checks are not supported"),
+        (r#""Checks": [{"TTL": "1s"}, {"udp": "a:1"}]"#, "Checks[1].UDP: such checks are not supported"),
         (r#""Check": {"TTL": "1s", "Interval": "1s"}"#, "either a TTL"),
         (r#""Check": {"Name": "no kind"}"#, "either a TTL"),
         (r#""Check": {"TTL": "1s", "Status": "fine"}"#, "field Check.Status: "),

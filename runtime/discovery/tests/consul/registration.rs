@@ -4,7 +4,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use serde_json::json;
-use synod_discovery::registry::{Check, Health, Instance};
+use synod_discovery::registry::{Check, CheckTls, Health, Instance};
 
 use super::served::{Served, each};
 
@@ -19,15 +19,20 @@ async fn fields_are_read_in_any_case_and_zero_values_are_not_set() {
         "checks": [
             { "ttl": "1h0m1.5s", "status": "warning", "deregister_critical_service_after": "90m", "Args": [] },
             { "CheckID": "port", "TCP": target, "Interval": 60_000_000_000_u64, "Timeout": "500ms", "TTL": "0s" },
+            { "CheckID": "rpc", "GRPC": target, "Interval": "1m", "GRPCUseTLS": true, "TLSSkipVerify": true },
         ],
     });
     served.ok(&format!("PUT agent/service/register?replace-existing-checks=true \u{feff}{body}")).await;
     let alive = Check::ttl(Duration::from_millis(3_601_500)).id("service:web-1:1").initially(Health::Warning);
+    let rpc = Check::grpc(&target, Duration::from_secs(60)).id("rpc").tls(CheckTls::default().skip_verify());
     let port = Check::tcp(target, Duration::from_secs(60)).id("port").timeout(Duration::from_millis(500));
     let wanted =
         Instance::new("web", "web-1").at("127.0.0.1", 80).tag("a").meta("Mixed_Case", "Kept").weight(7);
     let wanted = wanted.zone("east").check(alive.deregister_after(Duration::from_secs(5400)));
-    assert_eq!(served.registry.instance("web-1").unwrap().instance, wanted.check(port.thresholds(1, 1)));
+    assert_eq!(
+        served.registry.instance("web-1").unwrap().instance,
+        wanted.check(port.thresholds(1, 1)).check(rpc.thresholds(1, 1))
+    );
     served.stop().await;
 }
 

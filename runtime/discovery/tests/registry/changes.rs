@@ -155,7 +155,7 @@ fn bad_instances_are_refused_with_the_field_and_the_cause() {
         (web().check(Check::tcp("localhost", second)), "HOST:PORT"),
         (web().check(Check::tcp("localhost:1", second).thresholds(0, 1)), "successes is 0"),
         (web().check(Check::actor("", second)), "the instance is no actor"),
-        (http("https://localhost/"), "https is not supported"),
+        (web().check(Check::grpc("http://localhost:1", second)), "HOST:PORT[/SERVICE]"),
         (http("localhost:80"), "http://HOST"),
         (http("http://localhost:99999/"), "http://HOST"),
         (http("http://ada:secret@localhost/"), "user or password"),

@@ -1,16 +1,24 @@
 //! Authenticates the clients of a route.
 
-use std::borrow::Cow;
 use std::sync::Arc;
+use std::time::Duration;
 
-use hyper::StatusCode;
-use hyper::header::AUTHORIZATION;
+use hyper::header::{AUTHORIZATION, COOKIE, HeaderValue};
 use hyper::http::request::Parts;
-use serde_json::{Map, Value};
+use hyper::{Method, StatusCode};
+use synod::error::Outcome;
 use synod_gateway::TokenFile;
+use tokio::time::sleep;
 
-use crate::auth::jwt::JwtIssuer;
+use crate::login::claims::Claims;
+use crate::login::cookie::{BrowserRequest, TokenCookie, cookie_values};
+use crate::login::jwt::{JwtIssuer, JwtRefusal};
+use crate::message::cutoff::Cutoff;
 use crate::message::error::ProxyError;
+use crate::message::scheme::Scheme;
+
+/// How often a stream looks whether its token is still in the file.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(crate) enum Authentication {
@@ -20,15 +28,16 @@ pub(crate) enum Authentication {
 }
 
 /// An authenticated client.
-#[derive(Debug)]
 pub(crate) struct ClientIdentity {
     pub(crate) name: String,
-    claims: Map<String, Value>,
+    pub(crate) claims: Claims,
+    /// Empty for a JWT.
+    file_token: String,
 }
 
 impl Authentication {
     /// Checks a request to `route`. It removes a token of the node's file, which may also have rights on the operator's port.
-    pub(crate) fn check(
+    pub(crate) async fn check(
         &self,
         head: &mut Parts,
         route: &str,
@@ -37,19 +46,23 @@ impl Authentication {
         let identity = match self {
             Self::None => return Ok(None),
             Self::Token => {
-                let name = client_of_token(head, route, tokens)?;
+                let tokens = tokens.ok_or_else(no_token_file)?;
+                let file_token = bearer_token(head)?.to_owned();
+                let name = client_of_token(&file_token, &head.method, route, tokens)?;
                 head.headers.remove(AUTHORIZATION);
-                ClientIdentity { name, claims: Map::new() }
+                ClientIdentity { name, claims: Claims::default(), file_token }
             }
             Self::Jwt(issuer) => {
-                let claims = issuer.verify(bearer_token(head)?).map_err(invalid_token)?;
-                let name = match claims.get("sub") {
-                    Some(Value::String(name)) => name.clone(),
-                    // A float is rounded, so two clients could get one name.
-                    Some(Value::Number(number)) if !number.is_f64() => number.to_string(),
-                    _ => return Err(invalid_token("it lacks a sub that is a text or a whole number")),
+                let token = match issuer.cookie.as_ref().filter(|_| !head.headers.contains_key(AUTHORIZATION))
+                {
+                    Some(cookie) => cookie_token(head, cookie)?,
+                    None => bearer_token(head)?,
                 };
-                ClientIdentity { name, claims }
+                let claims = issuer.verify(token).await.map_err(refused_jwt)?;
+                let name = claims
+                    .subject()
+                    .ok_or_else(|| invalid_token("it lacks a sub that is a text or a whole number"))?;
+                ClientIdentity { name: name.into_owned(), claims, file_token: String::new() }
             }
         };
         let name = &identity.name;
@@ -59,6 +72,46 @@ impl Authentication {
             ));
         }
         Ok(Some(identity))
+    }
+
+    /// The moment at which a JWT expires, or a token of the file loses its right to this request.
+    pub(crate) fn end_of(
+        &self,
+        identity: &ClientIdentity,
+        method: &Method,
+        route: &str,
+        tokens: Option<&TokenFile>,
+    ) -> Option<Cutoff> {
+        Some(match self {
+            Self::None => return None,
+            Self::Token => {
+                let (token, tokens) = (identity.file_token.clone(), tokens?.clone());
+                let (method, route) = (method.clone(), route.to_owned());
+                Cutoff::new(async move {
+                    loop {
+                        sleep(POLL_INTERVAL).await;
+                        if let Err(error) = client_of_token(&token, &method, &route, &tokens) {
+                            return error.with_outcome(Outcome::Unknown);
+                        }
+                    }
+                })
+            }
+            Self::Jwt(issuer) => {
+                let expiry = sleep(issuer.time_left(&identity.claims));
+                Cutoff::new(async {
+                    expiry.await;
+                    invalid_token("it has expired").with_outcome(Outcome::Unknown)
+                })
+            }
+        })
+    }
+
+    /// The cookie that may carry the token.
+    pub(crate) fn cookie(&self) -> Option<&TokenCookie> {
+        match self {
+            Self::None | Self::Token => None,
+            Self::Jwt(issuer) => issuer.cookie.as_ref(),
+        }
     }
 
     /// As the document writes it.
@@ -71,30 +124,14 @@ impl Authentication {
     }
 }
 
-impl ClientIdentity {
-    /// A string as it is, and any other value as JSON.
-    pub(crate) fn claim(&self, name: &str) -> Option<Cow<'_, str>> {
-        match nested(&self.claims, name)? {
-            Value::Null => None,
-            Value::String(text) => Some(text.into()),
-            other => Some(other.to_string().into()),
-        }
-    }
-}
-
-/// A dot leads into an object, unless it is part of a claim's name, as in a URL.
-fn nested<'a>(claims: &'a Map<String, Value>, name: &str) -> Option<&'a Value> {
-    let below = |(dot, _): (usize, &str)| nested(claims.get(&name[..dot])?.as_object()?, &name[dot + 1..]);
-    claims.get(name).or_else(|| name.rmatch_indices('.').find_map(below))
-}
-
-fn client_of_token(head: &Parts, route: &str, tokens: Option<&TokenFile>) -> Result<String, ProxyError> {
-    let no_file = "the route needs a token, and this node has no file of them: set proxy.tokens";
-    let tokens =
-        tokens.ok_or_else(|| ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "no_token_file", no_file))?;
-    let client = tokens.find(bearer_token(head)?).ok_or_else(|| invalid_token("it is not known here"))?;
-    let (right, prefixes) =
-        if head.method.is_safe() { ("read", &client.read) } else { ("write", &client.write) };
+fn client_of_token(
+    token: &str,
+    method: &Method,
+    route: &str,
+    tokens: &TokenFile,
+) -> Result<String, ProxyError> {
+    let client = tokens.find(token).ok_or_else(|| invalid_token("it is not known here"))?;
+    let (right, prefixes) = if method.is_safe() { ("read", &client.read) } else { ("write", &client.write) };
     // The slash keeps a right to the route `api` from covering `api-admin`.
     let key = format!("proxy/{route}/");
     if !prefixes.iter().any(|prefix| key.starts_with(prefix.as_str())) {
@@ -113,6 +150,44 @@ fn bearer_token(head: &Parts) -> Result<&str, ProxyError> {
         parts.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer")).map(|(_, token)| token.trim());
     let message = "the route needs one header `Authorization: Bearer TOKEN`";
     token.ok_or_else(|| ProxyError::new(StatusCode::UNAUTHORIZED, "no_token", message))
+}
+
+/// A second cookie is refused too. A neighbouring domain can set one.
+fn cookie_token<'a>(head: &'a Parts, cookie: &TokenCookie) -> Result<&'a str, ProxyError> {
+    let name = &cookie.name;
+    let mut values =
+        head.headers.get_all(COOKIE).iter().flat_map(|line| cookie_values(line.as_bytes(), name));
+    let Some(token) = values.next().filter(|_| values.next().is_none()) else {
+        let message =
+            format_args!("the route needs one cookie `{name}`, or a header `Authorization: Bearer TOKEN`");
+        return Err(ProxyError::new(StatusCode::UNAUTHORIZED, "no_token", message));
+    };
+    let request = BrowserRequest {
+        scheme: Scheme::of(&head.headers).as_str(),
+        is_safe: head.method.is_safe(),
+        header: &|name| head.headers.get(name).map(HeaderValue::as_bytes),
+    };
+    if !cookie.allows(&request) {
+        let message =
+            "a token in a cookie needs a request whose Origin is this site, or one in cookie_origins";
+        return Err(ProxyError::new(StatusCode::FORBIDDEN, "origin_refused", message));
+    }
+    Ok(str::from_utf8(token).unwrap_or_default())
+}
+
+fn refused_jwt(refusal: JwtRefusal) -> ProxyError {
+    match refusal {
+        JwtRefusal::Invalid(reason) => invalid_token(reason),
+        JwtRefusal::NoKeys => {
+            let message = "this node cannot fetch the keys of the token's issuer: see `synod status`";
+            ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "no_keys", message)
+        }
+    }
+}
+
+fn no_token_file() -> ProxyError {
+    let message = "the route needs a token, and this node has no file of them: set proxy.tokens";
+    ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "no_token_file", message)
 }
 
 fn invalid_token(reason: &str) -> ProxyError {

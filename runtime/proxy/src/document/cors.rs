@@ -26,7 +26,7 @@ pub(crate) struct Cors {
     /// `None` allows those that a preflight asks for.
     headers: Option<HeaderValue>,
     expose: HeaderValue,
-    has_credentials: bool,
+    pub(super) has_credentials: bool,
     max_age: Duration,
 }
 
@@ -115,7 +115,7 @@ fn refused() -> ProxyError {
 }
 
 /// As a browser writes it: in lower case, and without the scheme's default port.
-fn origin(text: &str) -> Result<String, String> {
+pub(super) fn origin(text: &str) -> Result<String, String> {
     let lower = text.to_ascii_lowercase();
     let parts = lower.split_once("://").filter(|(scheme, host)| {
         !scheme.is_empty() && host.parse::<Authority>().is_ok() && !host.contains(['*', '@'])

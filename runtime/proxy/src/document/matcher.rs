@@ -1,4 +1,4 @@
-//! The conditions of one route on host, path, method and headers.
+//! The conditions of one route on scheme, host, path, method and headers.
 
 use hyper::Method;
 use hyper::header::{ACCESS_CONTROL_REQUEST_HEADERS, HOST, HeaderMap, HeaderName, HeaderValue};
@@ -9,6 +9,7 @@ use crate::document::header_edits::header_name;
 use crate::document::path_pattern::PathPattern;
 use crate::document::syntax::{Key, RouteSyntax, Text};
 use crate::message::hop_by_hop::lists;
+use crate::message::scheme::Scheme;
 
 /// Those of HTTP, its extensions and caches. With a mistyped one, requests would pass a route's rules by, and reach a later route.
 const METHODS: &str = "GET HEAD POST PUT DELETE OPTIONS TRACE PATCH QUERY PURGE BAN LINK UNLINK SEARCH REPORT ACL \
@@ -22,6 +23,7 @@ const UNANNOUNCED: [&str; 6] =
 #[derive(Debug)]
 pub(crate) struct Matcher {
     pub(crate) path: PathPattern,
+    pub(crate) scheme: Option<Scheme>,
     /// In lower case. `*.example` stands for all names below `example`.
     pub(crate) hosts: Vec<String>,
     pub(crate) methods: Vec<Method>,
@@ -33,6 +35,7 @@ pub(crate) struct Matcher {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mismatch<'a> {
     Path,
+    Scheme,
     Host,
     Header(&'a HeaderName),
     /// All other conditions hold.
@@ -49,6 +52,7 @@ impl Matcher {
         let headers = headers.map(|(name, value)| read(value, |value| header_condition(name, value)));
         Ok(Self {
             path: read(path, |path| PathPattern::parse(path))?,
+            scheme: route.scheme,
             hosts: list(&route.hosts, host)?,
             methods,
             headers: headers.collect::<Checked<_>>()?,
@@ -59,6 +63,9 @@ impl Matcher {
     pub(crate) fn check(&self, request: &Candidate<'_>) -> Result<(), Mismatch<'_>> {
         if !self.path.matches(request.path) {
             return Err(Mismatch::Path);
+        }
+        if self.scheme.is_some_and(|scheme| scheme != Scheme::of(request.headers)) {
+            return Err(Mismatch::Scheme);
         }
         if !self.hosts.is_empty() && !self.has_host(host_of(request.headers)) {
             return Err(Mismatch::Host);
@@ -93,6 +100,7 @@ impl Matcher {
             other.headers.iter().any(|theirs| theirs.0 == name && (value.is_none() || theirs.1 == *value))
         };
         self.path.covers(&other.path)
+            && (self.scheme.is_none() || self.scheme == other.scheme)
             && (self.hosts.is_empty() || has_hosts)
             && (self.methods.is_empty() || has_methods)
             && self.headers.iter().all(is_implied)
@@ -130,7 +138,7 @@ fn announces(preflight: &HeaderMap, name: &HeaderName) -> bool {
 }
 
 /// Without the port and a last dot.
-fn host_of(headers: &HeaderMap) -> &str {
+pub(super) fn host_of(headers: &HeaderMap) -> &str {
     let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     let host = host.rsplit_once(':').filter(|(_, port)| !port.contains(']')).map_or(host, |(host, _)| host);
     host.strip_suffix('.').unwrap_or(host)

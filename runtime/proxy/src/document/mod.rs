@@ -1,11 +1,16 @@
 //! The document of routes: its syntax, its checks, and the table that matches requests. Nothing here does I/O.
 
+pub(crate) mod access;
+pub(crate) mod answer;
 pub(crate) mod cors;
 pub(crate) mod error;
 pub(crate) mod header_edits;
+mod issuer;
 pub(crate) mod matcher;
+mod new_keys;
 pub(crate) mod path_pattern;
 pub(crate) mod route;
+pub(crate) mod sticky;
 mod syntax;
 pub(crate) mod table;
 pub(crate) mod target;

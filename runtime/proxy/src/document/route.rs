@@ -7,19 +7,21 @@ use std::time::Duration;
 use hyper::Method;
 use synod::address::stable_hash;
 use synod::protocols::prng::Prng;
-use synod_discovery::calls::{BalancerConfig, BreakerConfig, Policy};
+use synod_discovery::calls::{BalancerConfig, BreakerConfig, Policy, Strategy};
 use toml::Spanned;
 
 use crate::auth::identity::Authentication;
-use crate::auth::jwt::JwtIssuer;
+use crate::document::access::AccessRules;
 use crate::document::cors::Cors;
-use crate::document::error::{Checked, Mistake, read};
+use crate::document::error::{Checked, Mistake, absent, read};
 use crate::document::header_edits::HeaderEdits;
 use crate::document::matcher::Matcher;
+use crate::document::sticky::StickyCookie;
 use crate::document::syntax::{BreakerSyntax, Key, RateLimitSyntax, RouteSyntax, TargetSyntax};
 use crate::document::target::RouteTarget;
 use crate::document::template::{Template, TemplateScope};
 use crate::document::values::{OneOrMany, Period};
+use crate::login::jwt::JwtIssuer;
 use crate::rate_limit::buckets::Quota;
 
 const NAME_BYTES_MAX: usize = 64;
@@ -33,6 +35,10 @@ pub(crate) struct ProxyRoute {
     pub(crate) name: String,
     pub(crate) matcher: Matcher,
     pub(crate) authentication: Authentication,
+    pub(crate) access: AccessRules,
+    pub(crate) ends_with_token: bool,
+    pub(crate) body_bytes_max: Option<u64>,
+    pub(crate) sticky: Option<StickyCookie>,
     pub(crate) rate_limit: Option<RateLimit>,
     pub(crate) cors: Option<Cors>,
     pub(crate) rewrite: Option<Template>,
@@ -96,9 +102,17 @@ impl ProxyRoute {
             return Err(Mistake::at(rewrite, "rewrite applies only to an HTTP target"));
         }
         let limit = route.rate_limit.as_ref().and_then(|it| it.get_ref().0.as_ref());
-        Ok(Self {
+        let cors = route.cors.as_ref().and_then(|it| it.get_ref().0.as_ref()).map(Cors::read).transpose()?;
+        let ends = route.end_with_token.as_ref().filter(|it| *it.get_ref());
+        absent(ends.filter(|_| !scope.has_client), "end_with_token needs auth in each route that has it")?;
+        let sticky = route.sticky.as_ref().and_then(|it| it.get_ref().0.as_ref()).filter(|_| has_http);
+        let checked = Self {
+            access: AccessRules::read(route, scope)?,
+            ends_with_token: ends.is_some(),
+            body_bytes_max: route.max_body_bytes.filter(|bytes| *bytes > 0),
+            sticky: sticky.map(|it| StickyCookie::read(it, &name, cors.as_ref())).transpose()?,
             rate_limit: limit.map(|limit| rate_limit(limit, scope)).transpose()?,
-            cors: route.cors.as_ref().and_then(|it| it.get_ref().0.as_ref()).map(Cors::read).transpose()?,
+            cors,
             rewrite: route
                 .rewrite
                 .as_ref()
@@ -120,7 +134,34 @@ impl ProxyRoute {
             authentication,
             timeout,
             targets,
-        })
+        };
+        absent(
+            route.sticky.as_ref().filter(|_| {
+                sticky.is_some() && route.balancer.is_some_and(|it| it != Strategy::ConsistentHash)
+            }),
+            "sticky needs the balancer consistent_hash",
+        )?;
+        checked.check_cookies(written.get_ref()).map_err(|reason| Mistake::at(written, reason))?;
+        Ok(checked)
+    }
+
+    /// `own` is without the defaults.
+    fn check_cookies(&self, own: &RouteSyntax) -> Result<(), &'static str> {
+        let is_message =
+            |it: &WeightedTarget| matches!(it.target, RouteTarget::Actor(_) | RouteTarget::Entity(_));
+        match (&self.sticky, self.authentication.cookie()) {
+            (None, _) if own.sticky.as_ref().is_some_and(|it| it.get_ref().0.is_some()) => {
+                Err("sticky applies only to an HTTP target")
+            }
+            (Some(_), _) if self.key.is_some() => Err("a route has sticky or key, not both"),
+            (Some(sticky), Some(token)) if sticky.name == token.name => {
+                Err("the sticky cookie would replace the token: give it another name")
+            }
+            (_, Some(_)) if self.matcher.methods.is_empty() && self.targets.iter().any(is_message) => Err(
+                "a link on another site could send this message with the cookie: set methods, with GET only if it reads",
+            ),
+            _ => Ok(()),
+        }
     }
 
     /// Whether a request may be repeated after an unknown outcome.
@@ -202,6 +243,7 @@ fn targets(
                 http.service.clone().unwrap_or_else(|| format!("route/{name}")),
                 http.tags.iter().fold(policy, Policy::tag).addresses(http.addresses.clone()),
             ),
+            RouteTarget::Answer(_) => (String::new(), policy),
             RouteTarget::Actor(actor) => (actor.name.clone(), policy),
             // One shard without a majority must not open a breaker for all entities of the kind.
             RouteTarget::Entity(entity) => {

@@ -7,6 +7,7 @@ use synod_discovery::calls::Strategy;
 use toml::Spanned;
 
 use crate::document::values::{OneOrMany, Period, Switch};
+use crate::message::scheme::Scheme;
 
 pub(super) type Text = Spanned<String>;
 pub(super) type Key<T> = Option<Spanned<T>>;
@@ -24,6 +25,7 @@ pub(crate) struct DocumentSyntax {
 pub(super) struct RouteSyntax {
     pub(super) name: Key<String>,
     pub(super) path: Key<String>,
+    pub(super) scheme: Option<Scheme>,
     pub(super) hosts: Key<Vec<Text>>,
     pub(super) methods: Key<Vec<Text>>,
     pub(super) headers: Key<BTreeMap<String, Text>>,
@@ -37,7 +39,12 @@ pub(super) struct RouteSyntax {
     pub(super) max_concurrent: Key<u32>,
     pub(super) balancer: Option<Strategy>,
     pub(super) key: Key<String>,
+    pub(super) sticky: Key<Switch<StickySyntax>>,
+    pub(super) max_body_bytes: Option<u64>,
     pub(super) auth: Key<String>,
+    pub(super) scopes: Key<Vec<Text>>,
+    pub(super) claims: Key<BTreeMap<String, Spanned<toml::Value>>>,
+    pub(super) end_with_token: Key<bool>,
     pub(super) rate_limit: Key<Switch<RateLimitSyntax>>,
     pub(super) cors: Key<Switch<CorsSyntax>>,
     pub(super) request_headers: Option<HeaderEditsSyntax>,
@@ -65,6 +72,17 @@ pub(super) struct TargetSyntax {
     pub(super) run: Key<String>,
     pub(super) wait: Key<Period>,
     pub(super) signal: Key<String>,
+    pub(super) redirect: Key<String>,
+    pub(super) status: Key<u16>,
+    pub(super) body: Key<String>,
+    pub(super) content_type: Key<String>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct StickySyntax {
+    pub(super) cookie: Key<String>,
+    pub(super) max_age: Key<Period>,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -120,15 +138,31 @@ pub(super) struct JwtSyntax {
     pub(super) issuer: String,
     pub(super) audience: Key<toml::Value>,
     pub(super) jwks: Key<String>,
+    pub(super) jwks_url: Key<String>,
+    pub(super) jwks_authority: Key<String>,
+    pub(super) jwks_refresh: Key<Period>,
+    pub(super) jwks_allow_http: Key<bool>,
     pub(super) public_key: Key<String>,
     pub(super) secret: Key<String>,
     pub(super) leeway: Option<Period>,
+    pub(super) cookie: Key<String>,
+    pub(super) cookie_origins: Key<Vec<Text>>,
 }
 
 impl RouteSyntax {
-    /// The same route, with the default of each rule that it lacks.
+    /// The same route, with the default of each rule that it lacks. A route whose own `auth` has no claims takes no rules on them.
     pub(super) fn or(self, defaults: Self) -> Self {
+        let auth = self.auth.as_ref().map(|it| it.get_ref().as_str());
+        let (has_token, has_claims) = (auth != Some("none"), !matches!(auth, Some("none" | "token")));
+        let (has_key, has_cookie) =
+            (self.key.is_some(), self.sticky.as_ref().is_some_and(|it| it.get_ref().0.is_some()));
         Self {
+            scheme: self.scheme.or(defaults.scheme),
+            sticky: self.sticky.or(defaults.sticky.filter(|_| !has_key)),
+            max_body_bytes: self.max_body_bytes.or(defaults.max_body_bytes),
+            scopes: self.scopes.or(defaults.scopes.filter(|_| has_claims)),
+            claims: self.claims.or(defaults.claims.filter(|_| has_claims)),
+            end_with_token: self.end_with_token.or(defaults.end_with_token.filter(|_| has_token)),
             timeout: self.timeout.or(defaults.timeout),
             attempt_timeout: self.attempt_timeout.or(defaults.attempt_timeout),
             retries: self.retries.or(defaults.retries),
@@ -136,7 +170,7 @@ impl RouteSyntax {
             breaker: self.breaker.or(defaults.breaker),
             max_concurrent: self.max_concurrent.or(defaults.max_concurrent),
             balancer: self.balancer.or(defaults.balancer),
-            key: self.key.or(defaults.key),
+            key: self.key.or(defaults.key.filter(|_| !has_cookie)),
             auth: self.auth.or(defaults.auth),
             rate_limit: self.rate_limit.or(defaults.rate_limit),
             cors: self.cors.or(defaults.cors),

@@ -6,19 +6,21 @@ use std::sync::Arc;
 use hyper::Method;
 use serde::{Deserialize, Deserializer};
 use synod_discovery::config::{Document, DocumentFormat};
-use toml::Spanned;
 
-use crate::auth::jwt::JwtIssuer;
-use crate::auth::jwt_keys::JwtKey;
-use crate::document::error::{Checked, Mistake, RoutesError, absent, read};
+use crate::document::error::{Checked, Mistake, RoutesError, absent};
 use crate::document::header_edits::IdentityHeaders;
+use crate::document::issuer::issuer;
 use crate::document::matcher::{Candidate, Mismatch};
+use crate::document::new_keys::first_new_key;
 use crate::document::route::{Issuers, ProxyRoute};
-use crate::document::syntax::{DocumentSyntax, JwtSyntax, RouteSyntax};
+use crate::document::syntax::{DocumentSyntax, RouteSyntax};
+use crate::document::target::RouteTarget;
+use crate::login::jwt::JwtIssuer;
 
 /// The name of the routes in the configuration centre.
 pub const ROUTES_DOCUMENT: &str = "synod-proxy";
 const ROUTES_MAX: usize = 1_000;
+const KEY_URLS_MAX: usize = 64;
 /// Bounds the labels of the metrics of calls.
 const CALLEES_MAX: usize = 400;
 
@@ -28,6 +30,9 @@ pub struct RouteTable {
     pub(crate) identity_headers: IdentityHeaders,
     /// `[defaults]` has `access_log`, which then includes the requests that reach no route.
     pub(crate) logs_unrouted: bool,
+    pub(crate) issuers: Vec<Arc<JwtIssuer>>,
+    /// A key of the document that version 0.2.0 cannot read.
+    pub(crate) new_key: Option<&'static str>,
 }
 
 impl RouteTable {
@@ -67,7 +72,7 @@ impl RouteTable {
             match route.matcher.check(request) {
                 Ok(()) => return Ok(position),
                 Err(Mismatch::Method) => allowed.extend(&route.matcher.methods),
-                Err(Mismatch::Path | Mismatch::Host | Mismatch::Header(_)) => {}
+                Err(Mismatch::Path | Mismatch::Scheme | Mismatch::Host | Mismatch::Header(_)) => {}
             }
         }
         Err(allowed)
@@ -78,13 +83,18 @@ impl RouteTable {
         if let Some(route) = syntax.route.get(ROUTES_MAX) {
             return Err(Mistake::at(route, format_args!("a document has at most {ROUTES_MAX} routes")));
         }
+        if let Some(jwt) = syntax.jwt.values().filter(|it| it.get_ref().jwks_url.is_some()).nth(KEY_URLS_MAX)
+        {
+            return Err(Mistake::at(jwt, format_args!("at most {KEY_URLS_MAX} issuers have a jwks_url")));
+        }
         let issuers = syntax.jwt.iter().map(|(name, jwt)| Ok((name.clone(), Arc::new(issuer(name, jwt)?))));
         let issuers: Issuers = issuers.collect::<Checked<_>>()?;
         let (mut routes, mut callees) = (Vec::<ProxyRoute>::new(), Vec::new());
         for written in &syntax.route {
             let route = ProxyRoute::read(written, &syntax.defaults, &issuers)?;
             check_place(&route, &routes).map_err(|reason| Mistake::at(written, reason))?;
-            for callee in route.targets.iter().map(|it| (it.callee.clone(), it.policy.clone())) {
+            let called = route.targets.iter().filter(|it| !matches!(it.target, RouteTarget::Answer(_)));
+            for callee in called.map(|it| (it.callee.clone(), it.policy.clone())) {
                 if !callees.contains(&callee) {
                     callees.push(callee);
                 }
@@ -96,7 +106,12 @@ impl RouteTable {
             }
             routes.push(route);
         }
-        Ok(Self { logs_unrouted: syntax.defaults.access_log == Some(true), ..Self::of(routes) })
+        Ok(Self {
+            logs_unrouted: syntax.defaults.access_log == Some(true),
+            issuers: issuers.into_values().collect(),
+            new_key: first_new_key(syntax),
+            ..Self::of(routes)
+        })
     }
 
     fn of(routes: Vec<ProxyRoute>) -> Self {
@@ -104,6 +119,8 @@ impl RouteTable {
             identity_headers: IdentityHeaders::of(routes.iter().map(|it| &it.request_headers)),
             routes,
             logs_unrouted: false,
+            issuers: Vec::new(),
+            new_key: None,
         }
     }
 }
@@ -148,23 +165,4 @@ fn check_place(route: &ProxyRoute, earlier: &[ProxyRoute]) -> Result<(), String>
         }
         None => Ok(()),
     }
-}
-
-fn issuer(name: &str, written: &Spanned<JwtSyntax>) -> Checked<JwtIssuer> {
-    let syntax = written.get_ref();
-    let keys = match (&syntax.jwks, &syntax.public_key, &syntax.secret) {
-        (Some(jwks), None, None) => read(jwks, |text| JwtKey::of_set(text))?,
-        (None, Some(pem), None) => vec![read(pem, |text| JwtKey::of_pem(text))?],
-        (None, None, Some(secret)) => vec![read(secret, |text| JwtKey::of_secret(text))?],
-        _ => return Err(Mistake::at(written, "give exactly one of jwks, public_key and secret")),
-    };
-    let audiences = syntax.audience.as_ref().map(|it| read(it, audiences)).transpose()?.unwrap_or_default();
-    Ok(JwtIssuer::new(name, &syntax.issuer, &audiences, syntax.leeway.map(|it| it.0), keys))
-}
-
-fn audiences(written: &toml::Value) -> Result<Vec<String>, String> {
-    let items = written.as_array().map_or(std::slice::from_ref(written), Vec::as_slice);
-    let texts: Option<Vec<_>> = items.iter().map(|item| item.as_str().map(str::to_owned)).collect();
-    let rule = "audience is a text or a list of texts: leave it out for tokens without aud";
-    texts.filter(|texts| !texts.is_empty()).ok_or_else(|| rule.to_owned())
 }

@@ -9,6 +9,7 @@ use hyper::StatusCode;
 use serde_json::Value;
 use toml::Spanned;
 
+use crate::document::answer::FixedAnswer;
 use crate::document::error::{Checked, Mistake, absent, read};
 use crate::document::syntax::{Key, TargetSyntax, Text, TlsSyntax};
 use crate::document::template::{Template, TemplateScope};
@@ -23,6 +24,7 @@ pub(crate) enum RouteTarget {
     Http(HttpTarget),
     Actor(ActorTarget),
     Entity(EntityTarget),
+    Answer(FixedAnswer),
 }
 
 #[derive(Debug)]
@@ -91,11 +93,21 @@ impl RouteTarget {
             absent(syntax.run.as_ref().or(syntax.signal.as_ref()), "run and signal need a workflow")?;
             absent(syntax.wait.as_ref(), "wait needs a workflow")?;
         }
+        let is_answer = syntax.redirect.is_some() || syntax.status.is_some();
+        if !is_answer {
+            absent(
+                syntax.body.as_ref().or(syntax.content_type.as_ref()),
+                "body and content_type need status",
+            )?;
+        }
+        let rule = "a target has exactly one of service, addresses, actor, entity, and redirect or status";
         match (&syntax.service, &syntax.addresses, &syntax.actor, &syntax.entity) {
+            (None, None, None, None) if is_answer => answer(syntax, scope).map(Self::Answer),
+            _ if is_answer => Err(Mistake::at(target, rule)),
             (Some(_), None, None, None) | (None, Some(_), None, None) => http(syntax).map(Self::Http),
             (None, None, Some(name), None) => actor(target, name, scope).map(Self::Actor),
             (None, None, None, Some(kind)) => entity(target, kind, scope).map(Self::Entity),
-            _ => Err(Mistake::at(target, "a target has exactly one of service, addresses, actor and entity")),
+            _ => Err(Mistake::at(target, rule)),
         }
     }
 }
@@ -126,6 +138,7 @@ impl fmt::Display for RouteTarget {
                     }
                 })
             }
+            Self::Answer(answer) => answer.fmt(f),
             Self::Actor(actor) => write!(f, "actor {} ({})", actor.name, actor.message.id),
             Self::Entity(EntityTarget { kind, message, workflow: None, .. }) => {
                 write!(f, "entity {kind} ({})", message.id)
@@ -135,6 +148,16 @@ impl fmt::Display for RouteTarget {
             }
         }
     }
+}
+
+fn answer(syntax: &TargetSyntax, scope: TemplateScope<'_>) -> Checked<FixedAnswer> {
+    let reason = "this key does not apply to a redirect or a fixed answer";
+    absent(syntax.message.as_ref(), reason)?;
+    absent(syntax.arguments.as_ref(), reason)?;
+    absent(syntax.error_status.as_ref(), reason)?;
+    absent(syntax.http2.as_ref(), reason)?;
+    absent(syntax.tls.as_ref(), reason)?;
+    FixedAnswer::read(syntax, scope)
 }
 
 fn http(syntax: &TargetSyntax) -> Checked<HttpTarget> {

@@ -158,6 +158,20 @@ impl Template {
         Ok(path)
     }
 
+    /// The query with encoded values.
+    pub(super) fn query(&self, variables: Variables<'_>) -> Result<String, ProxyError> {
+        let mut query = String::new();
+        for piece in &self.0 {
+            match piece {
+                Piece::Text(text) => query.push_str(text),
+                Piece::Variable(name, variable) => {
+                    query.extend(utf8_percent_encode(&variable.value(name, variables)?, ESCAPED));
+                }
+            }
+        }
+        Ok(query)
+    }
+
     /// The value of a header. A receiver would trim spaces, and take `"admin "` for `"admin"`.
     pub(crate) fn header(&self, variables: Variables<'_>) -> Result<HeaderValue, ProxyError> {
         let text = self.text(variables)?;
@@ -208,8 +222,10 @@ impl Variable {
             Self::Query(key) => query_value(head.uri.query().unwrap_or_default(), key),
             Self::Header(header) => only(head.headers.get_all(header).iter())
                 .and_then(|value| str::from_utf8(value.as_bytes()).map(Cow::Borrowed).map_err(|_| NO_TEXT)),
-            Self::Claim(claim) => identity.and_then(|identity| identity.claim(claim)).ok_or(MISSING),
-            Self::OptionalClaim(claim) => Ok(identity.and_then(|it| it.claim(claim)).unwrap_or_default()),
+            Self::Claim(claim) => identity.and_then(|identity| identity.claims.text(claim)).ok_or(MISSING),
+            Self::OptionalClaim(claim) => {
+                Ok(identity.and_then(|it| it.claims.text(claim)).unwrap_or_default())
+            }
             Self::Client => identity.map(|identity| Cow::Borrowed(identity.name.as_str())).ok_or(MISSING),
             Self::Address => Ok(address.to_canonical().to_string().into()),
         };

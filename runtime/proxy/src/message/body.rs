@@ -15,6 +15,7 @@ use hyper::{HeaderMap, StatusCode};
 use synod::error::Outcome;
 use tokio::time::{Sleep, sleep};
 
+use crate::message::cutoff::Cutoff;
 use crate::message::error::ProxyError;
 use crate::message::framing::peer_error;
 use crate::message::grpc;
@@ -29,6 +30,7 @@ pub struct Body {
     is_complete: bool,
     has_error_trailers: bool,
     on_end: Option<Box<dyn FnOnce(BodyEnd)>>,
+    cutoff: Option<Box<Cutoff>>,
 }
 
 /// How a body ended.
@@ -100,7 +102,7 @@ impl Body {
     }
 
     const fn of(content: Content) -> Self {
-        Self { content, bytes: 0, is_complete: false, has_error_trailers: false, on_end: None }
+        Self { content, bytes: 0, is_complete: false, has_error_trailers: false, on_end: None, cutoff: None }
     }
 
     /// Calls `ended` when the body is dropped. The server drops the body of a 101 when its tunnel ends.
@@ -112,6 +114,24 @@ impl Body {
                 ended(end);
             }),
         });
+    }
+
+    /// Lets the body fail at `cutoff`. That of a 101 ends its tunnel.
+    pub(crate) fn end_at(&mut self, cutoff: Cutoff) {
+        self.cutoff = Some(Box::new(cutoff));
+    }
+
+    /// Never ready without a cutoff.
+    pub(crate) fn poll_cutoff(&mut self, context: &mut Context<'_>) -> Poll<ProxyError> {
+        self.cutoff.as_mut().map_or(Poll::Pending, |cutoff| cutoff.poll_reached(context))
+    }
+
+    /// Lowers the limit of a client's stream. It fails at once if the declared length is above that.
+    pub(crate) fn limit(&mut self, bytes_max: u64) -> Result<(), ProxyError> {
+        if let Content::Request(stream) = &mut self.content {
+            stream.bytes_max = stream.bytes_max.min(bytes_max);
+        }
+        if self.size_hint().lower() > bytes_max { Err(too_large(bytes_max)) } else { Ok(()) }
     }
 
     /// Reads the whole body into memory, where it stays, and returns its bytes.
@@ -175,6 +195,12 @@ impl HttpBody for Body {
 
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<FrameResult>> {
         let this = self.get_mut();
+        if let Poll::Ready(error) = this.poll_cutoff(context) {
+            if let Some(failure) = this.failure() {
+                failure.get_or_init(|| error.clone());
+            }
+            return Poll::Ready(Some(Err(error)));
+        }
         let frame = match &mut this.content {
             Content::Memory(data, _) if !data.is_empty() => Some(Ok(Frame::data(take(data)))),
             Content::Memory(_, trailers) => trailers.take().map(|trailers| Ok(Frame::trailers(*trailers))),

@@ -3,6 +3,8 @@
 use hyper::HeaderMap;
 use hyper::header::{CONTENT_TYPE, HeaderName, HeaderValue};
 
+use crate::message::error::ProxyError;
+
 const STATUS: HeaderName = HeaderName::from_static("grpc-status");
 const MESSAGE: HeaderName = HeaderName::from_static("grpc-message");
 
@@ -27,11 +29,13 @@ pub(crate) fn is_server_error(headers: &HeaderMap) -> bool {
         .is_some_and(|status| matches!(status.as_bytes(), b"2" | b"12" | b"13" | b"14" | b"15"))
 }
 
-/// The end of a response that broke off with this cause: CANCELLED, INTERNAL or UNAVAILABLE.
-pub(crate) fn trailers(cause: &str) -> HeaderMap {
-    let (status, message) = match cause {
+/// The end of a response that broke off with this failure: CANCELLED, INTERNAL, UNAUTHENTICATED, PERMISSION_DENIED or UNAVAILABLE.
+pub(crate) fn trailers(failure: &ProxyError) -> HeaderMap {
+    let (status, message) = match failure.cause {
         CANCELLED => (1, "the instance cancelled the stream"),
         RESET => (13, "the instance reset the stream"),
+        _ if failure.status == 401 => (16, "the token has ended"),
+        _ if failure.status == 403 => (7, "the call is no longer allowed"),
         _ => (14, "the connection to the instance was lost"),
     };
     HeaderMap::from_iter([(STATUS, status.into()), (MESSAGE, HeaderValue::from_static(message))])

@@ -15,7 +15,8 @@ use crate::document::route::{ProxyRoute, WeightedTarget};
 use crate::document::target::RouteTarget;
 use crate::document::template::{Template, Variables};
 use crate::message::path::normalise_path;
-use crate::routing::reports::{RouteExplanation, RouteList, RouteSummary, TargetSummary};
+use crate::message::scheme::{Scheme, X_FORWARDED_PROTO};
+use crate::routing::reports::{RouteExplanation, RouteList, RouteSummary, TargetSummary, WithRules};
 use crate::routing::service::in_force;
 use crate::targets::actor::registered_actors;
 use crate::targets::clients::TargetClients;
@@ -26,12 +27,13 @@ pub(crate) fn routes() -> Vec<Route> {
     vec![Route::get("/proxy/routes", READ, list), Route::get("/proxy/explain", READ, explain)]
 }
 
-async fn list(request: RouteRequest) -> HttpResult<Json<RouteList>> {
+async fn list(request: RouteRequest) -> HttpResult<Json<WithRules<RouteList>>> {
     let (version, table) = in_force(request.node()).await?;
-    Ok(Json(RouteList { version, routes: table.routes.iter().map(summary).collect() }))
+    let report = RouteList { version, routes: table.routes.iter().map(summary).collect() };
+    Ok(Json(WithRules { report, rules: table.routes.iter().flat_map(rules).collect() }))
 }
 
-async fn explain(request: RouteRequest) -> HttpResult<Json<RouteExplanation>> {
+async fn explain(request: RouteRequest) -> HttpResult<Json<WithRules<RouteExplanation>>> {
     let mut head = described_request(request.http().query_string())?;
     let (version, table) = in_force(request.node()).await?;
     table.identity_headers.remove_from(&mut head.headers);
@@ -42,16 +44,17 @@ async fn explain(request: RouteRequest) -> HttpResult<Json<RouteExplanation>> {
         let reason = match matcher.check(&Candidate::of(&head)) {
             Ok(()) => {
                 explanation.route = Some(explained(&request, route, &head));
-                break;
+                return Ok(Json(WithRules { report: explanation, rules: rules(route) }));
             }
             Err(Mismatch::Path) => format!("the path is not {}", matcher.path.text),
+            Err(Mismatch::Scheme) => format!("it does not serve {}", Scheme::of(&head.headers).as_str()),
             Err(Mismatch::Host) => format!("the host is not {}", matcher.hosts.join(" or ")),
             Err(Mismatch::Header(name)) => format!("the header {name} is missing, or has another value"),
             Err(Mismatch::Method) => format!("the method is not {}", methods(route).join(" or ")),
         };
         explanation.skipped.push((route.name.clone(), reason));
     }
-    Ok(Json(explanation))
+    Ok(Json(WithRules { report: explanation, rules: Vec::new() }))
 }
 
 /// The request that the parameters `url`, `method` and `header` describe.
@@ -71,8 +74,8 @@ fn described_request(query: &str) -> HttpResult<Parts> {
             "method" => head.method = value.parse().map_err(|_| wrong("method"))?,
             "header" => {
                 let (name, value) = header(value).ok_or_else(|| wrong("header: write `Name: value`"))?;
-                if name == HOST {
-                    head.headers.remove(HOST);
+                if name == HOST || name == X_FORWARDED_PROTO {
+                    head.headers.remove(&name);
                 }
                 head.headers.append(name, value);
             }
@@ -84,11 +87,12 @@ fn described_request(query: &str) -> HttpResult<Parts> {
     Ok(head)
 }
 
-/// Takes a whole URL, one without its scheme, or a path.
+/// Takes a whole URL, one without its scheme, or a path. The default scheme is https.
 fn set_url(head: &mut Parts, url: &str) -> HttpResult<()> {
     let wrong = || HttpError::bad_request(format!("{url:?} is no URL: write http://HOST/PATH, or /PATH"));
-    let rest =
-        url.split_once("://").filter(|(scheme, _)| !scheme.contains('/')).map_or(url, |(_, rest)| rest);
+    let (scheme, rest) =
+        url.split_once("://").filter(|(scheme, _)| !scheme.contains('/')).unwrap_or(("https", url));
+    head.headers.insert(X_FORWARDED_PROTO, scheme.parse().map_err(|_| wrong())?);
     let rest = rest.split('#').next().unwrap_or_default();
     let (rest, query) = rest.split_at(rest.find('?').unwrap_or(rest.len()));
     let (host, path) = rest.find('/').map_or((rest, "/"), |slash| rest.split_at(slash));
@@ -136,21 +140,38 @@ fn summary(route: &ProxyRoute) -> RouteSummary {
     }
 }
 
+fn rules(route: &ProxyRoute) -> Vec<(String, String)> {
+    let others = [
+        route.matcher.scheme.map(|scheme| format!("serves only {}", scheme.as_str())),
+        route.authentication.cookie().map(|it| format!("takes the token also from the cookie {}", it.name)),
+        route.ends_with_token.then(|| "ends a stream with its token".to_owned()),
+        route.body_bytes_max.map(|bytes| format!("takes a body of at most {bytes} bytes")),
+        route.sticky.as_ref().map(|it| format!("keeps a client on its instance by the cookie {}", it.name)),
+    ];
+    let all = route.access.describe().into_iter().chain(others.into_iter().flatten());
+    all.map(|rule| (route.name.clone(), rule)).collect()
+}
+
 fn explained(request: &RouteRequest, route: &ProxyRoute, head: &Parts) -> RouteSummary {
     let variables = Variables { head, identity: None, address: Ipv4Addr::LOCALHOST.into() };
     let key = route.key.as_ref().filter(|key| !key.uses_address()).and_then(|key| key.text(variables).ok());
-    let options = key.iter().fold(CallOptions::new(), |options, key| options.key(&**key));
+    let session = route.sticky.as_ref().and_then(|cookie| cookie.session(&head.headers));
+    let (chosen, options) = match (session, key) {
+        (Some(session), _) => (Some(route.target_at(session.draw)), session.options()),
+        (None, Some(key)) => (Some(route.target_of_key(&key)), CallOptions::new().key(&*key)),
+        (None, None) => (None, CallOptions::new()),
+    };
     let mut summary = summary(route);
     for (position, (shown, weighted)) in summary.targets.iter_mut().zip(&route.targets).enumerate() {
-        if let Some(key) = &key {
-            shown.percent = if route.target_of_key(key) == position { 100.0 } else { 0.0 };
+        if let Some(chosen) = chosen {
+            shown.percent = if chosen == position { 100.0 } else { 0.0 };
         }
         shown.details.extend(received(route, &weighted.target, variables));
         let clients = TargetClients::default();
         let has_instances = match &weighted.target {
             RouteTarget::Http(_) => true,
             RouteTarget::Actor(actor) => registered_actors(request.node(), &actor.name),
-            RouteTarget::Entity(_) => false,
+            RouteTarget::Entity(_) | RouteTarget::Answer(_) => false,
         };
         let is_fixed = matches!(&weighted.target, RouteTarget::Http(http) if http.service.is_none());
         let right = format!("services/{}", weighted.callee);
@@ -168,16 +189,24 @@ fn explained(request: &RouteRequest, route: &ProxyRoute, head: &Parts) -> RouteS
 
 /// What the target would get.
 fn received(route: &ProxyRoute, target: &RouteTarget, variables: Variables<'_>) -> Option<String> {
-    let (what, template, text): (_, &Template, _) = match target {
-        RouteTarget::Http(_) => ("path", route.rewrite.as_ref()?, route.rewrite.as_ref()?.path(variables)),
-        RouteTarget::Entity(entity) => ("id", &entity.id, entity.id.text(variables).map(String::from)),
+    let varies = |template: &Template| template.uses_identity() || template.uses_address();
+    let (verb, what, depends_on_client, text) = match target {
+        RouteTarget::Http(_) => {
+            let rewrite = route.rewrite.as_ref()?;
+            ("gets", "path", varies(rewrite), rewrite.path(variables))
+        }
+        RouteTarget::Entity(entity) => {
+            ("gets", "id", varies(&entity.id), entity.id.text(variables).map(String::from))
+        }
+        RouteTarget::Answer(answer) => {
+            let redirect = answer.redirect.as_ref()?;
+            ("gives", "location", redirect.depends_on_client(), redirect.location(variables))
+        }
         RouteTarget::Actor(_) => return None,
     };
     Some(match text {
-        _ if template.uses_identity() || template.uses_address() => {
-            format!("its {what} depends on the client")
-        }
-        Ok(text) => format!("it gets the {what} {text:?}"),
+        _ if depends_on_client => format!("its {what} depends on the client"),
+        Ok(text) => format!("it {verb} the {what} {text:?}"),
         Err(error) => format!("the request gets {}: {error}", error.status.as_u16()),
     })
 }

@@ -17,16 +17,19 @@ use synod::telemetry::TraceSpan;
 use synod_discovery::calls::CallOptions;
 use tokio::sync::watch;
 
-use crate::auth::identity::ClientIdentity;
+use crate::auth::identity::{Authentication, ClientIdentity};
 use crate::document::cors::preflight_method;
 use crate::document::header_edits::CLIENT_HEADER;
 use crate::document::matcher::Candidate;
 use crate::document::route::{ProxyRoute, RateLimit};
+use crate::document::sticky::StickySession;
 use crate::document::table::RouteTable;
 use crate::document::target::RouteTarget;
 use crate::document::template::Variables;
 use crate::message::body::Body;
+use crate::message::cutoff::Cutoff;
 use crate::message::error::ProxyError;
+use crate::message::scheme::Scheme;
 use crate::network::counted_address;
 use crate::routing::access_log::{RequestRecord, log_unrouted};
 use crate::routing::live_table::{LiveRoute, LiveTable};
@@ -59,6 +62,8 @@ struct RoutedRequest<'a> {
     response_values: Option<Vec<HeaderValue>>,
     /// The position of the last target that was tried.
     target: Option<usize>,
+    /// Of a route with `sticky`.
+    session: Option<(StickySession, Scheme)>,
 }
 
 impl RouteHandler {
@@ -82,7 +87,7 @@ impl RouteHandler {
         &self,
         routed: &mut RoutedRequest<'_>,
         mut head: Parts,
-        body: Body,
+        mut body: Body,
     ) -> Result<Response<Body>, ProxyError> {
         let (route, address) = (routed.route, routed.address);
         if head.uri.path().split_once("/;").is_some_and(|(_, rest)| rest.contains('/')) {
@@ -92,40 +97,76 @@ impl RouteHandler {
                 "the path has an inner segment that begins with ;",
             ));
         }
-        let identity = route.authentication.check(&mut head, &route.name, self.routing.tokens.as_ref())?;
-        if let Some(line) = &mut routed.record.line {
-            line.client = identity.as_ref().map(|identity| identity.name.clone());
-        }
+        // In boxes, because the future of every request would have their size.
+        let (identity, cutoff) = match route.authentication {
+            Authentication::None => (None, None),
+            Authentication::Token | Authentication::Jwt(_) => Box::pin(self.admit(routed, &mut head)).await?,
+        };
         let variables = Variables { head: &head, identity: identity.as_ref(), address };
         routed.response_values = Some(route.response_headers.values(variables)?);
         if let Some(limit) = &route.rate_limit {
             Box::pin(self.count(route, limit, variables)).await?;
         }
-        let (first, options) = match route.key.as_ref().and_then(|key| key.text(variables).ok()) {
-            Some(key) => (route.target_of_key(&key), CallOptions::new().key(&*key)),
-            None => (route.target_at(self.rng.borrow_mut().next_u64()), CallOptions::new()),
-        };
+        route.body_bytes_max.map_or(Ok(()), |bytes| body.limit(bytes))?;
+        cutoff.iter().for_each(|cutoff| body.end_at(cutoff.clone()));
+        let (first, options) = self.choose(routed, variables);
         let options = if route.is_repeatable(&head.method) { options.repeatable() } else { options };
         let call =
             RouteCall { node: &self.node, route, clients: &routed.live.clients, position: first, options };
         let last_target = routed.target.insert(first);
-        // In boxes, because the future of every request would have their size.
         match &route.targets[first].target {
+            RouteTarget::Answer(answer) => answer.response(variables),
             RouteTarget::Actor(target) => Box::pin(actor::ask(call, target, variables, body)).await,
             RouteTarget::Entity(target) => Box::pin(entity::ask(call, target, variables, body)).await,
             RouteTarget::Http(target) => {
                 rewrite(route, &mut head, identity.as_ref(), address)?;
                 let instance = routed.record.line.as_mut().map(|line| &mut line.instance);
-                http::forward(
+                let sent = pin!(http::forward(
                     call,
                     target.protocol,
                     &self.upstream,
                     Request::from_parts(head, body),
                     instance,
-                    last_target,
-                )
-                .await
+                    last_target
+                ));
+                let Some(cutoff) = cutoff else { return sent.await };
+                let mut response = Cutoff::around(Some(cutoff.clone()), sent).await?;
+                response.body_mut().end_at(cutoff);
+                Ok(response)
             }
+        }
+    }
+
+    /// Checks the token, and the route's rules on it. Returns the client, and the moment at which its request has to end.
+    async fn admit(
+        &self,
+        routed: &mut RoutedRequest<'_>,
+        head: &mut Parts,
+    ) -> Result<(Option<ClientIdentity>, Option<Cutoff>), ProxyError> {
+        let (ProxyRoute { name, authentication, access, ends_with_token, .. }, address) =
+            (routed.route, routed.address);
+        let tokens = self.routing.tokens.as_ref();
+        let Some(identity) = authentication.check(head, name, tokens).await? else { return Ok((None, None)) };
+        if let Some(line) = &mut routed.record.line {
+            line.client = Some(identity.name.clone());
+        }
+        access.check(&identity.claims, Variables { head, identity: Some(&identity), address })?;
+        let cutoff = ends_with_token.then(|| authentication.end_of(&identity, &head.method, name, tokens));
+        Ok((Some(identity), cutoff.flatten()))
+    }
+
+    /// The position of the first target, and how its instance is chosen.
+    fn choose(&self, routed: &mut RoutedRequest<'_>, variables: Variables<'_>) -> (usize, CallOptions) {
+        let (route, headers) = (routed.route, &variables.head.headers);
+        if let Some(cookie) = &route.sticky {
+            let known = cookie.session(headers);
+            let session = known.unwrap_or_else(StickySession::random);
+            routed.session = known.is_none().then(|| (session, Scheme::of(headers)));
+            return (route.target_at(session.draw), session.options());
+        }
+        match route.key.as_ref().and_then(|key| key.text(variables).ok()) {
+            Some(key) => (route.target_of_key(&key), CallOptions::new().key(&*key)),
+            None => (route.target_at(self.rng.borrow_mut().next_u64()), CallOptions::new()),
         }
     }
 
@@ -168,8 +209,15 @@ impl Handler for RouteHandler {
         };
         let (route, live) = (&table.routes[position], &routes[position]);
         let record = RequestRecord::begin(route, &live.metrics, &head, &facts);
-        let mut routed =
-            RoutedRequest { route, live, address: facts.client, record, response_values: None, target: None };
+        let mut routed = RoutedRequest {
+            route,
+            live,
+            address: facts.client,
+            record,
+            response_values: None,
+            target: None,
+            session: None,
+        };
         let origin = route.cors.as_ref().and_then(|_| head.headers.get(ORIGIN).cloned());
         let span = trace_headers::begin(&self.node, route, &mut head);
         let result = match route.cors.as_ref().filter(|_| preflight.is_some()) {
@@ -179,6 +227,9 @@ impl Handler for RouteHandler {
         let cause = result.as_ref().err().map(|error| error.cause);
         let mut response = result.unwrap_or_else(error_response);
         route.response_headers.apply(routed.response_values, response.headers_mut());
+        if let Some((cookie, (session, scheme))) = route.sticky.as_ref().zip(routed.session) {
+            cookie.set(session, scheme, response.headers_mut());
+        }
         if let Some(cors) = &route.cors {
             cors.add_to(origin, response.headers_mut());
         }
@@ -267,6 +318,7 @@ fn error_response(error: ProxyError) -> Response<Body> {
     let challenge = match error.cause {
         "no_token" => Some("Bearer"),
         "invalid_token" => Some("Bearer error=\"invalid_token\""),
+        "insufficient_scope" => Some("Bearer error=\"insufficient_scope\""),
         _ => None,
     };
     let mut response: Response<Body> = error.into_response();

@@ -2,6 +2,18 @@
 
 use serde::{Deserialize, Serialize};
 
+/// A report with a further field.
+#[derive(Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct WithRules<T> {
+    /// Its fields stand beside `rules`.
+    #[serde(flatten)]
+    pub report: T,
+    /// The further conditions and rules of its routes in words, each after the name of its route.
+    #[serde(default)]
+    pub rules: Vec<(String, String)>,
+}
+
 /// The routes in force on a node.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RouteList {

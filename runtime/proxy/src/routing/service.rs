@@ -15,6 +15,7 @@ use synod::Node;
 use synod::node::{Problem, Service, Serving};
 use synod_discovery::config::{ConfigCentre, DocumentError, LiveConfig};
 use synod_discovery::registry::Registry;
+use synod_discovery::upgrade;
 use synod_gateway::{HttpError, HttpResult, TokenFile};
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -22,6 +23,7 @@ use tokio::time::sleep;
 use crate::auth::identity::Authentication;
 use crate::document::error::RoutesError;
 use crate::document::table::{ROUTES_DOCUMENT, RouteTable};
+use crate::login::key_sets::KeySets;
 use crate::rate_limit::limiter::ClientLimiter;
 use crate::routing::live_table::{LiveTable, RouteSource};
 use crate::routing::metrics::RouteFamilies;
@@ -45,6 +47,7 @@ struct TableInputs {
     stored: Arc<RouteTable>,
     defaults: Arc<RouteTable>,
     families: RouteFamilies,
+    key_sets: KeySets,
 }
 
 /// `None` while there is no document.
@@ -68,8 +71,16 @@ pub fn set_default_routes(node: &Node, toml: &str) -> Result<(), RoutesError> {
 
 /// Lets the routes be written through this node, and refuses a version with a mistake.
 pub(crate) async fn check_writes(node: &Node) -> Result<(), Box<dyn Error>> {
-    ConfigCentre::start(node).await?.check_writes(ROUTES_DOCUMENT, |document| {
-        RouteTable::parse(document).map(drop).map_err(|error| error.to_string())
+    let cluster = node.cluster()?;
+    ConfigCentre::start(node).await?.check_writes(ROUTES_DOCUMENT, move |document| {
+        let table = RouteTable::parse(document).map_err(|error| error.to_string())?;
+        match (table.new_key, upgrade::is_finished(&cluster)) {
+            (None, _) | (_, Some(true)) => Ok(()),
+            (Some(key), Some(false)) => Err(format!(
+                "a gateway of version 0.2.0 cannot read {key}, and would keep its old rules: run `synod upgrade finish` first"
+            )),
+            (Some(key), None) => Err(format!("this node does not know yet whether all gateways read {key}: try again")),
+        }
     });
     Ok(())
 }
@@ -101,7 +112,9 @@ impl Routing {
         let mut stored = centre.subscribe(ROUTES_DOCUMENT).await?;
         let (source, mut families) = (RouteSource::Unknown, RouteFamilies::register(node));
         let tables = watch::Sender::new(Arc::new(LiveTable::new(source, Arc::default(), &mut families)));
-        let inputs = TableInputs { source, stored: Arc::default(), defaults: Arc::default(), families };
+        let key_sets = KeySets::new(node.cluster()?, node.env().clone());
+        let inputs =
+            TableInputs { source, stored: Arc::default(), defaults: Arc::default(), families, key_sets };
         let routing = Arc::new(Self { tables, limiter, tokens, registry, inputs: Mutex::new(inputs) });
         routing.follow(&centre, &stored).now_or_never();
         let follower = routing.clone();
@@ -151,6 +164,7 @@ impl Routing {
             RouteSource::Defaults => inputs.defaults.clone(),
             RouteSource::Unknown | RouteSource::Unreadable => Arc::default(),
         };
+        inputs.key_sets.follow_only(&table.issuers);
         self.tables.send_replace(Arc::new(LiveTable::new(inputs.source, table, &mut inputs.families)));
     }
 }
@@ -171,7 +185,8 @@ impl Service for Routing {
         let needs_tokens = table.routes.iter().any(|it| matches!(it.authentication, Authentication::Token));
         let text = "a route needs tokens, and this node refuses its requests: set proxy.tokens";
         let problem = (needs_tokens && self.tokens.is_none()).then(|| Problem::new("proxy", text));
-        Box::pin(ready(problem.into_iter().collect()))
+        let of_keys = table.issuers.iter().filter_map(|it| Some(Problem::new("proxy", it.problem()?)));
+        Box::pin(ready(problem.into_iter().chain(of_keys).collect()))
     }
 
     fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {

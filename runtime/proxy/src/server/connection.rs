@@ -77,7 +77,13 @@ async fn serve_http1<H: Handler>(socket: ClientSocket, context: Rc<ConnectionCon
     let http1::Parts { io, read_buf, .. } = connection.into_parts();
     let mut socket = io.into_inner();
     match (served, context.tunnel.take()) {
-        (Ok(()), Some((upgrade, _open))) => return tunnel(socket, &read_buf, upgrade).await,
+        (Ok(()), Some((upgrade, mut open))) => {
+            return tokio::select! {
+                biased;
+                error = poll_fn(|task| open.body.poll_cutoff(task)) => Err(io::Error::other(error)),
+                ended = tunnel(socket, &read_buf, upgrade) => ended,
+            };
+        }
         // Without the closing message of TLS, so that the client sees that the response is incomplete.
         (Err(error), _) if !error.is_parse() => return Err(io::Error::other(error)),
         (Err(error), _) => context.report_bad_head(&error),

@@ -20,6 +20,7 @@ use hyper::{HeaderMap, Request, Response, StatusCode, Version};
 use crate::message::body::{Body, FrameResult};
 use crate::message::error::ProxyError;
 use crate::message::grpc;
+use crate::message::scheme::Scheme;
 use crate::server::activity::{Activity, OpenRequest};
 use crate::server::admission::{admit, ambiguous_length};
 use crate::server::forwarding::{Forwarding, RequestIds, X_REQUEST_ID};
@@ -40,6 +41,7 @@ pub(super) struct ConnectionContext<H> {
     pub(super) worker: Rc<WorkerContext<H>>,
     pub(super) activity: Rc<Activity>,
     peer: IpAddr,
+    scheme: Scheme,
     forwarding: Forwarding,
     /// The instance's end of a tunnel, after a 101. The request is open until the body is dropped.
     pub(super) tunnel: RefCell<Option<(OnUpgrade, ResponseBody)>>,
@@ -51,7 +53,7 @@ pub(super) struct Exchanges<H>(pub(super) Rc<ConnectionContext<H>>);
 /// Keeps its request open.
 #[derive(Default)]
 pub(super) struct ResponseBody {
-    body: Body,
+    pub(super) body: Body,
     failure: Option<Box<ProxyError>>,
     request: Option<OpenRequest>,
     /// A failure becomes a status in the trailers.
@@ -59,10 +61,14 @@ pub(super) struct ResponseBody {
 }
 
 impl<H: Handler> ConnectionContext<H> {
-    pub(super) fn new(worker: Rc<WorkerContext<H>>, activity: Rc<Activity>, peer: IpAddr) -> Rc<Self> {
-        let scheme = if worker.settings.is_tls() { "https" } else { "http" };
-        let forwarding = Forwarding::new(peer, scheme, &worker.settings.trusted_proxies);
-        Rc::new(Self { worker, activity, peer, forwarding, tunnel: RefCell::new(None) })
+    pub(super) fn new(
+        worker: Rc<WorkerContext<H>>,
+        activity: Rc<Activity>,
+        peer: IpAddr,
+        scheme: Scheme,
+    ) -> Rc<Self> {
+        let forwarding = Forwarding::new(peer, scheme.as_str(), &worker.settings.trusted_proxies);
+        Rc::new(Self { worker, activity, peer, scheme, forwarding, tunnel: RefCell::new(None) })
     }
 
     /// hyper has answered a head that it cannot parse.
@@ -77,7 +83,7 @@ impl<H: Handler> ConnectionContext<H> {
     }
 
     fn facts(&self, client: IpAddr, id: HeaderValue) -> RequestFacts {
-        RequestFacts { client, is_tls: self.worker.settings.is_tls(), id }
+        RequestFacts { client, is_tls: self.scheme == Scheme::Https, id }
     }
 
     fn check(&self, request: &mut Request<Incoming>, open: &OpenRequest) -> Result<IpAddr, ProxyError> {
@@ -170,7 +176,7 @@ impl HttpBody for ResponseBody {
         }
         match ready!(polled) {
             Some(Err(failure)) if self.is_grpc => {
-                Poll::Ready(Some(Ok(Frame::trailers(grpc::trailers(failure.cause)))))
+                Poll::Ready(Some(Ok(Frame::trailers(grpc::trailers(&failure)))))
             }
             // hyper discards its buffer after an error. The pause lets it write the head and the bytes before the error.
             Some(Err(failure)) => {

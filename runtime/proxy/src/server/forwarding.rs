@@ -10,12 +10,12 @@ use hyper::http::uri::Authority;
 
 use crate::message::error::ProxyError;
 use crate::message::hop_by_hop::items;
+use crate::message::scheme::X_FORWARDED_PROTO;
 use crate::network::Network;
 
 pub(super) const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
 const X_FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 const X_FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
-const X_FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto");
 const ID_BYTES_MAX: usize = 128;
 const HOST_BYTES_MAX: usize = 260;
 

@@ -1,6 +1,7 @@
 //! Binds the gateway's port, starts the worker threads, gives each connection to one of them, and stops them.
 
 use std::io;
+use std::mem::take;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::sync::Arc;
@@ -8,11 +9,11 @@ use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit};
 use socket2::{Domain, Socket, Type};
-use synod_gateway::ReloadingTls;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::sleep;
 
+use crate::message::scheme::Scheme;
 use crate::server::address_limit::AddressLimit;
 use crate::server::exchange::WorkerContext;
 use crate::server::forwarding::RequestIds;
@@ -35,12 +36,15 @@ const UPSTREAM_CONNECTIONS_MIN: usize = 128;
 /// The gateway's port before its start. Connections wait there.
 pub struct BoundPort {
     listener: TcpListener,
+    /// Of `proxy.listen_http`.
+    plain: Option<TcpListener>,
     tls: Option<Arc<PortTls>>,
 }
 
 /// The running server. Dropping it ends all connections.
 pub struct ProxyServer {
     address: SocketAddr,
+    pub(crate) plain_address: Option<SocketAddr>,
     pub(crate) tls: Option<Arc<PortTls>>,
     workers: usize,
     /// Each worker thread holds a receiver until it ends.
@@ -55,24 +59,20 @@ enum ServerPhase {
 }
 
 /// The acceptor's end of a worker.
+#[derive(Clone)]
 struct WorkerQueue {
     sender: mpsc::Sender<Accepted>,
     load: Arc<()>,
 }
 
 impl BoundPort {
-    /// Reads the certificate and binds `address`. Relative paths start at `folder`.
+    /// Reads the certificates, and binds `address` and `proxy.listen_http`. Relative paths start at `folder`.
     ///
     /// # Errors
     /// The key at fault and the reason.
     pub fn bind(address: SocketAddr, settings: &ProxySettings, folder: &Path) -> Result<Self, SettingFault> {
-        let files = settings.certificate.as_ref().zip(settings.key.as_ref());
-        let tls = files.map(|(certificate, key)| {
-            ReloadingTls::load("proxy.certificate", folder.join(certificate), folder.join(key))
-        });
-        let tls =
-            tls.transpose().map_err(|error| ("proxy.certificate", error.to_string()))?.map(PortTls::new);
-        let listen = || -> io::Result<TcpListener> {
+        let tls = PortTls::load(settings, folder)?;
+        let listen = |address: SocketAddr| -> io::Result<TcpListener> {
             let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
             socket.set_reuse_address(true)?;
             socket.set_nonblocking(true)?;
@@ -80,9 +80,12 @@ impl BoundPort {
             socket.listen(BACKLOG)?;
             Ok(socket.into())
         };
-        let listener =
-            listen().map_err(|error| ("proxy.listen", format!("cannot listen on {address}: {error}")))?;
-        Ok(Self { listener, tls })
+        let bind = |key, address| {
+            listen(address).map_err(|error| (key, format!("cannot listen on {address}: {error}")))
+        };
+        let listener = bind("proxy.listen", address)?;
+        let plain = settings.listen_http.map(|address| bind("proxy.listen_http", address)).transpose()?;
+        Ok(Self { listener, plain, tls })
     }
 
     /// Starts the worker threads. Each calls `handler` once, inside its `LocalSet`.
@@ -98,20 +101,31 @@ impl BoundPort {
         let connections = limit_connections(settings.connections_max);
         let workers = settings.workers().min(connections);
         let (address, each) = (self.listener.local_addr()?, connections / workers);
-        let server =
-            ProxyServer { address, tls: self.tls, workers, phase: watch::Sender::new(ServerPhase::Serving) };
+        let plain_address = self.plain.as_ref().map(TcpListener::local_addr).transpose()?;
+        let scheme = if self.tls.is_some() { Scheme::Https } else { Scheme::Http };
+        let server = ProxyServer {
+            address,
+            plain_address,
+            tls: self.tls,
+            workers,
+            phase: watch::Sender::new(ServerPhase::Serving),
+        };
         let (senders, receivers): (Vec<_>, Vec<_>) = (0..workers).map(|_| mpsc::channel(QUEUE_MAX)).unzip();
-        let queues = senders.into_iter().map(|sender| WorkerQueue { sender, load: Arc::new(()) }).collect();
-        let mut acceptor = Some(accept(self.listener, queues, server.phase.subscribe()));
+        let queues: Vec<_> =
+            senders.into_iter().map(|sender| WorkerQueue { sender, load: Arc::new(()) }).collect();
+        let plain = self.plain.map(|it| accept(it, Scheme::Http, queues.clone(), server.phase.subscribe()));
+        let mut acceptors = [Some(accept(self.listener, scheme, queues, server.phase.subscribe())), plain];
         let (settings, handler, addresses) = (Arc::new(settings), Arc::new(handler), AddressLimit::default());
         for (index, accepted) in receivers.into_iter().enumerate() {
             let (settings, handler, metrics) = (settings.clone(), handler.clone(), metrics.clone());
-            let (tls, acceptor, addresses) = (server.tls.clone(), acceptor.take(), addresses.clone());
+            let (tls, acceptors, addresses) = (server.tls.clone(), take(&mut acceptors), addresses.clone());
             start_thread(index, server.phase.subscribe(), async move || {
                 let write_timeout = Duration::from_millis(settings.stream_timeout_ms);
                 let handler = handler(Upstream::new(each.max(UPSTREAM_CONNECTIONS_MIN), write_timeout));
                 let context = WorkerContext { handler, settings, metrics, ids: RequestIds::default() };
-                acceptor.map(spawn_local);
+                for acceptor in acceptors.into_iter().flatten() {
+                    spawn_local(acceptor);
+                }
                 Worker::new(context, tls, each, addresses).run(accepted).await;
             })?;
         }
@@ -137,9 +151,10 @@ impl ProxyServer {
         self.phase.send_replace(ServerPhase::Ended);
     }
 
-    /// False after a stop, and if a thread has died. The acceptor has one more receiver.
+    /// False after a stop, and if a thread has died. Each thread has two receivers, and each acceptor one.
     pub(crate) fn is_serving(&self) -> bool {
-        *self.phase.borrow() == ServerPhase::Serving && self.phase.receiver_count() > self.workers
+        let receivers = 2 * self.workers + 1 + usize::from(self.plain_address.is_some());
+        *self.phase.borrow() == ServerPhase::Serving && self.phase.receiver_count() >= receivers
     }
 }
 
@@ -163,6 +178,7 @@ fn start_thread(
 ) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let system = actix_rt::System::try_current();
+    let until = phase.clone();
     let run = move || {
         if let Some(system) = system {
             actix_rt::System::set_current(system);
@@ -170,7 +186,6 @@ fn start_thread(
         let tasks = LocalSet::new();
         // A task of its own, so that it is not polled whenever another task is.
         let work = tasks.spawn_local(async move { work().await });
-        let until = phase.clone();
         let ended = tasks.spawn_local(async move {
             tokio::select! {
                 biased;
@@ -188,7 +203,12 @@ fn start_thread(
 }
 
 /// Ends with the server's stop, which closes the port and the queues.
-async fn accept(listener: TcpListener, queues: Vec<WorkerQueue>, mut phase: watch::Receiver<ServerPhase>) {
+async fn accept(
+    listener: TcpListener,
+    scheme: Scheme,
+    queues: Vec<WorkerQueue>,
+    mut phase: watch::Receiver<ServerPhase>,
+) {
     let Ok(listener) = tokio::net::TcpListener::from_std(listener) else { return };
     loop {
         let accepted = tokio::select! {
@@ -197,7 +217,7 @@ async fn accept(listener: TcpListener, queues: Vec<WorkerQueue>, mut phase: watc
             accepted = listener.accept() => accepted,
         };
         match accepted.and_then(|(stream, peer)| Ok((stream.into_std()?, peer))) {
-            Ok((stream, peer)) => hand_out(&queues, stream, peer).await,
+            Ok((stream, peer)) => hand_out(&queues, stream, peer, scheme).await,
             Err(error) => {
                 tracing::debug!(%error, "the API gateway cannot accept a connection");
                 sleep(ERROR_PAUSE).await;
@@ -208,15 +228,15 @@ async fn accept(listener: TcpListener, queues: Vec<WorkerQueue>, mut phase: watc
     let Ok(listener) = listener.into_std() else { return };
     for (stream, peer) in (0..BACKLOG).map_while(|_| listener.accept().ok()) {
         if stream.set_nonblocking(true).is_ok() {
-            hand_out(&queues, stream, peer).await;
+            hand_out(&queues, stream, peer, scheme).await;
         }
     }
 }
 
-async fn hand_out(queues: &[WorkerQueue], stream: std::net::TcpStream, peer: SocketAddr) {
+async fn hand_out(queues: &[WorkerQueue], stream: std::net::TcpStream, peer: SocketAddr, scheme: Scheme) {
     let alive = queues.iter().filter(|queue| !queue.sender.is_closed());
     if let Some(queue) = alive.min_by_key(|queue| Arc::strong_count(&queue.load)) {
-        let accepted = Accepted { stream, peer: peer.ip().to_canonical(), load: queue.load.clone() };
+        let accepted = Accepted { stream, peer: peer.ip().to_canonical(), scheme, load: queue.load.clone() };
         // If the worker has just ended, the connection is closed.
         let _ = queue.sender.send(accepted).await;
     }

@@ -13,6 +13,7 @@ use tokio::task::{AbortHandle, Id, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use crate::message::error::ProxyError;
+use crate::message::scheme::Scheme;
 use crate::server::activity::{Activity, Wait};
 use crate::server::address_limit::{AddressLimit, AddressPermit};
 use crate::server::connection::serve;
@@ -29,6 +30,7 @@ const EVICTION_GRACE: Duration = Duration::from_millis(250);
 pub(super) struct Accepted {
     pub(super) stream: TcpStream,
     pub(super) peer: IpAddr,
+    pub(super) scheme: Scheme,
     /// The acceptor counts these clones to find the worker with the fewest connections.
     pub(super) load: Arc<()>,
 }
@@ -98,21 +100,21 @@ impl<H: Handler> Worker<H> {
         }
     }
 
-    fn admit(&mut self, Accepted { stream, peer, load }: Accepted) {
+    fn admit(&mut self, Accepted { stream, peer, scheme, load }: Accepted) {
         let now = Instant::now();
         let Some(permit) = self.addresses.admit(peer, &self.context.settings) else {
             let message = "this address has too many open connections: close one, or raise proxy.connections_per_address_max";
-            return self.refuse(stream, StatusCode::TOO_MANY_REQUESTS, message);
+            return self.refuse(stream, scheme, StatusCode::TOO_MANY_REQUESTS, message);
         };
         if self.open.len() >= self.connections_max && !self.evict(now) {
             let message =
                 "this node has too many open connections: try again, or raise proxy.connections_max";
-            return self.refuse(stream, StatusCode::SERVICE_UNAVAILABLE, message);
+            return self.refuse(stream, scheme, StatusCode::SERVICE_UNAVAILABLE, message);
         }
         let Ok(stream) = tokio::net::TcpStream::from_std(stream) else { return };
         let activity = Rc::<Activity>::default();
-        let context = ConnectionContext::new(self.context.clone(), activity.clone(), peer);
-        let tls = self.tls.as_ref().map(|tls| tls.acceptor.clone());
+        let context = ConnectionContext::new(self.context.clone(), activity.clone(), peer, scheme);
+        let tls = self.tls.as_ref().filter(|_| scheme == Scheme::Https).map(|tls| tls.acceptor.clone());
         let task = self.tasks.spawn_local(async move {
             if let Err(error) = serve(stream, tls, context).await {
                 tracing::debug!(%peer, %error, "a connection to the API gateway failed");
@@ -145,9 +147,9 @@ impl<H: Handler> Worker<H> {
         true
     }
 
-    fn refuse(&self, mut stream: TcpStream, status: StatusCode, message: &str) {
+    fn refuse(&self, mut stream: TcpStream, scheme: Scheme, status: StatusCode, message: &str) {
         self.context.metrics.connections_refused.inc();
-        if self.tls.is_some() {
+        if scheme == Scheme::Https {
             return;
         }
         let body = ProxyError::new(status, "too_many_connections", message).json();

@@ -6,4 +6,3 @@ mod pool;
 mod replay;
 mod socket;
 pub(crate) mod tls;
-mod verifier;

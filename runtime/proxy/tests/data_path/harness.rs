@@ -20,7 +20,7 @@ pub(super) struct Rig {
 }
 
 /// One end of a connection.
-pub(super) struct Wire(pub(super) BufReader<TcpStream>);
+pub(crate) struct Wire(pub(crate) BufReader<TcpStream>);
 
 struct Forward {
     upstream: Upstream,
@@ -82,7 +82,7 @@ pub(super) fn serve(settings: &str, instance: SocketAddr, protocol: UpstreamProt
 }
 
 impl Wire {
-    pub(super) async fn connect(address: SocketAddr, text: &str) -> Self {
+    pub(crate) async fn connect(address: SocketAddr, text: &str) -> Self {
         let stream = TcpStream::connect(address).await.unwrap();
         stream.set_nodelay(true).unwrap();
         let mut wire = Self(BufReader::new(stream));
@@ -90,16 +90,16 @@ impl Wire {
         wire
     }
 
-    pub(super) async fn send(&mut self, text: &str) {
+    pub(crate) async fn send(&mut self, text: &str) {
         soon(self.0.write_all(text.as_bytes())).await.unwrap();
     }
 
-    pub(super) async fn head(&mut self) -> String {
+    pub(crate) async fn head(&mut self) -> String {
         self.until("\r\n\r\n").await
     }
 
     /// Reads up to and with `end`.
-    pub(super) async fn until(&mut self, end: &str) -> String {
+    pub(crate) async fn until(&mut self, end: &str) -> String {
         let (mut read, last) = (Vec::new(), *end.as_bytes().last().unwrap());
         while !read.ends_with(end.as_bytes()) {
             let count = soon(self.0.read_until(last, &mut read)).await.unwrap();
@@ -109,7 +109,7 @@ impl Wire {
     }
 
     /// Reads until the other end closes or resets the connection.
-    pub(super) async fn rest(&mut self) -> String {
+    pub(crate) async fn rest(&mut self) -> String {
         let mut read = Vec::new();
         let _reset = soon(self.0.read_to_end(&mut read)).await;
         String::from_utf8(read).unwrap()
@@ -122,7 +122,7 @@ pub(super) async fn soon<T>(future: impl Future<Output = T>) -> T {
 }
 
 #[track_caller]
-pub(super) fn assert_has(text: &str, parts: &[&str]) {
+pub(crate) fn assert_has(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "no {part:?} in {text}");
     }

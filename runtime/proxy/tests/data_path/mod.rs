@@ -1,6 +1,6 @@
 //! The server and the upstream client on real sockets, with a handler that sends everything to one instance.
 
-mod harness;
+pub(crate) mod harness;
 mod http2;
 mod limits;
 mod messages;

@@ -131,6 +131,12 @@ fn a_wrong_setting_is_named_before_the_node_starts() {
     for (section, key, reason) in [
         ("workers = 0", "proxy.workers", "1 to 1024"),
         ("idle_timeout_ms = 0", "proxy.idle_timeout_ms", "has to be 10 to"),
+        ("listen = '127.0.0.1:0'\nlisten_http = '127.0.0.1:0'", "proxy.listen_http", "with a certificate"),
+        (
+            "listen = '127.0.0.1:0'\ncertificates = [{ certificate = 'a.pem', key = 'b' }]",
+            "proxy.certificates",
+            "a.pem",
+        ),
         ("key = 'a'", "proxy.key", "needs proxy.certificate"),
         ("listen = '127.0.0.1:0'\ncertificate = 'a.pem'\nkey = 'b.pem'", "proxy.certificate", "a.pem"),
         (&format!("listen = '{}'", taken.local_addr().unwrap()), "proxy.listen", "cannot listen"),

@@ -38,6 +38,12 @@ fn a_mistake_in_a_rule_is_named_with_its_line() {
         ("methods = []", "an empty list"),
         ("hosts = ['a.example:80']", "is no host"),
         ("headers = { 'a b' = '1' }", "no name of a header"),
+        ("scheme = 'ftp'", "`http` or `https`"),
+        ("max_body_bytes = -1", "invalid value"),
+        ("sticky.cookie = 'a;b'", "no name of a cookie"),
+        ("scopes = ['read']", "need auth"),
+        ("claims.role = 'admin'", "need auth"),
+        ("end_with_token = true", "needs auth"),
         ("auth = 'basic'", "auth is"),
         ("auth = 'jwt.login'", "no table [jwt.login]"),
         ("rate_limit = { requests = 0 }", "the minimum is 1"),
@@ -67,6 +73,17 @@ fn a_mistake_in_a_rule_is_named_with_its_line() {
 fn a_mistake_in_a_target_is_named_with_its_line() {
     for (target, words) in [
         ("'api'", "a target such as"),
+        ("{ redirect = 'a.example/b' }", "/PATH or https://HOST/PATH"),
+        ("{ redirect = 'https://a.example{id}' }", "only {host}"),
+        ("{ redirect = '{query.next}' }", "only {host}"),
+        ("{ redirect = '//{id}' }", "no //"),
+        ("{ redirect = '/a b' }", "percent-encodes"),
+        ("{ redirect = '/', status = 200 }", "301, 302"),
+        ("{ status = 301 }", "needs redirect"),
+        ("{ status = 101 }", "200 to 599"),
+        ("{ status = 204, body = 'a' }", "has no body"),
+        ("{ status = 200, service = 'a' }", "exactly one of"),
+        ("{ service = 'a', body = 'a' }", "need status"),
         ("[]", "1 to 16 targets"),
         ("{ service = 'a', weight = 0 }", "a weight above 0"),
         ("{ service = 'a', actor = 'b' }", "exactly one of"),
@@ -119,6 +136,11 @@ fn a_mistake_in_a_path_or_a_key_is_named_with_its_line() {
     }
     for (key, line, words) in [
         ("", 1, "exactly one of"),
+        ("jwks_url = 'a.example/keys'", 4, "not of the form"),
+        ("jwks_url = 'http://a.example/keys'", 4, "jwks_allow_http"),
+        ("jwks_url = 'https://a.example'\njwks_authority = 'ca.pem'", 5, "BEGIN CERTIFICATE"),
+        ("jwks_url = 'https://a.example'\njwks_refresh = '0s'", 5, "the minimum"),
+        ("jwks_url = 'https://a.example'\ncookie = 'a'\ncookie_origins = ['*']", 6, "is no origin"),
         ("secret = 'short'", 4, "at least 32 bytes"),
         ("public_key = 'abc'", 4, "BEGIN PUBLIC KEY"),
         ("jwks = 'https://a.example/keys'", 4, "no key set"),
@@ -131,6 +153,21 @@ fn a_mistake_in_a_path_or_a_key_is_named_with_its_line() {
 }
 
 #[test]
+fn a_rule_on_tokens_that_would_protect_nothing_is_refused() {
+    let login = format!(
+        "jwt.a = {{ issuer = 'i', jwks_url = 'https://a.example', cookie = 'c' }}\n{ROUTE}auth = 'jwt.a'\n"
+    );
+    for rule in ["claims.role = []", "claims.role = {}", "claims.a.b = 1.5"] {
+        assert_refused(&format!("{login}{TO}{rule}"), 7, "needs a text");
+    }
+    assert_refused(&format!("{login}{TO}scopes = ['a b']"), 7, "one word");
+    assert_refused(&format!("{login}{TO}sticky.cookie = 'c'"), 2, "would replace the token");
+    assert_refused(&format!("{login}to = {{ actor = 'a', message = 'a.Pay' }}"), 2, "set methods");
+    assert_refused(&format!("defaults.scopes = ['a']\n{ROUTE}{TO}"), 1, "need auth");
+    parse(&format!("defaults.scopes = ['a']\n{ROUTE}{TO}auth = 'none'")).unwrap();
+}
+
+#[test]
 fn a_route_that_an_earlier_one_hides_is_refused() {
     for (first, second, is_hidden) in [
         ("path = '/{*all}'", "path = '/admin'\nauth = 'token'", true),
@@ -138,6 +175,8 @@ fn a_route_that_an_earlier_one_hides_is_refused() {
         ("path = '/a'\nmethods = ['GET']", "path = '/a'\nmethods = ['HEAD']", true),
         ("path = '/a'\nhosts = ['*.example']", "path = '/a'\nhosts = ['*.b.example']", true),
         ("path = '/a'\nheaders.b = '*'", "path = '/a'\nheaders.b = '1'", true),
+        ("path = '/a'", "path = '/a'\nscheme = 'http'", true),
+        ("path = '/a'\nscheme = 'http'", "path = '/a'", false),
         ("path = '/a/b'", "path = '/a/{x}'", false),
         ("path = '/a/{x}'", "path = '/a/{*x}'", false),
         ("path = '/a/{x}'", "path = '/a/'", false),
@@ -176,11 +215,12 @@ fn the_numbers_of_routes_and_targets_are_limited() {
 fn the_examples_of_the_manual_have_no_mistake() {
     let pages = [
         include_str!("../../../../docs/guide/proxy.md"),
+        include_str!("../../../../docs/guide/proxy-login.md"),
         include_str!("../../../../docs/reference/proxy-routes.md"),
     ];
     let blocks = pages.iter().flat_map(|page| page.split("```toml\n").skip(1));
     let texts: Vec<_> = blocks.map(|block| block.split("```").next().unwrap()).collect();
-    assert_eq!(texts.len(), 4);
+    assert_eq!(texts.len(), 6);
     for text in texts {
         parse(&format!("{}{text}", if text.contains("[[route]]") { "" } else { ROUTE })).expect(text);
     }

@@ -20,7 +20,7 @@ pub(super) struct Gateway {
     pub(super) node: Node,
     pub(super) address: SocketAddr,
     authority: Authority,
-    directory: TempDir,
+    pub(super) directory: TempDir,
 }
 
 /// Runs a test at the node `a`. The token of each client is its name.
@@ -30,18 +30,28 @@ pub(super) fn run(test: impl AsyncFnOnce(&Gateway)) {
 
 /// The same with further keys of `[proxy]`, and with founders of which only `a` runs.
 pub(super) fn run_with(settings: &str, founders: &[&str], test: impl AsyncFnOnce(&Gateway)) {
+    run_on(|node| node, settings, founders, test);
+}
+
+/// The same on a node that `change` sets up.
+pub(super) fn run_on(
+    change: fn(NodeBuilder) -> NodeBuilder,
+    settings: &str,
+    founders: &[&str],
+    test: impl AsyncFnOnce(&Gateway),
+) {
     actix_rt::System::new().block_on(async {
-        let gateway = Gateway::start(settings, founders).await;
+        let gateway = Gateway::start(change, settings, founders).await;
         soon(test(&gateway)).await;
         gateway.node.shutdown(Duration::from_secs(5)).await;
     });
 }
 
 impl Gateway {
-    async fn start(settings: &str, founders: &[&str]) -> Self {
+    async fn start(change: fn(NodeBuilder) -> NodeBuilder, settings: &str, founders: &[&str]) -> Self {
         let (directory, authority) =
             (tempfile::tempdir().unwrap(), Authority::create("test", Validity::days(1)).unwrap());
-        let node = builder(&authority, directory.path(), "a").start().await.unwrap();
+        let node = change(builder(&authority, directory.path(), "a")).start().await.unwrap();
         Cluster::found(&node, founders).await.unwrap();
         let client = |name: &str, rights: &str| {
             format!("[[client]]\nname = '{name}'\ntoken_sha256 = '{}'\n{rights}\n", token_hash(name))

@@ -12,16 +12,16 @@ use tokio::net::TcpStream;
 use super::gateway::{Gateway, run};
 use super::origin::Answer;
 
-const SECRET: &str = "0123456789abcdef0123456789abcdef";
+pub(super) const SECRET: &str = "0123456789abcdef0123456789abcdef";
 /// A public key, its modulus, and tokens for `ann` with RS256 and PS256. OpenSSL made them.
 const RSA: &str = include_str!("rsa.json");
 
-fn encoded(bytes: impl AsRef<[u8]>) -> String {
+pub(super) fn encoded(bytes: impl AsRef<[u8]>) -> String {
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
 /// A token for `ann`. `changes` replaces its claims, and removes those that are null.
-fn jwt(header: &Value, changes: &Value, sign: impl FnOnce(&[u8]) -> Vec<u8>) -> String {
+pub(super) fn jwt(header: &Value, changes: &Value, sign: impl FnOnce(&[u8]) -> Vec<u8>) -> String {
     let mut claims =
         json!({ "iss": "login", "aud": "shop", "sub": "ann", "exp": 4_102_444_800_u64, "team": "red" });
     let fields = claims.as_object_mut().unwrap();
@@ -31,13 +31,13 @@ fn jwt(header: &Value, changes: &Value, sign: impl FnOnce(&[u8]) -> Vec<u8>) -> 
     format!("{signed}.{}", encoded(sign(signed.as_bytes())))
 }
 
-fn with_secret(secret: &[u8], changes: &Value) -> String {
+pub(super) fn with_secret(secret: &[u8], changes: &Value) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret);
     jwt(&json!({ "alg": "HS256" }), changes, |text| hmac::sign(&key, text).as_ref().to_vec())
 }
 
 /// An issuer, and a route with its name.
-fn issuer(name: &str, key: &str) -> String {
+pub(super) fn issuer(name: &str, key: &str) -> String {
     format!(
         "[jwt.{name}]\nissuer = 'login'\naudience = 'shop'\n{key}\n\
          [[route]]\nname = '{name}'\npath = '/{name}'\nauth = 'jwt.{name}'\nto.service = 'api'\n"

@@ -1,10 +1,14 @@
 //! The document of routes, and what a gateway does under it.
 
 mod documents;
+mod entrance;
 mod failures;
 mod gateway;
+mod health;
 mod identity;
+mod key_sets;
 mod limits;
+mod login;
 mod matching;
 mod messages;
 mod origin;

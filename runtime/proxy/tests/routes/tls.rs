@@ -20,13 +20,12 @@ use tokio_rustls::TlsAcceptor;
 use super::gateway::run_with;
 
 /// An instance with a certificate for `api.internal` and its address. Returns its port, that certificate, and its count of handshakes.
-async fn instance() -> (u16, String, Arc<AtomicUsize>) {
+pub(super) async fn instance() -> (u16, String, Arc<AtomicUsize>) {
     instance_with(|_| {}).await
 }
 
-async fn instance_with(
-    change: impl FnOnce(&mut rcgen::CertificateParams),
-) -> (u16, String, Arc<AtomicUsize>) {
+/// The TLS of a server for `api.internal` and loopback, and its certificate.
+pub(super) fn acceptor(change: impl FnOnce(&mut rcgen::CertificateParams)) -> (TlsAcceptor, String) {
     let mut params =
         rcgen::CertificateParams::new(["api.internal".to_owned(), "127.0.0.1".to_owned()]).unwrap();
     change(&mut params);
@@ -40,8 +39,13 @@ async fn instance_with(
         .with_single_cert(vec![made.cert.der().clone()], key.into())
         .unwrap();
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    let (acceptor, listener) =
-        (TlsAcceptor::from(Arc::new(config)), TcpListener::bind("127.0.0.1:0").await.unwrap());
+    (Arc::new(config).into(), made.cert.pem())
+}
+
+async fn instance_with(
+    change: impl FnOnce(&mut rcgen::CertificateParams),
+) -> (u16, String, Arc<AtomicUsize>) {
+    let ((acceptor, pem), listener) = (acceptor(change), TcpListener::bind("127.0.0.1:0").await.unwrap());
     let (port, handshakes) = (listener.local_addr().unwrap().port(), Arc::<AtomicUsize>::default());
     let counted = handshakes.clone();
     tokio::spawn(async move {
@@ -57,7 +61,7 @@ async fn instance_with(
             });
         }
     });
-    (port, made.cert.pem(), handshakes)
+    (port, pem, handshakes)
 }
 
 async fn answer(session: String, request: Request<Incoming>) -> Result<Response<Full<Bytes>>, Infallible> {

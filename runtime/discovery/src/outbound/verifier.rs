@@ -12,6 +12,7 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 pub(super) struct InstanceVerifier {
     pub(super) standard: Arc<WebPkiServerVerifier>,
     pub(super) authorities: Vec<CertificateDer<'static>>,
+    pub(super) accepts_all: bool,
 }
 
 impl ServerCertVerifier for InstanceVerifier {
@@ -23,6 +24,9 @@ impl ServerCertVerifier for InstanceVerifier {
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
+        if self.accepts_all {
+            return Ok(ServerCertVerified::assertion());
+        }
         match self.standard.verify_server_cert(own, intermediates, name, ocsp, now) {
             // webpki finds this fault after it has checked the period of validity.
             Err(Error::InvalidCertificate(fault)) if is_authority(&fault) => {

@@ -5,7 +5,7 @@ use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey, DecodingKeyKind};
 use serde::Deserialize;
 use serde_json::Value;
 
-const KEYS_MAX: usize = 16;
+const KEYS_MAX: usize = 64;
 /// RFC 7518 §3.2.
 const SECRET_BYTES_MIN: usize = 32;
 const RSA_BYTES_MIN: usize = 256;

@@ -1,0 +1,51 @@
+//! Finds the keys that version 0.2.0 cannot read. Its gateway would keep its earlier routes, and admit clients that the new ones refuse.
+
+use crate::document::syntax::{DocumentSyntax, JwtSyntax, RouteSyntax, TargetSyntax};
+use crate::document::values::OneOrMany;
+use crate::login::jwt_keys::JwtKey;
+
+pub(super) fn first_new_key(document: &DocumentSyntax) -> Option<&'static str> {
+    let mut routes = document.route.iter().map(|it| it.get_ref()).chain([&document.defaults]);
+    routes.find_map(of_route).or_else(|| document.jwt.values().find_map(|it| of_issuer(it.get_ref())))
+}
+
+fn of_route(route: &RouteSyntax) -> Option<&'static str> {
+    let own = first_set(&[
+        ("scheme", route.scheme.is_some()),
+        ("sticky", route.sticky.is_some()),
+        ("max_body_bytes", route.max_body_bytes.is_some()),
+        ("scopes", route.scopes.is_some()),
+        ("claims", route.claims.is_some()),
+        ("end_with_token", route.end_with_token.is_some()),
+    ]);
+    own.or_else(|| match route.to.as_ref()?.get_ref() {
+        OneOrMany::One(target) => of_target(target),
+        OneOrMany::Many(targets) => targets.iter().find_map(|it| of_target(it.get_ref())),
+    })
+}
+
+fn of_target(target: &TargetSyntax) -> Option<&'static str> {
+    first_set(&[("redirect", target.redirect.is_some()), ("status", target.status.is_some())])
+}
+
+fn of_issuer(issuer: &JwtSyntax) -> Option<&'static str> {
+    first_set(&[
+        ("jwks_url", issuer.jwks_url.is_some()),
+        ("cookie", issuer.cookie.is_some()),
+        ("a list or nothing in audience", !issuer.audience.as_ref().is_some_and(|it| it.get_ref().is_str())),
+        (
+            "an unusable key or more than 16 in jwks",
+            issuer.jwks.as_ref().is_some_and(|it| !is_plain_set(it.get_ref())),
+        ),
+    ])
+}
+
+fn is_plain_set(text: &str) -> bool {
+    let set: serde_json::Value = serde_json::from_str(text).unwrap_or_default();
+    let written = set["keys"].as_array().into_iter().flatten().filter(|key| key["use"] != "enc").count();
+    written <= 16 && JwtKey::of_set(text).is_ok_and(|usable| usable.len() == written)
+}
+
+fn first_set(keys: &[(&'static str, bool)]) -> Option<&'static str> {
+    keys.iter().find(|(_, is_set)| *is_set).map(|(key, _)| *key)
+}

@@ -1,0 +1,173 @@
+//! The keys at one `jwks_url`. They are fetched at intervals, and for a token with an unknown key (OpenID Connect Core §10.1.1).
+//!
+//! A failed fetch changes no key, and the last good ones are also on the node's disk.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod::env::Env;
+use synod::storage::{read_page, write_page};
+use synod_discovery::outbound::http::{fetch, parse_url};
+use synod_discovery::outbound::tls::client_config;
+use synod_gateway::token_hash;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::login::jwt_keys::JwtKey;
+
+const SET_BYTES_MAX: usize = 256 << 10;
+const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+const DISK_TIMEOUT: Duration = Duration::from_secs(1);
+/// Minimum time between two fetches, so that made-up tokens cannot flood the issuer. A failed fetch is repeated after it.
+const PAUSE: Duration = Duration::from_secs(2);
+/// Failed fetches in a row that are a problem although the node has keys.
+const FAILURES_REPORTED: u32 = 3;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct KeySource {
+    pub(crate) url: String,
+    /// PEM. `None` for the public authorities.
+    pub(crate) authority: Option<String>,
+}
+
+pub(crate) struct FetchedKeys {
+    pub(super) source: KeySource,
+    state: watch::Sender<State>,
+    /// When a token last had an unknown key.
+    wanted: watch::Sender<Instant>,
+}
+
+#[derive(Default)]
+struct State {
+    keys: Option<Arc<[JwtKey]>>,
+    /// The start of the last fetch that has ended.
+    fetched: Option<Instant>,
+    /// Why that failed, and how many have in a row.
+    failure: Option<(String, u32)>,
+}
+
+impl FetchedKeys {
+    pub(super) fn new(source: KeySource) -> Self {
+        Self { source, state: watch::Sender::default(), wanted: watch::Sender::new(Instant::now()) }
+    }
+
+    /// The present keys if they `suffice`, or else those of a fetch that starts from now on. Nothing waits for an issuer that fails.
+    pub(super) async fn keys(&self, suffice: impl Fn(&[JwtKey]) -> bool) -> Option<Arc<[JwtKey]>> {
+        let present = self.state.borrow().keys.clone();
+        if present.as_deref().is_some_and(&suffice) {
+            return present;
+        }
+        let (now, mut states) = (Instant::now(), self.state.subscribe());
+        if present.is_none() {
+            drop(timeout(FETCH_TIMEOUT + PAUSE, states.wait_for(|it| it.fetched.is_some())).await);
+        } else {
+            self.wanted.send_modify(|wanted| *wanted = now.max(*wanted));
+            let is_decided = |it: &State| {
+                it.failure.is_some() || it.fetched >= Some(now) || it.keys.as_deref().is_some_and(&suffice)
+            };
+            drop(timeout(FETCH_TIMEOUT + PAUSE, states.wait_for(is_decided)).await);
+        }
+        self.state.borrow().keys.clone()
+    }
+
+    /// The rest of a sentence for the operator.
+    pub(super) fn problem(&self) -> Option<String> {
+        let State { keys, failure, .. } = &*self.state.borrow();
+        let (reason, _) =
+            failure.as_ref().filter(|(_, count)| keys.is_none() || *count >= FAILURES_REPORTED)?;
+        let effect = if keys.is_some() { "uses the last good keys" } else { "answers its tokens with 503" };
+        Some(format!("so this node {effect}: {reason}"))
+    }
+
+    /// Runs until the sender of `interval` is dropped.
+    pub(super) async fn follow(self: Arc<Self>, env: Env, mut interval: watch::Receiver<Duration>) {
+        let (mut saved, mut wanted) = (String::new(), self.wanted.subscribe());
+        loop {
+            let (started, period) = (Instant::now(), *interval.borrow_and_update());
+            let text = self.update(&env, started).await;
+            let pause = period.min(PAUSE);
+            let rest = if text.is_some() { period - pause } else { Duration::ZERO };
+            if let Some(text) = text.filter(|text| *text != saved)
+                && self.save(&env, text.clone()).await
+            {
+                saved = text;
+            }
+            sleep(pause).await;
+            tokio::select! {
+                biased;
+                changed = interval.changed() => if changed.is_err() { return },
+                _ = wanted.wait_for(|wanted| *wanted > started) => {}
+                () = sleep(rest) => {}
+            }
+        }
+    }
+
+    /// Returns the text of a good set. Saved keys count only after a failure, because the issuer may have withdrawn them.
+    async fn update(&self, env: &Env, started: Instant) -> Option<String> {
+        let reason = match self.download().await.and_then(|text| Ok((JwtKey::of_set(&text)?, text))) {
+            Ok((keys, text)) => {
+                self.state.send_replace(State {
+                    keys: Some(keys.into()),
+                    fetched: Some(started),
+                    failure: None,
+                });
+                return Some(text);
+            }
+            // It may quote the answer.
+            Err(reason) => reason.chars().filter(|it| !it.is_control()).take(200).collect::<String>(),
+        };
+        let mut keys = self.state.borrow().keys.clone();
+        let count = self.state.borrow().failure.as_ref().map_or(1, |(_, count)| count.saturating_add(1));
+        if count == 1 {
+            tracing::warn!(url = self.source.url, reason, "cannot fetch the keys of an issuer");
+        }
+        if keys.is_none() && count == 1 {
+            keys = timeout(FETCH_TIMEOUT, self.load(env)).await.ok().flatten();
+        }
+        self.state.send_replace(State { keys, fetched: Some(started), failure: Some((reason, count)) });
+        None
+    }
+
+    async fn download(&self) -> Result<String, String> {
+        let KeySource { url, authority } = &self.source;
+        let is_https = parse_url(url)?.1.scheme_str() == Some("https");
+        let tls = if is_https { Some((client_config(authority.as_deref())?, None)) } else { None };
+        let fetched = timeout(FETCH_TIMEOUT, fetch(url, tls, "synod", |_| SET_BYTES_MAX + 1)).await;
+        match fetched.map_err(|_late| format!("no answer within {FETCH_TIMEOUT:?}"))? {
+            Err(error) => Err(error
+                .to_string()
+                .replace("tls.authority", "jwks_authority")
+                .replace("tls.name", "jwks_url")),
+            Ok((status, _)) if status != 200 => Err(format!("the answer is HTTP {status}")),
+            Ok((_, body)) if body.len() > SET_BYTES_MAX => {
+                Err(format!("the answer has more than {SET_BYTES_MAX} bytes"))
+            }
+            Ok((_, body)) => Ok(String::from_utf8_lossy(&body).trim_start_matches('\u{feff}').to_owned()),
+        }
+    }
+
+    async fn save(&self, env: &Env, text: String) -> bool {
+        let path = self.path();
+        let write = env.on_disk("jwks", move |disk| write_page(disk, &path, text.as_bytes()));
+        let written = timeout(DISK_TIMEOUT, write).await;
+        if let Ok(Err(error)) = &written {
+            tracing::warn!(%error, "cannot save the keys of an issuer");
+            return false;
+        }
+        // A late write goes on. Repeating it would take another thread.
+        true
+    }
+
+    async fn load(&self, env: &Env) -> Option<Arc<[JwtKey]>> {
+        let path = self.path();
+        let page = env.on_disk("jwks", move |disk| read_page(disk, &path, SET_BYTES_MAX)).await.ok()???;
+        JwtKey::of_set(str::from_utf8(&page).ok()?).ok().map(Arc::from)
+    }
+
+    fn path(&self) -> PathBuf {
+        let KeySource { url, authority } = &self.source;
+        format!("jwks.{}.saved", token_hash(&format!("{url} {}", authority.as_deref().unwrap_or_default())))
+            .into()
+    }
+}

@@ -1,0 +1,220 @@
+//! Rules on scopes and claims, tokens in cookies, streams that end with their token, and gateways that know none of these.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use hyper::{Request, Response};
+use serde_json::{Value, json};
+use synod::prelude::NodeBuilder;
+use synod_discovery::registry::{Check, Instance, Registry};
+use tokio::io::BufReader;
+use tokio::net::{TcpListener, TcpStream};
+
+use super::gateway::{Gateway, run, run_on};
+use super::identity::{SECRET, issuer, with_secret};
+use crate::data_path::harness::{Wire, assert_has};
+
+fn token(claims: &Value) -> String {
+    with_secret(SECRET.as_bytes(), claims)
+}
+
+#[test]
+fn a_token_needs_all_scopes_and_one_value_of_each_claim() {
+    run(async |gateway| {
+        let _origin = gateway.origin("api", "one").await;
+        let rules = "[defaults]\nscopes = ['read', 'write']\n\
+                     claims = { realm.roles = ['admin', 'staff'], tenant = '{query.t}', verified = true }";
+        gateway.apply(&(issuer("a", &format!("secret = '{SECRET}'")) + rules)).await;
+        for (changes, query, expected) in [
+            (json!({}), "t=7", "200"),
+            (json!({ "scope": null, "scp": ["write", "read"], "tenant": 7 }), "t=7", "200"),
+            (json!({ "scope": "read" }), "t=7", "403 insufficient_scope"),
+            (json!({ "scope": "read write:own" }), "t=7", "403 insufficient_scope"),
+            (json!({ "realm": { "roles": "admin" } }), "t=7", "200"),
+            (json!({ "realm": { "roles": "no admin" } }), "t=7", "403 forbidden"),
+            (json!({ "realm": { "roles": [] } }), "t=7", "403 forbidden"),
+            (json!({ "realm": null }), "t=7", "403 forbidden"),
+            (json!({ "verified": "true" }), "t=7", "403 forbidden"),
+            (json!({}), "t=8", "403 forbidden"),
+            (json!({}), "t=7&t=8", "403 forbidden"),
+            (json!({ "tenant": null }), "", "403 forbidden"),
+        ] {
+            let mut claims = json!({ "scope": "write x read", "realm": { "roles": ["x", "staff"] }, "tenant": "7", "verified": true });
+            claims.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
+            let header = format!("authorization: Bearer {}", token(&claims));
+            let answer = gateway.send(&format!("GET /a?{query}"), &[&header]).await;
+            assert!(answer.error().starts_with(expected), "{changes} {query}: {answer:?}");
+        }
+    });
+}
+
+#[test]
+fn a_cookie_counts_only_for_pages_of_allowed_origins() {
+    run(async |gateway| {
+        let _origin = gateway.origin("api", "one").await;
+        let keys = format!("secret = '{SECRET}'\ncookie = 'id'\ncookie_origins = ['https://App.test:443']");
+        gateway.apply(&issuer("a", &keys)).await;
+        let cookie = format!("cookie: xid=é; id=\"{}\"; idx=1", token(&json!({})));
+        for (method, headers, status) in [
+            ("GET", "", 200),
+            ("POST", "", 403),
+            ("POST", "origin: http://gateway", 200),
+            ("POST", "origin: http://gateway|host: Gateway:80", 200),
+            ("POST", "origin: https://app.test|sec-fetch-site: cross-site", 200),
+            ("POST", "origin: null|sec-fetch-site: same-origin", 200),
+            ("POST", "origin: null", 403),
+            ("POST", "origin: http://gateway:81", 403),
+            ("POST", "origin: http://gateway.evil.test", 403),
+            ("POST", "origin: http://gateway|x-forwarded-proto: https", 403),
+            ("POST", "origin: http://x.gateway|sec-fetch-site: same-site", 403),
+            ("POST", "sec-fetch-site: cross-site|sec-fetch-dest: document", 403),
+            ("GET", "sec-fetch-site: cross-site|sec-fetch-dest: document", 200),
+            ("GET", "sec-fetch-site: cross-site|sec-fetch-dest: script", 403),
+            ("GET", "origin: http://evil.test", 403),
+            ("GET", "upgrade: websocket|connection: upgrade", 403),
+            ("GET", "upgrade: websocket|connection: upgrade|origin: http://evil.test", 403),
+            ("GET", "cookie: id=second", 401),
+            ("GET", "authorization: Bearer wrong", 401),
+        ] {
+            let headers: Vec<_> = [&*cookie].into_iter().chain(headers.split_terminator('|')).collect();
+            assert_eq!(
+                gateway.send(&format!("{method} /a"), &headers).await.status,
+                status,
+                "{method} {headers:?}"
+            );
+        }
+    });
+}
+
+/// Routes to the returned port. All but `lasting` end with their token.
+async fn stream_routes(gateway: &Gateway) -> TcpListener {
+    let instance = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut routes = issuer("a", &format!("secret = '{SECRET}'\nleeway = '0s'"));
+    for (name, rule) in [
+        ("jwt", ""),
+        ("grpc", "to.http2 = true"),
+        ("file", "auth = 'token'"),
+        ("lasting", "end_with_token = false"),
+    ] {
+        let address = instance.local_addr().unwrap();
+        routes +=
+            &format!("[[route]]\nname = '{name}'\npath = '/{name}'\nto.addresses = ['{address}']\n{rule}\n");
+    }
+    gateway.apply(&(routes + "[defaults]\nauth = 'jwt.a'\nend_with_token = true")).await;
+    instance
+}
+
+fn short_token() -> String {
+    token(&json!({ "exp": UNIX_EPOCH.elapsed().unwrap().as_secs() + 4 }))
+}
+
+#[test]
+fn streams_tunnels_and_long_polls_end_with_their_token() {
+    const STREAM: &str = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
+    const UPGRADE: &str = "upgrade: websocket\r\nconnection: upgrade\r\n";
+    run(async |gateway| {
+        let listener = stream_routes(gateway).await;
+        let open = async |route: &str, token: &str, headers: &str, answer: &str| {
+            let request =
+                format!("GET /{route} HTTP/1.1\r\nhost: a\r\nauthorization: Bearer {token}\r\n{headers}\r\n");
+            let client = Wire::connect(gateway.address, &request).await;
+            let mut instance = Wire(BufReader::new(listener.accept().await.unwrap().0));
+            instance.head().await;
+            instance.send(answer).await;
+            (client, instance)
+        };
+        let lasting = [
+            open("lasting", &short_token(), "", STREAM).await,
+            open("jwt", &token(&json!({ "exp": 1_u64 << 63 })), "", STREAM).await,
+            open("file", "ann", "", STREAM).await,
+        ];
+        let ending = [
+            (open("jwt", &short_token(), "", STREAM).await, " 200 "),
+            (
+                open("jwt", &short_token(), UPGRADE, &format!("HTTP/1.1 101 Go\r\n{UPGRADE}\r\n")).await,
+                " 101 ",
+            ),
+            (open("jwt", &short_token(), "connection: close\r\n", "").await, "it has expired"),
+            (open("file", "bob", "", STREAM).await, " 200 "),
+        ];
+        let [file, next] = ["tokens.toml", "next"].map(|name| gateway.directory.path().join(name));
+        let [old, new] = ["bob", "new"].map(synod_gateway::token_hash);
+        std::fs::write(&next, std::fs::read_to_string(&file).unwrap().replace(&old, &new)).unwrap();
+        std::fs::rename(next, file).unwrap();
+        for ((mut client, mut instance), words) in ending {
+            assert_has(&client.rest().await, &[words]);
+            instance.rest().await;
+        }
+        for (mut client, mut instance) in lasting {
+            instance.send("4\r\nlate\r\n").await;
+            client.until("late").await;
+        }
+    });
+}
+
+#[test]
+fn a_grpc_stream_ends_with_its_token_as_unauthenticated() {
+    run(async |gateway| {
+        let listener = stream_routes(gateway).await;
+        let stream = TcpStream::connect(gateway.address).await.unwrap();
+        let (mut client, connection) = h2::client::handshake(stream).await.unwrap();
+        tokio::spawn(connection);
+        let request = Request::post("http://a/grpc").header("content-type", "application/grpc");
+        let request = request.header("authorization", format!("Bearer {}", short_token()));
+        let (response, _sending) = client.send_request(request.body(()).unwrap(), false).unwrap();
+        let mut server = h2::server::handshake(listener.accept().await.unwrap().0).await.unwrap();
+        let (mut request, mut respond) = server.accept().await.unwrap().unwrap();
+        tokio::spawn(async move { server.accept().await });
+        let head = Response::builder().header("content-type", "application/grpc").body(()).unwrap();
+        let _answering = respond.send_response(head, false).unwrap();
+        let trailers = response.await.unwrap().body_mut().trailers().await.unwrap().unwrap();
+        assert_eq!(trailers["grpc-status"], "16");
+        assert!(!matches!(request.body_mut().data().await, Some(Ok(_))));
+    });
+}
+
+#[test]
+fn what_an_earlier_version_cannot_read_waits_for_the_end_of_the_upgrade() {
+    run_on(NodeBuilder::found_unfinished, "workers = 1", &["a"], async |gateway| {
+        let (origin, secret) = (gateway.origin("api", "one").await.address, format!("secret = '{SECRET}'"));
+        let old = issuer("a", &secret);
+        gateway.apply(&old).await;
+        let rules = [
+            "scopes = ['a']",
+            "claims.a = 1",
+            "end_with_token = true",
+            "sticky = {}",
+            "scheme = 'https'",
+            "[defaults]\nmax_body_bytes = 1",
+        ];
+        let mut documents = rules.map(|rule| old.clone() + rule).to_vec();
+        documents.extend(
+            ["to.status = 403", "to = [{ redirect = '/' }]"].map(|to| old.replace("to.service = 'api'", to)),
+        );
+        documents.extend(
+            [secret + "\ncookie = 'a'", format!("jwks_url = 'http://{origin}'")].map(|it| issuer("a", &it)),
+        );
+        let (registry, hour) = (Registry::of(&gateway.node).unwrap(), Duration::from_secs(3600));
+        for is_finished in [false, true] {
+            let mut errors = Vec::new();
+            for text in &documents {
+                errors.push(gateway.store(text).await.err().map(|it| it.to_string()));
+            }
+            for check in
+                [Check::grpc(origin.to_string(), hour), Check::http(format!("HTTPS://{origin}"), hour)]
+            {
+                errors.push(
+                    registry
+                        .register(Instance::new("b", "b").check(check))
+                        .await
+                        .err()
+                        .map(|it| it.to_string()),
+                );
+            }
+            let is_right = |error: &Option<String>| {
+                error.as_ref().map_or(is_finished, |it| !is_finished && it.contains("upgrade finish"))
+            };
+            assert!(errors.iter().all(is_right), "{errors:?}");
+            gateway.node.finish_upgrade().await.unwrap();
+        }
+    });
+}
