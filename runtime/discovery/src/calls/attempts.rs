@@ -45,6 +45,7 @@ pub(super) struct AttemptPlan {
 struct CallResolver<'a> {
     callee: &'a Callee,
     hash_key: Option<u64>,
+    pinned: Option<u64>,
     attempts: u32,
     avoid: Option<u64>,
 }
@@ -77,7 +78,13 @@ impl Callee {
         let attempt_time = |deadline: Duration| policy.attempt_timeout.unwrap_or(deadline).min(deadline);
         let (time, usual_time) = (attempt_time(deadline), attempt_time(policy.deadline));
         let last = Mutex::new(LastFailure::none());
-        let resolver = CallResolver { callee: self, hash_key: options.hash_key, attempts: 0, avoid: None };
+        let resolver = CallResolver {
+            callee: self,
+            hash_key: options.hash_key,
+            pinned: options.pinned,
+            attempts: 0,
+            avoid: None,
+        };
         let attempts = retry.run(resolver, |(chosen, now): (Option<Chosen<'_>>, Instant)| {
             let until = until.min(now + time);
             let choice = chosen.as_ref().map(|chosen| (chosen.callable.clone(), chosen.pick));
@@ -245,6 +252,11 @@ impl<'a> Resolver<FailureKind> for CallResolver<'a> {
 impl<'a> CallResolver<'a> {
     /// An empty list means nothing until the node has read the registry, so the call waits for that.
     async fn choose(&self, pool: &'a InstancePool, until: Instant) -> Result<Chosen<'a>, CallCause> {
+        if let Some(key) = self.pinned.filter(|_| self.attempts == 0)
+            && let Some(chosen) = pool.choose_pinned(self.hash_key, key)
+        {
+            return Ok(chosen);
+        }
         if let Ok(chosen) = pool.choose(self.hash_key, self.avoid) {
             return Ok(chosen);
         }

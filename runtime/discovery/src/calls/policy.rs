@@ -39,6 +39,7 @@ pub struct Policy {
 pub struct CallOptions {
     pub(super) is_repeatable: bool,
     pub(super) hash_key: Option<u64>,
+    pub(super) pinned: Option<u64>,
     pub(super) deadline: Option<Duration>,
 }
 
@@ -158,6 +159,12 @@ impl CallOptions {
     /// Calls with one key go to one instance, unless it fails. Only the consistent hash uses the key.
     pub fn key(self, key: impl AsRef<[u8]>) -> Self {
         Self { hash_key: Some(stable_hash(key.as_ref())), ..self }
+    }
+
+    /// The first attempt goes to the instance whose id has this `stable_hash`, while that gets calls. It needs a [`key`](Self::key).
+    #[doc(hidden)]
+    pub const fn pinned(self, pinned: Option<u64>) -> Self {
+        Self { pinned, ..self }
     }
 
     /// Shortens the policy's deadline, for example to the time that your own caller has left.

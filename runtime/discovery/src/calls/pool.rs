@@ -20,6 +20,7 @@ use tokio::sync::watch;
 
 use crate::calls::error::{CallCause, ClientError};
 use crate::calls::explanation::{InstanceExplanation, Standing};
+use crate::calls::policy::CallOptions;
 use crate::calls::protection::Protection;
 use crate::registry::{InstanceList, RegisteredInstance, Registry, ServiceFollower};
 
@@ -135,6 +136,19 @@ impl InstancePool {
         Ok(Chosen { callable: entry.callable.clone(), pick, is_last_resort, pool: Some(self) })
     }
 
+    /// The instance with this key, if it gets calls. If `hash_key` has moved to another one, the balancer does not count the call.
+    pub(super) fn choose_pinned(&self, hash_key: Option<u64>, key: u64) -> Option<Chosen<'_>> {
+        let (now, state) = self.up_to_date();
+        let (callable, is_last_resort) = (usable(&state, key)?, state.last_resort_until.is_some());
+        // With any key to avoid, the call is not spent on the trial of an ejected instance.
+        let mut pick = state.balancer.clone().choose(now, hash_key, Some(!key))?;
+        drop(state);
+        if std::mem::replace(&mut pick.key, key) == key {
+            return self.choose(hash_key, Some(!key)).ok();
+        }
+        Some(Chosen { callable, pick, is_last_resort, pool: None })
+    }
+
     /// Ends the load of an attempt that succeeded, after its body.
     pub(super) fn release(&self, pick: Pick) {
         if self.counts_streams() {
@@ -153,10 +167,13 @@ impl InstancePool {
     /// The choice that the next call would get. It changes nothing.
     pub(super) fn preview(
         &self,
-        hash_key: Option<u64>,
+        options: CallOptions,
     ) -> Result<(Arc<RegisteredInstance>, Reason), CallCause> {
         let (now, state) = self.up_to_date();
-        let pick = state.balancer.clone().choose(now, hash_key, None).ok_or(state.why_empty)?;
+        if let Some(callable) = options.pinned.and_then(|key| usable(&state, key)) {
+            return Ok((callable.instance.clone(), Reason::HashOwner));
+        }
+        let pick = state.balancer.clone().choose(now, options.hash_key, None).ok_or(state.why_empty)?;
         Ok((state.entries[pick.position].callable.instance.clone(), pick.reason))
     }
 
@@ -355,6 +372,11 @@ impl Drop for Chosen<'_> {
     fn drop(&mut self) {
         self.report(PickOutcome::Cancelled);
     }
+}
+
+fn usable(state: &State, key: u64) -> Option<Arc<Callable>> {
+    state.balancer.status(key).filter(|status| status.ejected_until.is_none())?;
+    Some(state.entries[state.balancer.position_of(key)?].callable.clone())
 }
 
 fn key_of(instance: &RegisteredInstance) -> u64 {

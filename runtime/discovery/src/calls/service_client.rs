@@ -123,7 +123,7 @@ impl ServiceClient {
     /// Why there is none.
     #[doc(hidden)]
     pub fn preview(&self, options: CallOptions) -> Result<(Arc<RegisteredInstance>, Reason), CallCause> {
-        self.0.pool.as_ref().ok_or(CallCause::NoInstance)?.preview(options.hash_key)
+        self.0.pool.as_ref().ok_or(CallCause::NoInstance)?.preview(options)
     }
 
     /// The state of the breaker, and why each instance gets calls or not.

@@ -12,6 +12,7 @@ use super::served::{Served, each};
 async fn fields_are_read_in_any_case_and_zero_values_are_not_set() {
     let (served, target) = (Served::start().await, TcpListener::bind("127.0.0.1:0").unwrap());
     let target = target.local_addr().unwrap().to_string();
+    served.node.finish_upgrade().await.unwrap();
     let body = json!({
         "name": "web", "Id": "web-1", "PORT": 80, "tags": ["a"], "meta": { "Mixed_Case": "Kept" }, "Kind": "",
         "Weights": { "passing": 7, "Warning": 1 }, "Locality": { "Zone": "east" }, "enable_tag_override": true,

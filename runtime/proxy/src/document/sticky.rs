@@ -4,6 +4,7 @@ use std::hash::{BuildHasher, RandomState};
 
 use hyper::HeaderMap;
 use hyper::header::{COOKIE, HeaderName, HeaderValue, SET_COOKIE};
+use synod::address::stable_hash;
 use synod_discovery::calls::CallOptions;
 
 use crate::document::cors::Cors;
@@ -25,6 +26,8 @@ pub(crate) struct StickyCookie {
 pub(crate) struct StickySession {
     /// A uniform number, which chooses the target and is the key of the consistent hash.
     pub(crate) draw: u64,
+    /// The hash of the id of the instance that answered last. It keeps the client when a new instance takes its key.
+    instance: Option<u64>,
 }
 
 impl StickyCookie {
@@ -43,7 +46,7 @@ impl StickyCookie {
 
     pub(crate) fn set(
         &self,
-        StickySession { draw }: StickySession,
+        StickySession { draw, instance }: StickySession,
         scheme: Scheme,
         response: &mut HeaderMap,
     ) {
@@ -52,7 +55,8 @@ impl StickyCookie {
             Scheme::Https => "SameSite=Lax; Secure",
             Scheme::Http => "SameSite=Lax",
         };
-        let mut line = format!("{}={draw:016x}; Path=/; HttpOnly; {reach}", self.name);
+        let instance = instance.map(|hash| format!("{hash:016x}")).unwrap_or_default();
+        let mut line = format!("{}={draw:016x}{instance}; Path=/; HttpOnly; {reach}", self.name);
         line.extend(self.max_age_seconds.map(|seconds| format!("; Max-Age={seconds}")));
         response.append(SET_COOKIE, HeaderValue::try_from(line).expect("the name was checked"));
     }
@@ -61,16 +65,24 @@ impl StickyCookie {
 impl StickySession {
     /// Not from the node's generator, whose seed a client must not learn.
     pub(crate) fn random() -> Self {
-        Self { draw: RandomState::new().hash_one(0) }
+        Self { draw: RandomState::new().hash_one(0), instance: None }
     }
 
     pub(crate) fn options(self) -> CallOptions {
-        CallOptions::new().key(self.draw.to_be_bytes())
+        CallOptions::new().key(self.draw.to_be_bytes()).pinned(self.instance)
+    }
+
+    /// The same session at the instance with this id, or at none.
+    pub(crate) fn at(self, instance: Option<&str>) -> Self {
+        Self { instance: instance.map(|id| stable_hash(id.as_bytes())), ..self }
     }
 
     fn parse(value: &[u8]) -> Option<Self> {
-        let text = str::from_utf8(value).ok().filter(|it| it.len() == 16)?;
-        u64::from_str_radix(text, 16).ok().map(|draw| Self { draw })
+        let (draw, instance) = str::from_utf8(value).ok()?.split_at_checked(16)?;
+        Some(Self {
+            draw: u64::from_str_radix(draw, 16).ok()?,
+            instance: u64::from_str_radix(instance, 16).ok(),
+        })
     }
 }
 

@@ -62,8 +62,15 @@ struct RoutedRequest<'a> {
     response_values: Option<Vec<HeaderValue>>,
     /// The position of the last target that was tried.
     target: Option<usize>,
-    /// Of a route with `sticky`.
-    session: Option<(StickySession, Scheme)>,
+    sticky: Option<Box<StickyRequest>>,
+}
+
+/// What the cookie of a route with `sticky` needs of its request.
+struct StickyRequest {
+    session: StickySession,
+    scheme: Scheme,
+    /// The id of the last one that was tried, unless the line of the access log has it.
+    instance: Option<String>,
 }
 
 impl RouteHandler {
@@ -121,6 +128,7 @@ impl RouteHandler {
             RouteTarget::Http(target) => {
                 rewrite(route, &mut head, identity.as_ref(), address)?;
                 let instance = routed.record.line.as_mut().map(|line| &mut line.instance);
+                let instance = instance.or(routed.sticky.as_mut().map(|sticky| &mut sticky.instance));
                 let sent = pin!(http::forward(
                     call,
                     target.protocol,
@@ -159,9 +167,9 @@ impl RouteHandler {
     fn choose(&self, routed: &mut RoutedRequest<'_>, variables: Variables<'_>) -> (usize, CallOptions) {
         let (route, headers) = (routed.route, &variables.head.headers);
         if let Some(cookie) = &route.sticky {
-            let known = cookie.session(headers);
-            let session = known.unwrap_or_else(StickySession::random);
-            routed.session = known.is_none().then(|| (session, Scheme::of(headers)));
+            let session = cookie.session(headers).unwrap_or_else(StickySession::random);
+            routed.sticky =
+                Some(Box::new(StickyRequest { session, scheme: Scheme::of(headers), instance: None }));
             return (route.target_at(session.draw), session.options());
         }
         match route.key.as_ref().and_then(|key| key.text(variables).ok()) {
@@ -216,7 +224,7 @@ impl Handler for RouteHandler {
             record,
             response_values: None,
             target: None,
-            session: None,
+            sticky: None,
         };
         let origin = route.cors.as_ref().and_then(|_| head.headers.get(ORIGIN).cloned());
         let span = trace_headers::begin(&self.node, route, &mut head);
@@ -226,10 +234,8 @@ impl Handler for RouteHandler {
         };
         let cause = result.as_ref().err().map(|error| error.cause);
         let mut response = result.unwrap_or_else(error_response);
-        route.response_headers.apply(routed.response_values, response.headers_mut());
-        if let Some((cookie, (session, scheme))) = route.sticky.as_ref().zip(routed.session) {
-            cookie.set(session, scheme, response.headers_mut());
-        }
+        route.response_headers.apply(routed.response_values.take(), response.headers_mut());
+        routed.renew_cookie(&mut response, cause);
         if let Some(cors) = &route.cors {
             cors.add_to(origin, response.headers_mut());
         }
@@ -244,6 +250,19 @@ impl Handler for RouteHandler {
     fn refused(&self, head: Option<&Parts>, facts: &RequestFacts, status: StatusCode, cause: &'static str) {
         if self.table().0.table.logs_unrouted {
             log_unrouted(head, facts, status, cause);
+        }
+    }
+}
+
+impl RoutedRequest<'_> {
+    /// Sets the sticky cookie if another instance has answered. After one that gave no answer, the balancer chooses again.
+    fn renew_cookie(&self, response: &mut Response<Body>, cause: Option<&str>) {
+        let Some((cookie, sticky)) = self.route.sticky.as_ref().zip(self.sticky.as_ref()) else { return };
+        let tried = self.record.line.as_ref().map_or(&sticky.instance, |line| &line.instance).as_deref();
+        let has_failed = cause.is_some() && response.status().is_server_error();
+        let session = sticky.session.at(tried.filter(|_| !has_failed));
+        if tried.is_some() && session != sticky.session {
+            cookie.set(session, sticky.scheme, response.headers_mut());
         }
     }
 }

@@ -145,6 +145,7 @@ fn a_sticky_cookie_keeps_its_instance_while_that_works() {
             homes.push(visit(gateway, cookie).await);
         }
         assert_eq!(homes.iter().collect::<BTreeSet<_>>().len(), 2);
+        let _added = gateway.origin("api", "three").await;
         for (cookie, home) in cookies.iter_mut().zip(&homes) {
             assert_eq!(visit(gateway, cookie).await, *home);
         }
