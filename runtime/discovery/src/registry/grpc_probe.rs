@@ -28,7 +28,9 @@ pub(super) async fn check(target: &str, tls: TlsChoice) -> Result<(), OutboundEr
     let exchange = async {
         let (response, mut stream) = sender.ready().await?.send_request(request, false)?;
         stream.send_data(request_message(service), true)?;
-        let ((head, mut body), mut message) = (response.await?.into_parts(), Vec::new());
+        let hint =
+            |error| format!("no answer in HTTP/2, so check the port and whether it needs TLS: {error}");
+        let ((head, mut body), mut message) = (response.await.map_err(hint)?.into_parts(), Vec::new());
         if head.status != StatusCode::OK {
             return Err(format!("HTTP {}", head.status).into());
         }
