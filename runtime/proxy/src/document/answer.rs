@@ -3,8 +3,8 @@
 use std::fmt;
 
 use bytes::Bytes;
-use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue, LOCATION};
-use hyper::{Method, Response, StatusCode};
+use hyper::header::{CONTENT_TYPE, HeaderValue, LOCATION};
+use hyper::{Response, StatusCode};
 use synod_discovery::outbound::http::parse_url;
 
 use crate::document::error::{Checked, absent, read};
@@ -67,12 +67,7 @@ impl FixedAnswer {
         *response.status_mut() = self.status;
         if let Some((bytes, content_type)) = &self.body {
             response.headers_mut().insert(CONTENT_TYPE, content_type.clone());
-            // In HTTP/2, hyper would send the body of an answer to HEAD.
-            if variables.head.method == Method::HEAD {
-                response.headers_mut().insert(CONTENT_LENGTH, bytes.len().into());
-            } else {
-                *response.body_mut() = Body::full(bytes.clone());
-            }
+            *response.body_mut() = Body::full(bytes.clone());
         }
         if let Some(redirect) = &self.redirect {
             let location = HeaderValue::try_from(redirect.location(variables)?);

@@ -178,6 +178,11 @@ impl Body {
         }
     }
 
+    /// Empties a body in memory, and returns the number of its bytes. A stream stays.
+    pub(crate) fn discard(&mut self) -> usize {
+        if let Content::Memory(data, _) = &mut self.content { take(data).len() } else { 0 }
+    }
+
     /// A copy, if the body is in memory.
     pub(crate) fn try_clone(&self) -> Option<Self> {
         match &self.content {

@@ -12,10 +12,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
-use hyper::header::{CONNECTION, HeaderValue};
+use hyper::header::{CONNECTION, CONTENT_LENGTH, HeaderValue};
 use hyper::service::Service;
 use hyper::upgrade::OnUpgrade;
-use hyper::{HeaderMap, Request, Response, StatusCode, Version};
+use hyper::{HeaderMap, Method, Request, Response, StatusCode, Version};
 
 use crate::message::body::{Body, FrameResult};
 use crate::message::error::ProxyError;
@@ -141,11 +141,15 @@ impl<H: Handler> Service<Request<Incoming>> for Exchanges<H> {
         } else {
             activity.begin_request()
         };
+        let is_http2_head = open.is_http2() && request.method() == Method::HEAD;
         let client = match connection.check(&mut request, &open) {
             Ok(client) => client,
             Err(error) => {
-                let response = connection.finish(connection.refuse(error, request, id.clone()), id, open);
-                return Box::pin(std::future::ready(Ok(response)));
+                let mut response = connection.refuse(error, request, id.clone());
+                if is_http2_head {
+                    remove_body(&mut response);
+                }
+                return Box::pin(std::future::ready(Ok(connection.finish(response, id, open))));
             }
         };
         request.headers_mut().insert(X_REQUEST_ID, id.clone());
@@ -154,7 +158,10 @@ impl<H: Handler> Service<Request<Incoming>> for Exchanges<H> {
         let request = request.map(|body| Body::of_request(body, settings.body_bytes_max(), pause_max));
         let facts = connection.facts(client, id.clone());
         Box::pin(async move {
-            let response = connection.worker.handler.handle(request, facts).await;
+            let mut response = connection.worker.handler.handle(request, facts).await;
+            if is_http2_head {
+                remove_body(&mut response);
+            }
             Ok(connection.finish(response, id, open))
         })
     }
@@ -194,5 +201,13 @@ impl HttpBody for ResponseBody {
 
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
+    }
+}
+
+/// In HTTP/2, hyper sends the body of an answer to HEAD, and the client resets the stream.
+fn remove_body(response: &mut Response<Body>) {
+    let length = response.body_mut().discard();
+    if length > 0 {
+        response.headers_mut().insert(CONTENT_LENGTH, length.into());
     }
 }

@@ -103,6 +103,22 @@ fn a_fixed_answer_obeys_the_rules_of_its_route() {
 }
 
 #[test]
+fn the_gateway_s_own_answer_to_head_has_no_body_in_http2() {
+    run(async |gateway| {
+        gateway.apply("[[route]]\nname = 'a'\npath = '/'\nto = { status = 200, body = 'ok' }").await;
+        let stream = TcpStream::connect(gateway.address).await.unwrap();
+        let (mut client, connection) = h2::client::handshake(stream).await.unwrap();
+        tokio::spawn(connection);
+        for (path, status) in [("/", 200), ("/other", 404), ("/%zz", 400)] {
+            let request = hyper::Request::head(format!("http://a{path}")).body(()).unwrap();
+            let response = client.send_request(request, true).unwrap().0.await.unwrap();
+            assert!(response.status() == status && response.headers()["content-length"] != "0");
+            assert!(response.into_body().data().await.is_none());
+        }
+    });
+}
+
+#[test]
 fn a_route_limits_bodies_with_and_without_a_length() {
     run(async |gateway| {
         let _origin = gateway.origin("api", "one").await;
