@@ -59,6 +59,12 @@ impl Authentication {
                     None => bearer_token(head)?,
                 };
                 let claims = issuer.verify(token).await.map_err(refused_jwt)?;
+                if let Some(cookie) =
+                    issuer.cookie.as_ref().filter(|_| head.headers.contains_key(AUTHORIZATION))
+                {
+                    let token = token.to_owned();
+                    remove_unchecked(head, &cookie.name, &token);
+                }
                 let name = claims
                     .subject()
                     .ok_or_else(|| invalid_token("it lacks a sub that is a text or a whole number"))?;
@@ -173,6 +179,17 @@ fn cookie_token<'a>(head: &'a Parts, cookie: &TokenCookie) -> Result<&'a str, Pr
         return Err(ProxyError::new(StatusCode::FORBIDDEN, "origin_refused", message));
     }
     Ok(str::from_utf8(token).unwrap_or_default())
+}
+
+/// Removes the cookies with this name that do not hold `token`, because an instance may trust them.
+fn remove_unchecked(head: &mut Parts, name: &str, token: &str) {
+    let pairs =
+        head.headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    let kept = pairs.filter(|pair| cookie_values(pair, name).all(|value| value == token.as_bytes()));
+    let line = kept.map(<[u8]>::trim_ascii).collect::<Vec<_>>().join(&b"; "[..]);
+    head.headers.remove(COOKIE);
+    head.headers
+        .extend(HeaderValue::from_bytes(&line).ok().filter(|it| !it.is_empty()).map(|it| (COOKIE, it)));
 }
 
 fn refused_jwt(refusal: JwtRefusal) -> ProxyError {

@@ -55,7 +55,9 @@ impl AccessRules {
         for ClaimRule { name, values } in &self.claims {
             let matches = |(value, _): &(ClaimValue, String)| match value {
                 ClaimValue::Text(template) => {
-                    template.text(variables).is_ok_and(|it| claims.has_text(name, &it))
+                    // Servlet containers read the segment `a;b` as `a`.
+                    let is_plain = |text: &str| !text.contains(';') || template.constant().is_some();
+                    template.text(variables).is_ok_and(|it| is_plain(&it) && claims.has_text(name, &it))
                 }
                 ClaimValue::Constant(value) => claims.values(name).contains(value),
             };
@@ -92,7 +94,7 @@ impl AccessRules {
             one => std::slice::from_ref(one),
         };
         let value = |item: &Value| match item {
-            Value::String(text) => Ok((ClaimValue::Text(Template::parse(text, scope)?), format!("{text:?}"))),
+            Value::String(text) => Ok((ClaimValue::Text(claim_template(text, scope)?), format!("{text:?}"))),
             Value::Integer(number) => Ok((ClaimValue::Constant((*number).into()), number.to_string())),
             Value::Boolean(value) => Ok((ClaimValue::Constant((*value).into()), value.to_string())),
             _ => Err(format!(
@@ -103,6 +105,12 @@ impl AccessRules {
         self.claims.push(ClaimRule { name: name.to_owned(), values });
         Ok(())
     }
+}
+
+/// An instance may take `x_tenant` for `x-tenant`, or `t[]` for `t`, and so read another value than the one that was checked.
+fn claim_template(text: &str, scope: TemplateScope<'_>) -> Result<Template, String> {
+    let rule = "a claim cannot be compared with a header or the query: use a parameter of the path, or set the header from the claim";
+    Some(Template::parse(text, scope)?).filter(|it| !it.uses_query_or_header()).ok_or_else(|| rule.to_owned())
 }
 
 fn scope_name(text: &str) -> Result<String, String> {

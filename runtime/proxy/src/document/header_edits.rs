@@ -80,7 +80,7 @@ impl IdentityHeaders {
 
     /// Some servers add trailers to the headers.
     pub(crate) fn remove_from_trailers(&self, trailers: &mut HeaderMap) {
-        let is_checked = |name: &str| matches!(name, "forwarded" | "authorization" | "host");
+        let is_checked = |name: &str| matches!(name, "forwarded" | "authorization" | "cookie" | "host");
         remove_where(trailers, |name| {
             self.has(name) || is_checked(name) || FORWARDING.iter().any(|it| is_alike(it, name))
         });

@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher, RandomState};
 
 use hyper::HeaderMap;
-use hyper::header::{COOKIE, HeaderName, HeaderValue, SET_COOKIE};
+use hyper::header::{CACHE_CONTROL, COOKIE, HeaderName, HeaderValue, SET_COOKIE};
 use synod::address::stable_hash;
 use synod_discovery::calls::CallOptions;
 
@@ -58,6 +58,8 @@ impl StickyCookie {
         let instance = instance.map(|hash| format!("{hash:016x}")).unwrap_or_default();
         let mut line = format!("{}={draw:016x}{instance}; Path=/; HttpOnly; {reach}", self.name);
         line.extend(self.max_age_seconds.map(|seconds| format!("; Max-Age={seconds}")));
+        // A shared cache would give all clients one cookie.
+        response.append(CACHE_CONTROL, HeaderValue::from_static("private"));
         response.append(SET_COOKIE, HeaderValue::try_from(line).expect("the name was checked"));
     }
 }

@@ -121,6 +121,12 @@ impl Template {
         matches!(self.0[..], [Piece::Variable(_, Variable::OptionalClaim(_))])
     }
 
+    pub(super) fn uses_query_or_header(&self) -> bool {
+        self.0
+            .iter()
+            .any(|piece| matches!(piece, Piece::Variable(_, Variable::Query(_) | Variable::Header(_))))
+    }
+
     pub(crate) fn uses_address(&self) -> bool {
         self.0.iter().any(|piece| matches!(piece, Piece::Variable(_, Variable::Address)))
     }

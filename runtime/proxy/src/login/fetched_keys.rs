@@ -52,21 +52,21 @@ impl FetchedKeys {
         Self { source, state: watch::Sender::default(), wanted: watch::Sender::new(Instant::now()) }
     }
 
-    /// The present keys if they `suffice`, or else those of a fetch that starts from now on. Nothing waits for an issuer that fails.
-    pub(super) async fn keys(&self, suffice: impl Fn(&[JwtKey]) -> bool) -> Option<Arc<[JwtKey]>> {
-        let present = self.state.borrow().keys.clone();
-        if present.as_deref().is_some_and(&suffice) {
-            return present;
-        }
-        let (now, mut states) = (Instant::now(), self.state.subscribe());
-        if present.is_none() {
-            drop(timeout(FETCH_TIMEOUT + PAUSE, states.wait_for(|it| it.fetched.is_some())).await);
-        } else {
-            self.wanted.send_modify(|wanted| *wanted = now.max(*wanted));
-            let is_decided = |it: &State| {
-                it.failure.is_some() || it.fetched >= Some(now) || it.keys.as_deref().is_some_and(&suffice)
-            };
-            drop(timeout(FETCH_TIMEOUT + PAUSE, states.wait_for(is_decided)).await);
+    /// It waits only for the first fetch.
+    pub(super) async fn present(&self) -> Option<Arc<[JwtKey]>> {
+        self.once(|state| state.fetched.is_some()).await
+    }
+
+    /// The keys of a fetch that starts from now on. Nothing waits for an issuer that fails.
+    pub(super) async fn renewed(&self) -> Option<Arc<[JwtKey]>> {
+        let now = Instant::now();
+        self.wanted.send_modify(|wanted| *wanted = now.max(*wanted));
+        self.once(|state| state.failure.is_some() || state.fetched >= Some(now)).await
+    }
+
+    async fn once(&self, is_ready: impl Fn(&State) -> bool) -> Option<Arc<[JwtKey]>> {
+        if !is_ready(&self.state.borrow()) {
+            drop(timeout(FETCH_TIMEOUT + PAUSE, self.state.subscribe().wait_for(is_ready)).await);
         }
         self.state.borrow().keys.clone()
     }
@@ -149,7 +149,10 @@ impl FetchedKeys {
 
     async fn save(&self, env: &Env, text: String) -> bool {
         let path = self.path();
-        let write = env.on_disk("jwks", move |disk| write_page(disk, &path, text.as_bytes()));
+        // An older file could bring a withdrawn key back.
+        let write = env.on_disk("jwks", move |disk| {
+            write_page(disk, &path, text.as_bytes()).inspect_err(|_| drop(disk.remove(&path)))
+        });
         let written = timeout(DISK_TIMEOUT, write).await;
         if let Ok(Err(error)) = &written {
             tracing::warn!(%error, "cannot save the keys of an issuer");

@@ -78,8 +78,13 @@ impl JwtIssuer {
             IssuerKeys::Fetched { .. } if header.alg == Algorithm::HS256 => Err(BAD_SIGNATURE),
             IssuerKeys::Fetched { keys, .. } => {
                 let fetched = keys.lock().clone().ok_or(JwtRefusal::NoKeys)?;
-                let keys = fetched.keys(|keys| keys.iter().any(|key| is_named(key, &header))).await;
-                self.verify_with(&keys.ok_or(JwtRefusal::NoKeys)?, &header, token)
+                match self.verify_with(&fetched.present().await.ok_or(JwtRefusal::NoKeys)?, &header, token) {
+                    // Not only for an unknown id: some issuers give a new key the old one, or none.
+                    Err(BAD_SIGNATURE) => {
+                        self.verify_with(&fetched.renewed().await.unwrap_or_default(), &header, token)
+                    }
+                    verified => verified,
+                }
             }
         };
         verified.map_err(JwtRefusal::Invalid)

@@ -160,6 +160,7 @@ fn a_rule_on_tokens_that_would_protect_nothing_is_refused() {
     for rule in ["claims.role = []", "claims.role = {}", "claims.a.b = 1.5"] {
         assert_refused(&format!("{login}{TO}{rule}"), 7, "needs a text");
     }
+    assert_refused(&format!("{login}{TO}claims.a = '{{header.a}}'"), 7, "cannot be compared");
     assert_refused(&format!("{login}{TO}scopes = ['a b']"), 7, "one word");
     assert_refused(&format!("{login}{TO}sticky.cookie = 'c'"), 2, "would replace the token");
     assert_refused(&format!("{login}to = {{ actor = 'a', message = 'a.Pay' }}"), 2, "set methods");

@@ -62,12 +62,13 @@ fn key(number: u8) -> Ed25519KeyPair {
 }
 
 fn set_with(number: u8) -> String {
-    let key = json!({ "kty": "OKP", "crv": "Ed25519", "kid": number.to_string(), "x": encoded(key(number).public_key()) });
+    let key =
+        json!({ "kty": "OKP", "crv": "Ed25519", "kid": "reused", "x": encoded(key(number).public_key()) });
     format!("200 OK\r\n\r\n{}", json!({ "keys": [{ "kty": "new" }, key] }))
 }
 
 async fn status(gateway: &Gateway, number: u8) -> u16 {
-    let header = json!({ "alg": "EdDSA", "kid": number.to_string() });
+    let header = json!({ "alg": "EdDSA", "kid": if number < 9 { "reused" } else { "unknown" } });
     let token = jwt(&header, &json!({}), |text| key(number).sign(text).as_ref().to_vec());
     gateway.send("GET /a", &[&format!("authorization: Bearer {token}")]).await.status
 }

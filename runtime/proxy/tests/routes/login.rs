@@ -22,27 +22,29 @@ fn a_token_needs_all_scopes_and_one_value_of_each_claim() {
     run(async |gateway| {
         let _origin = gateway.origin("api", "one").await;
         let rules = "[defaults]\nscopes = ['read', 'write']\n\
-                     claims = { realm.roles = ['admin', 'staff'], tenant = '{query.t}', verified = true }";
-        gateway.apply(&(issuer("a", &format!("secret = '{SECRET}'")) + rules)).await;
-        for (changes, query, expected) in [
-            (json!({}), "t=7", "200"),
-            (json!({ "scope": null, "scp": ["write", "read"], "tenant": 7 }), "t=7", "200"),
-            (json!({ "scope": "read" }), "t=7", "403 insufficient_scope"),
-            (json!({ "scope": "read write:own" }), "t=7", "403 insufficient_scope"),
-            (json!({ "realm": { "roles": "admin" } }), "t=7", "200"),
-            (json!({ "realm": { "roles": "no admin" } }), "t=7", "403 forbidden"),
-            (json!({ "realm": { "roles": [] } }), "t=7", "403 forbidden"),
-            (json!({ "realm": null }), "t=7", "403 forbidden"),
-            (json!({ "verified": "true" }), "t=7", "403 forbidden"),
-            (json!({}), "t=8", "403 forbidden"),
-            (json!({}), "t=7&t=8", "403 forbidden"),
-            (json!({ "tenant": null }), "", "403 forbidden"),
+                     claims = { realm.roles = ['admin', 'staff'], tenant = '{t}', verified = true }";
+        gateway
+            .apply(&(issuer("a", &format!("secret = '{SECRET}'")).replace("'/a'", "'/a/{t}'") + rules))
+            .await;
+        for (changes, tenant, expected) in [
+            (json!({}), "7", "200"),
+            (json!({ "scope": null, "scp": ["write", "read"], "tenant": 7 }), "7", "200"),
+            (json!({ "scope": "read" }), "7", "403 insufficient_scope"),
+            (json!({ "scope": "read write:own" }), "7", "403 insufficient_scope"),
+            (json!({ "realm": { "roles": "admin" } }), "7", "200"),
+            (json!({ "realm": { "roles": "no admin" } }), "7", "403 forbidden"),
+            (json!({ "realm": { "roles": [] } }), "7", "403 forbidden"),
+            (json!({ "realm": null }), "7", "403 forbidden"),
+            (json!({ "verified": "true" }), "7", "403 forbidden"),
+            (json!({}), "8", "403 forbidden"),
+            (json!({ "tenant": "8;x" }), "8;x", "403 forbidden"),
+            (json!({ "tenant": null }), "7", "403 forbidden"),
         ] {
             let mut claims = json!({ "scope": "write x read", "realm": { "roles": ["x", "staff"] }, "tenant": "7", "verified": true });
             claims.as_object_mut().unwrap().extend(changes.as_object().unwrap().clone());
             let header = format!("authorization: Bearer {}", token(&claims));
-            let answer = gateway.send(&format!("GET /a?{query}"), &[&header]).await;
-            assert!(answer.error().starts_with(expected), "{changes} {query}: {answer:?}");
+            let answer = gateway.send(&format!("GET /a/{tenant}"), &[&header]).await;
+            assert!(answer.error().starts_with(expected), "{changes} {tenant}: {answer:?}");
         }
     });
 }
@@ -54,6 +56,9 @@ fn a_cookie_counts_only_for_pages_of_allowed_origins() {
         let keys = format!("secret = '{SECRET}'\ncookie = 'id'\ncookie_origins = ['https://App.test:443']");
         gateway.apply(&issuer("a", &keys)).await;
         let cookie = format!("cookie: xid=é; id=\"{}\"; idx=1", token(&json!({})));
+        let bearer = format!("authorization: Bearer {}", token(&json!({})));
+        let answer = gateway.send("GET /a", &[&bearer, "cookie: a=1; id=unchecked; b=2"]).await;
+        assert_eq!(answer.json["headers"]["cookie"], "a=1; b=2");
         for (method, headers, status) in [
             ("GET", "", 200),
             ("POST", "", 403),
