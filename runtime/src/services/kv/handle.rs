@@ -1,5 +1,4 @@
 //! The typed handle of the map: checks what callers ask, and hands it to the replicas, one of which may be this node's.
-//!
 //! Not the map itself; a clone of the handle costs a few reference counts.
 
 use std::collections::BTreeSet;
@@ -43,12 +42,10 @@ pub(crate) fn receives_entries(status: &Status) -> bool {
     receives_changes(status) && status.last_index > LogIndex::ZERO
 }
 
-/// Where the map is.
+/// Whether this node has a replica of the map, or only other nodes have.
 #[derive(Clone, Debug)]
 enum MapLocation {
-    /// Here, among other places.
     Here(Replicated<Map>),
-    /// On other nodes only.
     Elsewhere(Remote<Map>),
 }
 
@@ -349,8 +346,12 @@ impl Kv {
             }
             service => service.caller().query_by(proof, &query, deadline).await?,
         };
-        if let (MapLocation::Here(replicated), Consistency::Stale) = (&self.service, consistency) {
-            replicated.replica().shared.shown.fetch_max(index.0, Ordering::Relaxed);
+        if let MapLocation::Here(replicated) = &self.service {
+            // A replica that missed its removal knows no leader, although one answers. Its state would stay old for good.
+            let shared = &replicated.replica().shared;
+            if consistency == Consistency::Stale || shared.standing().get().leader.is_none() {
+                shared.shown.fetch_max(index.0, Ordering::Relaxed);
+            }
         }
         Ok(Read { value, index })
     }
