@@ -46,8 +46,10 @@ pub(super) fn merge(facts: &ClusterFacts) -> Vec<MergedSet> {
         let voters = set.quorums.iter().flat_map(|(members, _)| members);
         for member in voters.chain(&set.expected).chain(set.others.keys()) {
             let of_node = nodes.get(&member.as_str()).copied().unwrap_or(Some(CopyCondition::Silent));
+            // The nodes report at different moments, between which the replica of a shard can come or go.
+            let is_moving = !set.expected.is_empty() && !set.expected.contains(member);
             let of_copy = match (reported.get(member).copied(), set.others.get(member).copied()) {
-                (None, None | Some(CopyState::Behind)) => None,
+                (None, None | Some(CopyState::Behind)) => is_moving.then_some(CopyState::Behind),
                 // A volume that returns after its replacement takes itself for set back.
                 (Some(CopyState::Reverted), told @ Some(CopyState::Lost)) => told,
                 (own, told) => own.max(told),

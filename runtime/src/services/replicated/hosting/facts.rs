@@ -86,7 +86,7 @@ fn describe(service: &str, founding: u64) -> CopySet {
 /// The replica's status, and its commit index at the first look. `None` if it has stopped.
 async fn settled(system: &ActorSystem, replica: &dyn ErasedReplica) -> Option<(Status, LogIndex)> {
     let mut status = replica.status().await.ok()?;
-    let committed = status.commit;
+    let (committed, was_set_back) = (status.commit, is_set_back(&status));
     let is_linked = |id| system.core.links.location_of(id).is_some_and(|(.., is_up)| is_up);
     for pause in PAUSES_MS {
         let elects = has_copy(&status) && status.leader.is_none();
@@ -96,6 +96,10 @@ async fn settled(system: &ActorSystem, replica: &dyn ErasedReplica) -> Option<(S
         sleep(Duration::from_millis(pause)).await;
         // A replica that has moved away meanwhile has not failed.
         let Ok(later) = replica.status().await else { break };
+        // A volume that returns after its replacement looks set back. Its leader knows better, but may have reported already.
+        if is_set_back(&later) && !was_set_back {
+            break;
+        }
         status = later;
     }
     Some((status, committed))
@@ -112,6 +116,10 @@ fn has_copy(status: &Status) -> bool {
     status.last_index > LogIndex::ZERO && status.membership.member(status.id).is_some()
 }
 
+fn is_set_back(status: &Status) -> bool {
+    status.flaws.get(&status.id) == Some(&Flaw::SetBack)
+}
+
 fn own_state(status: &Status) -> Option<CopyState> {
     let votes =
         has_copy(status) && status.voters.contains(&status.id) && !status.flaws.contains_key(&status.id);
@@ -119,7 +127,7 @@ fn own_state(status: &Status) -> Option<CopyState> {
         // Only a leader could give it a vote.
         (false, None) => None,
         _ if !status.space => Some(CopyState::Full),
-        _ if status.flaws.get(&status.id) == Some(&Flaw::SetBack) => Some(CopyState::Reverted),
+        _ if is_set_back(status) => Some(CopyState::Reverted),
         (false, Some(_)) => Some(CopyState::Behind),
         (true, None) => Some(CopyState::Leaderless),
         (true, Some(_)) => Some(CopyState::Current),
