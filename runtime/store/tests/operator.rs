@@ -14,6 +14,7 @@ mod services;
 use std::panic::catch_unwind;
 
 use synod::protocols::raft::Role;
+use synod::services::kv::{Call, Consistency, Put};
 use synod::services::queues::{ReceiverOptions, SenderOptions};
 use synod::services::verdict::Absence;
 use synod::sim::seeds;
@@ -23,7 +24,7 @@ use tokio::time::sleep;
 use crate::operator::actions::{Action, operate};
 use crate::operator::clients::Kind;
 use crate::operator::fleet::{Fleet, Layout, Name, TIMEOUT};
-use crate::world::{THREE, seconds, until};
+use crate::world::{FOUR, THREE, peer, seconds, until, until_up};
 
 #[test]
 fn no_seed_misleads_an_operator_who_trusts_the_verdict() {
@@ -55,6 +56,41 @@ fn a_node_keeps_its_disk_until_its_queue_is_delivered() {
 fn disks_that_are_replaced_at_readiness_lose_nothing() {
     operate(1, Layout::ONE_VOTER_AND_POOL, |operator| {
         Box::pin(async move { assert!(operator.act(Action::RollDisks, "b").await) })
+    });
+}
+
+#[test]
+fn the_registers_keep_a_voter_whose_disk_is_being_replaced() {
+    operate(1, Layout::THREE, |operator| {
+        Box::pin(async move {
+            let fleet = &operator.fleet;
+            assert!(operator.act(Action::Wipe, "b").await);
+            sleep(seconds(6)).await;
+            fleet.kill("b");
+            operator.replace(Kind::Map, "b").await;
+            sleep(seconds(6)).await;
+            let member = &fleet.running()["a"];
+            assert_eq!(member.cluster.known_status().voters.len(), 2);
+            assert_eq!(member.node.default_registers().status().await.unwrap().members, THREE);
+            fleet.start("b");
+        })
+    });
+}
+
+#[test]
+fn stale_reads_go_on_at_a_voter_that_missed_its_removal() {
+    crate::world::run(1, &FOUR, async |nodes| {
+        until_up(&nodes.node("a").await, 4).await;
+        let cluster = async |name| nodes.node(name).await.cluster().unwrap();
+        let (a, c) = (cluster("a").await, cluster("c").await);
+        [&a, &cluster("b").await].iter().for_each(|it| it.set_repair_delay(seconds(1)));
+        nodes.partition(&["c"]);
+        until("the vote has moved", async || !a.known_status().voters.contains(&peer("c"))).await;
+        a.map().put(Put::new("later", "x"), Call::default()).await.unwrap();
+        nodes.heal();
+        let has_row =
+            async || c.map().get("later", Consistency::Stale).await.is_ok_and(|it| it.value.is_some());
+        until("c reads the later row", has_row).await;
     });
 }
 

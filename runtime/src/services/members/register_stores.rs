@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use synod_protocols::NodeId;
-use synod_protocols::raft::Role;
+use synod_protocols::raft::{Duty, Role};
 use synod_transport::PeerName;
 use tokio::time::timeout;
 
@@ -35,16 +35,19 @@ async fn tend(local: Arc<LocalView>, registers: Registers) {
         // This reads the voters again. With those of some seconds ago, a leader would move the store back.
         local.receives_changes().await;
         let voters = local.core().voters;
-        let voters: BTreeSet<NodeId> =
+        let mut voters: BTreeSet<NodeId> =
             voters.iter().filter_map(|name| PeerName::new(name)).map(|name| node_id(&name)).collect();
         if !voters.contains(&node_id(local.system.name())) {
             continue;
         }
-        let leads = local.map.status().await.is_ok_and(|status| status.role == Role::Leader);
-        let Ok(status) = registers.stand().await else { continue };
+        let (Ok(map), Ok(status)) = (local.map.status().await, registers.stand().await) else { continue };
+        // A voter has no vote while its disk is replaced. Without it, the store would not survive the loss of the next disk.
+        let wanted = map.membership.goal().unwrap_or(map.membership.members());
+        let is_to_vote = |node: &NodeId| wanted.get(node).is_some_and(|member| member.duty == Duty::Voter);
+        voters.extend(status.members.nodes().filter(is_to_vote));
         // A founder that joins again on an empty disk does not count itself among the first members, while the others still do.
         let is_overlooked = status.members.epoch() == 0 && status.standing.is_none();
-        if !(leads || is_overlooked)
+        if !(map.role == Role::Leader || is_overlooked)
             || !status.is_settled
             || status.members.nodes().eq(voters.iter().copied())
         {

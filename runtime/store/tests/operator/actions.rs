@@ -340,7 +340,7 @@ impl Operator {
     }
 
     /// Does what `synod member replace` does.
-    async fn replace(&self, kind: Kind, name: Name) -> Option<()> {
+    pub(super) async fn replace(&self, kind: Kind, name: Name) -> Option<()> {
         for member in self.fleet.running().into_values() {
             let Some(map) = member.map(kind).await else { continue };
             let Some(status) = map.status().await.ok().filter(|it| it.role == Role::Leader) else { continue };
