@@ -82,14 +82,19 @@ def measure_rates(options: argparse.Namespace) -> None:
         servers.nginx("nginx", Path(folder), 1, "", f"return 200 {'x' * 100};") as origin,
         proxies(options, origin.port) as started,
     ):
-        runs: dict[str, list[Run]] = {name: [] for name in started}
-        names = list(started)
-        for server in started.values():
-            run_wrk(server, options.connections, 1)
-        for turn in range(options.rounds):
-            first = turn % len(names)
-            for name in names[first:] + names[:first]:
-                runs[name].append(run_wrk(started[name], options.connections, options.seconds))
+        compare({name: [server] for name, server in started.items()}, options)
+
+
+def compare(started: dict[str, list[Server]], options: argparse.Namespace) -> None:
+    """Measures chains of proxies in turns. wrk calls the first of each."""
+    runs: dict[str, list[Run]] = {name: [] for name in started}
+    names = list(started)
+    for chain in started.values():
+        run_wrk(chain, options.connections, 1)
+    for turn in range(options.rounds):
+        first = turn % len(names)
+        for name in names[first:] + names[:first]:
+            runs[name].append(run_wrk(started[name], options.connections, options.seconds))
     print(f"{options.threads} thread(s), {options.connections} connections, medians of {options.rounds} runs of {options.seconds} s")
     print(f"{'':8} {'requests/s':>10} {'(min-max)':>15} {'of nginx':>8} {'p99, ms':>8} {'of nginx':>8}   processor for each request, µs")
     for name, own in runs.items():
@@ -101,10 +106,10 @@ def measure_rates(options: argparse.Namespace) -> None:
         )
 
 
-def run_wrk(server: Server, connections: int, seconds: int) -> Run:
-    before = processor_seconds(server)
-    text = servers.output("wrk", "-t1", f"-c{connections}", f"-d{seconds}s", "--latency", f"http://{HOST}:{server.port}/api/items/7")
-    user, system = (after - earlier for after, earlier in zip(processor_seconds(server), before))
+def run_wrk(chain: list[Server], connections: int, seconds: int) -> Run:
+    before = processor_seconds(*chain)
+    text = servers.output("wrk", "-t1", f"-c{connections}", f"-d{seconds}s", "--latency", f"http://{HOST}:{chain[0].port}/api/items/7")
+    user, system = (after - earlier for after, earlier in zip(processor_seconds(*chain), before))
     found = re.search(r"99%\s+([\d.]+)(\w+)\s+(\d+) requests in.*Requests/sec:\s+([\d.]+)", text, re.DOTALL)
     if not found or "Non-2xx" in text or "Socket errors" in text:
         raise AssertionError(f"requests failed:\n{text}")
@@ -148,9 +153,9 @@ def processes(server: Server) -> list[Path]:
     return [Path(f"/proc/{it}") for it in (own, *children)]
 
 
-def processor_seconds(server: Server) -> tuple[float, float]:
-    """User and system time of all its threads."""
-    fields = [(it / "stat").read_text().rpartition(")")[2].split() for it in processes(server)]
+def processor_seconds(*chain: Server) -> tuple[float, float]:
+    """User and system time of all their threads."""
+    fields = [(it / "stat").read_text().rpartition(")")[2].split() for server in chain for it in processes(server)]
     ticks = os.sysconf("SC_CLK_TCK")
     return sum(int(it[11]) for it in fields) / ticks, sum(int(it[12]) for it in fields) / ticks
 

@@ -4,6 +4,7 @@ use std::ffi::OsString;
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{CommandFactory, Parser, Subcommand};
+use synod_proxy::mesh_commands::{SidecarOptions, run_sidecar};
 
 use crate::backup::BackupCommand;
 use crate::bft::BftCommand;
@@ -15,6 +16,7 @@ use crate::failure::Failure;
 use crate::group::GroupCommand;
 use crate::kv::KvCommand;
 use crate::member::MemberCommand;
+use crate::mesh::MeshCommand;
 use crate::node::{NodeCommand, sections};
 use crate::nodes::NodesCommand;
 use crate::output::Form;
@@ -69,6 +71,8 @@ enum Command {
     Store(StoreCommand),
     Config(ConfigCommand),
     Proxy(ProxyCommand),
+    Mesh(MeshCommand),
+    Sidecar(SidecarOptions),
     Member(MemberCommand),
     Group(GroupCommand),
     Bft(BftCommand),
@@ -135,6 +139,8 @@ impl Cli {
             Command::Store(store) => store.run(form),
             Command::Config(config) => config.run(form),
             Command::Proxy(proxy) => proxy.run(form),
+            Command::Mesh(mesh) => mesh.run(form),
+            Command::Sidecar(options) => run_sidecar(options),
             Command::Member(member) => member.run(form),
             Command::Group(group) => group.run(form),
             Command::Bft(bft) => bft.run(form),

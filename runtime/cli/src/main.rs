@@ -14,6 +14,7 @@ mod fake_node;
 mod group;
 mod kv;
 mod member;
+mod mesh;
 mod node;
 mod nodes;
 mod pools;

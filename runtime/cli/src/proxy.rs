@@ -169,7 +169,11 @@ fn wait_until_in_force(client: &DocumentClient, version: u64, limit: TimeLimit) 
     }
 }
 
-fn show(form: Form, value: &impl serde::Serialize, text: impl FnOnce() -> String) -> Result<(), Failure> {
+pub(crate) fn show(
+    form: Form,
+    value: &impl serde::Serialize,
+    text: impl FnOnce() -> String,
+) -> Result<(), Failure> {
     match form {
         Form::Programs => print_json(value),
         Form::People => print(text().lines().map(|line| printable(line) + "\n").collect::<String>()),

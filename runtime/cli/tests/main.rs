@@ -10,6 +10,7 @@ mod cluster;
 mod consistency;
 mod demo;
 mod lab;
+mod mesh;
 mod node;
 mod reference;
 mod repair;

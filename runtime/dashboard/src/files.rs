@@ -28,6 +28,7 @@ const FILES: &[(&str, &str)] = &[
     embed!("links.js"),
     embed!("main.js"),
     embed!("matrix.js"),
+    embed!("mesh.js"),
     embed!("pages/actors.js"),
     embed!("pages/consensus.js"),
     embed!("pages/entity.js"),

@@ -245,6 +245,11 @@ export interface Workflows {
   incomplete: string[];
 }
 
+export interface MeshTraffic {
+  seconds: number;
+  calls: { from: string; to: string; ok: number; failed: number; denied: number }[];
+}
+
 export interface Routes {
   "/ui/api/overview": Overview;
   "/ui/api/samples": Samples;
@@ -259,6 +264,7 @@ export interface Routes {
   "/services": { services: Service[] };
   "/services/{name}": { service: string; instances: Instance[] };
   "/config": { documents: ConfigDocument[] };
+  "/mesh/traffic": MeshTraffic;
   "/proxy/routes": { routes: ProxyRoute[] };
   "/admin/entities/entity": Entity;
   "/admin/entities/ids": { ids: string[]; next: string | null };

@@ -2,6 +2,7 @@
 //!
 //! Clients need one address for many services. The gateway is a member of the cluster, so it follows the registry and new routes without
 //! a restart. It serves the port `proxy.listen`. The manual's page is `docs/guide/proxy.md`.
+//! The service mesh is made of the same parts: see [`Mesh`] and `docs/guide/mesh.md`.
 //!
 //! ```
 //! use synod_app::App;
@@ -24,24 +25,39 @@ mod auth;
 mod document;
 mod feature;
 mod login;
+mod mesh;
 mod message;
 mod network;
 mod rate_limit;
 mod routing;
 mod server;
 mod settings;
+mod sidecar;
 mod targets;
 mod upstream;
 
 pub use document::error::RoutesError;
 pub use document::table::{ROUTES_DOCUMENT, RouteTable};
 pub use feature::Proxy;
+pub use mesh::feature::Mesh;
 pub use routing::service::set_default_routes;
 
 /// The answers of the operator's routes, for `synod proxy`.
 #[doc(hidden)]
 pub mod reports {
     pub use crate::routing::reports::{RouteExplanation, RouteList, RouteSummary, TargetSummary, WithRules};
+}
+
+/// The parts of `synod mesh` and `synod sidecar`.
+#[doc(hidden)]
+pub mod mesh_commands {
+    pub use crate::document::mesh_names::check_service_name;
+    pub use crate::mesh::authority::create_root;
+    pub use crate::mesh::feature::MeshSettings;
+    pub use crate::mesh::messages::RuleExplanation;
+    pub use crate::mesh::rules::{MeshRules, RULES_DOCUMENT};
+    pub use crate::sidecar::options::SidecarOptions;
+    pub use crate::sidecar::process::run_sidecar;
 }
 
 /// The rate limit without a port, for simulations.

@@ -71,6 +71,11 @@ impl Default for ProxySettings {
 }
 
 impl ProxySettings {
+    /// The mesh's rules judge encoded slashes, and the program judges the size of a body.
+    pub(crate) fn of_sidecar(workers: u64) -> Self {
+        Self { workers: Some(workers), max_body_bytes: 0, allow_encoded_slashes: true, ..Self::default() }
+    }
+
     /// Finds the first key with an impossible value.
     pub(crate) fn check(&self) -> Result<(), SettingFault> {
         match (&self.certificate, &self.key) {

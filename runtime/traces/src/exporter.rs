@@ -8,7 +8,7 @@ use opentelemetry::trace::TracerProvider;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::trace::{Sampler, SdkTracerProvider};
 use synod::Node;
-use synod::telemetry::TraceSampler;
+use synod::telemetry::{Metrics, TraceSampler};
 use tracing::Subscriber;
 use tracing_opentelemetry::OpenTelemetryLayer;
 use tracing_subscriber::Layer;
@@ -67,9 +67,15 @@ impl Exporter {
 
     /// Lets a node sample the requests that come from outside its cluster, and count the spans in its metrics.
     pub fn attach(&self, node: &Node) {
-        let sampler = TraceSampler::new(self.share, node.env().seed);
-        node.system().sample_traces(if self.trusts_callers { sampler.trusting_callers() } else { sampler });
-        self.budget.count_in(node.metrics());
+        node.system().sample_traces(self.sampler(node.metrics(), node.env().seed));
+    }
+
+    /// The same for a process without a node, which samples by itself.
+    #[doc(hidden)]
+    pub fn sampler(&self, metrics: &Metrics, seed: u64) -> TraceSampler {
+        self.budget.count_in(metrics);
+        let sampler = TraceSampler::new(self.share, seed);
+        if self.trusts_callers { sampler.trusting_callers() } else { sampler }
     }
 }
 

@@ -131,7 +131,8 @@ pub(crate) const CRATES: &[CrateRules] = &[
         package: "synod-proxy",
         layer: 6,
         internal: &["synod", "synod-macros", "synod-gateway", "synod-app", "synod-discovery"],
-        external: External::Except(OF_LOWER_LAYERS),
+        // It has rcgen, because the mesh's authority shares nothing with that of the links.
+        external: External::Except(&["quinn", "quinn-proto", "rmp-serde", "rmpv", "dashmap"]),
     },
     CrateRules {
         package: "synod-store",

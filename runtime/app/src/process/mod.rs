@@ -9,6 +9,8 @@ mod options;
 mod restart;
 mod run;
 mod trace_export;
+mod without_node;
 
 pub use options::NodeOptions;
 pub use run::{run_node, sections};
+pub use without_node::run_without_node;

@@ -1,6 +1,7 @@
 //! The export of a process's traces. Without the cargo feature `otlp` there is none.
 
 use synod::node::Node;
+use synod::telemetry::{Metrics, TraceSampler};
 use tracing_subscriber::{Layer, Registry};
 
 use crate::app::App;
@@ -32,6 +33,23 @@ impl TraceExport {
         synod_traces::Exporter::start(&options).ok().map(Self)
     }
 
+    /// For a process without a node's file.
+    pub(crate) fn of_variables(
+        service: &str,
+        metrics: &Metrics,
+        seed: u64,
+        warnings: &mut Vec<String>,
+    ) -> Option<(Self, TraceSampler)> {
+        let mut variables = synod_traces::OtelVariables::new(std::env::vars_os());
+        let options = variables.options(None, service);
+        warnings.extend(variables.into_warnings());
+        let exporter = synod_traces::Exporter::start(&options?)
+            .map_err(|error| warnings.push(error.to_string()))
+            .ok()?;
+        let sampler = exporter.sampler(metrics, seed);
+        Some((Self(exporter), sampler))
+    }
+
     pub(crate) fn layer(&self) -> TraceLayer {
         self.0.layer()
     }
@@ -49,6 +67,15 @@ impl TraceExport {
                 warnings.push(format!("{name} has no effect: build with the feature `otlp` of synod-app"));
             }
         }
+        None
+    }
+
+    pub(crate) const fn of_variables(
+        _: &str,
+        _: &Metrics,
+        _: u64,
+        _: &mut Vec<String>,
+    ) -> Option<(Self, TraceSampler)> {
         None
     }
 

@@ -8,6 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use clap::{Args, Subcommand};
 use serde::Serialize;
 use synod_gateway::{Client, Clients, Rights, TOKEN_PREFIX, token_hash};
+use synod_proxy::mesh_commands::check_service_name;
 
 use super::file::TokenFile;
 use crate::failure::Failure;
@@ -37,7 +38,7 @@ enum TokenAction {
 ///
 /// The token is stored nowhere: the file of `http.tokens` holds only its hash.
 ///
-/// Without --read, --write and --administer, the token can only read the state of nodes. This is enough for monitoring.
+/// Without --read, --write, --service and --administer, the token can only read the state of nodes. This is enough for monitoring.
 #[derive(Args, Debug)]
 #[command(
     after_help = "Example:\n  synod token create --name ci --read orders/ --write orders/ci/ --file tokens.toml >ci.token"
@@ -55,6 +56,9 @@ struct Create {
     /// Allow changes of members and leader, backups and snapshots.
     #[arg(long)]
     administer: bool,
+    /// Allow `synod sidecar` for exactly this service of the mesh.
+    #[arg(long, value_name = "NAME", conflicts_with = "group")]
+    service: Option<String>,
     /// Grant the rights for this group, or for every group with '*'. Default: the cluster's first map.
     #[arg(long, value_name = "NAME")]
     group: Option<String>,
@@ -98,6 +102,7 @@ impl TokenCommand {
 
 impl Create {
     fn run(self, form: Form) -> Result<(), Failure> {
+        self.service.as_deref().map(check_service_name).transpose().map_err(Failure::new)?;
         let token = new_token()?;
         let file = self.file.clone();
         let client = self.client(&token);
@@ -120,9 +125,11 @@ impl Create {
 
     fn client(self, token: &str) -> Client {
         let hash = Some(token_hash(token));
-        let Self { name, read, write, administer, group, .. } = self;
+        let Self { name, read, write, administer, service, group, .. } = self;
         match group {
-            None => Client { name, token_sha256: hash, read, write, administer, ..Client::default() },
+            None => {
+                Client { name, token_sha256: hash, read, write, administer, service, ..Client::default() }
+            }
             Some(group) => {
                 let groups = BTreeMap::from([(group, Rights { read, write, administer })]);
                 Client { name, token_sha256: hash, groups, ..Client::default() }
@@ -172,7 +179,7 @@ mod tests {
     fn create(name: &str, file: &Path) -> Result<(), Failure> {
         let (read, write) = (vec!["orders/".to_owned()], vec!["orders/ci/".to_owned()]);
         let file = Some(file.to_owned());
-        Create { name: name.to_owned(), read, write, administer: false, group: None, file }
+        Create { name: name.to_owned(), read, write, administer: false, service: None, group: None, file }
             .run(Form::Programs)
     }
 
@@ -203,6 +210,7 @@ mod tests {
             read: vec![String::new()],
             write: Vec::new(),
             administer: true,
+            service: None,
             group: Some("billing".to_owned()),
             file: None,
         };

@@ -144,6 +144,8 @@ describe("three nodes of the shop", () => {
     await tab.sees("[aria-label=Steps] tr", /reserve.*done.*\d\d:\d\d.*250\sms/);
     await tab.sees("[aria-label=Steps] tr", /chargeopen.*3no bank/);
     await tab.sees(".verdict", /no step has taken: “approve.*as new 2 times/);
+    await tab.show("services");
+    await tab.sees("[aria-label='Calls in the mesh'] tbody tr", /^web.*stock10(\.0)?27$/);
     await tab.show("network");
     await tab.page.getByRole("button", { name: "Pause" }).click();
     await tab.sees(".source", "paused");

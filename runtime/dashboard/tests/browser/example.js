@@ -153,7 +153,7 @@ function stores({ mark }) {
 function statuses({ names, mark }) {
   const byNode = (value) => Object.fromEntries(names.map((name, index) => [name, value(index)]));
   const tickets = byNode((index) => ({ drawn: index, [`printer${mark}`]: { state: `jammed${mark}`, trays: [1, 2] } }));
-  return { services: { proxy: byNode(() => ({ routes: 3 })), tickets } };
+  return { services: { proxy: byNode(() => ({ routes: 3 })), mesh: byNode(() => ({ domain: "shop" })), tickets } };
 }
 
 function events({ names, now, mark }) {
@@ -226,6 +226,7 @@ function otherRoutes({ names, now, mark }) {
     "/services": { services: [{ service: "stock", passing: names.length - 1, warning: 0, critical: 1 }] },
     "/services/stock": { service: "stock", instances: names.map(instance) },
     "/config": { documents: [{ name: "offer", released, partial: null }] },
+    "/mesh/traffic": { seconds: 60, calls: [{ from: `web${mark}`, to: "stock", ok: 591, failed: 2, denied: 7 }] },
     "/proxy/routes": { routes: [{ name: `route-0${mark}`, methods: ["GET"], path: "/stock/{*rest}", targets }] },
     "/admin/workflows/workflow": {
       summary: paused,

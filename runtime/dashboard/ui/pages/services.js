@@ -16,6 +16,7 @@ import {
   subject,
   sum,
 } from "../format.js";
+import { meshSection, pairsWith, readMesh } from "../mesh.js";
 import { badge, gaps, refused, section, verdictOf } from "../parts.js";
 import { rateColumns, table } from "../table.js";
 
@@ -34,15 +35,16 @@ export const services = {
   title: "Services and traffic",
   question: "Which instances are healthy, where do requests fail, and which settings are in force?",
   async load(query, summary) {
-    const [traffic, registry, config, definitions] = await Promise.all([
+    const [traffic, registry, config, definitions, mesh] = await Promise.all([
       get("/ui/api/traffic"),
       readRegistry(query.service),
       orRefusal(get("/config")),
       readRoutes(summary),
+      readMesh(),
     ]);
     const isRefused = registry instanceof RequestError;
     return () => [
-      answer(isRefused ? null : registry.services, traffic),
+      answer(isRefused ? null : registry.services, traffic, mesh),
       gaps(traffic),
       section(
         "Services",
@@ -50,6 +52,7 @@ export const services = {
         isRefused ? refused(registry) : serviceTable(registry.services),
       ),
       !isRefused && registry.chosen && instances(registry.chosen),
+      mesh && meshSection(mesh),
       section("Routes of the API gateway", "Rates cover the last minute.", routes(traffic.routes, definitions)),
       section(
         "Calls and circuit breakers",
@@ -96,8 +99,10 @@ function size({ passing, warning, critical }) {
 /**
  * @param {Service[] | null} registered
  * @param {Traffic} traffic
+ * @param {import("../mesh.js").Mesh} mesh
  */
-function answer(registered, { routes, calls, settings }) {
+function answer(registered, { routes, calls, settings }, mesh) {
+  const [failed, denied] = [pairsWith(mesh, "failed"), pairsWith(mesh, "denied")];
   const all = registered ?? [];
   const dead = all.filter((it) => it.critical === size(it)).map(({ service }) => quote(service));
   const ailing = all
@@ -113,6 +118,8 @@ function answer(registered, { routes, calls, settings }) {
       open.length > 0 && ["warning", `The breaker of calls to ${list(open)} is open.`],
       ailing.length > 0 && ["warning", `${subject(ailing, "has", "have")} unhealthy instances.`],
       failing.length > 0 && ["warning", `Some requests to ${list([...new Set(failing)])} failed in the last minute.`],
+      failed !== "" && ["warning", `Some calls ${failed} failed in the last minute.`],
+      denied !== "" && ["warning", `The mesh denied calls ${denied} in the last minute.`],
       refusing.length > 0 && ["warning", `Some nodes refuse the settings ${list(refusing)}.`],
       !registered && ["info", "This node cannot list the services now."],
     ],

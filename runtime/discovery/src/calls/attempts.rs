@@ -260,7 +260,9 @@ impl<'a> CallResolver<'a> {
         if let Ok(chosen) = pool.choose(self.hash_key, self.avoid) {
             return Ok(chosen);
         }
-        timeout_at(until, pool.registry.synced()).await.map_err(|_late| CallCause::NotSynced)?;
+        if let Some(registry) = &pool.registry {
+            timeout_at(until, registry.synced()).await.map_err(|_late| CallCause::NotSynced)?;
+        }
         pool.choose(self.hash_key, self.avoid)
     }
 }

@@ -6,11 +6,13 @@
 mod actor_client;
 mod attempts;
 mod dependency;
+mod detached;
 mod error;
 mod explanation;
 mod metrics;
 mod policy;
 mod pool;
+mod pool_sources;
 mod protection;
 mod service_client;
 mod table;
@@ -18,6 +20,8 @@ mod table;
 pub use actor_client::ActorClient;
 pub use attempts::CallSlot;
 pub use dependency::Dependency;
+#[doc(hidden)]
+pub use detached::{DetachedCalls, DetachedClient};
 pub use error::{CallCause, ClientError, FailedCall, Failure};
 pub use explanation::{Explanation, InstanceExplanation, Standing};
 pub use policy::{CallOptions, Policy};

@@ -7,8 +7,6 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
-use synod::Node;
-use synod::actor::ActorSystem;
 use synod::address::stable_hash;
 use synod::protocols::Timestamp;
 use synod::protocols::balance::{
@@ -18,9 +16,10 @@ use synod::services::members::View;
 use synod::transport::PeerName;
 use tokio::sync::watch;
 
-use crate::calls::error::{CallCause, ClientError};
+use crate::calls::error::CallCause;
 use crate::calls::explanation::{InstanceExplanation, Standing};
 use crate::calls::policy::CallOptions;
+use crate::calls::pool_sources::PoolSources;
 use crate::calls::protection::Protection;
 use crate::registry::{InstanceList, RegisteredInstance, Registry, ServiceFollower};
 
@@ -32,18 +31,10 @@ pub(super) enum Reach {
     AnyActor,
 }
 
-/// Where a node learns of instances and of its own zone.
-pub(super) struct PoolSources {
-    registry: Registry,
-    views: watch::Receiver<Arc<View>>,
-    system: ActorSystem,
-}
-
 pub(super) struct InstancePool {
-    pub(super) registry: Registry,
+    pub(super) registry: Option<Registry>,
     protection: Arc<Protection>,
     reach: Reach,
-    node: PeerName,
     state: Mutex<State>,
 }
 
@@ -64,7 +55,8 @@ pub(super) struct Chosen<'a> {
 
 struct State {
     follower: ServiceFollower,
-    views: watch::Receiver<Arc<View>>,
+    /// With the name of this member.
+    views: Option<(watch::Receiver<Arc<View>>, PeerName)>,
     zone: String,
     list: Arc<InstanceList>,
     balancer: Balancer,
@@ -88,27 +80,23 @@ struct PoolEntry {
     last_ejection: Option<EjectionCause>,
 }
 
-impl PoolSources {
-    pub(super) fn of(node: &Node) -> Result<Self, ClientError> {
-        let (registry, cluster) =
-            Registry::of(node).zip(node.cluster().ok()).ok_or(ClientError::NoRegistry)?;
-        Ok(Self { registry, views: cluster.views(), system: node.system().clone() })
-    }
-}
-
 impl InstancePool {
     pub(super) fn new(sources: PoolSources, protection: Arc<Protection>, reach: Reach, seed: u64) -> Self {
-        let PoolSources { registry, mut views, system } = sources;
-        let node = system.name().clone();
-        let follower = if protection.policy.addresses.is_empty() {
-            registry.follow(&protection.callee)
-        } else {
-            ServiceFollower::fixed(&system, &protection.callee, &protection.policy.addresses)
+        let (registry, follower, zone, views) = match sources {
+            PoolSources::Detached { follower, zone } => (None, follower, zone, None),
+            PoolSources::Member { registry, mut views, node } => {
+                let follower = if protection.policy.addresses.is_empty() {
+                    registry.follow(&protection.callee)
+                } else {
+                    ServiceFollower::fixed(&protection.callee, &protection.policy.addresses)
+                };
+                (Some(registry), follower, zone_of(&mut views, &node), Some((views, node)))
+            }
         };
         let state = Mutex::new(State {
             list: follower.present(),
             follower,
-            zone: zone_of(&mut views, &node),
+            zone,
             views,
             balancer: Balancer::new(protection.policy.balancer.clone(), seed),
             entries: Vec::new(),
@@ -117,7 +105,7 @@ impl InstancePool {
             why_empty: CallCause::NoInstance,
             ejected: 0,
         });
-        let pool = Self { registry, protection, reach, node, state };
+        let pool = Self { registry, protection, reach, state };
         pool.rebuild(&mut pool.state.lock(), pool.protection.clock.now());
         pool
     }
@@ -224,8 +212,10 @@ impl InstancePool {
         if let Some(list) = state.follower.take_change() {
             (state.list, is_stale) = (list, true);
         }
-        if state.views.has_changed().unwrap_or(false) {
-            let zone = zone_of(&mut state.views, &self.node);
+        if let Some((views, node)) = &mut state.views
+            && views.has_changed().unwrap_or(false)
+        {
+            let zone = zone_of(views, node);
             is_stale |= zone != state.zone;
             state.zone = zone;
         }

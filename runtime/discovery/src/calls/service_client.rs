@@ -31,7 +31,7 @@ use crate::registry::RegisteredInstance;
 /// }
 /// ```
 #[derive(Clone)]
-pub struct ServiceClient(Arc<Callee>);
+pub struct ServiceClient(pub(super) Arc<Callee>);
 
 /// The instance for one attempt. It prints as `address:port`, with brackets around an IPv6 address.
 #[derive(Clone)]

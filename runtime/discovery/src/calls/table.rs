@@ -19,7 +19,8 @@ use crate::calls::attempts::Callee;
 use crate::calls::error::ClientError;
 use crate::calls::metrics::CallFamilies;
 use crate::calls::policy::Policy;
-use crate::calls::pool::{InstancePool, PoolSources, Reach};
+use crate::calls::pool::{InstancePool, Reach};
+use crate::calls::pool_sources::PoolSources;
 use crate::calls::protection::Protection;
 
 /// Maximum number of entries without a scope. It also bounds the labels of the metrics.

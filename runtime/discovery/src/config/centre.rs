@@ -205,7 +205,9 @@ impl ConfigCentre {
     }
 
     /// Completes when this node has a later revision of the document, or has ended.
-    pub(super) async fn passed(&self, name: &str, revision: u64) {
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn passed(&self, name: &str, revision: u64) {
         let _ended = self.mirror.clone().wait_for(|mirror| mirror.revision(name) > revision).await.is_err();
     }
 

@@ -33,7 +33,8 @@ pub struct RegisteredInstance {
     pub(super) registration: u64,
     pub(super) process: Option<MemberProcess>,
     pub(super) actor: Option<ActorId>,
-    pub(super) system: ActorSystem,
+    /// `None` outside the mirror.
+    pub(super) system: Option<ActorSystem>,
 }
 
 /// The instances of one service, whatever their health.
@@ -50,7 +51,7 @@ pub struct InstanceList {
 
 /// Follows the list of one service. It keeps the last list while the cluster has no majority.
 #[derive(Clone, Debug)]
-pub struct ServiceFollower(pub(super) watch::Receiver<Arc<InstanceList>>);
+pub struct ServiceFollower(pub(crate) watch::Receiver<Arc<InstanceList>>);
 
 /// Follows all services, by an index that grows with each change of any instance.
 #[derive(Clone, Debug)]
@@ -84,7 +85,7 @@ impl RegisteredInstance {
     #[must_use]
     pub fn actor<I: Interface>(&self) -> Option<ActorRef<I>> {
         let actor = self.actor.as_ref().filter(|actor| actor.interface == I::NAME)?;
-        self.process.as_ref()?.actor(&self.system, actor.number)
+        self.process.as_ref()?.actor(self.system.as_ref()?, actor.number)
     }
 
     /// Its actor, for a caller without the type of the interface.
@@ -93,7 +94,7 @@ impl RegisteredInstance {
     pub fn untyped_actor(&self) -> Option<UntypedRef> {
         let (actor, process) = self.actor.as_ref().zip(self.process.as_ref())?;
         let node = PeerName::new(&process.node)?;
-        Some(self.system.untyped(node, process.incarnation, actor.number, &actor.interface))
+        Some(self.system.as_ref()?.untyped(node, process.incarnation, actor.number, &actor.interface))
     }
 
     /// The worst health of its checks alone.
@@ -124,19 +125,12 @@ impl fmt::Debug for RegisteredInstance {
 }
 
 impl InstanceList {
-    /// The instances that should get calls.
-    pub fn available(&self) -> impl Iterator<Item = &Arc<RegisteredInstance>> {
-        self.instances.iter().filter(|instance| instance.is_available())
-    }
-}
-
-impl ServiceFollower {
-    /// A list that never changes, of instances that are not registered and always pass.
-    pub(crate) fn fixed(system: &ActorSystem, service: &str, addresses: &[(String, u16)]) -> Self {
-        let passing = |(address, port): &(String, u16)| {
+    /// A list that does not come from this process's mirror of the registry.
+    pub(crate) fn unregistered(service: &str, instances: &[(Instance, Health)]) -> Arc<Self> {
+        let listed = |(instance, health): &(Instance, Health)| {
             Arc::new(RegisteredInstance {
-                instance: Instance::new(service, format!("{address}:{port}")).at(address.clone(), *port),
-                health: Health::Passing,
+                instance: instance.clone(),
+                health: *health,
                 states: Vec::new(),
                 maintenance: None,
                 is_flapping: false,
@@ -145,11 +139,30 @@ impl ServiceFollower {
                 registration: 0,
                 process: None,
                 actor: None,
-                system: system.clone(),
+                system: None,
             })
         };
-        let instances = addresses.iter().map(passing).collect();
-        Self(watch::channel(Arc::new(InstanceList { service: service.to_owned(), index: 1, instances })).1)
+        Arc::new(Self {
+            service: service.to_owned(),
+            index: 1,
+            instances: instances.iter().map(listed).collect(),
+        })
+    }
+
+    /// The instances that should get calls.
+    pub fn available(&self) -> impl Iterator<Item = &Arc<RegisteredInstance>> {
+        self.instances.iter().filter(|instance| instance.is_available())
+    }
+}
+
+impl ServiceFollower {
+    /// A list that never changes, of instances that are not registered and always pass.
+    pub(crate) fn fixed(service: &str, addresses: &[(String, u16)]) -> Self {
+        let passing = |(address, port): &(String, u16)| {
+            (Instance::new(service, format!("{address}:{port}")).at(address.clone(), *port), Health::Passing)
+        };
+        let instances: Vec<_> = addresses.iter().map(passing).collect();
+        Self(watch::channel(InstanceList::unregistered(service, &instances)).1)
     }
 
     /// The list now. It allocates nothing.

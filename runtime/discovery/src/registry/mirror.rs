@@ -310,7 +310,7 @@ impl Mirror {
             registration,
             process,
             actor,
-            system: self.system.clone(),
+            system: Some(self.system.clone()),
         }
     }
 

@@ -68,7 +68,7 @@ async fn grpc(target: &str, tls: TlsChoice) -> ProbeResult {
 
 /// Asks the instance's own actor, or the named one. That of a bound instance has to be on its member.
 async fn actor(instance: &RegisteredInstance, check: &Check, name: &str) -> ProbeResult {
-    let system = &instance.system;
+    let system = instance.system.as_ref().ok_or("only a node can ask an actor")?;
     let actor = match (&instance.process, &instance.actor) {
         (Some(process), Some(own)) if name.is_empty() => process.actor::<HealthCheck>(system, own.number),
         (Some(process), _) => system.lookup_on(&process.node, name).await,

@@ -43,6 +43,9 @@ pub struct Client {
     /// Whether it may change members and leader, take backups and snapshots.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub administer: bool,
+    /// The one service of the mesh whose sidecar it may be. No other right includes this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
     /// The same three for groups, by name; the rest is about the first map.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub groups: BTreeMap<String, Rights>,

@@ -97,6 +97,16 @@ impl RouteRequest {
         }
     }
 
+    /// The service of the mesh whose token the client has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn client_service(&self) -> Option<&str> {
+        match &self.caller {
+            Caller::Known(client) => client.service.as_deref(),
+            Caller::Anybody => None,
+        }
+    }
+
     /// Whether the client may read this key of the first map. For lists that show only a part.
     #[must_use]
     pub fn may_read(&self, key: &str) -> bool {

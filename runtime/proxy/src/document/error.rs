@@ -21,18 +21,18 @@ pub struct RoutesError {
 /// A mistake at a byte of the text.
 #[derive(Debug)]
 pub(crate) struct Mistake {
-    pub(super) offset: usize,
-    pub(super) reason: String,
+    pub(crate) offset: usize,
+    pub(crate) reason: String,
 }
 
 pub(crate) type Checked<T> = Result<T, Mistake>;
 
 impl Mistake {
-    pub(super) fn at<T>(value: &Spanned<T>, reason: impl fmt::Display) -> Self {
+    pub(crate) fn at<T>(value: &Spanned<T>, reason: impl fmt::Display) -> Self {
         Self { offset: value.span().start, reason: reason.to_string() }
     }
 
-    pub(super) fn in_text(self, text: &str) -> RoutesError {
+    pub(crate) fn in_text(self, text: &str) -> RoutesError {
         let line = 1 + text.bytes().take(self.offset).filter(|byte| *byte == b'\n').count();
         let printable = self.reason.chars().map(|it| if it.is_control() { ' ' } else { it });
         RoutesError { line, reason: printable.take(REASON_CHARS_MAX).collect() }
@@ -40,7 +40,7 @@ impl Mistake {
 }
 
 /// Reads a value, and gives the reason of a refusal that value's place.
-pub(super) fn read<T, U>(value: &Spanned<T>, parse: impl FnOnce(&T) -> Result<U, String>) -> Checked<U> {
+pub(crate) fn read<T, U>(value: &Spanned<T>, parse: impl FnOnce(&T) -> Result<U, String>) -> Checked<U> {
     parse(value.get_ref()).map_err(|reason| Mistake::at(value, reason))
 }
 

@@ -92,12 +92,12 @@ impl IdentityHeaders {
 }
 
 /// CGI and WSGI servers read `_` and `.` in a name as `-`.
-fn is_alike(one: &str, other: &str) -> bool {
+pub(crate) fn is_alike(one: &str, other: &str) -> bool {
     let plain = |byte: u8| if byte.is_ascii_alphanumeric() { byte } else { b'-' };
     one.len() == other.len() && one.bytes().map(plain).eq(other.bytes().map(plain))
 }
 
-fn remove_where(headers: &mut HeaderMap, is_forged: impl Fn(&str) -> bool) {
+pub(crate) fn remove_where(headers: &mut HeaderMap, is_forged: impl Fn(&str) -> bool) {
     while let Some(name) = headers.keys().find(|name| is_forged(name.as_str())).cloned() {
         headers.remove(name);
     }

@@ -155,7 +155,7 @@ fn list<T>(items: &Key<Vec<Text>>, parse: fn(&str) -> Result<T, String>) -> Chec
     items.get_ref().iter().map(|item| read(item, |item| parse(item))).collect()
 }
 
-fn method(text: &str) -> Result<Method, String> {
+pub(crate) fn method(text: &str) -> Result<Method, String> {
     let method = text.parse().ok().filter(|_| METHODS.split(' ').any(|known| known == text));
     method.ok_or_else(|| format!("{text:?} is no known method: write one in upper case, such as \"GET\""))
 }

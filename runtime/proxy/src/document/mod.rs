@@ -7,6 +7,7 @@ pub(crate) mod error;
 pub(crate) mod header_edits;
 mod issuer;
 pub(crate) mod matcher;
+pub(crate) mod mesh_names;
 mod new_keys;
 pub(crate) mod path_pattern;
 pub(crate) mod route;

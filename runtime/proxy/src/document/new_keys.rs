@@ -25,7 +25,11 @@ fn of_route(route: &RouteSyntax) -> Option<&'static str> {
 }
 
 fn of_target(target: &TargetSyntax) -> Option<&'static str> {
-    first_set(&[("redirect", target.redirect.is_some()), ("status", target.status.is_some())])
+    first_set(&[
+        ("redirect", target.redirect.is_some()),
+        ("status", target.status.is_some()),
+        ("mesh", target.mesh.is_some()),
+    ])
 }
 
 fn of_issuer(issuer: &JwtSyntax) -> Option<&'static str> {

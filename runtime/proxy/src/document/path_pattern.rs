@@ -27,7 +27,7 @@ pub(crate) enum PathPart {
 }
 
 impl PathPattern {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let below = text.strip_prefix('/').ok_or("a path begins with /")?;
         let mut pattern = Self { text: text.to_owned(), segments: Vec::new(), rest: None };
         if text.contains(['?', '#']) {

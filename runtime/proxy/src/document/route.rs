@@ -16,6 +16,7 @@ use crate::document::cors::Cors;
 use crate::document::error::{Checked, Mistake, absent, read};
 use crate::document::header_edits::HeaderEdits;
 use crate::document::matcher::Matcher;
+use crate::document::mesh_names::MESH_TAG;
 use crate::document::sticky::StickyCookie;
 use crate::document::syntax::{BreakerSyntax, Key, RateLimitSyntax, RouteSyntax, TargetSyntax};
 use crate::document::target::RouteTarget;
@@ -241,7 +242,12 @@ fn targets(
         let (callee, policy) = match &target {
             RouteTarget::Http(http) => (
                 http.service.clone().unwrap_or_else(|| format!("route/{name}")),
-                http.tags.iter().fold(policy, Policy::tag).addresses(http.addresses.clone()),
+                http.tags
+                    .iter()
+                    .map(String::as_str)
+                    .chain(http.is_mesh.then_some(MESH_TAG))
+                    .fold(policy, Policy::tag)
+                    .addresses(http.addresses.clone()),
             ),
             RouteTarget::Answer(_) => (String::new(), policy),
             RouteTarget::Actor(actor) => (actor.name.clone(), policy),

@@ -63,6 +63,7 @@ pub(super) struct TargetSyntax {
     pub(super) tags: Key<Vec<String>>,
     pub(super) http2: Key<bool>,
     pub(super) tls: Key<TlsSyntax>,
+    pub(super) mesh: Key<bool>,
     pub(super) id: Key<String>,
     pub(super) message: Key<String>,
     pub(super) interface: Key<String>,

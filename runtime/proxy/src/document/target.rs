@@ -11,6 +11,7 @@ use toml::Spanned;
 
 use crate::document::answer::FixedAnswer;
 use crate::document::error::{Checked, Mistake, absent, read};
+use crate::document::mesh_names::check_service_name;
 use crate::document::syntax::{Key, TargetSyntax, Text, TlsSyntax};
 use crate::document::template::{Template, TemplateScope};
 use crate::upstream::outbound::UpstreamProtocol;
@@ -35,6 +36,8 @@ pub(crate) struct HttpTarget {
     pub(crate) addresses: Vec<(String, u16)>,
     pub(crate) protocol: UpstreamProtocol,
     pub(crate) tls: Option<Arc<InstanceTls>>,
+    /// Its instances are sidecars.
+    pub(crate) is_mesh: bool,
 }
 
 #[derive(Debug)]
@@ -82,6 +85,7 @@ impl RouteTarget {
         let syntax = target.get_ref();
         if syntax.service.is_none() {
             absent(syntax.tags.as_ref(), "tags apply only to a service")?;
+            absent(syntax.mesh.as_ref(), "mesh applies only to a service")?;
         }
         if syntax.actor.is_none() {
             absent(syntax.interface.as_ref(), "interface applies only to an actor")?;
@@ -166,7 +170,13 @@ fn http(syntax: &TargetSyntax) -> Checked<HttpTarget> {
     absent(syntax.arguments.as_ref(), reason)?;
     absent(syntax.error_status.as_ref(), reason)?;
     let is_http2 = syntax.http2.as_ref().is_some_and(|it| *it.get_ref());
+    let is_mesh = syntax.mesh.as_ref().is_some_and(|it| *it.get_ref());
+    if let Some(name) = syntax.service.as_ref().filter(|_| is_mesh) {
+        absent(syntax.tls.as_ref(), "the mesh has its own TLS: remove tls")?;
+        read(name, |name| check_service_name(name))?;
+    }
     Ok(HttpTarget {
+        is_mesh,
         service: syntax.service.as_ref().map(|name| read(name, |name| service_name(name))).transpose()?,
         tags: syntax.tags.clone().map(Spanned::into_inner).unwrap_or_default(),
         addresses: syntax.addresses.as_ref().map(addresses).transpose()?.unwrap_or_default(),

@@ -121,6 +121,7 @@ fn summary(route: &ProxyRoute) -> RouteSummary {
     let target = |it: &WeightedTarget| TargetSummary {
         target: match &it.target {
             RouteTarget::Http(http) if http.tls.is_some() => format!("{} with TLS", it.target),
+            RouteTarget::Http(http) if http.is_mesh => format!("{} in the mesh", it.target),
             target => target.to_string(),
         },
         percent: (it.weight as f64 * 10_000.0 / route.total_weight as f64).round() / 100.0,

@@ -7,4 +7,4 @@ mod live_table;
 mod metrics;
 pub(crate) mod reports;
 pub(crate) mod service;
-mod trace_headers;
+pub(crate) mod trace_headers;

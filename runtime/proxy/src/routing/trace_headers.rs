@@ -6,7 +6,7 @@ use hyper::header::{HeaderName, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{HeaderMap, Response};
 use synod::Node;
-use synod::telemetry::{TraceContext, TraceSpan};
+use synod::telemetry::{TraceContext, TraceSampler, TraceSpan};
 
 use crate::document::route::ProxyRoute;
 
@@ -16,12 +16,22 @@ const TRACESTATE: &str = "tracestate";
 /// Opens the span of a request if it is sampled. The instance gets the gateway's decision, and not the caller's.
 pub(crate) fn begin(node: &Node, route: &ProxyRoute, head: &mut Parts) -> Option<TraceSpan> {
     let sampler = node.system().trace_sampler()?;
+    begin_with(sampler, head, Some(&route.matcher.path.text), || format!("route {}", route.name))
+}
+
+/// The same without a node. `pattern` is that of the path.
+pub(crate) fn begin_with(
+    sampler: &TraceSampler,
+    head: &mut Parts,
+    pattern: Option<&str>,
+    name: impl FnOnce() -> String,
+) -> Option<TraceSpan> {
     let mut values = head.headers.get_all(TRACEPARENT).iter();
     let header = values.next().filter(|_| values.next().is_none()).map(HeaderValue::as_bytes);
     let caller = header.and_then(TraceContext::parse).map(|(context, _)| context.ids());
-    let span = sampler.request(header, || format!("route {}", route.name));
+    let span = sampler.request(header, name);
     if let Some(span) = &span {
-        span.record_request(head.method.as_str(), Some(&route.matcher.path.text));
+        span.record_request(head.method.as_str(), pattern);
     }
     if caller.is_none() {
         head.headers.remove(TRACEPARENT);

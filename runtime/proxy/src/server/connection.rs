@@ -15,6 +15,7 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 
+use crate::mesh::certificate::ServiceCertificate;
 use crate::message::framing::{BUFFER_BYTES_MAX, ByteStream, STREAM_WINDOW_BYTES, STREAMS_MAX};
 use crate::server::activity::StreamExecutor;
 use crate::server::exchange::{ConnectionContext, Exchanges};
@@ -36,7 +37,14 @@ pub(super) async fn serve<H: Handler>(
     let open = async {
         stream.set_nodelay(true)?;
         let stream: Box<dyn ByteStream> = match tls {
-            Some(tls) => Box::new(Box::pin(tls.accept(stream)).await?),
+            Some(tls) => {
+                let stream = Box::pin(tls.accept(stream)).await?;
+                let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+                if let Some(caller) = chain.first().and_then(ServiceCertificate::parse) {
+                    context.caller.get_or_init(|| caller.into());
+                }
+                Box::new(stream)
+            }
             None => Box::new(stream),
         };
         ClientSocket::open(stream, context.activity.clone()).await

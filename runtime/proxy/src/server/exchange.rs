@@ -1,6 +1,6 @@
 //! One request of a client, from its head to the last byte of the response.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -12,11 +12,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use hyper::body::{Body as HttpBody, Frame, Incoming, SizeHint};
-use hyper::header::{CONNECTION, CONTENT_LENGTH, HeaderValue};
+use hyper::header::{CONNECTION, CONTENT_LENGTH, HOST, HeaderValue};
 use hyper::service::Service;
 use hyper::upgrade::OnUpgrade;
 use hyper::{HeaderMap, Method, Request, Response, StatusCode, Version};
 
+use crate::mesh::certificate::ServiceCertificate;
 use crate::message::body::{Body, FrameResult};
 use crate::message::error::ProxyError;
 use crate::message::grpc;
@@ -43,6 +44,8 @@ pub(super) struct ConnectionContext<H> {
     peer: IpAddr,
     scheme: Scheme,
     forwarding: Forwarding,
+    /// Set after the handshake, on a port of the mesh.
+    pub(super) caller: OnceCell<Arc<ServiceCertificate>>,
     /// The instance's end of a tunnel, after a 101. The request is open until the body is dropped.
     pub(super) tunnel: RefCell<Option<(OnUpgrade, ResponseBody)>>,
 }
@@ -68,7 +71,15 @@ impl<H: Handler> ConnectionContext<H> {
         scheme: Scheme,
     ) -> Rc<Self> {
         let forwarding = Forwarding::new(peer, scheme.as_str(), &worker.settings.trusted_proxies);
-        Rc::new(Self { worker, activity, peer, scheme, forwarding, tunnel: RefCell::new(None) })
+        Rc::new(Self {
+            worker,
+            activity,
+            peer,
+            scheme,
+            forwarding,
+            caller: OnceCell::new(),
+            tunnel: RefCell::new(None),
+        })
     }
 
     /// hyper has answered a head that it cannot parse.
@@ -83,7 +94,7 @@ impl<H: Handler> ConnectionContext<H> {
     }
 
     fn facts(&self, client: IpAddr, id: HeaderValue) -> RequestFacts {
-        RequestFacts { client, is_tls: self.scheme == Scheme::Https, id }
+        RequestFacts { client, is_tls: self.scheme == Scheme::Https, id, caller: self.caller.get().cloned() }
     }
 
     fn check(&self, request: &mut Request<Incoming>, open: &OpenRequest) -> Result<IpAddr, ProxyError> {
@@ -91,6 +102,10 @@ impl<H: Handler> ConnectionContext<H> {
             return Err(ambiguous_length());
         }
         admit(request, &self.worker.settings)?;
+        if !H::ADDS_FORWARDED {
+            // Only for its check of the host.
+            return self.forwarding.forwarded(request.headers().get(HOST)).map(|_| self.peer);
+        }
         self.forwarding.apply(request.headers_mut(), &self.worker.settings.trusted_proxies)
     }
 

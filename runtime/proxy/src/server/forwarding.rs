@@ -69,7 +69,7 @@ impl Forwarding {
     }
 
     /// Also checks the host, which stands in quotes there.
-    fn forwarded(&self, host: Option<&HeaderValue>) -> Result<HeaderValue, ProxyError> {
+    pub(super) fn forwarded(&self, host: Option<&HeaderValue>) -> Result<HeaderValue, ProxyError> {
         if let Some((last, forwarded)) = &*self.last.borrow()
             && Some(last) == host
         {

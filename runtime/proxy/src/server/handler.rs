@@ -1,15 +1,20 @@
 //! The handler that the server calls for each request that it accepts.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use hyper::header::HeaderValue;
 use hyper::http::request::Parts;
 use hyper::{Request, Response, StatusCode};
 
+use crate::mesh::certificate::ServiceCertificate;
 use crate::message::body::Body;
 
 /// Answers requests. Each worker thread has its own.
 pub trait Handler: 'static {
+    /// Whether the server sets `Forwarded` and `X-Forwarded-*`. If not, the handler gets those of the client.
+    const ADDS_FORWARDED: bool = true;
+
     /// The future is dropped if the client leaves. The server adds `X-Request-Id` to the response.
     ///
     /// The URI is a normalised path and a query, and the host is in `Host`, also in HTTP/2. Only HTTP/1.0 may lack it.
@@ -38,4 +43,6 @@ pub struct RequestFacts {
     pub is_tls: bool,
     /// The value of `X-Request-Id`: at most 128 letters, digits and `-_.:=+/`.
     pub id: HeaderValue,
+    /// The client's certificate, on a port of the mesh.
+    pub(crate) caller: Option<Arc<ServiceCertificate>>,
 }

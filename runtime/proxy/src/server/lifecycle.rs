@@ -12,6 +12,7 @@ use socket2::{Domain, Socket, Type};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{LocalSet, spawn_local};
 use tokio::time::sleep;
+use tokio_rustls::TlsAcceptor;
 
 use crate::message::scheme::Scheme;
 use crate::server::address_limit::AddressLimit;
@@ -88,6 +89,11 @@ impl BoundPort {
         Ok(Self { listener, plain, tls })
     }
 
+    /// The same port, with the TLS that `acceptor` gives for each new connection.
+    pub(crate) fn with_tls(self, acceptor: impl Fn() -> TlsAcceptor + Send + Sync + 'static) -> Self {
+        Self { tls: Some(Arc::new(PortTls { files: Vec::new(), acceptor: Box::new(acceptor) })), ..self }
+    }
+
     /// Starts the worker threads. Each calls `handler` once, inside its `LocalSet`.
     ///
     /// # Errors
@@ -159,9 +165,13 @@ impl ProxyServer {
 }
 
 /// A client's request takes two files, and the log needs its own.
-fn limit_connections(asked: usize) -> usize {
+pub(crate) fn connections_by_file_limit() -> usize {
     let files = getrlimit(Resource::Nofile).current.and_then(|files| usize::try_from(files).ok());
-    let most = files.map_or(usize::MAX, |files| (files / 4).max(1));
+    files.map_or(usize::MAX, |files| (files / 4).max(1))
+}
+
+fn limit_connections(asked: usize) -> usize {
+    let most = connections_by_file_limit();
     if asked > most {
         tracing::warn!(
             most,

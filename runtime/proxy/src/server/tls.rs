@@ -13,7 +13,8 @@ use crate::settings::{ProxySettings, SettingFault};
 pub(crate) struct PortTls {
     /// The first one serves the names that none has.
     pub(crate) files: Vec<Arc<ReloadingTls>>,
-    pub(super) acceptor: TlsAcceptor,
+    /// Gives the TLS for a new connection.
+    pub(super) acceptor: Box<dyn Fn() -> TlsAcceptor + Send + Sync>,
 }
 
 #[derive(Debug)]
@@ -39,7 +40,8 @@ impl PortTls {
             config.cert_resolver = Arc::new(CertificatesByName(files.clone()));
         }
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec(), b"http/1.0".to_vec()];
-        Ok(Some(Arc::new(Self { files, acceptor: Arc::new(config).into() })))
+        let config = Arc::new(config);
+        Ok(Some(Arc::new(Self { files, acceptor: Box::new(move || config.clone().into()) })))
     }
 }
 

@@ -114,7 +114,7 @@ impl<H: Handler> Worker<H> {
         let Ok(stream) = tokio::net::TcpStream::from_std(stream) else { return };
         let activity = Rc::<Activity>::default();
         let context = ConnectionContext::new(self.context.clone(), activity.clone(), peer, scheme);
-        let tls = self.tls.as_ref().filter(|_| scheme == Scheme::Https).map(|tls| tls.acceptor.clone());
+        let tls = self.tls.as_ref().filter(|_| scheme == Scheme::Https).map(|tls| (tls.acceptor)());
         let task = self.tasks.spawn_local(async move {
             if let Err(error) = serve(stream, tls, context).await {
                 tracing::debug!(%peer, %error, "a connection to the API gateway failed");

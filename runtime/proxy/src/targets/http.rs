@@ -6,10 +6,13 @@ use std::pin::pin;
 
 use hyper::{Request, Response, StatusCode};
 use synod::error::Outcome;
-use synod_discovery::calls::{CallCause, CallTarget, FailedCall, Failure};
+use synod_discovery::calls::{
+    CallCause, CallOptions, CallSlot, CallTarget, FailedCall, Failure, ServiceClient,
+};
 use tokio::time::{Instant, timeout};
 
 use crate::document::target::RouteTarget;
+use crate::mesh::issuer::gateway_tls;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
 use crate::message::grpc;
@@ -58,19 +61,13 @@ pub(crate) async fn forward(
     let started = (first.route.targets.len() > 1).then(Instant::now);
     loop {
         if let RouteTarget::Http(target) = &call.route.targets[call.position].target {
-            forwarding.request.tls.clone_from(&target.tls);
+            forwarding.request.set_tls(match &target.service {
+                Some(service) if target.is_mesh => Some(gateway_tls(call.node, service)?),
+                _ => target.tls.clone(),
+            });
         }
         let failed = match call.balanced()?.call_self_timed(call.options, |to| forwarding.attempt(to)).await {
-            Ok((mut response, slot)) => {
-                let is_refusal = response.status().is_client_error()
-                    || (forwarding.request.is_grpc && grpc::is_error(response.headers()));
-                response.body_mut().on_end(move |end| {
-                    if is_refusal || !end.is_complete || end.has_error_trailers {
-                        slot.report_useless();
-                    }
-                });
-                return Ok(response);
-            }
+            Ok((response, slot)) => return Ok(forwarding.holding(slot, response)),
             Err(failed) => failed,
         };
         let left = started.and_then(|started| first.route.timeout.checked_sub(started.elapsed()));
@@ -84,7 +81,35 @@ pub(crate) async fn forward(
     }
 }
 
+/// Forwards a request that has no route, as a sidecar does.
+pub(crate) async fn forward_to(
+    client: &ServiceClient,
+    options: CallOptions,
+    upstream: &Upstream,
+    request: Outbound,
+) -> Result<Response<Body>, ProxyError> {
+    let options = if request.is_repeatable { options.repeatable() } else { options };
+    let forwarding =
+        ForwardedRequest { upstream, has_no_timeout: request.is_grpc, request, instance: RefCell::new(None) };
+    match client.call_self_timed(options, |to| forwarding.attempt(to)).await {
+        Ok((response, slot)) => Ok(forwarding.holding(slot, response)),
+        Err(failed) => last_answer(failed),
+    }
+}
+
 impl ForwardedRequest<'_> {
+    /// The response keeps the slot until its body ends.
+    fn holding(&self, slot: CallSlot, mut response: Response<Body>) -> Response<Body> {
+        let is_refusal = response.status().is_client_error()
+            || (self.request.is_grpc && grpc::is_error(response.headers()));
+        response.body_mut().on_end(move |end| {
+            if is_refusal || !end.is_complete || end.has_error_trailers {
+                slot.report_useless();
+            }
+        });
+        response
+    }
+
     async fn attempt(&self, to: CallTarget) -> Result<Response<Body>, Failure<AttemptFailure>> {
         if let Some(instance) = self.instance.borrow_mut().as_deref_mut() {
             *instance = Some(to.instance().id.clone());

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use hyper::body::Incoming;
 use hyper::client::conn::TrySendError;
-use hyper::header::UPGRADE;
+use hyper::header::{HeaderName, UPGRADE};
 use hyper::{Request, Response, StatusCode};
 use synod::error::Outcome;
 
@@ -17,6 +17,8 @@ use crate::message::hop_by_hop;
 use crate::upstream::outbound::{Outbound, UpstreamProtocol};
 use crate::upstream::pool::{Pool, PooledSender};
 
+/// Marks the answer of a sidecar whose program has not received the request.
+pub(crate) const NOT_EXECUTED: HeaderName = HeaderName::from_static("synod-not-executed");
 /// Maximum number of times that a request is sent again because a connection has returned it.
 const UNSENT_MAX: u32 = 2;
 
@@ -54,6 +56,13 @@ impl Upstream {
                     .map_err(|error| error.with_outcome(outcome))?,
             };
             let mut failed = match exchange(sender, request.attempt(address).ok_or_else(body_used)?).await {
+                Ok(response) if is_returned(&response, request) => {
+                    request.rewind();
+                    let message =
+                        "the instance's sidecar cannot reach its program, or has no valid certificate";
+                    return Err(ProxyError::new(StatusCode::BAD_GATEWAY, "connect_failed", message)
+                        .with_outcome(outcome));
+                }
                 Ok(response) => return accept(response, request),
                 Err(failed) => failed,
             };
@@ -87,6 +96,12 @@ async fn exchange(
             Ok(response)
         }
     }
+}
+
+fn is_returned(response: &Response<Body>, request: &Outbound) -> bool {
+    response.status().is_server_error()
+        && request.tls.as_ref().is_some_and(|tls| tls.is_mesh)
+        && response.headers().contains_key(NOT_EXECUTED)
 }
 
 fn accept(mut response: Response<Body>, request: &Outbound) -> Result<Response<Body>, ProxyError> {

@@ -34,14 +34,22 @@ pub struct Outbound {
     /// `None` after an attempt has begun to send a stream.
     body: RefCell<Option<Body>>,
     body_failure: Option<BodyFailure>,
-    /// Of a stream in HTTP/2.
+    /// Of a stream in HTTP/2, or to a sidecar.
     replay: Option<ReplayBuffer>,
     /// The progress of the body, if it is streamed.
     pub(crate) upload: Option<Upload>,
     pub(crate) is_grpc: bool,
     /// Whether it is sent again if a pooled connection breaks before the answer.
     pub(crate) is_repeatable: bool,
-    pub(crate) tls: Option<Arc<InstanceTls>>,
+    pub(super) tls: Option<Arc<InstanceTls>>,
+}
+
+impl UpstreamProtocol {
+    /// HTTP/2 for gRPC. Every program speaks HTTP/1.1 for the rest, which also costs less.
+    pub(crate) fn needed_by(request: &Request<Body>) -> Self {
+        let is_grpc = request.version() == Version::HTTP_2 && grpc::is_grpc(request.headers());
+        if is_grpc { Self::Http2 } else { Self::Http1 }
+    }
 }
 
 impl Outbound {
@@ -77,6 +85,18 @@ impl Outbound {
             is_grpc,
             body: RefCell::new(body),
         })
+    }
+
+    /// Sets the TLS for the next attempts. A sidecar may return the request, so the beginning of a chunked body is kept for it.
+    pub(crate) fn set_tls(&mut self, tls: Option<Arc<InstanceTls>>) {
+        if self.replay.is_none()
+            && tls.as_ref().is_some_and(|tls| tls.is_mesh)
+            && let Some(body) = self.body.get_mut().take_if(|body| body.size_hint().exact().is_none())
+        {
+            self.replay = Some(ReplayBuffer::new(body));
+            self.rewind();
+        }
+        self.tls = tls;
     }
 
     /// The method, URI and headers.

@@ -225,7 +225,7 @@ impl Http2Connection {
 
 /// A request gets only a connection that was checked as its target demands.
 fn pool_key<'a>(address: &'a str, request: &Outbound) -> Cow<'a, str> {
-    request.tls.as_ref().map_or(address.into(), |tls| format!("{address} {}", tls.id).into())
+    request.tls.as_ref().map_or(address.into(), |tls| [address, " ", &tls.id].concat().into())
 }
 
 /// The caller sends its request before it yields, so the task never sees the new connection idle.

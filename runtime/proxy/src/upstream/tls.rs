@@ -20,13 +20,24 @@ pub(crate) struct InstanceTls {
     name: Option<ServerName<'static>>,
     /// Equal for targets that check the same. Only those share connections.
     pub(super) id: String,
+    /// The instance is a sidecar.
+    pub(super) is_mesh: bool,
 }
 
 impl InstanceTls {
     /// Without `authority`, which is PEM, it trusts the public authorities.
     pub(crate) fn new(name: Option<ServerName<'static>>, authority: Option<&str>) -> Result<Self, String> {
         let config = client_config(authority)?;
-        Ok(Self { config: Arc::new(config), id: token_hash(&format!("{name:?} {authority:?}")), name })
+        Ok(Self {
+            config: Arc::new(config),
+            id: token_hash(&format!("{name:?} {authority:?}")),
+            name,
+            is_mesh: false,
+        })
+    }
+
+    pub(crate) const fn of_mesh(config: Arc<ClientConfig>, name: ServerName<'static>, id: String) -> Self {
+        Self { config, name: Some(name), id, is_mesh: true }
     }
 
     /// `address` is `host:port`, and `protocol` a name of ALPN.
@@ -41,7 +52,12 @@ impl InstanceTls {
         let name = name.ok_or_else(|| tls_failed("its address is no valid name: set tls.name"))?;
         let connector = TlsConnector::from(self.config.clone());
         let connected = connector.with_alpn(vec![protocol.into()]).connect(name, socket).await;
-        connected.map_err(|error| tls_failed(&failure_reason(&error)))
+        connected.map_err(|error| match error.get_ref().and_then(|it| it.downcast_ref()) {
+            Some(rustls::Error::InvalidCertificate(_)) if self.is_mesh => {
+                tls_failed("its certificate has expired, or is of another service or mesh")
+            }
+            _ => tls_failed(&failure_reason(&error)),
+        })
     }
 }
 
