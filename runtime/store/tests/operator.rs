@@ -19,6 +19,7 @@ use synod::services::queues::{ReceiverOptions, SenderOptions};
 use synod::services::verdict::Absence;
 use synod::sim::seeds;
 use synod::storage::SimDisk;
+use synod_testkit::poll_every;
 use tokio::time::sleep;
 
 use crate::operator::actions::{Action, operate};
@@ -73,6 +74,23 @@ fn the_registers_keep_a_voter_whose_disk_is_being_replaced() {
             assert_eq!(member.cluster.known_status().voters.len(), 2);
             assert_eq!(member.node.default_registers().status().await.unwrap().members, THREE);
             fleet.start("b");
+        })
+    });
+}
+
+#[test]
+fn a_restarted_node_is_not_ready_while_it_copies_the_registers() {
+    operate(1, Layout::THREE, |operator| {
+        Box::pin(async move {
+            let fleet = &operator.fleet;
+            fleet.kill("b");
+            fleet.machines["b"].put_keys_back(&Vec::new());
+            fleet.start("b");
+            sleep(seconds(2)).await;
+            let node = &fleet.running()["b"].node;
+            let is_copying = async || node.default_registers().status().await.unwrap().is_changing;
+            poll_every(seconds(1) / 500, seconds(20), "the copy begins", is_copying).await;
+            assert_eq!(node.readiness().await.unwrap_err().service, "registers");
         })
     });
 }

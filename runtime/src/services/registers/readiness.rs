@@ -60,7 +60,9 @@ impl RegisterReadiness {
             votes || timeout(PROBE_TIMEOUT, registers.get(PROBE_KEY)).await.is_ok_and(|it| it.is_ok());
         let status = registers.stand().await.ok()?;
         if status.members.nodes().any(|member| member == node.id()) {
-            let has_copy = !node.is_disk_new() || status.is_settled || status.members.epoch() == 0;
+            // The node may have restarted while it got its copy, which the change of members waits for.
+            let had_copy = !node.is_disk_new() && !status.members.is_changing();
+            let has_copy = had_copy || status.is_settled || status.members.epoch() == 0;
             return Some(status.standing == Some(Standing::Voter) && has_copy);
         }
         // A founder that joins on an empty disk leaves itself out of the first members, until `Cluster::entrust` begins an epoch.
