@@ -2,6 +2,7 @@
 
 mod backup;
 mod backup_advice;
+mod beyond_memory;
 mod duplicates;
 mod erasure;
 mod feed_sink;
@@ -20,6 +21,7 @@ mod recovery;
 mod reminders;
 mod repetitions;
 mod shared_requests;
+mod snapshot_disk;
 mod stored_types;
 mod sweep;
 mod tape;

@@ -8,6 +8,7 @@ pub mod caches;
 mod disk_monitor;
 pub mod entities;
 mod error;
+mod file_backing;
 pub mod groups;
 mod hosting;
 pub mod kv;

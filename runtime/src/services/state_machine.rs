@@ -11,6 +11,7 @@ use synod_protocols::log::SessionTag;
 use synod_protocols::{LogIndex, LogTime};
 
 use crate::driver::Frozen;
+use crate::services::file_backing::FileBacking;
 use crate::wire::decode;
 
 /// Where and when a command takes effect; the same on every replica.
@@ -69,6 +70,10 @@ pub trait StateMachine: Sized + Send + 'static {
 
     /// Fields that earlier versions wrote into snapshots, and that this one drops on purpose.
     const REMOVED: &'static [&'static str] = &[];
+
+    /// Set for the shards of entities, which need not fit into memory.
+    #[doc(hidden)]
+    const FILE_BACKING: Option<FileBacking<Self>> = None;
 
     /// Lets a command take effect. Must not panic: the replica stops there, and so do all others, which are given the same command.
     fn apply(&mut self, at: Applied, command: Self::Command) -> Self::Reply;

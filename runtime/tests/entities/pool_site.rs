@@ -13,6 +13,7 @@ use synod::sim::simulate;
 use tokio::time::sleep;
 
 use crate::entities::world::TIMEOUT;
+use crate::entities::world::budgeted;
 use crate::sim_nodes::{BoxedTest, SimNodes, boxed, named};
 
 /// The only voter of the first map.
@@ -97,7 +98,8 @@ impl Pool {
     pub(super) async fn host(self, node: &Node) -> Result<(), ServiceError> {
         let add = |kinds: Kinds, kind: &&str| kinds.with::<Wallet, Wallets>(kind).open_to_clients(kind);
         let options = EntityOptions { shards: self.shards, memory_bytes: 0, ..EntityOptions::default() };
-        node.host_pool(self.name, self.founders, self.kinds.iter().fold(Kinds::default(), add), options).await
+        let kinds = budgeted(self.kinds.iter().fold(Kinds::default(), add), node.env().seed);
+        node.host_pool(self.name, self.founders, kinds, options).await
     }
 }
 

@@ -13,7 +13,8 @@ use synod::protocols::sim::{FaultKind, NetworkConfig, Tally};
 use tokio::time::{Instant, sleep};
 
 use crate::entities::ledger::{Add, Count, List, Note};
-use crate::entities::world::{HOSTS, NAMES, SHARDS, TIMEOUT, World, run, run_cluster};
+use crate::entities::snapshot_disk::{MERGE_STEPS, SnapshotTrouble};
+use crate::entities::world::{HOSTS, NAMES, SHARDS, TIMEOUT, World, is_short_of_memory, run, run_cluster};
 use crate::setup::{Disturbance, disturb};
 use crate::sim_nodes::named;
 
@@ -136,6 +137,11 @@ async fn trouble_among(world: &World, seed: u64, names: &[&str], mut before: imp
             4..6 => Disturbance::Pause,
             6 => Disturbance::Weather,
             _ => {
+                if is_short_of_memory(seed) {
+                    *world.disk(name).trouble.lock() =
+                        SnapshotTrouble::StopsAfter(drifts.below(MERGE_STEPS + 1));
+                    sleep(Duration::from_millis(300)).await;
+                }
                 world.kill(name);
                 sleep(lasts).await;
                 world.start(name).await;

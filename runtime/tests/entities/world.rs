@@ -1,6 +1,7 @@
 //! Nodes that host ledgers, which come and go, and one that only writes to them.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::ops::Deref;
 use std::rc::Rc;
@@ -15,10 +16,11 @@ use synod::protocols::shard::shard_of;
 use synod::services::entities::{Entities, EntityOptions, Kinds};
 use synod::services::members::Cluster;
 use synod::sim::simulate;
-use synod::storage::LogOptions;
+use synod::storage::{Disk, LogOptions};
 use tokio::time::sleep;
 
 use crate::entities::ledger::{Ledger, Ledgers};
+use crate::entities::snapshot_disk::Troubled;
 use crate::entities::transfers::{Purse, Purses};
 use crate::sim_nodes::{BoxedTest, SimNodes, boxed, named};
 
@@ -41,6 +43,18 @@ pub(crate) struct World {
     kinds: Rc<RefCell<Kinds>>,
     raft: RaftConfig,
     nodes: SimNodes,
+    disks: Rc<RefCell<BTreeMap<String, NodeDisk>>>,
+}
+
+type NodeDisk = Arc<Troubled<Arc<dyn Disk>>>;
+
+/// With a third of all seeds, hosts have no memory for entities: they read each record from the disk, and merge all the time.
+pub(crate) fn is_short_of_memory(seed: u64) -> bool {
+    seed % 3 == 2 || std::env::var_os("TINY").is_some()
+}
+
+pub(crate) fn budgeted(kinds: Kinds, seed: u64) -> Kinds {
+    if is_short_of_memory(seed) { kinds.with_memory_budget(0) } else { kinds }
 }
 
 pub(crate) fn run<T, F: Future<Output = T>>(seed: u64, test: impl FnOnce(World) -> F) -> T {
@@ -121,7 +135,8 @@ impl World {
     async fn new(simulation: Simulation, layout: Layout) -> Self {
         let raft = RaftConfig { snapshot_entries: 50, keep_entries: 10, ..RaftConfig::default() };
         let (log, kinds, nodes) = (LogOptions::sim(), Rc::default(), SimNodes::new(simulation));
-        let mut world = Self { hosts: &NAMES, core: &[], log, shards: SHARDS, kinds, raft, nodes };
+        let mut world =
+            Self { hosts: &NAMES, core: &[], log, shards: SHARDS, kinds, raft, nodes, disks: Rc::default() };
         let mut first = ALL.to_vec();
         match layout {
             Layout::Hosts(hosts, log) => (world.hosts, world.log) = (hosts, log),
@@ -214,6 +229,7 @@ impl World {
         if self.hosts.contains(&name) || HOSTS.contains(&name) {
             let kinds =
                 self.kinds.borrow().clone().with::<Ledger, Ledgers>("ledger").with::<Purse, Purses>("purse");
+            let kinds = budgeted(kinds, self.simulation.seed());
             node.host_entities(self.hosts, kinds.open_to_clients("ledger"), options)
                 .await
                 .expect("entities are hosted");
@@ -227,6 +243,11 @@ impl World {
     pub(crate) async fn boot(&self, name: &str) -> Node {
         let (mut env, known) = (self.env(name), if self.core.is_empty() { &ALL } else { self.core });
         env.disk.take_if(|_| name == "writer" && self.core == NAMES);
+        if let Some(inner) = env.disk.take() {
+            let disk = Arc::new(Troubled { inner, trouble: Arc::default() });
+            self.disks.borrow_mut().insert(name.to_owned(), disk.clone());
+            env.disk = Some(disk);
+        }
         let builder = self.builder(name, env, known).log(self.log.clone()).raft(self.raft);
         // Nodes of one cluster differ in this: 1 for `a`, 2 for `b`, and so on.
         let drivers = HOSTS.iter().position(|host| *host == name).unwrap_or_default();
@@ -262,6 +283,11 @@ impl World {
 
     pub(crate) fn entities(&self) -> Arc<Entities> {
         self.node("writer").entities().expect("it reaches entities")
+    }
+
+    /// The disk of a node since its last start.
+    pub(crate) fn disk(&self, node: &str) -> NodeDisk {
+        self.disks.borrow()[node].clone()
     }
 
     pub(crate) fn gauge(&self, node: &str, name: &str) -> u64 {

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::io::{self, Write};
 
+use crate::storage::ReadBack;
+
 /// Writes a state out, once.
 trait Writing: FnOnce(&mut dyn Write) -> io::Result<()> + Send {}
 
@@ -11,13 +13,15 @@ impl<F: FnOnce(&mut dyn Write) -> io::Result<()> + Send> Writing for F {}
 /// A state that no longer changes and can be written out on another thread.
 pub struct Frozen {
     write: Box<dyn Writing>,
+    /// Set if the state goes on reading the snapshot's file.
+    pub(crate) read_back: Option<ReadBack>,
 }
 
 impl Frozen {
     /// A state that is written out by `write`.
     #[must_use]
     pub fn new(write: impl FnOnce(&mut dyn Write) -> io::Result<()> + Send + 'static) -> Self {
-        Self { write: Box::new(write) }
+        Self { write: Box::new(write), read_back: None }
     }
 
     /// Writes the state out.

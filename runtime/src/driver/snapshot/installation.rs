@@ -11,7 +11,7 @@ use synod_protocols::log::SnapshotMeta;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-use super::thaw::{Thaw, ThawFault, Thawed};
+use super::thaw::{Thaw, ThawAttempt, ThawFault, Thawed};
 use crate::address::MachineId;
 use crate::retry::Backoff;
 use crate::storage::{SnapshotFault, Snapshots};
@@ -31,10 +31,6 @@ pub(crate) struct Installation {
     pub(crate) thaw: Thaw,
 }
 
-/// What one attempt came to: a state that was read or not understood, or a fault of the disk and what is left to read with.
-type Attempt = Result<Result<(SnapshotMeta, Thawed), ThawFault>, (SnapshotFault, Thaw)>;
-type InstallOutput = Box<dyn FnOnce(Attempt) + Send>;
-
 impl Installation {
     /// Ends with the state, or with a fault that does not pass.
     pub(crate) async fn carry_out(self) -> Result<(SnapshotMeta, Thawed), ThawFault> {
@@ -45,7 +41,7 @@ impl Installation {
             // Who asked may have been removed.
             try_once(&snapshots, machine, received.clone(), thaw, |attempt| drop(done.send(attempt)));
             let (fault, left) = match attempt.await {
-                Ok(Ok(read)) => return read,
+                Ok(Ok(read)) => return Ok(read?),
                 Ok(Err(failed)) => failed,
                 Err(_) => return Err(SnapshotFault::Stopped.into()),
             };
@@ -66,20 +62,12 @@ fn try_once(
     machine: MachineId,
     received: Option<(NodeId, SnapshotMeta)>,
     thaw: Thaw,
-    done: impl FnOnce(Attempt) + Send + 'static,
+    done: impl FnOnce(ThawAttempt) + Send + 'static,
 ) {
     let installed = snapshots.clone();
-    let read = move |thaw: Thaw, done: InstallOutput| {
-        installed.load(machine, move |loaded| {
-            done(match loaded {
-                Ok(loaded) => Ok(thaw.read_loaded(Ok(loaded))),
-                Err(fault) => Err((fault, thaw)),
-            });
-        });
-    };
-    let Some((from, meta)) = received else { return read(thaw, Box::new(done)) };
+    let Some((from, meta)) = received else { return thaw.read_newest(snapshots, machine, Box::new(done)) };
     snapshots.install(machine, from, meta, move |result| match result {
-        Ok(()) => read(thaw, Box::new(done)),
+        Ok(()) => thaw.read_newest(&installed, machine, Box::new(done)),
         Err(fault) => done(Err((fault, thaw))),
     });
 }

@@ -53,7 +53,8 @@ impl<P: Protocol> Driver<P> {
             freezing.0 <= durable || refused.is_some_and(|first| freezing.1.index < first)
         });
         let Some(due) = due else { return };
-        let (_, meta, frozen) = *due;
+        let (_, meta, mut frozen) = *due;
+        let read_back = frozen.read_back.take();
         let (instance, inputs) = (hosted.instance, Arc::clone(&self.inputs));
         let write = Box::new(move |writer: &mut dyn io::Write| {
             // On a thread that writes the snapshots of all machines.
@@ -62,7 +63,7 @@ impl<P: Protocol> Driver<P> {
                 Err(io::Error::other("the application panicked while it wrote its state"))
             })
         });
-        self.store.snapshots().take(machine, meta, write, move |result| {
+        self.store.snapshots().take_checked(machine, meta, write, read_back, move |result| {
             inputs.push(DriverInput::SnapshotTaken { instance, result });
         });
     }

@@ -7,16 +7,25 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use synod_protocols::log::SnapshotMeta;
 
-use crate::storage::{SnapshotBody, SnapshotFault};
+use crate::address::MachineId;
+use crate::storage::{SnapshotContent, SnapshotFault, Snapshots};
 
 /// Reads a state, once.
 trait Reading: FnOnce(&SnapshotMeta, &mut dyn Read) -> io::Result<Thawed> + Send {}
 
 impl<F: FnOnce(&SnapshotMeta, &mut dyn Read) -> io::Result<Thawed> + Send> Reading for F {}
 
+/// Opens a state that goes on reading the snapshot's file.
+type OpenState = Box<dyn Fn(&SnapshotMeta, &mut SnapshotContent) -> io::Result<Thawed> + Send>;
+
+/// A state that was read or not understood, or a fault of the disk and the means for another attempt.
+pub(crate) type ThawAttempt = Result<io::Result<(SnapshotMeta, Thawed)>, (SnapshotFault, Thaw)>;
+
 /// What can read a snapshot of an application on another thread, without changing the application.
 pub struct Thaw {
     read: Box<dyn Reading>,
+    /// Replaces `read` where the snapshot is in a file.
+    pub(crate) open: Option<OpenState>,
 }
 
 /// A state that was read and waits to take the place of the present one.
@@ -41,7 +50,7 @@ impl Thaw {
     pub fn new(
         read: impl FnOnce(&SnapshotMeta, &mut dyn Read) -> io::Result<Thawed> + Send + 'static,
     ) -> Self {
-        Self { read: Box::new(read) }
+        Self { read: Box::new(read), open: None }
     }
 
     /// Reads the state.
@@ -49,20 +58,39 @@ impl Thaw {
     /// # Errors
     /// When the bytes cannot be read or are no snapshot of this application, or it panics.
     pub fn read(self, meta: &SnapshotMeta, reader: &mut dyn Read) -> io::Result<Thawed> {
-        // On a thread that reads the snapshots of all machines.
-        let read = catch_unwind(AssertUnwindSafe(|| (self.read)(meta, reader)));
-        read.unwrap_or_else(|_| Err(io::Error::other("it panicked while it read its state")))
+        without_panic(|| (self.read)(meta, reader))
     }
 
-    /// Reads the state of a snapshot that was loaded, if it was.
-    pub(crate) fn read_loaded(
+    /// Reads a machine's newest snapshot. `done` runs on the snapshots' worker.
+    pub(crate) fn read_newest(
         self,
-        loaded: Result<(SnapshotMeta, SnapshotBody), SnapshotFault>,
-    ) -> Result<(SnapshotMeta, Thawed), ThawFault> {
-        let (meta, mut body) = loaded?;
-        let thawed = self.read(&meta, &mut body)?;
-        Ok((meta, thawed))
+        snapshots: &Snapshots,
+        machine: MachineId,
+        done: Box<dyn FnOnce(ThawAttempt) + Send>,
+    ) {
+        if self.open.is_none() {
+            return snapshots.load(machine, move |loaded| {
+                done(match loaded {
+                    Ok((meta, mut body)) => Ok(self.read(&meta, &mut body).map(|thawed| (meta, thawed))),
+                    Err(fault) => Err((fault, self)),
+                });
+            });
+        }
+        let files = snapshots.clone();
+        snapshots.submit(move || {
+            let open = self.open.as_ref().expect("it was there");
+            done(match files.stream(machine, |meta, content| without_panic(|| open(meta, content))) {
+                Ok((meta, thawed)) => Ok(thawed.map(|thawed| (meta, thawed))),
+                Err(fault) => Err((fault, self)),
+            });
+        });
     }
+}
+
+/// The thread reads the snapshots of all machines.
+fn without_panic(read: impl FnOnce() -> io::Result<Thawed>) -> io::Result<Thawed> {
+    catch_unwind(AssertUnwindSafe(read))
+        .unwrap_or_else(|_| Err(io::Error::other("it panicked while it read its state")))
 }
 
 impl Thawed {

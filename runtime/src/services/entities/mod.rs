@@ -20,6 +20,7 @@ mod handle;
 mod hosting;
 mod idempotency;
 mod kinds;
+mod memory_budget;
 mod node;
 mod options;
 mod persistence;

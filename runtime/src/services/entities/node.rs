@@ -21,6 +21,7 @@ use crate::services::entities::control::host_probe::probe_hosts;
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::control::purge_schedule::PurgeSchedule;
 use crate::services::entities::control::reconfiguration::reconfigure;
+use crate::services::entities::control::table_upkeep::TableUpkeep;
 use crate::services::entities::entity::checked_name;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::feeds::registry::Projections;
@@ -28,6 +29,7 @@ use crate::services::entities::handle::Entities;
 use crate::services::entities::hosting::metrics::HostMetrics;
 use crate::services::entities::hosting::region::HostContext;
 use crate::services::entities::kinds::Kinds;
+use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::options::EntityOptions;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::pool::PoolName;
@@ -52,6 +54,7 @@ const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// What the pools on one host share.
 struct HostResources {
     pages: Arc<Pages>,
+    upkeep: Arc<TableUpkeep>,
     gauges: ShardGauges,
     quarantine: Arc<WorkQuarantine>,
 }
@@ -133,12 +136,14 @@ impl Node {
             options,
             placements: placements.clone(),
             pages,
+            budget: resources.upkeep.budget.clone(),
             metrics,
             workflows,
             hosted,
             quarantine: resources.quarantine.clone(),
         };
         let replicas = Arc::new(LocalReplicas::new(self.clone(), Arc::new(host)));
+        resources.upkeep.add(&replicas);
         match &claim {
             Some(claim) => self.add_service(claim.clone()),
             None => {
@@ -261,10 +266,13 @@ impl Node {
         let (keys, served) = (self.keys().await?.clone(), pools.clone());
         self.spawn(PLACEMENT_SERVER, move || PlacementServer(served.clone())).await?;
         let (pages, gauges) =
-            (Pages::new(keys, store, self.metrics()), ShardGauges::register(self.metrics()));
+            (Pages::new(keys, store.clone(), self.metrics()), ShardGauges::register(self.metrics()));
         let quarantine = WorkQuarantine::start(self).await;
         pools.spawn(quarantine.clone().follow());
-        let resources = Arc::new(HostResources { pages, gauges, quarantine });
+        let upkeep = TableUpkeep::new(MemoryBudget::new(self.env()), self.metrics());
+        self.add_service(upkeep.clone());
+        pools.spawn(upkeep.clone().run(store, pages.clone()));
+        let resources = Arc::new(HostResources { pages, upkeep, gauges, quarantine });
         self.add_service(resources.clone());
         Ok(resources)
     }

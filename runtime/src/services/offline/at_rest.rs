@@ -134,9 +134,10 @@ pub(super) async fn replay<S: StateMachine>(
     if snapshot.is_some() {
         let (sender, loaded) = oneshot::channel();
         // Whoever dropped the future does not want to know.
-        store.snapshots().load(machine, move |result| drop(sender.send(result)));
-        let (found, mut body) = loaded.await.map_err(|_| OfflineFault::Stopped)??;
-        drop(host.thaw().read(&found, &mut body).map_err(OfflineFault::Application)?.put());
+        host.thaw().read_newest(store.snapshots(), machine, Box::new(move |read| drop(sender.send(read))));
+        let read = loaded.await.map_err(|_| OfflineFault::Stopped)?.map_err(|(fault, _)| fault)?;
+        let (found, thawed) = read.map_err(OfflineFault::Application)?;
+        drop(thawed.put());
         meta = found;
     }
     let mut next = after.next();

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use crate::address::MachineId;
 use crate::driver::encode_records;
 use crate::services::offline::error::OfflineFault;
-use crate::storage::{BackupHeader, BackupReader, RecoveredLog, RestoredPart, Store, Write};
+use crate::storage::{BackupHeader, BackupReader, ReadBack, RecoveredLog, RestoredPart, Store, Write};
 
 /// Puts the state on an empty disk, as that of `service`, whatever its name was. All members of the group get the same, and none starts before all have it.
 ///
@@ -100,8 +100,12 @@ pub(super) async fn put(
     // First: no snapshot is of a later term than the disk knows.
     write(store, machine, encode_records::<Raft>(&cells.into()).map_err(OfflineFault::Record)?).await?;
     let (sender, taken) = oneshot::channel();
+    // It may replace the last copy.
+    let verify: ReadBack = Box::new(|_| Ok(Box::new(|| ())));
     // Whoever dropped the future does not want to know.
-    store.snapshots().take(machine, meta, copy, move |result| drop(sender.send(result)));
+    store
+        .snapshots()
+        .take_checked(machine, meta, copy, Some(verify), move |result| drop(sender.send(result)));
     let (meta, _) = taken.await.map_err(|_| OfflineFault::Stopped)??;
     write(store, machine, vec![Write::Compact { upto: meta.index }]).await
 }

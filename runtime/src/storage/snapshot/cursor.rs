@@ -1,6 +1,7 @@
 //! Reading a snapshot's file frame by frame, blocking.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -12,7 +13,7 @@ use crate::storage::snapshot::format::{
 
 /// A place in a snapshot's file.
 pub(super) struct Cursor {
-    file: Box<dyn DiskFile>,
+    file: Arc<dyn DiskFile>,
     path: PathBuf,
     offset: u64,
     chain: Chain,
@@ -25,7 +26,11 @@ impl Cursor {
         let mut prologue = [0; PROLOGUE];
         file.read_at(0, &mut prologue).map_err(SnapshotFault::io("read", path))?;
         let chain = Chain::read(&prologue).map_err(SnapshotFault::format(path))?;
-        Ok(Self { file, path: path.to_owned(), offset: PROLOGUE as u64, chain })
+        Ok(Self { file: file.into(), path: path.to_owned(), offset: PROLOGUE as u64, chain })
+    }
+
+    pub(super) fn file(&self) -> Arc<dyn DiskFile> {
+        self.file.clone()
     }
 
     /// The prologue's bytes.

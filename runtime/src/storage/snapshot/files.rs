@@ -12,6 +12,7 @@ use crate::address::MachineId;
 use crate::storage::disk::Disk;
 use crate::storage::log::{Log, Write};
 use crate::storage::snapshot::body::SnapshotBody;
+use crate::storage::snapshot::content::{ReadBack, SnapshotContent};
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::format::SnapshotFrame;
 use crate::storage::snapshot::inventory::SnapshotInventory;
@@ -58,9 +59,21 @@ impl Snapshots {
         frozen: impl FnOnce(&mut dyn io::Write) -> io::Result<()> + Send + 'static,
         done: impl FnOnce(Result<(SnapshotMeta, u64), SnapshotFault>) + Send + 'static,
     ) {
+        self.take_checked(machine, meta, frozen, None, done);
+    }
+
+    /// The same. With `read_back`, the new one replaces the older one only if all of it reads back.
+    pub(crate) fn take_checked(
+        &self,
+        machine: MachineId,
+        meta: SnapshotMeta,
+        frozen: impl FnOnce(&mut dyn io::Write) -> io::Result<()> + Send + 'static,
+        read_back: Option<ReadBack>,
+        done: impl FnOnce(Result<(SnapshotMeta, u64), SnapshotFault>) + Send + 'static,
+    ) {
         let inventory = Arc::clone(&self.inventory);
         self.inventory.worker.submit(Box::new(move || {
-            done(inventory.take(machine, &meta, frozen).map(|bytes| (meta, bytes)));
+            done(inventory.take(machine, &meta, frozen, read_back).map(|bytes| (meta, bytes)));
         }));
     }
 
@@ -167,6 +180,19 @@ impl Snapshots {
         self.inventory.worker.submit(Box::new(move || {
             done(load(&inventory, machine).inspect_err(|fault| inventory.count(fault)));
         }));
+    }
+
+    /// Lets `read` go through the newest snapshot, and verifies all of it. Blocks, so call it in a [job](Snapshots::submit).
+    pub(crate) fn stream<T>(
+        &self,
+        machine: MachineId,
+        read: impl FnOnce(&SnapshotMeta, &mut SnapshotContent) -> T,
+    ) -> Result<(SnapshotMeta, T), SnapshotFault> {
+        let (cursor, meta) = self.inventory.cursor(machine)?;
+        let mut content = SnapshotContent::new(cursor, self.inventory.damaged.clone());
+        let read = read(&meta, &mut content);
+        content.finish().inspect_err(|fault| self.inventory.count(fault))?;
+        Ok((meta, read))
     }
 
     /// Runs a job after everything asked for before.

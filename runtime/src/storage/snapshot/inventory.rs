@@ -15,6 +15,7 @@ use tokio::sync::Semaphore;
 
 use crate::address::MachineId;
 use crate::storage::disk::Disk;
+use crate::storage::snapshot::content::{ReadBack, SnapshotContent};
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::partial::Partial;
@@ -91,6 +92,7 @@ impl SnapshotInventory {
         machine: MachineId,
         meta: &SnapshotMeta,
         frozen: impl FnOnce(&mut dyn io::Write) -> io::Result<()>,
+        read_back: Option<ReadBack>,
     ) -> Result<u64, SnapshotFault> {
         self.check_newer(machine, meta)?;
         let path = self.draft(machine);
@@ -105,10 +107,20 @@ impl SnapshotInventory {
         let written = written().map_err(SnapshotFault::io("write", &path));
         let placed = written.and_then(|length| {
             self.bytes.inc_by(length);
-            self.place(machine, &path, meta).map(|()| length)
+            let then = read_back.map(|read_back| self.read_back(&path, read_back)).transpose()?;
+            self.place(machine, &path, meta)?;
+            then.into_iter().for_each(|then| then());
+            Ok(length)
         });
         self.note(machine, placed.as_ref().err());
         placed.inspect_err(|_| self.remove_part(&path))
+    }
+
+    fn read_back(&self, path: &Path, read_back: ReadBack) -> Result<Box<dyn FnOnce()>, SnapshotFault> {
+        let mut content = SnapshotContent::new(Cursor::open(&*self.disk, path)?, self.damaged.clone());
+        let then = read_back(&mut content);
+        content.finish().inspect_err(|fault| self.count(fault))?;
+        then.map_err(SnapshotFault::io("read back", path))
     }
 
     /// Notes how an attempt to write a machine's snapshot ended. A cause that stays is logged once.

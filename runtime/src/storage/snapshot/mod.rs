@@ -3,6 +3,7 @@
 //! What a snapshot holds is the application's business. A file and the stream that carries it to a peer are the same bytes.
 
 mod body;
+mod content;
 mod cursor;
 mod fault;
 mod files;
@@ -16,6 +17,7 @@ mod survey;
 mod writer;
 
 pub use body::SnapshotBody;
+pub(crate) use content::{ReadBack, SnapshotContent, SnapshotFile};
 pub use fault::SnapshotFault;
 pub use files::Snapshots;
 pub(super) use format::{Chain, FRAME_HEADER, FormatFault, PROLOGUE, SnapshotFrame, VERSION};

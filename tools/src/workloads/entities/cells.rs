@@ -57,7 +57,7 @@ pub(super) fn host_cells(app: App) -> App {
 }
 
 async fn host(node: &Node, cluster: &Cluster) -> Result<(), ServiceError> {
-    let kinds = cell_kinds(Kinds::default());
+    let kinds = cell_kinds(Kinds::default()).with_memory_budget(4 << 10);
     let options =
         EntityOptions { shards: 8, idle: Duration::ZERO, memory_bytes: 0, ..EntityOptions::default() };
     node.host_entities(cluster.founders().voters.iter().map(PeerName::as_str), kinds, options).await

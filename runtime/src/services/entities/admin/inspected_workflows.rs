@@ -1,6 +1,9 @@
 //! A host's answers to an operator who inspects workflows. They read the journal, and never poll a function that runs.
 //!
-//! The search is bounded, because it holds the journal's lock. Histories are read and decoded on another thread.
+//! The search is bounded, because entities that wake up share its thread.
+
+use std::io;
+use std::ops::ControlFlow;
 
 use actix::ResponseFuture;
 use bytes::Bytes;
@@ -10,8 +13,8 @@ use crate::services::entities::admin::json::json_of;
 use crate::services::entities::admin::workflow_reports::{StepReport, WorkflowReport};
 use crate::services::entities::entity::id_of;
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::persistence::record_table::RecordTable;
 use crate::services::entities::persistence::side_records::SideRecord;
+use crate::services::entities::persistence::table::view::TableView;
 use crate::services::entities::routing::workflow_messages::{
     AskWorkflow, AskWorkflows, ShardWorkflows, StoredWorkflow, WorkflowState, WorkflowSummary,
 };
@@ -49,8 +52,8 @@ pub(crate) fn list_workflows(
     let is_hosted = ask.kind.as_ref().is_none_or(|kind| turn.shard().kinds.find(kind).is_some());
     Box::pin(async move {
         is_current.await.then_some(())?;
-        let (found, next) = journal.inspect(|journal| search(journal.table(), &ask));
-        let workflows = pages.on_reader(move || found.iter().map(|it| it.read().0).collect()).await?;
+        let table = journal.inspect(|journal| journal.table().freeze());
+        let (workflows, next) = pages.on_reader(move || search(&table, &ask)).await?.ok()?;
         Some(ShardWorkflows { workflows, next, is_hosted })
     })
 }
@@ -68,14 +71,17 @@ pub(crate) fn show_workflow(
     let calls = task.map(WorkflowTask::running_calls).unwrap_or_default();
     Box::pin(async move {
         is_current.await.then_some(())?;
-        let found = journal.inspect(|journal| find(journal.table(), name));
-        let report = move || serde_json::to_string(&found.map(|it| it.report(shard, host, calls)));
-        Some(StoredWorkflow { json: pages.on_reader(report).await?.unwrap_or_default() })
+        let table = journal.inspect(|journal| journal.table().freeze());
+        let report = move || {
+            let found = find(&table, name).ok()?;
+            Some(serde_json::to_string(&found.map(|it| it.report(shard, host, calls))).unwrap_or_default())
+        };
+        Some(StoredWorkflow { json: pages.on_reader(report).await?? })
     })
 }
 
-/// The workflows that match, and where the search stopped if it reached a limit.
-fn search(table: &RecordTable, ask: &AskWorkflows) -> (Vec<FoundWorkflow>, Option<String>) {
+/// The workflows that match, and where the search stopped if it reached a limit. Blocks.
+fn search(table: &TableView, ask: &AskWorkflows) -> io::Result<(Vec<WorkflowSummary>, Option<String>)> {
     let records = match ask.state {
         None | Some(WorkflowState::Waiting) => SideRecord::Open,
         Some(WorkflowState::Running) => SideRecord::Runnable,
@@ -86,39 +92,36 @@ fn search(table: &RecordTable, ask: &AskWorkflows) -> (Vec<FoundWorkflow>, Optio
     let prefix = ask.kind.as_ref().map_or_else(|| start.to_owned(), |kind| format!("{start}{kind}/"));
     let last = ask.after.as_ref().map(|after| format!("{start}{after}"));
     let (mut found, mut bytes, limit) = (Vec::new(), 0, LISTED_MAX.min(ask.limit as usize));
-    for (searched, record) in (1..).zip(table.names_after(&prefix, last.as_deref())) {
-        if let Some(workflow) = find(table, WorkflowName::of_record(record))
-            && ask.state.is_none_or(|state| state == workflow.state)
-        {
-            bytes += workflow.record.bytes().len() + workflow.record.paged_bytes();
-            found.push(workflow);
+    let mut searched = 0;
+    let next = table.scan(&prefix, last.as_deref(), &mut |record| {
+        if let Some(workflow) = find(table, WorkflowName::of_record(record.name))? {
+            bytes += workflow.record.bytes().len();
+            found.extend(ask.state.is_none_or(|state| state == workflow.state).then(|| workflow.read().0));
         }
-        if searched == SEARCHED_MAX || found.len() >= limit || bytes >= READ_BYTES_MAX {
-            return (found, record.strip_prefix(start).map(str::to_owned));
-        }
-    }
-    (found, None)
+        searched += 1;
+        let is_full = searched == SEARCHED_MAX || found.len() >= limit || bytes >= READ_BYTES_MAX;
+        Ok(if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+    })?;
+    Ok((found, next.map(|name| name[start.len()..].to_owned())))
 }
 
-fn find(table: &RecordTable, name: WorkflowName) -> Option<FoundWorkflow> {
-    let side = |record| table.find(&name.record(record));
-    let (state, record) = match side(SideRecord::Open) {
+/// Blocks.
+fn find(table: &TableView, name: WorkflowName) -> io::Result<Option<FoundWorkflow>> {
+    let side = |record| table.read(&name.record(record));
+    let (state, record) = match side(SideRecord::Open)? {
         None => (WorkflowState::Ended, side(SideRecord::Ended)?),
-        Some(open) if side(SideRecord::Paused).is_some() => (WorkflowState::Paused, open),
-        Some(open) if side(SideRecord::Runnable).is_some() => (WorkflowState::Running, open),
-        Some(open) => (WorkflowState::Waiting, open),
+        open if side(SideRecord::Paused)?.is_some() => (WorkflowState::Paused, open),
+        open if side(SideRecord::Runnable)?.is_some() => (WorkflowState::Running, open),
+        open => (WorkflowState::Waiting, open),
     };
-    Some(FoundWorkflow { record: record.clone(), state, name })
+    Ok(record.map(|record| FoundWorkflow { record, state, name }))
 }
 
 impl FoundWorkflow {
-    /// The history is empty if it cannot be read, and the summary says why. Blocks.
+    /// The history is empty if it cannot be read, and the summary says why.
     fn read(&self) -> (WorkflowSummary, WorkflowHistory) {
-        let record = self.record.whole().map_err(|error| format!("its host cannot read its disk: {error}"));
-        let history = record.and_then(|record| {
-            WorkflowHistory::read(&record)
-                .ok_or_else(|| "its host cannot read it: upgrade that node".to_owned())
-        });
+        let history = WorkflowHistory::read(&self.record)
+            .ok_or_else(|| "its host cannot read it: upgrade that node".to_owned());
         let (end, reason) = match history.as_ref().map(|history| (&history.ended, &history.paused)) {
             Err(reason) => (None, Some(reason.clone())),
             Ok((None, paused)) => (None, paused.clone()),
@@ -141,7 +144,7 @@ impl FoundWorkflow {
         (summary, history.unwrap_or_default())
     }
 
-    /// `calls` are under way. A history without observations lacks their first attempts. Blocks.
+    /// `calls` are under way. A history without observations lacks their first attempts.
     fn report(&self, shard: u32, host: String, calls: Vec<String>) -> WorkflowReport {
         let (summary, mut history) = self.read();
         for call in calls.into_iter().filter(|_| summary.end.is_none()) {

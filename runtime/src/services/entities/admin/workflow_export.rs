@@ -79,9 +79,10 @@ pub(crate) fn history_part(turn: &dyn ShardTurn, ask: AskHistory) -> ResponseFut
         (turn.is_current(), turn.shard().pages.clone(), turn.shard().journal.clone());
     Box::pin(async move {
         is_current.await.then_some(())?;
-        let record = journal.inspect(|journal| journal.find(&SideRecord::Open.name(&ask.entity, &ask.id)));
+        let name = SideRecord::Open.name(&ask.entity, &ask.id);
+        let record = journal.inspect(|journal| journal.records().lookup(&name));
         let read = move || {
-            let record = record.map(|record| record.whole()).transpose().ok()?;
+            let record = record.read(&name).ok()?;
             let whole = record.as_ref().map_or(&[][..], EntityRecord::bytes);
             let rest = whole.get(usize::try_from(ask.offset).ok()?..).unwrap_or_default();
             let hash = (rest.len() <= PART_BYTES).then(|| stable_hash(whole));

@@ -1,10 +1,11 @@
 //! The section of one shard in a backup: its index, term and log time as three `u64`, then the snapshot of its journal.
 
+use std::future::ready;
 use std::io::{self, Read};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::{Stream, StreamExt, stream};
+use futures_util::{Stream, StreamExt, TryStreamExt, stream};
 use synod_protocols::log::Position;
 use synod_protocols::{LogIndex, LogTime, Term};
 
@@ -30,7 +31,7 @@ pub(crate) fn export(
         let (piece, frozen) = read.ok_or_else(|| io::Error::other("the node shuts down"))?;
         Ok(piece?.map(|piece| (Bytes::from(piece), (frozen, pages))))
     });
-    stream::iter([Ok(head)]).chain(body)
+    stream::iter([Ok(head)]).chain(body.try_filter(|piece| ready(!piece.is_empty())))
 }
 
 /// Reads the numbers before the snapshot.

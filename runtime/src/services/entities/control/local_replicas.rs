@@ -23,7 +23,7 @@ use crate::services::entities::routing::messages::ShardApi;
 use crate::services::error::ServiceError;
 use crate::services::replicated::Replicated;
 
-/// How many shards are opened at a time. Each is in memory whole until its states are paged out.
+/// How many shards are opened at a time. The feeds of each are in memory until they are paged out.
 const CONCURRENT_MAX: usize = 8;
 /// Bytes of entries that a replica keeps in memory for members that are a little behind.
 const CACHE_BYTES: usize = 256 << 10;

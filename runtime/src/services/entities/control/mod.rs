@@ -10,3 +10,4 @@ pub(crate) mod local_replicas;
 mod purge;
 pub(crate) mod purge_schedule;
 pub(crate) mod reconfiguration;
+pub(crate) mod table_upkeep;

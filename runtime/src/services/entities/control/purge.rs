@@ -107,19 +107,19 @@ async fn purge_shards(replicas: &LocalReplicas, store: &Store, copies: &mut Vec<
 /// Clears erased entries in the feeds, which drops their pages, and writes a snapshot.
 async fn snapshot(pages: &Pages, journal: &Replicated<Journal>) -> Result<LogIndex, String> {
     let names: Vec<String> =
-        journal.inspect(|it| it.table().names_after(FEEDS, None).map(str::to_owned).collect());
+        journal.inspect(|it| it.table().names_in_memory(FEEDS, None).map(str::to_owned).collect());
     for name in &names {
         let Some(at) = split_segment(name) else { continue };
         // Only the last segment can change meanwhile, until it is full.
-        while let Some(was) = journal.inspect(|journal| journal.find(name)) {
+        while let Some(was) = journal.inspect(|journal| journal.records().pinned(name).cloned()) {
             let (whole, was) = pages.on_reader(move || (was.whole(), was)).await.ok_or(STOPPED)?;
             let whole = whole.map_err(|error| error.to_string())?;
             let is_clear = journal.inspect(|journal| {
                 let table = journal.table();
                 let Some(cleared) = without_erased(table, at, &whole) else { return true };
-                let is_same = table.find(name).is_some_and(|record| record.is(&was));
+                let is_same = table.pinned(name).is_some_and(|record| record.is(&was));
                 if is_same {
-                    table.change(name, |record| *record = cleared);
+                    table.put(name, cleared, None);
                 }
                 is_same
             });

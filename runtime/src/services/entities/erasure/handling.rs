@@ -24,9 +24,8 @@ pub(crate) fn handle_erase(turn: &mut dyn ShardTurn, message: SideMessage<'_>) -
         return Err(Cause::Denied.into());
     }
     let EraseEntity { erased_ms } = side_body(message.call)?;
-    let (record, last) =
-        shard.journal.inspect(|it| (it.find(entity), ErasureTombstone::find(it.table(), entity)));
-    if record.is_none() && last.is_none() && shard.kinds.find(kind_of(entity)).is_none() {
+    let last = shard.journal.inspect(|it| ErasureTombstone::find(it.table(), entity));
+    if last.is_none() && shard.kinds.find(kind_of(entity)).is_none() && turn.record(entity)?.is_none() {
         return Err(Cause::Unsupported.into());
     }
     let (now, mut changes) = (shard.system.env().clock.wall(), Vec::new());
@@ -56,7 +55,7 @@ pub(crate) fn list_erasures(turn: &dyn ShardTurn, ask: AskErasures) -> ResponseF
                 let erased_ms = ErasureTombstone::find(table, entity)?.erased_ms;
                 Some(Erasure { kind: kind_of(entity).to_owned(), id: id_of(entity).to_owned(), erased_ms })
             };
-            table.names_after(TOMBSTONES, last.as_deref()).take(PAGE_MAX).map(erasure).collect()
+            table.names_in_memory(TOMBSTONES, last.as_deref()).take(PAGE_MAX).map(erasure).collect()
         })
     })
 }

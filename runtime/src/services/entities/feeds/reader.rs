@@ -4,6 +4,8 @@
 //! It gets the events of entities up to that id. Whenever it has read all events, it gets the next page as of that same moment.
 //! So the owner keeps nothing for a reader, and a copy goes on after a failover.
 
+use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use synod_protocols::shard::OwnerEpoch;
@@ -23,7 +25,8 @@ use crate::services::entities::persistence::feed_segments::{
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::persistence::record_table::{RecordTable, rank_of};
+use crate::services::entities::persistence::table::format::rank_of;
+use crate::services::entities::persistence::table::view::TableView;
 use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::quarantine::work::UserWork;
 use crate::services::replicated::{Audience, LeaderRequest, Proof, Replicated, Watched};
@@ -67,6 +70,8 @@ struct Extract {
     to: FeedOffset,
     /// Each with its position.
     segments: Vec<(u64, EntityRecord)>,
+    /// The table from which `states` are still to be read.
+    table: Option<TableView>,
     /// Each with its id, and the number of events that its saved state replaces.
     states: Vec<(String, EntityRecord, u64)>,
 }
@@ -101,7 +106,9 @@ impl FeedReader {
     /// The offset that the shard's log has for a projection.
     pub(crate) async fn recorded(&self, projection: &str) -> Result<Option<FeedOffset>, FeedFailure> {
         let name = offset_name(&self.kind, projection);
-        let Some(record) = self.journal.inspect(|journal| journal.find(&name)) else { return Ok(None) };
+        let Some(record) = self.journal.inspect(|journal| journal.records().pinned(&name).cloned()) else {
+            return Ok(None);
+        };
         let record = self.pages.on_reader(move || whole(&record)).await.ok_or(FeedFailure::NotOwner)??;
         Ok(record.read().0.and_then(|text| std::str::from_utf8(text).ok()?.parse().ok()))
     }
@@ -121,7 +128,7 @@ impl FeedReader {
         most: usize,
     ) -> Result<Option<EncodedBatch>, FeedFailure> {
         let extract = self.journal.inspect(|it| self.extract(it, after)).ok_or(FeedFailure::NotOwner)?;
-        if extract.states.is_empty() && extract.segments.iter().all(|(_, record)| record.paged_bytes() == 0) {
+        if extract.table.is_none() && extract.segments.iter().all(|(_, record)| record.paged_bytes() == 0) {
             return self.batch_of(extract, most);
         }
         // Reading pages blocks, and replaying events may take long.
@@ -141,9 +148,11 @@ impl FeedReader {
                 (Some(reason), FeedOffset { era: head.era, segment: *starts.last()?, position, copied: None })
             }
         };
-        let mut extract = Extract { reset, to: from.clone(), from, segments: Vec::new(), states: Vec::new() };
+        let mut extract =
+            Extract { reset, to: from.clone(), from, segments: Vec::new(), table: None, states: Vec::new() };
         let mut start = extract.from.segment;
-        while let Some(record) = table.find(&segment_name(&self.kind, start)).filter(|it| length_of(it) > 0) {
+        while let Some(record) = table.pinned(&segment_name(&self.kind, start)).filter(|it| length_of(it) > 0)
+        {
             if extract.to.position - extract.from.position >= BATCH_BYTES {
                 return Some(extract);
             }
@@ -155,7 +164,7 @@ impl FeedReader {
             start = end;
         }
         if reset.is_some() || extract.from.is_copying() {
-            self.add_states(table, &mut extract);
+            extract.table = Some(table.freeze());
         }
         Some(extract)
     }
@@ -163,14 +172,14 @@ impl FeedReader {
     /// The same offset with a segment that the feed has.
     fn locate(
         &self,
-        table: &RecordTable,
+        table: &TableView,
         head: FeedHead,
         offset: &FeedOffset,
     ) -> Result<FeedOffset, ResetReason> {
         if offset.era != head.era {
             return Err(head.reason);
         }
-        let find = |start| table.find(&segment_name(&self.kind, start));
+        let find = |start| table.pinned(&segment_name(&self.kind, start));
         match find(offset.segment) {
             Some(record) if offset.position <= offset.segment + length_of(record) => Ok(offset.clone()),
             Some(_) => Err(ResetReason::Restored),
@@ -181,25 +190,29 @@ impl FeedReader {
         }
     }
 
-    fn add_states(&self, table: &RecordTable, extract: &mut Extract) {
+    /// Blocks.
+    fn add_states(&self, table: &TableView, extract: &mut Extract) -> io::Result<()> {
         let (prefix, mut bytes) = (format!("{}/", self.kind), 0);
         let last = extract.from.copied.as_ref().map(|id| format!("{prefix}{id}"));
-        extract.to.copied = None;
-        for name in table.names_after(&prefix, last.as_deref()) {
+        let next = table.scan(&prefix, last.as_deref(), &mut |found| {
             if extract.states.len() == STATES_MAX || bytes >= BATCH_BYTES {
-                extract.to.copied = extract.states.last().map(|(id, ..)| id.clone());
-                return;
+                return Ok(ControlFlow::Break(()));
             }
-            let record = table.find(name).expect("the table has listed it");
-            bytes += length_of(record);
-            let saved = table.find(&counter_of(name)).map_or(0, count_in);
-            extract.states.push((id_of(name).to_owned(), record.clone(), saved));
-        }
+            let (record, saved) = (found.record()?, table.read(&counter_of(found.name))?);
+            bytes += length_of(&record);
+            extract.states.push((id_of(found.name).to_owned(), record, saved.as_ref().map_or(0, count_in)));
+            Ok(ControlFlow::Continue(()))
+        })?;
+        extract.to.copied = next.and(extract.states.last()).map(|(id, ..)| id.clone());
+        Ok(())
     }
 
     /// Blocks if records are on the disk.
-    fn batch_of(&self, extract: Extract, most: usize) -> Result<Option<EncodedBatch>, FeedFailure> {
-        let (Extract { reset, from, to, segments, states }, mut entries) = (extract, Vec::new());
+    fn batch_of(&self, mut extract: Extract, most: usize) -> Result<Option<EncodedBatch>, FeedFailure> {
+        if let Some(table) = extract.table.take() {
+            self.add_states(&table, &mut extract).map_err(unreadable)?;
+        }
+        let (Extract { reset, from, to, segments, states, .. }, mut entries) = (extract, Vec::new());
         let rank = |id: &str| rank_of(self.name_of(id));
         let copied = from.copied.as_deref().map(rank);
         for (segment, record) in segments {
@@ -235,7 +248,7 @@ impl FeedReader {
                 let offset = FeedOffset { copied: entries.last().map(|last| last.id.clone()), ..to };
                 return Ok(Some(EncodedBatch { reset, offset, entries }));
             }
-            let (record, name) = (whole(&record)?, self.name_of(&id));
+            let name = self.name_of(&id);
             match self.quarantine.admit(&name, UserWork::WAKE) {
                 Ok(_running) => entries.push(self.state_of(id, &record, saved)?),
                 Err(Cause::Cancelled) => {}
@@ -258,5 +271,9 @@ impl FeedReader {
 }
 
 fn whole(record: &EntityRecord) -> Result<EntityRecord, FeedFailure> {
-    record.whole().map_err(|error| FeedFailure::Failed(format!("the host cannot read its disk: {error}")))
+    record.whole().map_err(unreadable)
+}
+
+fn unreadable(error: io::Error) -> FeedFailure {
+    FeedFailure::Failed(format!("the host cannot read its disk: {error}"))
 }

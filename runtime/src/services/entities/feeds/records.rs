@@ -20,7 +20,7 @@ use crate::services::entities::feeds::messages::{EncodedChange, EncodedEntry};
 use crate::services::entities::feeds::offset::ResetReason;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::feed_segments::{FEEDS, segment_name};
-use crate::services::entities::persistence::record_table::RecordTable;
+use crate::services::entities::persistence::table::view::TableView;
 use crate::wire::{decode, encode_body};
 
 /// The length that stands for a deletion.
@@ -37,8 +37,8 @@ pub(crate) struct FeedHead {
 }
 
 impl FeedHead {
-    pub(crate) fn find(table: &RecordTable, kind: &str) -> Option<Self> {
-        decode(table.find(&format!("{FEEDS}{kind}"))?.read().0?, usize::MAX).ok()
+    pub(crate) fn find(table: &TableView, kind: &str) -> Option<Self> {
+        decode(table.pinned(&format!("{FEEDS}{kind}"))?.read().0?, usize::MAX).ok()
     }
 
     pub(crate) fn store(self, kind: &str) -> ShardChange {

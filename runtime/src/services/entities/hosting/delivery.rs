@@ -1,7 +1,5 @@
 //! Delivers a bundle of messages to a region: reads the entities that are on the disk, then handles the messages in order.
 
-use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use actix::Response;
@@ -9,20 +7,15 @@ use bytes::{Bytes, BytesMut};
 use synod_protocols::shard::{MessageId, shard_of};
 
 use crate::error::{AskError, Cause};
-use crate::services::entities::entity::{EntityName, kind_of};
+use crate::services::entities::entity::kind_of;
+use crate::services::entities::hosting::fetching::UnreadRecords;
 use crate::services::entities::hosting::receipts::is_keeping;
 use crate::services::entities::hosting::region::{HELD_BYTES_MAX, Region, RegionHandler};
 use crate::services::entities::hosting::reply_batch::{FinishedBundles, ReplyBatch};
-use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::routing::messages::{Deliver, DeliverForClient, DeliverReply};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, put_answer, take_call};
 use crate::services::entities::shard_turn::CallOrigin;
 use crate::telemetry::TraceSampler;
-
-/// Bytes of records that are read for one bundle. Messages to further entities are sent again.
-const READ_BYTES_MAX: usize = 16 << 20;
-
-type PagedRecords = BTreeMap<EntityName, EntityRecord>;
 
 /// The kind of node that has sent a bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,62 +96,27 @@ impl Region {
             call.trace.take_if(|_| !is_followed);
             call
         });
-        if self.journal.inspect(|journal| journal.table().has_pages()) {
-            let calls: Vec<EntityCall> = calls.clone().collect();
-            let paged = self.paged(self.records_of(&calls));
-            if !paged.is_empty() {
-                return self
-                    .read_then(paged, move |it| it.handle_all(sender, first, calls.into_iter(), &batch));
+        if self.journal.inspect(|journal| journal.table().has_unread()) {
+            let unread = self.unread_for(calls.clone());
+            if !unread.is_empty() {
+                return self.read_then(unread, move |it| it.handle_all(sender, first, calls, &batch));
             }
         }
         self.handle_all(sender, first, calls, &batch);
     }
 
-    /// The names of the records that handling these messages may read.
-    fn records_of<'a>(&'a self, calls: &'a [EntityCall]) -> impl Iterator<Item = Cow<'a, str>> {
-        let named = calls.iter().filter_map(|call| Some((std::str::from_utf8(&call.entity).ok()?, call)));
-        let allowed =
-            named.filter(|(name, call)| !call.flags.is_foreign || self.host.kinds.is_open(kind_of(name)));
-        allowed.flat_map(|(name, call)| {
-            Self::side_records_of(name, call).into_iter().map(Cow::Owned).chain([Cow::Borrowed(name)])
-        })
-    }
-
-    /// Those of these records that are on the disk, except of entities that are awake.
-    pub(crate) fn paged(&self, names: impl Iterator<Item = impl AsRef<str>>) -> PagedRecords {
-        self.journal.inspect(|journal| {
-            let (table, mut paged, mut bytes) = (journal.table(), BTreeMap::new(), 0);
-            for name in table.has_pages().then_some(names).into_iter().flatten() {
-                let name = name.as_ref();
-                if bytes < READ_BYTES_MAX
-                    && !self.residents.contains(name)
-                    && let Some(record) = table.find(name).filter(|record| record.paged_bytes() > 0)
-                    && paged.insert(name.into(), record.clone()).is_none()
-                {
-                    bytes += record.paged_bytes();
-                }
+    /// The records on the disk that handling these messages may read.
+    fn unread_for(&self, calls: impl Iterator<Item = EntityCall>) -> UnreadRecords {
+        let mut names = Vec::new();
+        for call in calls {
+            if let Ok(name) = std::str::from_utf8(&call.entity)
+                && (!call.flags.is_foreign || self.host.kinds.is_open(kind_of(name)))
+            {
+                names.extend(Self::side_records_of(name, &call));
+                names.extend((!self.residents.contains(name)).then(|| name.to_owned()));
             }
-            paged
-        })
-    }
-
-    /// Reads records from the disk, and calls `then` while `fetched` has them.
-    pub(crate) fn read_then(&self, paged: PagedRecords, then: impl FnOnce(&mut Self) + 'static) {
-        let pages = self.host.pages.clone();
-        let read =
-            move || Vec::from_iter(paged.into_iter().map(|(name, record)| (name, record.whole(), record)));
-        let reading = async move { pages.on_reader(read).await.unwrap_or_default() };
-        self.spawn(reading, |region, read| {
-            for (name, whole, was) in read {
-                // The entity may have woken up, changed and fallen asleep meanwhile.
-                if region.journal.inspect(|journal| journal.find(&name)).is_some_and(|record| record.is(&was))
-                {
-                    region.fetched.insert(name, whole);
-                }
-            }
-            then(region);
-            region.fetched.clear();
-        });
+        }
+        self.unread(names.iter())
     }
 
     fn handle_all(
@@ -186,8 +144,10 @@ impl Region {
                 bytes += self.receive(letter, ticket, call);
             }
         }
+        self.sent_back.clear();
         self.advance_workflows();
-        if self.residents.len() > self.host.awake_share() {
+        let awake_bytes = self.residents.bytes();
+        if self.residents.len() > self.host.awake_share() || awake_bytes > self.awake.report(awake_bytes) {
             self.evict_idle();
         }
         self.work();

@@ -12,6 +12,7 @@ use crate::services::entities::feeds::messages::{AskFeed, FeedReply};
 use crate::services::entities::feeds::owned_feeds::{OwnedFeed, OwnedFeeds};
 use crate::services::entities::hosting::region::{Region, RegionHandler};
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
+use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::routing::erasure_messages::{AskErasures, Erasure};
 use crate::services::entities::routing::workflow_messages::{
     AskHistory, AskWorkflow, AskWorkflows, HistoryPart, ShardWorkflows, StoredWorkflow,
@@ -63,8 +64,10 @@ impl Region {
     pub(super) fn advance_workflows(&mut self) -> usize {
         let (advanced, unread) = self.with_workflows(|it, turn| (it.advance(turn), it.begin_read()));
         if let Some(batch) = unread {
-            let paged = self.paged(batch.iter().map(|(_, record)| record));
-            self.read_then(paged, move |region| {
+            let records = batch.iter().flat_map(|name| {
+                [name.record(SideRecord::Open), name.record(SideRecord::Ended), name.entity().to_owned()]
+            });
+            self.read_then(self.unread(records), move |region| {
                 region.with_workflows(|workflows, turn| workflows.end_read(turn, batch));
                 region.advance_workflows();
                 region.work();

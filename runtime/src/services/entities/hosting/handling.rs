@@ -78,6 +78,10 @@ impl Region {
             return 0;
         }
         ticket.into_iter().for_each(|ticket| self.counter.hold(letter.id, ticket));
+        if self.sent_back.contains(name) {
+            self.send_back(letter.id, name);
+            return 0;
+        }
         if let Some((_, waiting)) = self.parked.get_mut(name) {
             waiting.push((letter, call));
             return 0;
@@ -99,8 +103,7 @@ impl Region {
             Validity::Valid => match changed.map_or_else(|| self.wake(name), |_| Ok(true)) {
                 Ok(true) => self.run(letter, name, &call),
                 Ok(false) => {
-                    // It is read when the message comes again. Later messages of the bundle to this entity go back too.
-                    self.answer(letter.id, None, &CallResult::Elsewhere);
+                    self.send_back(letter.id, name);
                     return 0;
                 }
                 Err(cause) => Err(cause),
@@ -110,6 +113,12 @@ impl Region {
         self.metrics.count_message(kind_of(name), time, handled.as_ref().err().copied());
         let (answer, changed) = handled.unwrap_or_else(|cause| (refused(cause), Changed::default()));
         self.hold(letter, &call.entity, answer, changed, after)
+    }
+
+    /// Returns a message that needs a record on the disk, which is read when it comes again. Later ones to its entity must not overtake it.
+    pub(crate) fn send_back(&mut self, letter: MessageId, entity: &str) {
+        self.sent_back.insert(entity.into());
+        self.answer(letter, None, &CallResult::Elsewhere);
     }
 
     pub(crate) fn has_kind_of(&self, call: &EntityCall) -> bool {
@@ -258,9 +267,7 @@ impl Region {
         if !state.is_empty() {
             round = self.gather(state);
         }
-        if let Some(resident) = self.residents.find(name, self.host.system.env().clock.lately()) {
-            resident.changed = round;
-        }
+        self.residents.note_change(name, round, self.host.system.env().clock.lately());
         if is_erasure {
             self.note_erasure(name, round);
         }
@@ -296,27 +303,18 @@ impl Region {
         if id_of(name).len() > ID_BYTES_MAX {
             return Err(Cause::TooLarge);
         }
-        let record = match self.fetched.get(name) {
-            Some(Ok(record)) => Some(record.clone()),
-            Some(Err(error)) => {
-                tracing::error!(%node, entity = name, %error, "an entity cannot be read from the disk: restart this node");
-                host.metrics.count_wake_failure(kind_of(name));
-                return Err(Cause::Stopped);
-            }
-            None => self.journal.inspect(|journal| journal.find(name)),
-        };
+        let Some(record) = self.known_record(name) else { return Ok(false) };
         let record = record.as_ref();
-        if record.is_some_and(|record| record.paged_bytes() > 0) {
+        let counter = record.filter(|record| record.read().0.is_some()).map(|_| counter_of(name));
+        let Some(counter) = counter.map_or(Some(None), |name| self.known_record(&name)) else {
             return Ok(false);
-        }
+        };
         let _running = host.quarantine.admit(name, UserWork::WAKE).map_err(|_| Cause::Quarantined)?;
         let entity = kind.wake(record).map_err(|reason| {
             tracing::error!(%node, entity = name, reason, "an entity cannot wake up with this version of the program");
             host.metrics.count_wake_failure(kind_of(name));
             Cause::Decode
         })?;
-        let counter = record.filter(|record| record.read().0.is_some()).map(|_| counter_of(name));
-        let counter = counter.and_then(|name| self.journal.inspect(|journal| journal.find(&name)));
         let saving = Saving::new(&*entity, record, counter.as_ref().map_or(0, count_in));
         self.residents.add(name.into(), entity, saving, self.host.system.core.now());
         Ok(true)

@@ -3,6 +3,7 @@
 //! The work for each answer is bounded, because it runs on the shard's thread and holds the journal's lock.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
 use std::time::Duration;
 
 use actix::{MessageResult, ResponseFuture};
@@ -14,6 +15,7 @@ use crate::services::entities::hosting::region::{HostContext, Region, RegionHand
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::table::lookup::RecordLookup;
 use crate::services::entities::quarantine::work::UserWork;
 use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, KindSummary, MessageExcerpt, RetrySend, SendProgress, ShardIds,
@@ -39,7 +41,10 @@ impl RegionHandler<AskKinds> for Region {
     type Result = MessageResult<AskKinds>;
 
     fn handle(&mut self, _: AskKinds) -> Self::Result {
-        let (kinds, mut counts) = (&self.host.kinds, self.journal.inspect(|it| it.table().kinds().clone()));
+        let kinds = &self.host.kinds;
+        let mut counts: BTreeMap<Box<str>, usize> = self
+            .journal
+            .inspect(|it| it.table().counts().kinds().map(|(kind, count)| (kind.into(), count)).collect());
         for name in kinds.names() {
             counts.entry(name.into()).or_default();
         }
@@ -57,17 +62,24 @@ impl RegionHandler<AskIds> for Region {
     type Result = ResponseFuture<Option<ShardIds>>;
 
     fn handle(&mut self, AskIds { kind, after, limit }: AskIds) -> Self::Result {
-        let (is_current, journal) = (self.is_current(), self.journal.clone());
+        let (is_current, journal, pages) = (self.is_current(), self.journal.clone(), self.host.pages.clone());
         let is_hosted = self.host.kinds.find(&kind).is_some();
         Box::pin(async move {
             is_current.await.then_some(())?;
             let prefix = format!("{kind}/");
             let last = after.map(|id| format!("{prefix}{id}"));
-            let ids = journal.inspect(|journal| {
-                let names = journal.table().names_after(&prefix, last.as_deref());
-                names.take(PAGE_MAX.min(limit as usize)).map(|name| id_of(name).to_owned()).collect()
-            });
-            Some(ShardIds { ids, is_hosted })
+            let (table, mut ids) = (journal.inspect(|journal| journal.table().freeze()), Vec::new());
+            let list = move || {
+                let scanned = table.scan(&prefix, last.as_deref(), &mut |found| {
+                    if ids.len() == PAGE_MAX.min(limit as usize) {
+                        return Ok(ControlFlow::Break(()));
+                    }
+                    ids.push(id_of(found.name).to_owned());
+                    Ok(ControlFlow::Continue(()))
+                });
+                scanned.ok().map(|_| ShardIds { ids, is_hosted })
+            };
+            pages.on_reader(list).await?
         })
     }
 }
@@ -83,10 +95,13 @@ impl RegionHandler<AskEntity> for Region {
             let (record, reminders, reminder_count) = read_entity(&journal, &name);
             let messages = host.kinds.find(kind_of(&name)).map(|kind| kind.messages().to_vec());
             let messages = messages.unwrap_or_default().into_iter().map(str::to_owned).collect();
-            let (node, is_stored, pages) =
-                (host.system.name().to_string(), record.is_some(), host.pages.clone());
-            // Reading pages blocks, and replaying events may take long.
-            let state = pages.on_reader(move || state_of(&host, &name, record.as_ref())).await?;
+            let (node, pages) = (host.system.name().to_string(), host.pages.clone());
+            // Reading blocks, and replaying events may take long.
+            let read = move || match record.read(&name) {
+                Ok(record) => (record.is_some(), state_of(&host, &name, record.as_ref())),
+                Err(error) => (true, Err(format!("it cannot wake: its host cannot read its disk: {error}"))),
+            };
+            let (is_stored, state) = pages.on_reader(read).await?;
             Some(StoredEntity { host: node, is_stored, is_awake, state, messages, reminders, reminder_count })
         })
     }
@@ -186,10 +201,7 @@ impl Region {
 }
 
 /// An entity's record, its first reminders, and the number of all its reminders.
-fn read_entity(
-    journal: &Replicated<Journal>,
-    name: &str,
-) -> (Option<EntityRecord>, Vec<StoredReminder>, u64) {
+fn read_entity(journal: &Replicated<Journal>, name: &str) -> (RecordLookup, Vec<StoredReminder>, u64) {
     let state = journal.replica().shared.state();
     let machine = &state.application.machine;
     let (outbox, mut reminders, mut count) = (machine.outbox(), Vec::new(), 0);
@@ -204,17 +216,15 @@ fn read_entity(
             });
         }
     }
-    (machine.find(name), reminders, count)
+    (machine.records().lookup(name), reminders, count)
 }
 
 /// Wakes a copy of the entity, and encodes its state. Blocks.
 fn state_of(host: &HostContext, name: &str, record: Option<&EntityRecord>) -> Result<Bytes, String> {
     let kind = host.kinds.find(kind_of(name)).ok_or("it cannot wake: its host has no such kind")?;
-    let record = record.map(EntityRecord::whole).transpose();
-    let record = record.map_err(|error| format!("it cannot wake: its host cannot read its disk: {error}"))?;
     let _running =
         host.quarantine.admit(name, UserWork::WAKE).map_err(|_| "it cannot wake: it is set aside")?;
-    let entity = kind.wake(record.as_ref()).map_err(|reason| format!("it cannot wake: {reason}"))?;
+    let entity = kind.wake(record).map_err(|reason| format!("it cannot wake: {reason}"))?;
     Ok(entity.encoded().ok_or("its state cannot be encoded")?.freeze())
 }
 

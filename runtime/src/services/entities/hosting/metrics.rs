@@ -10,7 +10,7 @@ use crate::node::{Node, Service};
 use crate::services::entities::hosting::workflow_gauges::WorkflowGauges;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::persistence::outbox::Outbox;
-use crate::services::entities::persistence::side_counts::SideCounts;
+use crate::services::entities::persistence::table::counts::SideCounts;
 use crate::services::entities::pool::PoolName;
 use crate::telemetry::{
     BatchedHistogram, BatchedHistograms, Counter, CounterFamily, DurationCounts, Gauge, GaugeFamily, Labels,

@@ -4,6 +4,7 @@ pub(crate) mod backlog;
 mod backup_hold;
 pub(crate) mod delivery;
 mod features;
+mod fetching;
 pub(crate) mod guarded_cell;
 pub(crate) mod handling;
 mod inspected_shard;

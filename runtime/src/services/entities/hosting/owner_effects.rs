@@ -4,6 +4,7 @@ use std::future::ready;
 
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use synod_protocols::raft::Role;
 use synod_protocols::shard::{Ended, InFlightMessages, Verdict, Want};
 use tokio::time::sleep;
 
@@ -51,6 +52,7 @@ impl Region {
                 }
             }
         }
+        self.sent_back.clear();
         self.advance_workflows();
         self.feeds.announce(|round| self.owner.is_settled(round));
         self.post();
@@ -152,7 +154,14 @@ impl Region {
         let number = self.writes;
         let payload = pack(command).expect("bytes and numbers can be encoded");
         let (replica, execute) = (self.journal.replica().clone(), Execute { session: None, payload });
+        let budget =
+            (what == Ended::Write && self.host.budget.holds_writers()).then(|| self.host.budget.clone());
         let writing = async move {
+            while budget.as_ref().is_some_and(|it| it.holds_writers())
+                && replica.shared.standing().get().role == Role::Leader
+            {
+                sleep(PAUSE).await;
+            }
             match replica.answer(Audience::Members, LeaderRequest::Execute(execute)).await {
                 Ok(LeaderReply::Executed(executed)) => Ok(reply_in::<ShardCommandResult>(&executed.result)),
                 failed => {

@@ -3,7 +3,6 @@
 //! [`Owner`] decides what may be said, and when. Each node that keeps the shard has a region, and only that of the group's leader owns the shard.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::rc::Weak;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -26,11 +25,12 @@ use crate::services::entities::hosting::resident_entities::Residents;
 use crate::services::entities::hosting::unrecorded_replies::Unrecorded;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::kinds::Kinds;
+use crate::services::entities::memory_budget::{AwakeBytes, MemoryBudget};
 use crate::services::entities::options::EntityOptions;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
-use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::table::lookup::FetchedRecord;
 use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::recovery_epoch::STRIDE;
 use crate::services::entities::routing::messages::{AskStatus, ShardStatus};
@@ -58,6 +58,7 @@ pub(crate) struct HostContext {
     pub(crate) options: EntityOptions,
     pub(crate) placements: Arc<PlacementStore>,
     pub(crate) pages: Arc<Pages>,
+    pub(crate) budget: Arc<MemoryBudget>,
     pub(crate) metrics: Arc<HostMetrics>,
     pub(crate) workflows: Arc<WorkflowHost>,
     pub(crate) quarantine: Arc<WorkQuarantine>,
@@ -72,8 +73,8 @@ impl HostContext {
     }
 
     /// How many bytes of one shard's records stay in memory.
-    pub(crate) const fn memory_share(&self) -> usize {
-        self.options.memory_bytes / self.options.shards as usize
+    pub(crate) fn memory_share(&self) -> usize {
+        self.options.memory_bytes.min(self.budget.total() / 4) / self.options.shards as usize
     }
 }
 
@@ -110,10 +111,13 @@ pub(crate) struct Region {
     /// The tenure in which the residents woke up.
     pub(super) tenure: Option<OwnerEpoch>,
     pub(super) residents: Residents,
+    pub(super) awake: AwakeBytes,
     /// Messages to entities that wait until a round stands in the log.
     pub(super) parked: BTreeMap<EntityName, (u64, Vec<(CallOrigin, EntityCall)>)>,
     /// Records that were read from the disk for the bundle that is being handled.
-    pub(super) fetched: BTreeMap<EntityName, io::Result<EntityRecord>>,
+    pub(super) fetched: BTreeMap<EntityName, FetchedRecord>,
+    /// Entities to which a message of that bundle was sent back.
+    pub(super) sent_back: BTreeSet<EntityName>,
     /// `None` while they are being called.
     pub(super) workflows: Option<Box<Executions>>,
     pub(super) keys: IdempotencyKeys,
@@ -176,8 +180,10 @@ impl Region {
             names,
             tenure: None,
             residents: Residents::default(),
+            awake: AwakeBytes::new(host.budget.clone()),
             parked: BTreeMap::new(),
             fetched: BTreeMap::new(),
+            sent_back: BTreeSet::new(),
             workflows: Some(Box::new(Executions::new(host.workflows.clone()))),
             keys: IdempotencyKeys::default(),
             erased: Vec::new(),
@@ -265,7 +271,7 @@ impl Region {
         let Self { metrics, journal, owner, outbox_sender, .. } = self;
         let failing = outbox_sender.queues().map(|queue| queue.retrying_count()).sum();
         journal.inspect(|journal| metrics.publish(owner.tenure().map(|_| journal.outbox()), failing));
-        metrics.publish_workflows(owner.tenure().map(|_| journal.inspect(|it| it.table().side_counts())));
+        metrics.publish_workflows(owner.tenure().map(|_| journal.inspect(|it| it.table().counts().side())));
     }
 
     /// Whether so many changes wait for the log that further messages are sent back.
@@ -275,10 +281,10 @@ impl Region {
 
     /// Lets entities sleep that are idle, or too many.
     pub(crate) fn evict_idle(&mut self) {
-        let Self { residents, owner, host, .. } = self;
-        residents.sweep(host.system.core.now(), host.options.idle, host.awake_share(), |round| {
-            owner.is_settled(round)
-        });
+        let Self { residents, owner, host, awake, .. } = self;
+        let most = (host.awake_share(), awake.report(residents.bytes()));
+        residents.sweep(host.system.core.now(), host.options.idle, most, |round| owner.is_settled(round));
+        awake.report(residents.bytes());
     }
 
     /// The other node that leads the shard's group, if this one knows.

@@ -9,6 +9,9 @@ use crate::services::entities::entity::EntityName;
 use crate::services::entities::hosting::saving::Saving;
 use crate::services::entities::kinds::ErasedEntity;
 
+/// About how much memory an awake entity takes beside its name and its state.
+const RESIDENT_BYTES: usize = 320;
+
 /// An entity that is awake.
 pub(crate) struct Resident {
     pub(crate) name: EntityName,
@@ -16,6 +19,8 @@ pub(crate) struct Resident {
     /// The last round that changed it; zero for none in this tenure.
     pub(crate) changed: u64,
     pub(crate) saving: Saving,
+    /// Its part of [`Residents::bytes`].
+    bytes: u32,
     used: Timestamp,
     /// Tells it from an earlier one of the same name.
     number: u64,
@@ -29,6 +34,7 @@ pub(crate) struct Residents {
     queue: VecDeque<IdleQueueEntry>,
     /// How many there were so far.
     count: u64,
+    bytes: usize,
 }
 
 /// A resident's place in the queue.
@@ -45,7 +51,15 @@ impl Resident {
         saving: Saving,
         now: Timestamp,
     ) -> Self {
-        Self { name, entity, changed: 0, saving, used: now, number: 0 }
+        Self { name, entity, changed: 0, saving, bytes: 0, used: now, number: 0 }
+    }
+
+    /// Estimates its memory anew, and corrects the sum. A state counts twice its encoded size.
+    fn measure(&mut self, sum: &mut usize) {
+        *sum -= self.bytes as usize;
+        self.bytes = u32::try_from(RESIDENT_BYTES + self.name.len() + 2 * self.saving.state_bytes())
+            .unwrap_or(u32::MAX);
+        *sum += self.bytes as usize;
     }
 }
 
@@ -54,6 +68,19 @@ impl Residents {
         let resident = self.by_name.get_mut(name)?;
         resident.used = resident.used.max(now);
         Some(resident)
+    }
+
+    /// This round changes the entity, if it is awake.
+    pub(crate) fn note_change(&mut self, name: &str, round: u64, now: Timestamp) {
+        if let Some(resident) = self.by_name.get_mut(name) {
+            (resident.changed, resident.used) = (round, resident.used.max(now));
+            resident.measure(&mut self.bytes);
+        }
+    }
+
+    /// About how much memory they take.
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
     }
 
     pub(crate) fn contains(&self, name: &str) -> bool {
@@ -70,13 +97,14 @@ impl Residents {
         self.count += 1;
         let number = self.count;
         self.queue.push_back(IdleQueueEntry { name: name.clone(), seen: now, number });
-        let resident = Resident { number, ..Resident::new(name.clone(), entity, saving, now) };
+        let mut resident = Resident { number, ..Resident::new(name.clone(), entity, saving, now) };
+        resident.measure(&mut self.bytes);
         self.by_name.insert(name, resident);
     }
 
     /// Forgets one; it is made anew when it is needed.
     pub(crate) fn remove(&mut self, name: &str) {
-        self.by_name.remove(name);
+        self.bytes -= self.by_name.remove(name).map_or(0, |resident| resident.bytes as usize);
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -87,20 +115,23 @@ impl Residents {
         *self = Self::default();
     }
 
-    /// Lets entities sleep that nobody has used for `idle`, and the longest idle ones until there are `most`. Looks at some only, so that this never
+    /// Lets entities sleep that nobody has used for `idle`, and the longest idle ones until there are `most` with `bytes_max`. Looks at some only, so that this never
     /// takes long. `is_settled` says whether a round stands in the log: an entity with later changes has to stay.
     pub(crate) fn sweep(
         &mut self,
         now: Timestamp,
         idle: Duration,
-        most: usize,
+        (most, bytes_max): (usize, usize),
         is_settled: impl Fn(u64) -> bool,
     ) {
         // More than a bundle can wake up.
         const SWEEP_STEPS_MAX: usize = 4_096;
         for _ in 0..SWEEP_STEPS_MAX.min(self.queue.len()) {
             let is_due = |place: &IdleQueueEntry| now.since(place.seen) >= idle;
-            if self.by_name.len() <= most && !self.queue.front().is_some_and(is_due) {
+            if self.by_name.len() <= most
+                && self.bytes <= bytes_max
+                && !self.queue.front().is_some_and(is_due)
+            {
                 return;
             }
             let Some(place) = self.queue.pop_front() else { return };
@@ -110,7 +141,7 @@ impl Residents {
                 // One that was not used and has to stay is looked at again in its turn.
                 self.queue.push_back(IdleQueueEntry { seen: resident.used, ..place });
             } else {
-                self.by_name.remove(&place.name);
+                self.remove(&place.name);
             }
         }
     }

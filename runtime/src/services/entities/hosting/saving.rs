@@ -59,6 +59,11 @@ impl Saving {
         self.saved
     }
 
+    /// About how many bytes the encoded state has.
+    pub(crate) const fn state_bytes(&self) -> usize {
+        self.size + self.unmeasured
+    }
+
     pub(crate) fn unknown(&self) -> Option<&str> {
         self.unknown.as_deref()
     }

@@ -12,7 +12,7 @@ use crate::services::entities::idempotency::messages::KeyedMessage;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{EXPIRE, SideRecord};
 use crate::services::entities::routing::erasure_messages::EraseEntity;
-use crate::services::entities::routing::packing::{CallResult, EntityCall};
+use crate::services::entities::routing::packing::EntityCall;
 use crate::services::entities::shard_turn::{
     CallOrigin, Changed, ShardTurn, SideMessage, SideTurn, Unhandled, side_body,
 };
@@ -47,7 +47,7 @@ impl Region {
         Some(match if is_named { handle(self, message) } else { Err(Cause::TooLarge.into()) } {
             Ok(bytes) => bytes,
             Err(Unhandled::Paged) => {
-                self.answer(letter.id, None, &CallResult::Elsewhere);
+                self.send_back(letter.id, name);
                 0
             }
             Err(Unhandled::Refused(cause)) => {

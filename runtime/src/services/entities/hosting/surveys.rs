@@ -62,5 +62,6 @@ fn stores(journal: &mut Journal, kind: &str) -> bool {
     let fired = outbox.after(0).filter(|(number, _)| outbox.is_cancelled(*number).is_some());
     let reminders = outbox.reminders().map(|(_, posted)| posted);
     let is_reminded = fired.map(|(_, posted)| posted).chain(reminders).any(|it| kind_of(&it.to) == kind);
-    is_reminded || journal.table().kinds().get(kind).is_some_and(|count| *count > 0)
+    let (table, prefix) = (journal.table(), format!("{kind}/"));
+    is_reminded || table.counts().has_kind(kind) || table.names_in_memory(&prefix, None).next().is_some()
 }

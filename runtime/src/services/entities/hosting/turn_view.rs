@@ -45,18 +45,7 @@ impl ShardTurn for Region {
     }
 
     fn record(&self, name: &str) -> Result<Option<EntityRecord>, Unhandled> {
-        match self.fetched.get(name) {
-            Some(Ok(record)) => Ok(Some(record.clone())),
-            Some(Err(error)) => {
-                let node = self.host.system.name();
-                tracing::error!(%node, record = name, %error, "a record cannot be read from the disk: restart this node");
-                Err(Cause::Stopped.into())
-            }
-            None => match self.journal.inspect(|journal| journal.find(name)) {
-                Some(record) if record.paged_bytes() > 0 => Err(Unhandled::Paged),
-                found => Ok(found),
-            },
-        }
+        self.known_record(name).ok_or(Unhandled::Paged)
     }
 
     fn is_settled(&self, round: u64) -> bool {

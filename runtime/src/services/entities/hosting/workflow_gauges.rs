@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 
 use crate::node::{Node, Problem, ProblemKind, Service};
-use crate::services::entities::persistence::side_counts::SideCounts;
+use crate::services::entities::persistence::table::counts::SideCounts;
 use crate::services::entities::pool::PoolName;
 use crate::telemetry::{Gauge, GaugeFamily};
 

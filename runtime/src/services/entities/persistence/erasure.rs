@@ -18,8 +18,10 @@ use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::feed_segments::{era_of, id_in_entry, segments_of, span_of};
 use crate::services::entities::persistence::outbox::Outbox;
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::persistence::record_table::RecordTable;
 use crate::services::entities::persistence::side_records::{SideRecord, split_owner};
+use crate::services::entities::persistence::table::format::rank_of;
+use crate::services::entities::persistence::table::record_table::RecordTable;
+use crate::services::entities::persistence::table::view::TableView;
 use crate::wire::{decode, encode_body};
 
 /// How the names of tombstones begin. The entity's name follows.
@@ -49,8 +51,8 @@ struct StoredReceipts(BTreeMap<u64, StoredAnswers>, IgnoredAny);
 struct StoredAnswers(IgnoredAny, BTreeMap<u64, Bytes>, IgnoredAny);
 
 impl ErasureTombstone {
-    pub(crate) fn find(table: &RecordTable, entity: &str) -> Option<Self> {
-        decode(table.find(&[TOMBSTONES, entity].concat())?.read().0?, usize::MAX).ok()
+    pub(crate) fn find(table: &TableView, entity: &str) -> Option<Self> {
+        decode(table.pinned(&[TOMBSTONES, entity].concat())?.read().0?, usize::MAX).ok()
     }
 }
 
@@ -68,8 +70,8 @@ pub(crate) fn erases(changes: &[ShardChange]) -> bool {
 }
 
 /// The log index of the shard's last erasure. Zero for none.
-pub(crate) fn last_erasure(table: &RecordTable) -> u64 {
-    table.find(LAST).map_or(0, count_in)
+pub(crate) fn last_erasure(table: &TableView) -> u64 {
+    table.pinned(LAST).map_or(0, count_in)
 }
 
 /// Removes the records and reminders of an entity, and leaves its tombstone.
@@ -83,21 +85,23 @@ pub(crate) fn erase_records(
     for side in SideRecord::ALL {
         let prefix = side.name(entity, "");
         // The id of another entity may continue this one with a line feed.
-        let own = table.names_after(&prefix, None).filter(|name| split_owner(name).0 == entity);
-        for name in own.map(str::to_owned).collect::<Vec<_>>() {
+        let own = outbox.reminded(&prefix).filter(|name| split_owner(name).0 == entity);
+        let mut names: Vec<_> = own.map(|name| rank_of(name.to_owned())).collect();
+        names.sort_unstable();
+        for (_, name) in names {
             outbox.send_now(&name, AT_ERASURE);
             outbox.forget_all(&name);
-            table.remove(&name);
         }
     }
+    table.remove_side_records(entity);
     table.remove(entity);
     table.remove(&counter_of(entity));
     outbox.erase_reminders(entity);
     let earliest = ErasureTombstone::find(table, entity).map_or(0, |last| last.erased_ms.saturating_add(1));
     let (era, (_, position)) = (era_of(table, kind_of(entity)), segments_of(table, kind_of(entity)));
     let tombstone = ErasureTombstone { erased_ms: erased_ms.max(earliest), era, position };
-    table.change(&[TOMBSTONES, entity].concat(), |record| record.save(&encode_body(&tombstone)));
-    table.change(LAST, |record| record.save(&index.0.to_le_bytes()));
+    table.save(&[TOMBSTONES, entity].concat(), &encode_body(&tombstone));
+    table.save(LAST, &index.0.to_le_bytes());
 }
 
 /// An answer as a receipt keeps it. If it can hold data, the checksum of its entity's name follows, which readers ignore.
@@ -136,11 +140,11 @@ pub(crate) fn erase_answers(receipts: &mut Receipts, entity: &str, now: LogTime)
 
 /// A whole segment with zeros in place of erased entries, so that all positions stay. `None` if that changes nothing.
 pub(crate) fn without_erased(
-    table: &RecordTable,
+    table: &TableView,
     (kind, mut position): (&str, u64),
     segment: &EntityRecord,
 ) -> Option<EntityRecord> {
-    table.find(LAST)?;
+    table.pinned(LAST)?;
     let (era, mut cleared, mut is_changed) = (era_of(table, kind), EntityRecord::default(), false);
     for entry in segment.read().1 {
         let tombstone =

@@ -5,7 +5,7 @@ use serde::de::IgnoredAny;
 
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::persistence::record_table::RecordTable;
+use crate::services::entities::persistence::table::view::TableView;
 use crate::wire::decode;
 
 pub(crate) const FEEDS: &str = "#:f/";
@@ -22,13 +22,13 @@ pub(crate) fn kind_of_segment(name: &str) -> Option<&str> {
 }
 
 /// The positions at which the segments of a feed begin, in order, and at which the last one ends.
-pub(crate) fn segments_of(table: &RecordTable, kind: &str) -> (Vec<u64>, u64) {
+pub(crate) fn segments_of(table: &TableView, kind: &str) -> (Vec<u64>, u64) {
     let prefix = format!("{FEEDS}{kind}/");
     let start_of = |name: &str| u64::from_str_radix(&name[prefix.len()..], 16).ok();
-    let mut starts: Vec<u64> = table.names_after(&prefix, None).filter_map(start_of).collect();
+    let mut starts: Vec<u64> = table.names_in_memory(&prefix, None).filter_map(start_of).collect();
     starts.sort_unstable();
     let last = starts.last().copied().unwrap_or_default();
-    (starts, last + table.find(&segment_name(kind, last)).map_or(0, length_of))
+    (starts, last + table.pinned(&segment_name(kind, last)).map_or(0, length_of))
 }
 
 /// The positions that a segment takes.
@@ -48,10 +48,11 @@ pub(crate) fn split_segment(name: &str) -> Option<(&str, u64)> {
 }
 
 /// The era within which the positions of a feed count.
-pub(crate) fn era_of(table: &RecordTable, kind: &str) -> Option<u64> {
+pub(crate) fn era_of(table: &TableView, kind: &str) -> Option<u64> {
     #[derive(Deserialize)]
     struct StoredHead(IgnoredAny, u64, IgnoredAny);
-    let StoredHead(_, era, _) = decode(table.find(&format!("{FEEDS}{kind}"))?.read().0?, usize::MAX).ok()?;
+    let StoredHead(_, era, _) =
+        decode(table.pinned(&format!("{FEEDS}{kind}"))?.read().0?, usize::MAX).ok()?;
     Some(era)
 }
 

@@ -1,10 +1,8 @@
 //! The replicated state of a shard: who owns it, and what happened to its entities.
 
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Read};
 use std::sync::{Arc, Weak};
 
-use bytes::BytesMut;
-use serde::de::DeserializeOwned;
 use synod_protocols::shard::{Admission, OwnerEpoch, OwnershipHistory, Receipts};
 use synod_protocols::{LogIndex, LogTime};
 
@@ -15,22 +13,17 @@ use crate::services::entities::persistence::change::{
 use crate::services::entities::persistence::erasure::{
     TOMBSTONES, erase_answers, erase_records, without_erased,
 };
-use crate::services::entities::persistence::feed_segments::split_segment;
-use crate::services::entities::persistence::outbox::{Outbox, ReminderNotes, later};
-use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::persistence::record_table::RecordTable;
+use crate::services::entities::persistence::outbox::{Outbox, later};
+use crate::services::entities::persistence::snapshot::{
+    FrozenJournal, JournalHead, read_notes, read_start, skip_start,
+};
+use crate::services::entities::persistence::table::record_table::RecordTable;
+use crate::services::entities::persistence::table::table_file::TableFile;
+use crate::services::entities::persistence::table::view::TableView;
+use crate::services::file_backing::{FileBacking, ReadMerged};
 use crate::services::replicated::Watched;
 use crate::services::{Applied, Frozen, Objection, StateMachine};
-use crate::wire::{Form, decode, encode, encode_body};
-
-const MAGIC: &[u8; 8] = b"synoden1";
-/// A name above this was never written by us.
-const NAME_BYTES_MAX: u32 = 64 << 10;
-/// A record above this was never written by us: it holds one state and the events until the next one.
-const RECORD_BYTES_MAX: u32 = 1 << 30;
-
-/// A piece of a snapshot ends after the record that takes it beyond this size.
-const PIECE_BYTES: usize = 128 << 10;
+use crate::storage::SnapshotContent;
 
 /// One replica of it.
 pub(crate) struct Journal {
@@ -46,50 +39,6 @@ pub(crate) struct Journal {
     news: Watched<u64>,
     /// Each copy of records holds a clone, because it keeps their pages on the disk.
     copies: Arc<()>,
-}
-
-/// A copy of a journal that is written out as a snapshot, piece by piece.
-pub(crate) struct FrozenJournal {
-    shards: u32,
-    table: RecordTable,
-    /// `None` once it is written.
-    head: Option<(OwnershipHistory, Receipts, Outbox)>,
-    /// `None` once it is written, which is the end.
-    notes: Option<ReminderNotes>,
-    /// The last record that was written.
-    last: Option<String>,
-    copy: Option<Arc<()>>,
-}
-
-impl FrozenJournal {
-    /// `None` after the last. Blocks if records are on the disk.
-    pub(crate) fn next_piece(&mut self) -> io::Result<Option<Vec<u8>>> {
-        let (Some(notes), mut piece) = (&self.notes, Vec::new()) else { return Ok(None) };
-        if let Some(head) = self.head.take() {
-            let mut encoded = BytesMut::new();
-            encode(&head, Form::Compact, &mut encoded).map_err(io::Error::other)?;
-            piece.extend_from_slice(MAGIC);
-            piece.extend_from_slice(&self.shards.to_le_bytes());
-            put(&mut piece, &encoded)?;
-            piece
-                .extend_from_slice(&u32::try_from(self.table.len()).map_err(io::Error::other)?.to_le_bytes());
-        }
-        for (name, record) in self.table.after(self.last.take().as_deref()) {
-            put(&mut piece, name.as_bytes())?;
-            let record = record.whole()?;
-            let cleared = split_segment(name).and_then(|at| without_erased(&self.table, at, &record));
-            put(&mut piece, cleared.unwrap_or(record).bytes())?;
-            if piece.len() >= PIECE_BYTES {
-                self.last = Some(name.to_owned());
-                return Ok(Some(piece));
-            }
-        }
-        if *notes != ReminderNotes::default() {
-            put(&mut piece, &encode_body(notes))?;
-        }
-        (self.notes, self.table, self.copy) = Default::default();
-        Ok(Some(piece))
-    }
 }
 
 impl Default for Journal {
@@ -118,19 +67,18 @@ impl Journal {
         &self.receipts
     }
 
-    /// What is kept of an entity.
-    pub(crate) fn find(&self, entity: &str) -> Option<EntityRecord> {
-        self.table.find(entity).cloned()
+    pub(crate) fn records(&self) -> &TableView {
+        &self.table
     }
 
-    /// The records, for paging. That changes where they are, and never what they say.
+    /// The records, for paging and caching. That changes where they are, and never what they say.
     pub(crate) const fn table(&mut self) -> &mut RecordTable {
         &mut self.table
     }
 
     /// How many entities have something that is kept.
     pub(crate) fn len(&self) -> usize {
-        self.table.entities()
+        self.table.counts().kinds().map(|(_, count)| count).sum()
     }
 
     /// The messages that its entities have sent.
@@ -154,17 +102,8 @@ impl Journal {
 
     /// A copy that shares the records and the reminders until they change.
     pub(crate) fn freeze(&self) -> FrozenJournal {
-        let mut outbox = self.outbox.clone();
-        let notes = Some(outbox.take_notes());
-        let head = Some((self.succession.clone(), self.receipts.clone(), outbox));
-        FrozenJournal {
-            shards: self.shards,
-            table: self.table.freeze(),
-            head,
-            notes,
-            last: None,
-            copy: Some(self.note_copy()),
-        }
+        let head = (self.succession.clone(), self.receipts.clone(), self.outbox.clone());
+        FrozenJournal::new(self.shards, head, self.table.freeze(), self.note_copy())
     }
 
     /// Hold the result for as long as a copy of records.
@@ -193,8 +132,8 @@ impl Journal {
 
     fn happen(&mut self, at: Applied, entity: &str, action: EntityAction) {
         match action {
-            EntityAction::Event(event) => self.table.change(entity, |record| record.push(&event)),
-            EntityAction::State(state) => self.table.change(entity, |record| record.save(&state)),
+            EntityAction::Event(event) => self.table.push(entity, &event),
+            EntityAction::State(state) => self.table.save(entity, &state),
             EntityAction::Delete => {
                 self.table.remove(entity);
                 self.outbox.forget_all(entity);
@@ -218,27 +157,32 @@ impl Journal {
         }
     }
 
-    fn read(reader: &mut dyn Read) -> io::Result<Self> {
-        let mut reader = BufReader::new(reader);
-        let mut magic = [0; MAGIC.len()];
-        reader.read_exact(&mut magic)?;
-        if magic != *MAGIC {
-            return Err(bad("this is no snapshot of entities, or one of a later version"));
-        }
-        let shards = number(&mut reader)?;
-        let (succession, receipts, outbox): (_, _, Outbox) = value(&mut reader)?;
-        let mut table = RecordTable::default();
-        for _ in 0..number(&mut reader)? {
-            let name = String::from_utf8(bytes(&mut reader, NAME_BYTES_MAX)?);
-            let record = EntityRecord::from_bytes(bytes(&mut reader, RECORD_BYTES_MAX)?);
-            let (Ok(name), Some(record)) = (name, record) else { return Err(bad("a record that is none")) };
-            table.change(&name, |empty| *empty = record);
-        }
-        // Release dea9174 writes no notes, and stops reading before them.
-        let notes =
-            if reader.fill_buf()?.is_empty() { ReminderNotes::default() } else { value(&mut reader)? };
-        let outbox = outbox.restored(notes);
+    /// Completes a journal whose snapshot was read up to the end of its records.
+    fn assemble(
+        (shards, (succession, receipts, outbox)): (u32, JournalHead),
+        table: RecordTable,
+        rest: &mut dyn BufRead,
+    ) -> io::Result<Self> {
+        let outbox = outbox.restored(read_notes(rest)?);
         Ok(Self { succession, shards, table, receipts, outbox, ..Self::default() })
+    }
+
+    fn open(content: &mut SnapshotContent) -> io::Result<Self> {
+        Self::assemble(read_start(content)?, RecordTable::open(content)?, content)
+    }
+
+    fn merge(&mut self) -> (Frozen, ReadMerged<Self>) {
+        let merge = self.table.begin_merge();
+        let read_merged: ReadMerged<Self> = Box::new(move |content| {
+            skip_start(content)?;
+            let file = TableFile::index(content, &mut |_| Ok(()))?;
+            Ok(Box::new(move |journal| {
+                let replaced = journal.table.file();
+                journal.table.end_merge(merge, file);
+                Box::new(replaced)
+            }))
+        });
+        (self.snapshot(), read_merged)
     }
 }
 
@@ -249,6 +193,8 @@ impl StateMachine for Journal {
     type Answer = ();
 
     const VERIFIES: bool = false;
+    const FILE_BACKING: Option<FileBacking<Self>> =
+        Some(FileBacking { open: Self::open, merge: Self::merge });
 
     fn apply(&mut self, at: Applied, command: ShardCommand) -> ShardCommandResult {
         self.time = at.time;
@@ -277,17 +223,12 @@ impl StateMachine for Journal {
     fn query(&self, (): ()) {}
 
     fn snapshot(&self) -> Frozen {
-        let mut frozen = self.freeze();
-        Frozen::new(move |writer| {
-            while let Some(piece) = frozen.next_piece()? {
-                writer.write_all(&piece)?;
-            }
-            writer.flush()
-        })
+        self.freeze().into_frozen()
     }
 
     fn restore(reader: &mut dyn Read) -> io::Result<Self> {
-        Self::read(reader)
+        let reader = &mut BufReader::new(reader);
+        Self::assemble(read_start(reader)?, RecordTable::load(reader)?, reader)
     }
 
     fn adopt(&mut self, previous: &mut Self) {
@@ -299,6 +240,7 @@ impl StateMachine for Journal {
     fn expire(&mut self, _index: LogIndex, time: LogTime) {
         self.time = time;
         self.outbox.expire(time);
+        self.table.expire(time.0);
         self.tell();
     }
 
@@ -307,42 +249,8 @@ impl StateMachine for Journal {
     }
 
     fn wake(&self) -> Option<LogTime> {
-        self.outbox.next()
+        self.outbox.next().into_iter().chain(self.table.counts().next_expiry().map(LogTime)).min()
     }
-}
-
-fn put(writer: &mut dyn Write, bytes: &[u8]) -> io::Result<()> {
-    let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
-    writer.write_all(&length.to_le_bytes())?;
-    writer.write_all(bytes)
-}
-
-fn value<T: DeserializeOwned>(reader: &mut dyn Read) -> io::Result<T> {
-    decode(&bytes(reader, u32::MAX)?, usize::MAX)
-        .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
-}
-
-fn number(reader: &mut dyn Read) -> io::Result<u32> {
-    let mut number = [0; 4];
-    reader.read_exact(&mut number)?;
-    Ok(u32::from_le_bytes(number))
-}
-
-/// Takes memory for what is really there only.
-fn bytes(reader: &mut dyn Read, most: u32) -> io::Result<Vec<u8>> {
-    let length = number(reader)?;
-    if length > most {
-        return Err(bad("a length beyond its limit"));
-    }
-    let mut bytes = Vec::new();
-    if reader.take(u64::from(length)).read_to_end(&mut bytes)? < length as usize {
-        return Err(io::ErrorKind::UnexpectedEof.into());
-    }
-    Ok(bytes)
-}
-
-fn bad(reason: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
 #[cfg(test)]
@@ -383,7 +291,7 @@ mod tests {
         journal.snapshot().write_to(&mut bytes).unwrap();
         let restored = Journal::restore(&mut &bytes[..]).unwrap();
         assert_eq!((restored.succession(), restored.shards), (journal.succession(), 4));
-        let record = restored.find("cart/one").unwrap();
+        let record = restored.table.read("cart/one").unwrap().unwrap();
         assert_eq!(record.read().1.collect::<Vec<_>>(), [&b"first"[..], b"second"]);
         for end in 0..bytes.len() {
             assert!(Journal::restore(&mut &bytes[..end]).is_err(), "{end} of {} bytes", bytes.len());

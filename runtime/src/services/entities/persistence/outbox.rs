@@ -168,6 +168,12 @@ impl Outbox {
         }
     }
 
+    /// The names with this prefix that have reminders, once for each reminder.
+    pub(crate) fn reminded<'a>(&'a self, prefix: &'a str) -> impl Iterator<Item = &'a str> {
+        let from = self.reminders.starting_at(&(prefix.to_owned(), String::new()));
+        from.map(|(key, _)| key.0.as_str()).take_while(move |name| name.starts_with(prefix))
+    }
+
     /// When the next reminder is due.
     pub(crate) fn next(&self) -> Option<LogTime> {
         self.due.first().map(|(due, ..)| *due)

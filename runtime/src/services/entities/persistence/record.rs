@@ -21,6 +21,8 @@ pub(crate) struct EntityRecord {
 struct Paged {
     page: RecordPage,
     before: Option<Arc<Self>>,
+    /// This page and those before it.
+    count: usize,
 }
 
 impl Drop for Paged {
@@ -42,7 +44,19 @@ impl Default for EntityRecord {
 impl EntityRecord {
     /// A record as [`EntityRecord::bytes`] gave it; `None` if it is none.
     pub(crate) fn from_bytes(parts: Vec<u8>) -> Option<Self> {
-        let mut rest = &parts[..];
+        Self::check(&parts)?;
+        Some(Self { parts: Arc::new(parts), paged: None })
+    }
+
+    /// A state without events.
+    pub(crate) fn of_state(state: &[u8]) -> Self {
+        let mut parts = Vec::with_capacity(4 + state.len());
+        put_part(&mut parts, state);
+        Self { parts: Arc::new(parts), paged: None }
+    }
+
+    /// `None` unless these are the bytes of a record.
+    pub(super) fn check(mut rest: &[u8]) -> Option<()> {
         if rest.first_chunk() == Some(&NONE.to_le_bytes()) {
             rest = &rest[4..];
         } else {
@@ -51,7 +65,12 @@ impl EntityRecord {
         while !rest.is_empty() {
             take_part(&mut rest)?;
         }
-        Some(Self { parts: Arc::new(parts), paged: None })
+        Some(())
+    }
+
+    /// A whole record with further events, which are the end of another record's bytes.
+    pub(super) fn followed_by(&self, events: &[u8]) -> Self {
+        Self { parts: Arc::new([self.bytes(), events].concat()), paged: None }
     }
 
     /// Whether this is a clone of `other`, and neither has changed since.
@@ -61,8 +80,12 @@ impl EntityRecord {
 
     /// Puts a page with [`EntityRecord::bytes`] in their place.
     pub(crate) fn page_out(&mut self, page: RecordPage) {
-        let paged = Some(Arc::new(Paged { page, before: self.paged.take() }));
+        let paged = Some(Arc::new(Paged { page, count: self.page_count() + 1, before: self.paged.take() }));
         *self = Self { parts: Arc::default(), paged };
+    }
+
+    pub(super) fn page_count(&self) -> usize {
+        self.paged.as_ref().map_or(0, |paged| paged.count)
     }
 
     pub(crate) fn paged_bytes(&self) -> usize {
@@ -96,9 +119,7 @@ impl EntityRecord {
 
     /// Puts a state in the place of everything before it.
     pub(crate) fn save(&mut self, state: &[u8]) {
-        let mut parts = Vec::with_capacity(4 + state.len());
-        put_part(&mut parts, state);
-        *self = Self { parts: Arc::new(parts), paged: None };
+        *self = Self::of_state(state);
     }
 
     /// How many events there are since the state, and their bytes.
@@ -126,7 +147,7 @@ fn put_part(parts: &mut Vec<u8>, part: &[u8]) {
     parts.extend_from_slice(part);
 }
 
-fn take_part<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+pub(super) fn take_part<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let (length, behind) = rest.split_first_chunk()?;
     let (part, behind) = behind.split_at_checked(u32::from_le_bytes(*length) as usize)?;
     *rest = behind;

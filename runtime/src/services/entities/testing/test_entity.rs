@@ -342,10 +342,11 @@ impl<E: Entity> TestEntity<E> {
 }
 
 fn wake(kinds: &Kinds, journal: &Journal, name: &EntityName) -> Result<Resident, StoredStateError> {
-    let (kind, record) = (kinds.find(kind_of(name)).expect("it is the one kind"), journal.find(name));
+    let find = |name: &str| journal.records().read(name).expect("nothing is on a disk");
+    let (kind, record) = (kinds.find(kind_of(name)).expect("it is the one kind"), find(name));
     let entity = kind.wake(record.as_ref());
     let entity = entity.map_err(|reason| StoredStateError(format!("{name} cannot wake up: {reason}")))?;
-    let saved = journal.find(&counter_of(name)).as_ref().map_or(0, count_in);
+    let saved = find(&counter_of(name)).as_ref().map_or(0, count_in);
     let saving = Saving::new(&*entity, record.as_ref(), saved);
     Ok(Resident::new(name.clone(), entity, saving, Timestamp::ZERO))
 }

@@ -51,8 +51,8 @@ pub(crate) struct Executions {
     pub(super) ready: Arc<ReadyWorkflows>,
     /// Those to advance when a round is committed.
     pub(super) unsettled: BTreeSet<(u64, WorkflowName)>,
-    /// Those that wait for a record on the disk, with its name.
-    pub(super) unread: Vec<(WorkflowName, String)>,
+    /// Those that wait for a record on the disk.
+    pub(super) unread: Vec<WorkflowName>,
     /// Erased entities whose workflows the journal still has, each with the round of the erasure.
     erased: Vec<(String, u64)>,
     pub(super) is_reading: bool,

@@ -29,7 +29,7 @@ impl Executions {
     pub(crate) fn renew(&mut self, turn: &dyn ShardTurn, tenure: Option<OwnerEpoch>) {
         let runnable = tenure.map(|_| {
             turn.shard().journal.inspect(|journal| {
-                let records = journal.table().names_after(SideRecord::Runnable.prefix(), None);
+                let records = journal.table().names_in_memory(SideRecord::Runnable.prefix(), None);
                 records.map(WorkflowName::of_record).collect()
             })
         });
@@ -122,7 +122,7 @@ impl Executions {
                 }
             }
             Ok(None) => {}
-            Err(Unhandled::Paged) => self.unread.push((name.clone(), name.record(SideRecord::Open))),
+            Err(Unhandled::Paged) => self.unread.push(name.clone()),
             Err(Unhandled::Refused(cause)) => tracing::error!(
                 node = %self.host.system.name(), entity = name.entity(), id = name.id(), %cause,
                 "a workflow cannot be read, and waits for the shard's next host: upgrade or restart this node"
@@ -184,7 +184,7 @@ impl Executions {
             EntityReadiness::After(round) => {
                 self.unsettled.insert((round, name.clone()));
             }
-            EntityReadiness::Paged => self.unread.push((name.clone(), entity.to_owned())),
+            EntityReadiness::Paged => self.unread.push(name.clone()),
         }
         Ok(false)
     }
@@ -222,8 +222,8 @@ impl Executions {
         }
     }
 
-    /// The next workflows that wait for a record on the disk, each with its name. `None` while a batch is being read.
-    pub(crate) fn begin_read(&mut self) -> Option<Vec<(WorkflowName, String)>> {
+    /// The next workflows that wait for a record on the disk. `None` while a batch is being read.
+    pub(crate) fn begin_read(&mut self) -> Option<Vec<WorkflowName>> {
         if self.unread.is_empty() || std::mem::replace(&mut self.is_reading, true) {
             return None;
         }
@@ -231,9 +231,9 @@ impl Executions {
     }
 
     /// Advances a batch while `turn` has its records.
-    pub(crate) fn end_read(&mut self, turn: &mut dyn ShardTurn, batch: Vec<(WorkflowName, String)>) {
+    pub(crate) fn end_read(&mut self, turn: &mut dyn ShardTurn, batch: Vec<WorkflowName>) {
         self.is_reading = false;
-        for (name, _) in batch {
+        for name in batch {
             if turn.tenure().is_some() && turn.has_room() {
                 self.advance_workflow(turn, &name);
             } else {
@@ -259,5 +259,5 @@ pub(super) fn check_value(value: &Bytes, most: usize) -> Result<(), Failed> {
 
 fn is_marked_runnable(turn: &dyn ShardTurn, name: &WorkflowName) -> bool {
     let marker = name.record(SideRecord::Runnable);
-    turn.shard().journal.inspect(|journal| journal.find(&marker)).is_some()
+    turn.shard().journal.inspect(|journal| journal.records().pinned(&marker).is_some())
 }

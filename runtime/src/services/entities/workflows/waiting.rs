@@ -11,6 +11,7 @@ use crate::actor::number_of;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::side_records::{SideRecord, is_label};
+use crate::services::entities::persistence::table::lookup::RecordLookup;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::workflows::executions::Executions;
 use crate::services::entities::workflows::history::WorkflowHistory;
@@ -38,23 +39,37 @@ impl Executions {
         }
         let (name, pages, journal) =
             (WorkflowName::new(&entity, &id), turn.shard().pages.clone(), turn.shard().journal.clone());
-        let is_open = self.by_name.contains_key(&name)
-            || has(&journal, &name, SideRecord::Open)
-            || (!has(&journal, &name, SideRecord::Ended) && journal.inspect(|it| is_starting(it, &name)));
-        let end = (is_open && wait_ms > 0).then(|| {
+        // `None` if only the disk can tell.
+        let is_open =
+            match self.by_name.get(&name).map(|_| true).or_else(|| has(&journal, &name, SideRecord::Open)) {
+                Some(false) => match has(&journal, &name, SideRecord::Ended) {
+                    Some(true) => Some(false),
+                    Some(false) => Some(journal.inspect(|it| is_starting(it, &name))),
+                    None => None,
+                },
+                is_open => is_open,
+            };
+        let mut end = (is_open != Some(false) && wait_ms > 0).then(|| {
             let (waiter, end) = oneshot::channel();
             self.waiters.entry(name.clone()).or_default().push(waiter);
             end
         });
         let is_current = turn.is_current();
         Box::pin(async move {
+            if is_open.is_none() {
+                match stored_state(&pages, &journal, &name).await {
+                    ended @ AwaitReply::Ended(_) => return ended,
+                    AwaitReply::Running | AwaitReply::Paused => {}
+                    _ => end = None,
+                }
+            }
             if let Some(end) = end
                 && let Ok(Ok(end)) = timeout(Duration::from_millis(wait_ms).min(WAIT_MAX), end).await
             {
                 return AwaitReply::Ended(end);
             }
             // A result never changes, so a replaced owner may give it too.
-            if !has(&journal, &name, SideRecord::Ended) && !is_current.await {
+            if has(&journal, &name, SideRecord::Ended) != Some(true) && !is_current.await {
                 return AwaitReply::Elsewhere(None);
             }
             stored_state(&pages, &journal, &name).await
@@ -62,8 +77,8 @@ impl Executions {
     }
 }
 
-fn has(journal: &Replicated<Journal>, name: &WorkflowName, record: SideRecord) -> bool {
-    journal.inspect(|journal| journal.find(&name.record(record))).is_some()
+fn has(journal: &Replicated<Journal>, name: &WorkflowName, record: SideRecord) -> Option<bool> {
+    journal.inspect(|journal| journal.records().lookup(&name.record(record))).exists()
 }
 
 /// Whether an entity of this shard has sent the workflow's start, which is still on its way.
@@ -79,18 +94,25 @@ fn is_starting(journal: &Journal, name: &WorkflowName) -> bool {
 async fn stored_state(pages: &Pages, journal: &Replicated<Journal>, name: &WorkflowName) -> AwaitReply {
     let records = [SideRecord::Ended, SideRecord::Paused, SideRecord::Open].map(|it| name.record(it));
     let (found, is_starting) = journal.inspect(|journal| {
-        let found = records.map(|record| journal.find(&record));
-        let is_starting = found.iter().all(Option::is_none) && is_starting(journal, name);
+        let found = records.each_ref().map(|record| journal.records().lookup(record));
+        let is_starting = found.iter().all(|it| it.exists() != Some(true)) && is_starting(journal, name);
         (found, is_starting)
     });
-    let ended = match found {
-        [Some(ended), ..] if ended.paged_bytes() == 0 => Some(ended),
-        [Some(ended), ..] => pages.on_reader(move || ended.whole().ok()).await.flatten(),
-        [None, Some(_), _] => return AwaitReply::Paused,
-        [None, None, Some(_)] => return AwaitReply::Running,
-        [None, None, None] if is_starting => return AwaitReply::Running,
-        [None, None, None] => return AwaitReply::NotFound,
+    let ([ended, paused, open], [ended_name, _, open_name]) = (found, records);
+    let is_known = matches!(ended, RecordLookup::Known(_)) && open.exists().is_some();
+    let read = move || {
+        let is_open = open.exists().or_else(|| Some(open.read(&open_name).ok()?.is_some()))?;
+        Some((ended.read(&ended_name).ok()?, is_open))
     };
-    let end = ended.and_then(|record| WorkflowHistory::read(&record)?.ended);
-    end.map_or(AwaitReply::Unreadable, |(end, _)| AwaitReply::Ended(end))
+    match if is_known { read() } else { pages.on_reader(read).await.flatten() } {
+        // This node fails, and the next host answers.
+        None => AwaitReply::Elsewhere(None),
+        Some((Some(ended), _)) => {
+            let end = WorkflowHistory::read(&ended).and_then(|history| history.ended);
+            end.map_or(AwaitReply::Unreadable, |(end, _)| AwaitReply::Ended(end))
+        }
+        Some((None, _)) if paused.exists() == Some(true) => AwaitReply::Paused,
+        Some((None, is_open)) if is_open || is_starting => AwaitReply::Running,
+        Some((None, _)) => AwaitReply::NotFound,
+    }
 }

@@ -104,28 +104,49 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
     }
 
     fn snapshot(&mut self) -> Frozen {
-        let state = self.shared.state();
-        let (machine, sessions) = (state.application.snapshot(&self.names.service), state.sessions.freeze());
-        Frozen::new(move |writer| {
+        let mut state = self.shared.state();
+        let (machine, read_merged) = match S::FILE_BACKING {
+            Some(backing) => {
+                let (machine, read_merged) = (backing.merge)(&mut state.application.machine);
+                (machine, Some(read_merged))
+            }
+            None => (state.application.snapshot(&self.names.service), None),
+        };
+        let sessions = state.sessions.freeze();
+        let mut frozen = Frozen::new(move |writer| {
             write_sessions(&sessions, writer)?;
             machine.write_to(writer)
-        })
+        });
+        if let Some(read_merged) = read_merged {
+            let shared = Arc::clone(&self.shared);
+            frozen.read_back = Some(Box::new(move |content| {
+                read_sessions(content)?;
+                let rebase = read_merged(content)?;
+                Ok(Box::new(move || {
+                    let replaced = rebase(&mut shared.state().application.machine);
+                    drop(replaced);
+                }))
+            }));
+        }
+        frozen
     }
 
     fn thaw(&self) -> Thaw {
         let (shared, limits) = (Arc::clone(&self.shared), self.shared.state().sessions.limits());
-        Thaw::new(move |meta, reader| {
-            let sessions = read_sessions(reader)?;
-            if sessions.limits() != limits {
-                return Err(other_limits(sessions.limits(), limits));
-            }
-            let (restored, index) = (Application::<S>::restore(reader, meta.index)?, meta.index);
-            Ok(Thawed::new(move || {
-                let previous = shared.state().replace(restored, sessions);
-                shared.reach(index);
-                previous
-            }))
-        })
+        let mut thaw = Thaw::new(move |meta, reader| {
+            let sessions = read_sessions_within(reader, limits)?;
+            Ok(thawed(shared, Application::restore(reader, meta.index)?, sessions))
+        });
+        if let Some(backing) = S::FILE_BACKING {
+            let shared = Arc::clone(&self.shared);
+            thaw.open = Some(Box::new(move |meta, content| {
+                let sessions = read_sessions_within(content, limits)?;
+                let mut restored = Application::new((backing.open)(content)?);
+                restored.applied = meta.index;
+                Ok(thawed(shared.clone(), restored, sessions))
+            }));
+        }
+        thaw
     }
 
     fn stepped(&mut self, machine: &Raft) {
@@ -199,6 +220,24 @@ impl<S: StateMachine> Host<Raft> for ReplicaHost<S> {
             }
         }
     }
+}
+
+fn thawed<S: StateMachine>(
+    shared: Arc<SharedReplica<S>>,
+    restored: Application<S>,
+    sessions: Sessions,
+) -> Thawed {
+    Thawed::new(move || {
+        let index = restored.applied;
+        let previous = shared.state().replace(restored, sessions);
+        shared.reach(index);
+        previous
+    })
+}
+
+fn read_sessions_within(reader: &mut dyn Read, limits: SessionLimits) -> io::Result<Sessions> {
+    let sessions = read_sessions(reader)?;
+    if sessions.limits() == limits { Ok(sessions) } else { Err(other_limits(sessions.limits(), limits)) }
 }
 
 impl<S: StateMachine> Drop for ReplicaHost<S> {

@@ -18,6 +18,7 @@ use super::function::{Deployment, ENTITIES, Recorder, Script, ScriptFollow, Scri
 use super::generator::{DEPLOY_MS, GRID_MS, Scenario};
 use super::program::{Case, Signal};
 use super::record::{End, Inspection, Record, SentSignal, is_exhaustion, is_limit};
+use crate::entities::world::budgeted;
 use crate::entities::world::{ALL, NAMES, TIMEOUT};
 use crate::sim_nodes::{SimNodes, named};
 
@@ -77,6 +78,7 @@ impl Trial<'_> {
         let programs = self.cases.iter().map(|case| case.version(version)).collect();
         let deployment = Arc::new(Deployment { version, programs, recorder: self.recorder.clone() });
         let kinds = Kinds::default().entity::<Script>().with_workflow_options("script", options);
+        let kinds = budgeted(kinds, self.scenario.seed);
         let builder = self.nodes.builder(name, self.nodes.env(name), &[self.hosts, &["writer"]].concat());
         let builder = if self.scenario.is_upgrading { builder.found_unfinished() } else { builder };
         let node = builder.start().await.unwrap();

@@ -1,0 +1,207 @@
+//! Keeps the tables of a host's shards within its memory budget, and checks their files in the background.
+
+use std::cmp::Reverse;
+use std::future::ready;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use futures_util::future::{BoxFuture, join4};
+use parking_lot::Mutex;
+use synod_protocols::raft::Role;
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
+
+use crate::node::{Problem, Service};
+use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::entities::memory_budget::MemoryBudget;
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::pages::Pages;
+use crate::services::replicated::Replicated;
+use crate::storage::{Store, StoreFailure};
+use crate::telemetry::{Counter, Gauge, Metrics};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// The pause after merges that freed nothing, and between two steps of work in the background.
+const PAUSE: Duration = Duration::from_secs(1);
+/// After this time other shards get their turn, while the merge goes on.
+const MERGE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Bytes that the background check reads in one step. That is up to 84 GiB a day.
+const CHECKED_BYTES: usize = 1 << 20;
+/// Names of one shard that are read in one step to make its counts exact.
+const CONFIRMED_MAX: usize = 128;
+
+/// One for all pools of a host.
+pub(crate) struct TableUpkeep {
+    pub(crate) budget: Arc<MemoryBudget>,
+    pools: Mutex<Vec<Weak<LocalReplicas>>>,
+    has_excess: Notify,
+    /// Why the last merges failed, if all of them did.
+    failure: Mutex<Option<String>>,
+    gauges: [Gauge; 4],
+    merges: Counter,
+}
+
+/// A replica with its pool and its number.
+type KeptShard = (Arc<LocalReplicas>, u32, Replicated<Journal>);
+
+impl TableUpkeep {
+    pub(crate) fn new(budget: Arc<MemoryBudget>, metrics: &Metrics) -> Arc<Self> {
+        let gauges = [
+            metrics.gauge("synod_entity_budget_bytes", "Memory budget for this node's entities"),
+            metrics.gauge("synod_entity_memory_bytes", "Estimated memory that counts against the budget"),
+            metrics
+                .gauge("synod_entity_unmerged_bytes", "Memory of changes since the shards' last snapshots"),
+            metrics.gauge("synod_entity_table_bytes", "Bytes of records in the shards' snapshots"),
+        ];
+        let merges = metrics.counter("synod_entity_merges", "Snapshots of shards written to free memory");
+        let (pools, has_excess, failure) = Default::default();
+        Arc::new(Self { budget, pools, has_excess, failure, gauges, merges })
+    }
+
+    pub(crate) fn add(&self, replicas: &Arc<LocalReplicas>) {
+        self.budget.add_pool(&replicas.host.kinds);
+        self.pools.lock().push(Arc::downgrade(replicas));
+    }
+
+    /// Runs until it is dropped.
+    pub(crate) async fn run(self: Arc<Self>, store: Store, pages: Arc<Pages>) {
+        join4(self.watch(&store), self.merge(), self.check(&pages), self.confirm_counts(&pages)).await;
+    }
+
+    fn shards(&self) -> Vec<KeptShard> {
+        let pools: Vec<_> = self.pools.lock().iter().filter_map(Weak::upgrade).collect();
+        let shards_of = |pool: Arc<LocalReplicas>| {
+            pool.journals().into_iter().map(move |(shard, journal)| (pool.clone(), shard, journal))
+        };
+        pools.into_iter().flat_map(shards_of).collect()
+    }
+
+    /// Lets the node fail if a record that it needs cannot be read. Its next start replaces a damaged snapshot from the other replicas.
+    async fn watch(&self, store: &Store) {
+        loop {
+            sleep(POLL_INTERVAL).await;
+            let shards = self.shards();
+            if self.measure(&shards) > self.budget.part() {
+                self.has_excess.notify_one();
+            }
+            for (pool, shard, journal) in shards {
+                if let Some(reason) =
+                    journal.inspect(|it| it.table().file()).as_ref().and_then(|it| it.failure())
+                {
+                    let reason = pool.host.placements.pool.label(&format!("shard {shard}: {reason}"));
+                    store.give_up(StoreFailure::Record { reason });
+                }
+            }
+        }
+    }
+
+    /// Shrinks the caches to the memory that is left. Gives the bytes of all changes.
+    fn measure(&self, shards: &[KeptShard]) -> usize {
+        let (mut changes, mut cached, mut pinned, mut on_disk) = (0, 0, 0, 0);
+        for (.., journal) in shards {
+            let (usage, file_bytes) = journal.inspect(|it| (it.table().usage(), it.table().file_bytes()));
+            // A replica that has stopped cannot merge, and must not hold the writers of other shards.
+            let has_stopped = journal.replica().shared.standing().get().has_stopped;
+            *(if has_stopped { &mut pinned } else { &mut changes }) += usage.changes;
+            (cached, pinned, on_disk) = (cached + usage.cached, pinned + usage.pinned, on_disk + file_bytes);
+        }
+        let (total, needed) = (self.budget.total(), changes + pinned + self.budget.awake());
+        let room = total.saturating_sub(needed);
+        if cached > room {
+            let share = room as f64 / cached as f64;
+            let shrink = |journal: &mut Journal| {
+                let table = journal.table();
+                table.shrink_cache((table.usage().cached as f64 * share) as usize);
+                table.usage().cached
+            };
+            cached = shards.iter().map(|(.., journal)| journal.inspect(shrink)).sum();
+        }
+        self.budget.set_changes(changes);
+        let values = [total as i64, (needed + cached) as i64, changes as i64, on_disk as i64];
+        self.gauges.iter().zip(values).for_each(|(gauge, value)| _ = gauge.set(value));
+        changes
+    }
+
+    /// Writes snapshots of the shards with the most changes, until the rest fits.
+    async fn merge(&self) {
+        let changes_of = |journal: &Replicated<Journal>| journal.inspect(|it| it.table().usage().changes);
+        loop {
+            self.has_excess.notified().await;
+            let (mut shards, mut failure, mut has_merged) = (self.shards(), None, false);
+            shards.sort_by_cached_key(|(.., journal)| Reverse(changes_of(journal)));
+            let most = shards.first().map_or(0, |(.., journal)| changes_of(journal));
+            for (.., journal) in &shards {
+                // A shard with few changes is not worth its rewrite while a busy one can be merged again.
+                let least = if has_merged { most / 2 } else { 0 };
+                if changes_of(journal) <= least || self.measure(&self.shards()) <= self.budget.part() {
+                    break;
+                }
+                match timeout(MERGE_TIMEOUT, journal.snapshot()).await {
+                    Ok(Ok(_)) => (has_merged, _) = (true, self.merges.inc()),
+                    Ok(Err(error)) => failure = Some(error.to_string()),
+                    Err(_) => {}
+                }
+            }
+            drop(shards);
+            let failure = failure.filter(|_| !has_merged);
+            self.failure.lock().clone_from(&failure);
+            if failure.is_some() {
+                sleep(PAUSE).await;
+            }
+        }
+    }
+
+    /// Reads all files again and again, so that damage is found while other replicas are whole.
+    async fn check(&self, pages: &Pages) {
+        for turn in 0_usize.. {
+            sleep(PAUSE).await;
+            let mut shards = self.shards();
+            shards.retain(|(.., journal)| journal.inspect(|it| it.table().file_bytes()) > 0);
+            let at = turn % shards.len().max(1);
+            let Some((.., journal)) = shards.into_iter().nth(at) else { continue };
+            let Some(file) = journal.inspect(|it| it.table().file()) else { continue };
+            let is_damaged = pages.on_reader(move || file.check(CHECKED_BYTES).is_some()).await;
+            if is_damaged == Some(true) && journal.inspect(|it| it.table().is_complete()) {
+                // Memory has all records. The damage stays a problem of the node until this succeeds.
+                let _ = timeout(MERGE_TIMEOUT, journal.snapshot()).await;
+            }
+        }
+    }
+
+    /// Only leaders report counts.
+    async fn confirm_counts(&self, pages: &Pages) {
+        loop {
+            sleep(PAUSE).await;
+            for (.., journal) in self.shards() {
+                if journal.replica().shared.standing().get().role != Role::Leader {
+                    continue;
+                }
+                let names = journal.inspect(|it| it.table().unconfirmed(CONFIRMED_MAX));
+                if names.is_empty() {
+                    continue;
+                }
+                let confirm = move || {
+                    for (name, unread) in names {
+                        let Ok(read) = unread.read(&name) else { return };
+                        journal.inspect(|it| it.table().note_read(&name, &read));
+                    }
+                };
+                pages.on_reader(confirm).await;
+            }
+        }
+    }
+}
+
+impl Service for TableUpkeep {
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        let damage = self.shards().into_iter().find_map(|(pool, shard, journal)| {
+            let file = journal.inspect(|it| it.table().file())?;
+            let advice = "restart this node while the others are up, so that it gets a new copy";
+            Some(pool.host.placements.pool.label(&format!("shard {shard}: {}: {advice}", file.damage()?)))
+        });
+        let failure = self.failure.lock().clone().filter(|_| self.budget.holds_writers()).map(|reason| {
+            format!("writes to entities wait, because their memory budget is used up and snapshots fail ({reason}): make room on the disk")
+        });
+        Box::pin(ready(damage.into_iter().chain(failure).map(|text| Problem::new("shards", text)).collect()))
+    }
+}

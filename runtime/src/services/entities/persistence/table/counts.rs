@@ -1,0 +1,90 @@
+//! The numbers of a shard's entities, workflows and idempotency keys, so that status and metrics need no scan.
+
+use std::collections::VecDeque;
+
+use synod_protocols::vec_map::VecMap;
+
+use crate::services::entities::entity::kind_of;
+use crate::services::entities::persistence::annotations::is_counter;
+use crate::services::entities::persistence::side_records::{SideRecord, split_owner};
+use crate::services::entities::persistence::table::format::{Expiry, is_expired};
+
+const COUNTED: [SideRecord; 5] =
+    [SideRecord::Open, SideRecord::Runnable, SideRecord::Paused, SideRecord::Ended, SideRecord::Answer];
+
+/// A number may be too low, even negative, while the table takes a new name for a stored one.
+#[derive(Clone, Default)]
+pub(crate) struct RecordCounts {
+    kinds: Vec<(Box<str>, i64)>,
+    side: SideCounts,
+    /// The parts of `side` that expire, the earliest first.
+    expiring: VecDeque<(u64, SideCounts)>,
+    /// When the last such record of each kind expires.
+    last_expiries: VecMap<String, u64>,
+    now: u64,
+}
+
+/// In the order of [`COUNTED`].
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct SideCounts([i32; COUNTED.len()]);
+
+impl RecordCounts {
+    /// A record was added (1) or removed (-1).
+    pub(super) fn add(&mut self, name: &str, expiry: Expiry, by: i32) {
+        if !is_counter(name) {
+            let kind = kind_of(name);
+            return match self.kinds.binary_search_by(|(known, _)| (**known).cmp(kind)) {
+                Ok(at) => self.kinds[at].1 += i64::from(by),
+                Err(at) => self.kinds.insert(at, (kind.into(), by.into())),
+            };
+        }
+        let counted = COUNTED.iter().position(|record| name.starts_with(record.prefix()));
+        let Some(counted) = counted.filter(|_| !is_expired(expiry, self.now)) else { return };
+        self.side.0[counted] += by;
+        let Some(due) = expiry.map(u64::from) else { return };
+        let at = self.expiring.binary_search_by_key(&due, |(due, _)| *due).unwrap_or_else(|at| {
+            self.expiring.insert(at, (due, SideCounts::default()));
+            at
+        });
+        self.expiring[at].1.0[counted] += by;
+        let kind = kind_of(split_owner(name).0);
+        if self.last_expiries.lookup(kind).is_none_or(|last| *last < due) {
+            self.last_expiries.insert(kind.to_owned(), due);
+        }
+    }
+
+    pub(super) fn expire(&mut self, now: u64) {
+        self.now = now;
+        while let Some((_, expired)) = self.expiring.pop_front_if(|(due, _)| *due <= now) {
+            self.side.0.iter_mut().zip(expired.0).for_each(|(count, expired)| *count -= expired);
+        }
+    }
+
+    /// The log time at which the next records expire.
+    pub(crate) fn next_expiry(&self) -> Option<u64> {
+        self.expiring.front().map(|(due, _)| *due)
+    }
+
+    /// Whether an entity of the kind has a record, a result or an idempotency key.
+    pub(crate) fn has_kind(&self, kind: &str) -> bool {
+        self.kinds().any(|(known, _)| known == kind)
+            || self.last_expiries.lookup(kind).is_some_and(|last| *last > self.now)
+    }
+
+    /// How many entities have a record, for each kind that has any.
+    pub(crate) fn kinds(&self) -> impl Iterator<Item = (&str, usize)> {
+        self.kinds.iter().filter(|(_, count)| *count > 0).map(|(kind, count)| (&**kind, *count as usize))
+    }
+
+    pub(crate) const fn side(&self) -> SideCounts {
+        self.side
+    }
+}
+
+impl SideCounts {
+    /// The workflows that run, wait, are paused and have ended, and then the keys.
+    pub(crate) fn by_state(self) -> [u32; 5] {
+        let [open, running, paused, ended, keys] = self.0;
+        [running, open - running - paused, paused, ended, keys].map(|count| count.max(0) as u32)
+    }
+}

@@ -1,0 +1,120 @@
+//! The order and the bytes of the records in a snapshot.
+//!
+//! A record is its name and its value, each behind its length as a `u32`. A value that expires begins with a mark and the log time.
+
+use std::io::{self, Read};
+use std::num::NonZeroU64;
+
+use crate::address::stable_hash;
+use crate::services::entities::persistence::record::{EntityRecord, take_part};
+
+/// Records are sorted by bucket, then by name. The offsets of feeds depend on this order.
+pub(super) const BUCKETS: usize = 64;
+/// A name above this was never written by us.
+const NAME_BYTES_MAX: u32 = 64 << 10;
+/// A record above this was never written by us: it holds one state and the events until the next one.
+const RECORD_BYTES_MAX: u32 = 1 << 30;
+/// No state has this length.
+const EXPIRES: [u8; 4] = (u32::MAX - 1).to_le_bytes();
+
+/// The log time in nanoseconds from which a record is absent, if there is one.
+pub(crate) type Expiry = Option<NonZeroU64>;
+
+/// A record in a snapshot.
+#[derive(Clone, Copy)]
+pub(crate) struct TableRow<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) expiry: Expiry,
+    /// As [`EntityRecord::bytes`] gives them.
+    pub(crate) parts: &'a [u8],
+}
+
+impl<'a> TableRow<'a> {
+    /// Takes the first row from `rest`.
+    pub(super) fn take(rest: &mut &'a [u8]) -> io::Result<Self> {
+        let mut take = || {
+            let (name, value) = (std::str::from_utf8(take_part(rest)?).ok()?, take_part(rest)?);
+            let Some(value) = value.strip_prefix(&EXPIRES) else {
+                return Some(Self { name, expiry: None, parts: value });
+            };
+            let (expiry, parts) = value.split_first_chunk()?;
+            Some(Self { name, expiry: NonZeroU64::new(u64::from_le_bytes(*expiry)), parts })
+        };
+        take().ok_or_else(|| invalid("a malformed record"))
+    }
+
+    /// Reads the next row. `buffer` then has its bytes.
+    pub(super) fn read(reader: &mut dyn Read, buffer: &'a mut Vec<u8>) -> io::Result<(Self, &'a [u8])> {
+        buffer.clear();
+        read_part(reader, NAME_BYTES_MAX, buffer)?;
+        read_part(reader, RECORD_BYTES_MAX, buffer)?;
+        let row = Self::take(&mut &buffer[..])?;
+        EntityRecord::check(row.parts).ok_or_else(|| invalid("a malformed record"))?;
+        Ok((row, buffer))
+    }
+
+    pub(crate) fn write(self, out: &mut Vec<u8>) -> io::Result<()> {
+        write_part(out, &[self.name.as_bytes()])?;
+        match self.expiry {
+            Some(expiry) => write_part(out, &[&EXPIRES, &expiry.get().to_le_bytes(), self.parts]),
+            None => write_part(out, &[self.parts]),
+        }
+    }
+
+    pub(crate) fn record(self) -> io::Result<EntityRecord> {
+        EntityRecord::from_bytes(self.parts.to_vec()).ok_or_else(|| invalid("a malformed record"))
+    }
+}
+
+/// Compares as the order of records does.
+pub(crate) fn rank_of(name: String) -> (usize, String) {
+    (bucket_of(&name), name)
+}
+
+pub(super) fn bucket_of(name: &str) -> usize {
+    stable_hash(name.as_bytes()) as usize % BUCKETS
+}
+
+/// Whether memory always has the record, because entries or the start of a tenure read it: those of feeds and their offsets,
+/// the marks of paused and runnable workflows, and erasures. Its value may be paged out.
+pub(super) const fn is_pinned(name: &str) -> bool {
+    matches!(name.as_bytes(), [b'#', b':', b'f' | b'o' | b'p' | b'r' | b'x', ..])
+}
+
+pub(super) fn is_expired(expiry: Expiry, now: u64) -> bool {
+    expiry.is_some_and(|expiry| expiry.get() <= now)
+}
+
+/// Writes the pieces behind the sum of their lengths.
+pub(crate) fn write_part(out: &mut Vec<u8>, pieces: &[&[u8]]) -> io::Result<()> {
+    let length = u32::try_from(pieces.iter().map(|piece| piece.len()).sum::<usize>());
+    out.extend_from_slice(&length.map_err(io::Error::other)?.to_le_bytes());
+    pieces.iter().for_each(|piece| out.extend_from_slice(piece));
+    Ok(())
+}
+
+/// Appends a length and so many bytes. Takes memory only for bytes that are there.
+pub(crate) fn read_part(reader: &mut dyn Read, most: u32, out: &mut Vec<u8>) -> io::Result<()> {
+    let length = read_number(reader)?;
+    if length > most {
+        return Err(invalid("a length beyond its limit"));
+    }
+    out.extend_from_slice(&length.to_le_bytes());
+    let end = out.len() + length as usize;
+    while out.len() < end {
+        let start = out.len();
+        out.resize(end.min(start + (64 << 10)), 0);
+        reader.read_exact(&mut out[start..])?;
+    }
+    Ok(())
+}
+
+pub(crate) fn read_number(reader: &mut dyn Read) -> io::Result<u32> {
+    let mut number = [0; 4];
+    reader.read_exact(&mut number)?;
+    Ok(u32::from_le_bytes(number))
+}
+
+pub(crate) fn invalid(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
+}

@@ -1,0 +1,377 @@
+//! Changes the records of a shard, and decides which of them are in memory.
+//!
+//! Each merge ends a generation. Once its file is durable, the slots that have not changed since then are only a cache.
+
+use std::collections::VecDeque;
+use std::io::{self, Read};
+use std::ops::Deref;
+use std::sync::Arc;
+
+use crate::services::entities::persistence::pages::RecordPage;
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::side_records::{SideRecord, split_owner};
+use crate::services::entities::persistence::table::counts::RecordCounts;
+use crate::services::entities::persistence::table::format::{
+    BUCKETS, Expiry, TableRow, bucket_of, is_expired, is_pinned, read_number,
+};
+use crate::services::entities::persistence::table::lookup::{FetchedRecord, UnreadRecord};
+use crate::services::entities::persistence::table::slot::{InFile, RecordSlot, SlotUsage};
+use crate::services::entities::persistence::table::table_file::TableFile;
+use crate::services::entities::persistence::table::view::TableView;
+use crate::storage::SnapshotContent;
+
+/// Maximum number of records that are paged out together, and of their bytes.
+const BATCH_MAX: (usize, usize) = (1_024, 1 << 20);
+/// About how much memory the mark of an erased entity takes.
+const ERASED_BYTES: usize = 128;
+
+/// The records of a shard. It reads like its [`TableView`].
+#[derive(Default)]
+pub(crate) struct RecordTable {
+    view: TableView,
+    /// The last generation that has ended, and the last one that the file has.
+    ended: u32,
+    merged: u32,
+    /// Tells the last merge from earlier ones, and from those of a table that this one has replaced.
+    merge: Arc<()>,
+    counts: RecordCounts,
+    usage: SlotUsage,
+    /// Names whose records could be paged out, the oldest first. Some may be deleted or short by now.
+    queue: VecDeque<Box<str>>,
+    has_pages: bool,
+    /// One bit for each bucket that may have slots with [`InFile::Unknown`].
+    unknown: u64,
+    /// The bucket whose cache is dropped next.
+    next_evicted: usize,
+}
+
+/// A merge that has begun.
+pub(crate) struct TableMerge {
+    frozen: TableView,
+    id: Arc<()>,
+}
+
+impl Deref for RecordTable {
+    type Target = TableView;
+
+    fn deref(&self) -> &TableView {
+        &self.view
+    }
+}
+
+impl RecordTable {
+    /// Reads the count and the records of a snapshot into memory.
+    pub(crate) fn load(reader: &mut dyn Read) -> io::Result<Self> {
+        let (mut table, mut buffer) = (Self::default(), Vec::new());
+        for _ in 0..read_number(reader)? {
+            table.put_row(TableRow::read(reader, &mut buffer)?.0)?;
+        }
+        Ok(table)
+    }
+
+    /// The same, but leaves them in the file. Blocks.
+    pub(crate) fn open(content: &mut SnapshotContent) -> io::Result<Self> {
+        let mut table = Self::default();
+        let file = TableFile::index(content, &mut |row| table.put_row(row))?;
+        table.view.is_complete = false;
+        table.adopt(file);
+        Ok(table)
+    }
+
+    /// Adds an event to a record, which is empty at first.
+    pub(crate) fn push(&mut self, name: &str, event: &[u8]) {
+        self.change(name, |slot| slot.record.get_or_insert_default().push(event));
+    }
+
+    /// Replaces a record.
+    pub(crate) fn put(&mut self, name: &str, record: EntityRecord, expiry: Expiry) {
+        self.change(name, |slot| (slot.record, slot.expiry, slot.tail_from) = (Some(record), expiry, 0));
+    }
+
+    /// Replaces a record by a state.
+    pub(crate) fn save(&mut self, name: &str, state: &[u8]) {
+        self.put(name, EntityRecord::of_state(state), None);
+    }
+
+    pub(crate) fn remove(&mut self, name: &str) {
+        if self.slot(name).is_none() && self.file_with(name).is_none() {
+            return;
+        }
+        let (ended, mut is_in_no_file) = (self.ended, false);
+        self.change(name, |slot| {
+            (slot.record, slot.expiry, slot.tail_from) = (None, None, 0);
+            // A merge that is under way may write an older slot.
+            is_in_no_file = slot.in_file == InFile::Nothing && slot.made > ended;
+        });
+        if is_in_no_file || is_pinned(name) {
+            self.drop_slot(name);
+        }
+        self.trim_queue();
+    }
+
+    /// Removes all side records of an entity. Those that are only in the file are counted until the next merge.
+    pub(crate) fn remove_side_records(&mut self, entity: &str) {
+        for side in SideRecord::ALL {
+            let prefix = side.name(entity, "");
+            // The id of another entity may continue this one with a line feed.
+            let own = self.names_in_memory(&prefix, None).filter(|name| split_owner(name).0 == entity);
+            own.map(str::to_owned).collect::<Vec<_>>().iter().for_each(|name| self.remove(name));
+        }
+        if !self.is_complete {
+            Arc::make_mut(&mut self.view.erased).insert(entity.into(), self.ended + 1);
+        }
+    }
+
+    /// Log time has reached `now`.
+    pub(crate) fn expire(&mut self, now: u64) {
+        self.view.now = now;
+        self.counts.expire(now);
+    }
+
+    pub(crate) const fn counts(&self) -> &RecordCounts {
+        &self.counts
+    }
+
+    /// Its memory, with the file's index and filter as pinned.
+    pub(crate) fn usage(&self) -> SlotUsage {
+        let pinned = self.usage.pinned + self.file.as_ref().map_or(0, |file| file.memory_bytes);
+        SlotUsage { pinned, changes: self.usage.changes + ERASED_BYTES * self.erased.len(), ..self.usage }
+    }
+
+    pub(crate) fn file_bytes(&self) -> u64 {
+        self.file.as_ref().map_or(0, |file| file.disk_bytes)
+    }
+
+    /// Whether any record may be on the disk only.
+    pub(crate) const fn has_unread(&self) -> bool {
+        self.has_pages || !self.view.is_complete
+    }
+
+    /// The records as they are now.
+    pub(crate) fn freeze(&self) -> TableView {
+        self.view.clone()
+    }
+
+    /// Ends the generation. A merge that fails needs no further call.
+    pub(crate) fn begin_merge(&mut self) -> TableMerge {
+        (self.ended, self.merge) = (self.ended + 1, Arc::default());
+        TableMerge { frozen: self.freeze(), id: self.merge.clone() }
+    }
+
+    /// `file` has the records as they were when the merge began.
+    pub(crate) fn end_merge(&mut self, TableMerge { frozen, id }: TableMerge, file: TableFile) {
+        if !Arc::ptr_eq(&id, &self.merge) {
+            return;
+        }
+        let (merged, now) = (self.ended, self.now);
+        for (bucket, frozen) in self.view.buckets.iter_mut().zip(frozen.buckets) {
+            let frozen = Some(frozen).filter(|frozen| !Arc::ptr_eq(bucket, frozen));
+            if bucket.is_empty() {
+                continue;
+            }
+            Arc::make_mut(bucket).retain(|name, slot| {
+                if slot.is_cached(name, merged) {
+                    slot.in_file = InFile::of(slot.presence());
+                    return slot.record.is_some() && slot.tail_from == 0 && !is_expired(slot.expiry, now);
+                }
+                if let Some(was) = frozen.as_ref().and_then(|it| it.get(name)).filter(|_| !is_pinned(name)) {
+                    slot.in_file = InFile::of(was.presence());
+                    if let Some(written) =
+                        was.record.as_ref().filter(|_| was.tail_from > 0 && slot.tail_from > 0)
+                    {
+                        slot.tail_from = (written.bytes().len() + written.paged_bytes()) as u32;
+                    }
+                }
+                true
+            });
+        }
+        Arc::make_mut(&mut self.view.erased).retain(|_, generation| *generation > merged);
+        self.merged = merged;
+        self.adopt(file);
+    }
+
+    /// Caches what a read has found in the file, if that is still the same one.
+    pub(crate) fn note_read(&mut self, name: &str, read: &FetchedRecord) {
+        let files = self.file_with(name).zip(read.source.file.as_ref());
+        if !files.is_some_and(|(own, theirs)| Arc::ptr_eq(own, theirs)) {
+            return;
+        }
+        let (record, presence) = read.stored.clone().unzip();
+        let (in_file, expiry) = (InFile::of(presence), presence.flatten());
+        match self.slot(name).map(|slot| slot.in_file) {
+            None => self.insert(name, RecordSlot { record, expiry, in_file, ..RecordSlot::default() }),
+            Some(InFile::Unknown) => {
+                self.update(name, |slot| slot.in_file = in_file);
+                self.counts.add(name, None, i32::from(in_file != InFile::Lasting));
+            }
+            Some(InFile::Nothing | InFile::Lasting | InFile::Expiring) => {}
+        }
+    }
+
+    /// Some of the changed names that are counted as stored only because the filter passes them. Reading them makes the counts exact.
+    pub(crate) fn unconfirmed(&mut self, most: usize) -> Vec<(Box<str>, UnreadRecord)> {
+        let (mut found, mut searched) = (Vec::new(), 0);
+        for (number, bucket) in self.view.buckets.iter().enumerate() {
+            if self.unknown & 1 << number == 0 || found.len() >= most || searched >= 64 * most {
+                continue;
+            }
+            let unknown = bucket.iter().filter(|(_, slot)| slot.in_file == InFile::Unknown);
+            let reads = unknown.filter_map(|(name, _)| {
+                let file = Some(self.view.file_with(name)?.clone());
+                Some((name.clone(), UnreadRecord { file, rest: None, now: self.view.now }))
+            });
+            let before = found.len();
+            found.extend(reads.take(most - before));
+            searched += bucket.len();
+            if found.len() == before {
+                self.unknown &= !(1 << number);
+            }
+        }
+        found
+    }
+
+    /// Drops cached records, bucket by bucket, until they take `most` bytes.
+    pub(crate) fn shrink_cache(&mut self, most: usize) {
+        for _ in 0..BUCKETS {
+            if self.usage.cached <= most {
+                break;
+            }
+            self.view.is_complete = false;
+            self.next_evicted = (self.next_evicted + 1) % BUCKETS;
+            Arc::make_mut(&mut self.view.buckets[self.next_evicted]).retain(|name, slot| {
+                let is_cached = slot.is_cached(name, self.merged);
+                if is_cached {
+                    self.usage.add(name, slot, self.merged, -1);
+                }
+                !is_cached
+            });
+        }
+        self.trim_queue();
+    }
+
+    /// The next records to page out while more than `most` bytes are in memory. They go to the end of the queue, in case that fails.
+    pub(crate) fn oldest(&mut self, most: usize) -> Vec<(Box<str>, EntityRecord)> {
+        let (mut due, mut bytes) = (Vec::new(), 0);
+        for _ in 0..self.queue.len() {
+            if self.usage.pageable.saturating_sub(bytes) <= most
+                || due.len() == BATCH_MAX.0
+                || bytes >= BATCH_MAX.1
+            {
+                break;
+            }
+            let Some(name) = self.queue.pop_front() else { break };
+            match self.view.slot(&name) {
+                Some(slot) if slot.pageable() == 0 => self.update(&name, |slot| slot.is_queued = false),
+                Some(slot) if slot.is_cached(&name, self.merged) && !self.is_complete => {
+                    self.drop_slot(&name)
+                }
+                Some(slot) => {
+                    bytes += slot.pageable();
+                    due.extend(slot.record.clone().map(|record| (name.clone(), record)));
+                    self.queue.push_back(name);
+                }
+                None => {}
+            }
+        }
+        due
+    }
+
+    /// Puts a page in the place of what a record has in memory, unless it is no longer as it `was`. Says whether it did.
+    pub(crate) fn paged(&mut self, name: &str, was: &EntityRecord, page: RecordPage) -> bool {
+        let is_same = self.slot(name).and_then(|slot| slot.record.as_ref()).is_some_and(|it| it.is(was));
+        if is_same {
+            self.has_pages = true;
+            self.update(name, |slot| slot.record.as_mut().expect("it is the same").page_out(page));
+        }
+        is_same
+    }
+
+    fn put_row(&mut self, row: TableRow<'_>) -> io::Result<()> {
+        row.record().map(|record| self.put(row.name, record, row.expiry))
+    }
+
+    /// Takes another file, and counts anew.
+    fn adopt(&mut self, file: TableFile) {
+        (self.counts, self.usage) = (file.counts.clone(), SlotUsage::default());
+        self.counts.expire(self.view.now);
+        for (name, slot) in self.view.buckets.iter().flat_map(|bucket| bucket.iter()) {
+            self.usage.add(name, slot, self.merged, 1);
+            if slot.is_cached(name, self.merged) {
+                continue;
+            }
+            if slot.in_file == InFile::Lasting || (slot.in_file == InFile::Unknown && file.may_contain(name))
+            {
+                self.counts.add(name, None, -1);
+            }
+            if let Some(expiry) = slot.presence() {
+                self.counts.add(name, expiry, 1);
+            }
+        }
+        self.view.file = (file.disk_bytes > 0).then(|| Arc::new(file));
+        self.trim_queue();
+    }
+
+    fn change(&mut self, name: &str, change: impl FnOnce(&mut RecordSlot)) {
+        let (number, generation) = (bucket_of(name), self.ended + 1);
+        let slot = match Arc::make_mut(&mut self.view.buckets[number]).get_mut(name) {
+            Some(slot) => {
+                self.usage.add(name, slot, self.merged, -1);
+                slot
+            }
+            None => {
+                let mut slot = RecordSlot { made: generation, ..RecordSlot::default() };
+                if self.view.file_with(name).is_some() {
+                    slot.tail_from = slot.record.get_or_insert_default().bytes().len() as u32;
+                    slot.in_file = InFile::Unknown;
+                    self.unknown |= 1 << number;
+                }
+                Arc::make_mut(&mut self.view.buckets[number]).entry(name.into()).or_insert(slot)
+            }
+        };
+        let before = slot.presence();
+        change(slot);
+        slot.changed = generation;
+        if slot.presence() != before {
+            before.into_iter().for_each(|expiry| self.counts.add(name, expiry, -1));
+            slot.presence().into_iter().for_each(|expiry| self.counts.add(name, expiry, 1));
+        }
+        self.usage.add(name, slot, self.merged, 1);
+        enqueue(&mut self.queue, name, slot);
+    }
+
+    /// Changes a slot, but not what it says.
+    fn update(&mut self, name: &str, update: impl FnOnce(&mut RecordSlot)) {
+        if let Some(slot) = Arc::make_mut(&mut self.view.buckets[bucket_of(name)]).get_mut(name) {
+            self.usage.add(name, slot, self.merged, -1);
+            update(slot);
+            self.usage.add(name, slot, self.merged, 1);
+        }
+    }
+
+    fn insert(&mut self, name: &str, mut slot: RecordSlot) {
+        self.usage.add(name, &slot, self.merged, 1);
+        enqueue(&mut self.queue, name, &mut slot);
+        Arc::make_mut(&mut self.view.buckets[bucket_of(name)]).insert(name.into(), slot);
+    }
+
+    fn drop_slot(&mut self, name: &str) {
+        if let Some(slot) = Arc::make_mut(&mut self.view.buckets[bucket_of(name)]).remove(name) {
+            self.usage.add(name, &slot, self.merged, -1);
+        }
+    }
+
+    /// The names of dropped slots must not add up.
+    fn trim_queue(&mut self) {
+        let slots = || self.buckets.iter().map(|bucket| bucket.len()).sum::<usize>();
+        if self.queue.len() > 64 && self.queue.len() > 2 * slots() {
+            let queued = self.buckets.iter().flat_map(|bucket| bucket.iter()).filter(|(_, it)| it.is_queued);
+            self.queue = queued.map(|(name, _)| name.clone()).collect();
+        }
+    }
+}
+
+fn enqueue(queue: &mut VecDeque<Box<str>>, name: &str, slot: &mut RecordSlot) {
+    if slot.pageable() > 0 && !std::mem::replace(&mut slot.is_queued, true) {
+        queue.push_back(name.into());
+    }
+}

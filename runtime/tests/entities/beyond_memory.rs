@@ -1,0 +1,255 @@
+//! Entities that exceed their memory budget: their shards' snapshots are tables on the disk.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::join_all;
+use synod::node::RestoreOptions;
+use synod::prelude::*;
+use synod::protocols::prng::Prng;
+use synod::services::backup::ClusterBackupOptions;
+use synod::services::entities::{Entity, Kinds, Live, Receive};
+use synod::storage::LogOptions;
+use tokio::time::sleep;
+
+use crate::entities::backup::back_up;
+use crate::entities::snapshot_disk::{MERGE_STEPS, SnapshotTrouble};
+use crate::entities::sweep::seeds;
+use crate::entities::workflows::job::seconds;
+use crate::entities::world::{NAMES, TIMEOUT, World, id_in, run_cluster, run_on};
+
+const MEMORY: &str = "synod_entity_memory_bytes";
+const UNMERGED: &str = "synod_entity_unmerged_bytes";
+const TABLE: &str = "synod_entity_table_bytes";
+
+#[derive(Default, Serialize, Deserialize)]
+struct Text(String);
+
+/// Appends each piece as an event, where an empty one deletes the text. The answer is the text before, and the number of its events.
+#[derive(Clone, Debug, Message, Wire, Serialize, Deserialize)]
+#[rtype(result = "(String, u64)")]
+#[wire(id = "test.text.Edit")]
+struct Edit(Vec<String>);
+
+interface!(Texts = "test.texts" { Edit });
+
+impl Entity for Text {
+    type Event = String;
+
+    fn apply(&mut self, piece: String) {
+        self.0 += &piece;
+    }
+}
+
+impl Receive<Edit> for Text {
+    fn receive(text: &mut Live<'_, Self>, Edit(pieces): Edit) -> (String, u64) {
+        let before = (text.0.clone(), text.event_number());
+        pieces
+            .into_iter()
+            .for_each(|piece| if piece.is_empty() { text.delete() } else { text.persist(piece) });
+        before
+    }
+}
+
+/// The texts as they have to be.
+#[derive(Default)]
+struct Model(BTreeMap<String, (String, u64)>);
+
+impl Model {
+    /// Sends all edits at once.
+    async fn edit(&mut self, world: &World, edits: Vec<(String, Vec<String>)>) {
+        let asks =
+            edits.iter().map(|(id, pieces)| text(world, id).ask(Edit(pieces.clone())).deadline(TIMEOUT));
+        for (answer, (id, pieces)) in join_all(asks).await.into_iter().zip(edits) {
+            let known = self.0.entry(id.clone()).or_default();
+            assert_eq!(answer.as_ref(), Ok(&*known), "seed {}: {id}", world.simulation.seed());
+            for piece in pieces {
+                *known = if piece.is_empty() { (piece, 0) } else { (known.0.clone() + &piece, known.1 + 1) };
+            }
+        }
+    }
+
+    async fn fill(&mut self, world: &World, count: usize, bytes: usize) {
+        self.edit(world, (0..count).map(|id| (id.to_string(), vec![format!("{id:bytes$}")])).collect()).await;
+    }
+
+    /// Compares the count, the listing and each text.
+    async fn check(&mut self, world: &World) {
+        seconds(4).await;
+        let stored = Vec::from_iter(self.0.iter().filter(|(_, it)| it.1 > 0).map(|(id, _)| id.clone()));
+        let (entities, mut listed, mut after) = (world.entities(), Vec::new(), None::<String>);
+        loop {
+            let page = entities.ids("text", after.as_deref(), stored.len() / 9 + 1, TIMEOUT).await.unwrap();
+            listed.extend(page.ids);
+            let Some(next) = page.next else { break };
+            after = Some(next);
+        }
+        listed.sort();
+        assert_eq!(listed, stored);
+        assert_eq!(entities.shards().await.iter().map(|it| it.entities).sum::<u64>(), stored.len() as u64);
+        self.edit(world, self.0.keys().map(|id| (id.clone(), Vec::new())).collect()).await;
+    }
+}
+
+fn text(world: &World, id: &str) -> ActorRef<Texts> {
+    world.entity("writer", "text", id)
+}
+
+fn kinds(budget: usize) -> Kinds {
+    Kinds::default().with::<Text, Texts>("text").with_memory_budget(budget)
+}
+
+async fn has_problem(world: &World, node: &str, words: &str) -> bool {
+    world.node(node).problems().await.iter().any(|problem| problem.text.contains(words))
+}
+
+#[test]
+fn data_of_ten_times_the_budget_survives_a_restart_a_move_and_a_restore() {
+    const BUDGET: u64 = 128 << 10;
+    run_cluster(&NAMES, 1, async |world| {
+        world.restart(Some(kinds(BUDGET as usize))).await;
+        let fits = async |world: &World, node: &str| {
+            seconds(3).await;
+            let (memory, table) = (world.gauge(node, MEMORY), world.gauge(node, TABLE));
+            assert!(memory <= BUDGET && table >= 10 * BUDGET, "{node}: {memory} and {table} bytes");
+        };
+        let mut model = Model::default();
+        // One shard's file has several chunks, and several blocks in each bucket.
+        for part in 0..8 {
+            let edit = |id| (id_in("text", &format!("{part} {id}"), 0), vec![format!("{id:4000}")]);
+            model.edit(&world, (0..50).map(edit).collect()).await;
+        }
+        model.fill(&world, 800, 20).await;
+        fits(&world, "a").await;
+        world.restart(None).await;
+        model.check(&world).await;
+        fits(&world, "b").await;
+        world.start("d").await;
+        world.rest().await;
+        for name in NAMES {
+            world.entities().drain(name).await.unwrap();
+        }
+        world.rest().await;
+        model.fill(&world, 40, 20).await;
+        fits(&world, "d").await;
+        let backup = back_up(&world.node("writer"), ClusterBackupOptions::default()).await.unwrap();
+        let world = world.restore(&["e"], &["e"], &backup, &RestoreOptions::default()).await;
+        model.check(&world).await;
+        fits(&world, "e").await;
+    });
+}
+
+#[test]
+fn the_only_copy_follows_a_model_through_merges_and_a_crash_at_each_of_their_steps() {
+    for seed in seeds() {
+        run_on(&["a"], LogOptions::sim(), seed, async |world| {
+            let (mut rng, mut model) = (Prng::new(seed), Model::default());
+            world.restart(Some(kinds(4_000 * (seed % 4) as usize))).await;
+            for step in 0..=MERGE_STEPS {
+                for round in 0.. {
+                    if round == 25 {
+                        *world.disk("a").trouble.lock() = SnapshotTrouble::StopsAfter(step);
+                    } else if *world.disk("a").trouble.lock() == SnapshotTrouble::Stopped {
+                        break;
+                    }
+                    let edit = |_| {
+                        let pieces = match rng.below(30) {
+                            0..6 => vec![String::new()],
+                            6 => vec!["s".to_owned(); 100],
+                            7..10 => vec![format!("{round:200}")],
+                            _ => vec![round.to_string()],
+                        };
+                        (rng.below(60).to_string(), pieces)
+                    };
+                    model.edit(&world, (0..8).map(edit).collect()).await;
+                    sleep(rng.duration(Duration::ZERO, Duration::from_millis(80))).await;
+                }
+                world.restart(None).await;
+                model.check(&world).await;
+            }
+        });
+    }
+}
+
+#[test]
+fn merges_that_fail_lose_nothing() {
+    for trouble in [SnapshotTrouble::Full, SnapshotTrouble::Garbles] {
+        run_on(&["a"], LogOptions::sim(), 1, async |world| {
+            world.restart(Some(kinds(0))).await;
+            let mut model = Model::default();
+            for round in 0..40 {
+                if round == 20 {
+                    *world.disk("a").trouble.lock() = trouble;
+                }
+                model.fill(&world, 10, 5).await;
+                sleep(Duration::from_millis(100)).await;
+            }
+            model.check(&world).await;
+            assert!(world.gauge("a", UNMERGED) > 0);
+            world.restart(None).await;
+            model.check(&world).await;
+            assert_eq!(world.gauge("a", UNMERGED), 0);
+        });
+    }
+}
+
+#[test]
+fn writers_wait_while_changes_cannot_be_merged_and_readers_do_not() {
+    run_on(&["a"], LogOptions::sim(), 1, async |world| {
+        world.restart(Some(kinds(0))).await;
+        *world.disk("a").trouble.lock() = SnapshotTrouble::Full;
+        for id in 0..2_000 {
+            if world.gauge("a", UNMERGED) <= 1 << 20 {
+                text(&world, &format!("{id:1000}")).tell(Edit(vec!["x".into()])).await.unwrap();
+                sleep(Duration::from_millis(if id % 100 == 99 { 600 } else { 0 })).await;
+            }
+        }
+        seconds(2).await;
+        assert_eq!(text(&world, "one").ask(Edit(Vec::new())).await, Ok(Default::default()));
+        let write = actix::spawn(text(&world, "one").ask(Edit(vec!["x".into()])).deadline(TIMEOUT));
+        seconds(5).await;
+        assert!(!write.is_finished() && has_problem(&world, "a", "writes to entities wait").await);
+        *world.disk("a").trouble.lock() = SnapshotTrouble::None;
+        assert_eq!(write.await.unwrap(), Ok(Default::default()));
+        assert!(!has_problem(&world, "a", "writes to entities wait").await);
+    });
+}
+
+#[test]
+fn damage_is_reported_never_served_and_repaired_from_a_replica() {
+    run_cluster(&NAMES, 1, async |world| {
+        world.restart(Some(kinds(0))).await;
+        let (mut model, id) = (Model::default(), id_in("text", "rich", 0));
+        for _ in 0..15 {
+            model.fill(&world, 20, 5).await;
+        }
+        model.edit(&world, vec![(id.clone(), vec!["1000 coins".into()])]).await;
+        world.rest().await;
+        let host = world.entities().shards().await[0].host.clone().unwrap();
+        let disk = world.disk(&host).inner.clone();
+        for name in disk.list(Path::new("snapshots")).unwrap() {
+            let file = disk.open(&Path::new("snapshots").join(name), false).unwrap();
+            let mut bytes = vec![0; file.length().unwrap() as usize];
+            file.read_at(0, &mut bytes).unwrap();
+            if let Some(at) = bytes.windows(10).position(|it| it == b"1000 coins") {
+                file.write_at(at as u64, b"9").and_then(|()| file.sync()).unwrap();
+            }
+        }
+        seconds(6).await;
+        let verdict = format!("{:?}", world.node("a").verdict().await);
+        assert!(verdict.contains("shard 0: its snapshot is damaged"), "{verdict}");
+        assert_eq!(world.gauge(&host, "synod_snapshot_corruptions_total"), 1);
+        assert!(world.node(&host).failed().now_or_never().is_none(), "nothing has needed the block");
+        let read = actix::spawn(text(&world, &id).ask(Edit(Vec::new())).deadline(TIMEOUT));
+        assert!(world.entities().ids("text", None, 100, Duration::from_secs(2)).await.is_err());
+        assert!(world.node(&host).failed().now_or_never().is_some());
+        world.kill(&host);
+        world.start(&host).await;
+        assert_eq!(read.await.unwrap(), Ok(("1000 coins".to_owned(), 1)));
+        world.rest().await;
+        assert!(!has_problem(&world, &host, "is damaged").await);
+        model.check(&world).await;
+    });
+}
