@@ -253,3 +253,32 @@ fn damage_is_reported_never_served_and_repaired_from_a_replica() {
         model.check(&world).await;
     });
 }
+
+#[test]
+fn keys_on_the_disk_hold_until_they_expire_or_their_entity_is_erased() {
+    run_cluster(&NAMES, 1, async |world| {
+        let kinds = |budget| kinds(budget).with_keys_kept(Duration::from_secs(40));
+        let send = async |id: &str| {
+            let (text, keys) = (text(&world, id), Vec::from_iter((0..50).map(|key| key.to_string())));
+            text.ask(Edit(Vec::new())).deadline(TIMEOUT).await.unwrap();
+            let sent = keys.iter().map(|key| text.invoke(Edit(vec!["x".into()])).idempotent(key));
+            join_all(sent).await.into_iter().for_each(|answer| drop(answer.unwrap()));
+            text.ask(Edit(Vec::new())).await.unwrap().1
+        };
+        world.restart(Some(kinds(0))).await;
+        assert_eq!((send("kept").await, send("erased").await), (50, 50));
+        seconds(2).await;
+        let with_keys = world.gauge("a", TABLE);
+        // Nothing is merged, so the erased keys stay in the files.
+        world.restart(Some(kinds(1 << 20))).await;
+        world.entities().erase("text", "erased", TIMEOUT).await.unwrap();
+        assert_eq!((send("kept").await, send("erased").await), (50, 50));
+        world.restart(Some(kinds(0))).await;
+        assert_eq!((send("kept").await, send("erased").await), (50, 50));
+        seconds(45).await;
+        Model::default().fill(&world, 20, 1).await;
+        seconds(2).await;
+        assert!(world.gauge("a", TABLE) < with_keys / 3, "merges drop them");
+        assert_eq!(send("kept").await, 100);
+    });
+}

@@ -11,6 +11,7 @@ use super::capability::Capability;
 const LEVELS: [(Capability, &str); 1] = [(
     Capability::FormatLevel1,
     "workflow histories that record what the function observed, so that races keep their winners; \
+     results and idempotency keys that take no memory; \
      causal stores that compare their values and recover from wrong clocks",
 )];
 

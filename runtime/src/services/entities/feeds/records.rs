@@ -68,6 +68,7 @@ pub(crate) fn entry_for(
             EntityAction::Event(event) => put_part(&mut entry, event),
             EntityAction::Delete => entry.put_u32_le(DELETED),
             EntityAction::State(_)
+            | EntityAction::Keep { .. }
             | EntityAction::Send(_)
             | EntityAction::Remind { .. }
             | EntityAction::Forget(_) => {}

@@ -8,6 +8,7 @@ use synod_protocols::shard::OwnerEpoch;
 use tokio::time::sleep;
 
 use crate::node::{BackupPart, Node};
+use crate::services::StateMachine;
 use crate::services::backup::Exports;
 use crate::services::entities::backup::export::export;
 use crate::services::entities::hosting::region::{Region, RegionHandler};
@@ -49,7 +50,7 @@ impl RegionHandler<TakeCutStep> for Region {
 impl Region {
     /// Reminders are due by the log's time, which the journal learns from entries. A round of no tenure has no other effect.
     fn prepare(&self, tenure: OwnerEpoch) -> ResponseFuture<bool> {
-        if self.journal.inspect(|journal| journal.outbox().next()).is_none() {
+        if self.journal.inspect(|journal| journal.wake()).is_none() {
             return Box::pin(ready(true));
         }
         let command = ShardCommand::Write { tenure: 0, round: 0, changes: Vec::new() };

@@ -95,6 +95,7 @@ impl Saving {
                 }
                 EntityAction::Delete => *self = Self::new_after(0, 0),
                 EntityAction::State(_)
+                | EntityAction::Keep { .. }
                 | EntityAction::Send(_)
                 | EntityAction::Remind { .. }
                 | EntityAction::Forget(_) => {}

@@ -9,7 +9,9 @@ use crate::services::entities::idempotency::fingerprint::fingerprint;
 use crate::services::entities::idempotency::messages::{KeptAnswer, KeyedMessage, KeyedReply};
 use crate::services::entities::kinds::EntityWork;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
-use crate::services::entities::persistence::side_records::{SideRecord, is_label, kept_for};
+use crate::services::entities::persistence::side_records::{
+    SideRecord, is_label, kept_for, kept_until_reminder,
+};
 use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
 use crate::wire::{decode, encode_body};
 
@@ -56,13 +58,14 @@ impl IdempotencyKeys {
         };
         let bytes_max = KEPT_BYTES_MAX.min(turn.shard().round_bytes_max / 4);
         let kept_ms = millis(turn.shard().kinds.keys_kept());
+        let keep = if turn.shard().system.is_upgrade_finished() { kept_for } else { kept_until_reminder };
         let bytes = turn.run_and_reply(keyed, EntityWork::Message(message, &body), &mut |answer| {
             kept.answer = Some(answer.clone()).filter(|answer| answer.len() <= bytes_max);
             let request = (!kept.request.is_empty()).then(|| ShardChange::Entity {
                 name: record.clone(),
                 deed: EntityAction::Event(kept.request.clone()),
             });
-            let changes = kept_for(&record, encode_body(&kept), kept_ms).chain(request);
+            let changes = keep(&record, encode_body(&kept), kept_ms).into_iter().chain(request);
             Ok((encode_body(&KeyedReply::Answer(answer)), changes.collect()))
         })?;
         self.staged.insert(record, (turn.last_round(), kept));

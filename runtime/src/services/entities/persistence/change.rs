@@ -84,13 +84,20 @@ pub(crate) enum EntityAction {
     },
     /// It does not send itself the message of that name.
     Forget(String),
+    /// As `State`, for a side record that expires. It needs a finished upgrade.
+    Keep {
+        /// The record's state.
+        value: Bytes,
+        /// For at least how many milliseconds.
+        for_ms: u64,
+    },
 }
 
 impl EntityAction {
     /// About how many bytes it takes.
     pub(crate) fn size(&self) -> usize {
         match self {
-            Self::Event(bytes) | Self::State(bytes) => bytes.len(),
+            Self::Event(bytes) | Self::State(bytes) | Self::Keep { value: bytes, .. } => bytes.len(),
             Self::Send(posted) => posted.to.len() + posted.body.len(),
             Self::Remind { name, posted, .. } => name.len() + posted.to.len() + posted.body.len(),
             Self::Forget(name) => name.len(),
@@ -129,6 +136,7 @@ mod tests {
         let actions = [
             EntityAction::Event(bytes.clone()),
             EntityAction::State(bytes.clone()),
+            EntityAction::Keep { value: bytes.clone(), for_ms: most },
             EntityAction::Delete,
             EntityAction::Send(posted.clone()),
             EntityAction::Remind { name: "r".repeat(70_000), after_ms: most, posted, date_ms: Some(most) },

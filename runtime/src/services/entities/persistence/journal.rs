@@ -14,6 +14,8 @@ use crate::services::entities::persistence::erasure::{
     TOMBSTONES, erase_answers, erase_records, without_erased,
 };
 use crate::services::entities::persistence::outbox::{Outbox, later};
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::side_records::expiry_after;
 use crate::services::entities::persistence::snapshot::{
     FrozenJournal, JournalHead, read_notes, read_start, skip_start,
 };
@@ -134,6 +136,9 @@ impl Journal {
         match action {
             EntityAction::Event(event) => self.table.push(entity, &event),
             EntityAction::State(state) => self.table.save(entity, &state),
+            EntityAction::Keep { value, for_ms } => {
+                self.table.put(entity, EntityRecord::of_state(&value), expiry_after(at.time, for_ms));
+            }
             EntityAction::Delete => {
                 self.table.remove(entity);
                 self.outbox.forget_all(entity);

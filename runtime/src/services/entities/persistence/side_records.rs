@@ -2,7 +2,10 @@
 //!
 //! They are ordinary records with a name that no entity can have, so release dea9174 keeps them without reading them.
 
+use std::num::NonZeroU64;
+
 use bytes::Bytes;
+use synod_protocols::LogTime;
 
 use crate::actor::number_of;
 use crate::services::entities::persistence::annotations::changes_of;
@@ -60,14 +63,21 @@ pub(crate) fn split_owner(record: &str) -> (&str, &str) {
     record.split_once('/').and_then(|(_, owner)| owner.rsplit_once('\n')).unwrap_or_default()
 }
 
-/// Stores a record, and deletes it after a while.
-pub(crate) fn kept_for(
-    record: &str,
-    value: Bytes,
-    after_ms: u64,
-) -> impl Iterator<Item = ShardChange> + use<> {
+/// Stores a record that expires without a reminder, and so takes no memory once it is merged.
+pub(crate) fn kept_for(record: &str, value: Bytes, for_ms: u64) -> Vec<ShardChange> {
+    changes_of(record, EntityAction::Keep { value, for_ms }).collect()
+}
+
+/// The same until the upgrade is finished: a reminder deletes the record.
+pub(crate) fn kept_until_reminder(record: &str, value: Bytes, after_ms: u64) -> Vec<ShardChange> {
     let (to, body) = (split_owner(record).0.to_owned(), Bytes::copy_from_slice(record.as_bytes()));
     let posted = OutboxMessage { to, message: number_of(EXPIRE), body };
     let expiry = EntityAction::Remind { name: String::new(), after_ms, posted, date_ms: None };
-    changes_of(record, EntityAction::State(value)).chain(changes_of(record, expiry))
+    changes_of(record, EntityAction::State(value)).chain(changes_of(record, expiry)).collect()
+}
+
+/// When a record expires that is stored now. That is up to 0.4 % late, so that a shard has at most 512 such times for each duration.
+pub(crate) fn expiry_after(now: LogTime, for_ms: u64) -> Option<NonZeroU64> {
+    let nanos = for_ms.max(1).saturating_mul(1_000_000);
+    NonZeroU64::new(now.0.checked_add(nanos)?.checked_next_multiple_of(1 << (nanos / 256).ilog2())?)
 }

@@ -16,7 +16,7 @@ use crate::services::entities::persistence::annotations::changes_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::erasure::AT_ERASURE;
 use crate::services::entities::persistence::outbox::OutboxMessage;
-use crate::services::entities::persistence::side_records::{SideRecord, kept_for};
+use crate::services::entities::persistence::side_records::{SideRecord, kept_for, kept_until_reminder};
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::workflows::definition::{KindWorkflows, WorkflowFuture};
 use crate::services::entities::workflows::error::{StepError, shortened};
@@ -236,7 +236,8 @@ impl Execution {
         self.tell_parent();
         let (record, kept_ms) =
             (self.name.record(SideRecord::Ended), millis(env.workflows.options.results_kept));
-        self.changes.extend(kept_for(&record, self.history.state(), kept_ms));
+        let keep = if env.is_upgrade_finished { kept_for } else { kept_until_reminder };
+        self.changes.extend(keep(&record, self.history.state(), kept_ms));
     }
 
     /// Sends the result of a child that has ended.
