@@ -21,6 +21,7 @@ use crate::bench::entities::host::{Fill, Raise, TALLY, TallyApi, Touch, options_
 use crate::bench::entities::memory::{HOSTS, measure_memory, resident_bytes};
 use crate::bench::entities::message_counter::HostCounters;
 use crate::bench::entities::projection::{PROJECTION_CLIENTS, ProjectionLoad};
+use crate::bench::entities::size::{measure_random, restart_all};
 use crate::bench::entities::threads::{ThreadOptions, with_busiest_threads};
 use crate::bench::entities::workflows::{WORKFLOW_CLIENTS, measure_rates, measure_results, measure_sleep};
 use crate::bench::figure::{Figure, Figures};
@@ -60,6 +61,9 @@ pub(crate) struct EntitiesCommand {
     /// Number of shards.
     #[arg(long, value_name = "N", default_value_t = 256, value_parser = clap::value_parser!(u32).range(4..=512))]
     shards: u32,
+    /// Memory budget of each host for its entities, in MiB. Default: that of any node.
+    #[arg(long, value_name = "MIB")]
+    budget: Option<u32>,
     /// Numbers of steps, for `workflows`.
     #[arg(long, value_name = "N,...", value_delimiter = ',', default_value = "1,3,9", value_parser = clap::value_parser!(u32).range(..=10_000))]
     steps: Vec<u32>,
@@ -104,6 +108,8 @@ enum Measurement {
     Events,
     /// The memory of entities with one event each.
     Stored,
+    /// As `stored`. Then the time for a start of all hosts, and events a second for random entities and for a few.
+    Size,
 }
 
 /// The entities as the benchmark reaches them.
@@ -137,6 +143,7 @@ impl EntitiesCommand {
             command.args(["bench", "entity-host", "--hosts", &names.join(","), "--config"]);
             command.arg(place.config()).args(["--shards", &self.shards.to_string()]);
             command.args((self.measure == Measurement::Projection).then_some("--projection"));
+            command.args(self.budget.map(|mib| format!("--budget={mib}")));
             self.threads.add_to(&mut command);
             command
         };
@@ -155,6 +162,14 @@ impl EntitiesCommand {
             let client = EntityClient::of(node, entities)?;
             client.settle().await?;
             self.measure(&client, &mut children, &names, &mut figures).await?;
+            if self.measure == Measurement::Size {
+                restart_all(&client.references, hosts, &mut children, &command, &mut figures).await?;
+                client.balance(HOSTS).await?;
+                let load =
+                    (self.clients.first().copied().unwrap_or(1_024), Runs::within(self.seconds, self.runs));
+                measure_random(&client.node, [self.entities, FEW_ENTITIES], load, &children, &mut figures)
+                    .await?;
+            }
             if self.measure != Measurement::Messages {
                 client.node.shutdown(GRACE).await;
                 return Ok(());
@@ -213,7 +228,9 @@ impl EntitiesCommand {
             Measurement::Events => {
                 measure_events(&client.references, self.stored, clients(&EVENT_CLIENTS), runs, figures).await
             }
-            Measurement::Stored => measure_stored(node, count, self.stored, children, figures).await,
+            Measurement::Stored | Measurement::Size => {
+                measure_stored(node, count, self.stored, children, figures).await
+            }
         }
     }
 

@@ -37,6 +37,9 @@ pub(crate) struct EntityHostCommand {
     /// Also host a kind with a feed, and its projection.
     #[arg(long)]
     projection: bool,
+    /// Memory budget for entities, in MiB.
+    #[arg(long)]
+    budget: Option<u32>,
     #[command(flatten)]
     threads: ThreadOptions,
 }
@@ -127,6 +130,10 @@ impl EntityHostCommand {
             let kinds =
                 Kinds::default().with::<Tally, TallyApi>(TALLY).entity::<Errand>().with_settings(counter);
             let kinds = if self.projection { LagRecorder::add_kind(kinds) } else { kinds };
+            let kinds = self
+                .budget
+                .into_iter()
+                .fold(kinds, |kinds, mib| kinds.with_memory_budget((mib as usize) << 20));
             node.host_entities(&self.hosts, kinds, options_with(self.shards)).await.map_err(Failure::of)?;
             if self.projection {
                 LagRecorder::start_on(&node).await?;

@@ -7,5 +7,6 @@ pub(crate) mod host;
 pub(crate) mod memory;
 mod message_counter;
 pub(crate) mod projection;
+mod size;
 pub(crate) mod threads;
 mod workflows;
