@@ -39,7 +39,7 @@ pub enum StoreFailure {
         /// What was in the way.
         reason: String,
     },
-    /// An entity's record cannot be read back. A restart makes it anew from logs and snapshots, or gets it from other replicas.
+    /// A record of the keyed store cannot be read back. A restart makes it anew from logs and snapshots.
     #[error("the state of an entity cannot be read back: {reason}")]
     Record {
         /// What was in the way.

@@ -195,18 +195,33 @@ fn merges_that_fail_lose_nothing() {
     }
 }
 
+/// Lets the merges of `a` fail, and writes until it holds writers back.
+async fn exhaust(world: &World) {
+    world.restart(Some(kinds(0))).await;
+    *world.disk("a").trouble.lock() = SnapshotTrouble::Full;
+    for part in 0.. {
+        if world.gauge("a", UNMERGED) > 1 << 20 {
+            break;
+        }
+        let edit = |id| (format!("{part} {id:1000}"), vec!["x".into()]);
+        Model::default().edit(world, (0..100).map(edit).collect()).await;
+        sleep(Duration::from_millis(300)).await;
+    }
+}
+
+#[test]
+fn a_host_that_cannot_merge_hands_its_shards_over() {
+    run_on(&NAMES, LogOptions::sim(), 1, async |world| {
+        exhaust(&world).await;
+        assert!(world.gauge("a", "synod_shards_hosted") > 0);
+        Model::default().fill(&world, 20, 1).await;
+    });
+}
+
 #[test]
 fn writers_wait_while_changes_cannot_be_merged_and_readers_do_not() {
     run_on(&["a"], LogOptions::sim(), 1, async |world| {
-        world.restart(Some(kinds(0))).await;
-        *world.disk("a").trouble.lock() = SnapshotTrouble::Full;
-        for id in 0..2_000 {
-            if world.gauge("a", UNMERGED) <= 1 << 20 {
-                text(&world, &format!("{id:1000}")).tell(Edit(vec!["x".into()])).await.unwrap();
-                sleep(Duration::from_millis(if id % 100 == 99 { 600 } else { 0 })).await;
-            }
-        }
-        seconds(2).await;
+        exhaust(&world).await;
         assert_eq!(text(&world, "one").ask(Edit(Vec::new())).await, Ok(Default::default()));
         let write = actix::spawn(text(&world, "one").ask(Edit(vec!["x".into()])).deadline(TIMEOUT));
         seconds(5).await;
@@ -228,6 +243,9 @@ fn damage_is_reported_never_served_and_repaired_from_a_replica() {
         model.edit(&world, vec![(id.clone(), vec!["1000 coins".into()])]).await;
         world.rest().await;
         let host = world.entities().shards().await[0].host.clone().unwrap();
+        let absent = NAMES.into_iter().find(|name| *name != host).unwrap();
+        world.kill(absent);
+        seconds(15).await;
         let disk = world.disk(&host).inner.clone();
         for name in disk.list(Path::new("snapshots")).unwrap() {
             let file = disk.open(&Path::new("snapshots").join(name), false).unwrap();
@@ -237,18 +255,15 @@ fn damage_is_reported_never_served_and_repaired_from_a_replica() {
                 file.write_at(at as u64, b"9").and_then(|()| file.sync()).unwrap();
             }
         }
-        seconds(6).await;
-        let verdict = format!("{:?}", world.node("a").verdict().await);
+        // The background check or this read finds it, and the other replica answers.
+        model.edit(&world, vec![(id, Vec::new())]).await;
+        let verdict = format!("{:?}", world.node(&host).verdict().await);
         assert!(verdict.contains("shard 0: its snapshot is damaged"), "{verdict}");
         assert_eq!(world.gauge(&host, "synod_snapshot_corruptions_total"), 1);
-        assert!(world.node(&host).failed().now_or_never().is_none(), "nothing has needed the block");
-        let read = actix::spawn(text(&world, &id).ask(Edit(Vec::new())).deadline(TIMEOUT));
-        assert!(world.entities().ids("text", None, 100, Duration::from_secs(2)).await.is_err());
-        assert!(world.node(&host).failed().now_or_never().is_some());
-        world.kill(&host);
-        world.start(&host).await;
-        assert_eq!(read.await.unwrap(), Ok(("1000 coins".to_owned(), 1)));
-        world.rest().await;
+        assert!(world.entities().plan(&[], &[]).await.unwrap().moves.is_empty(), "one other copy is too few");
+        world.start(absent).await;
+        assert_eq!(world.rest().await, 2, "the replica has left and come back");
+        assert!(world.node(&host).failed().now_or_never().is_none());
         assert!(!has_problem(&world, &host, "is damaged").await);
         model.check(&world).await;
     });

@@ -49,7 +49,7 @@ fn states_go_to_the_disk_on_every_replica_and_come_back_in_snapshots_too() {
 
 #[test]
 fn a_burst_of_new_entities_does_not_pass_the_limit_of_awake_ones() {
-    run(2, |world| async move {
+    run(3, |world| async move {
         sleep(NAP).await;
         let ledgers: Vec<_> = (0..3_000).map(|id| world.ledger("writer", &id.to_string())).collect();
         assert!(join_all(ledgers.iter().map(|it| it.ask(Count))).await.iter().all(|count| *count == Ok(0)));

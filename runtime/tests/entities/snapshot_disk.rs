@@ -48,7 +48,7 @@ impl<T> Troubled<T> {
 impl Disk for Troubled<Arc<dyn Disk>> {
     fn open(&self, path: &Path, create: bool) -> io::Result<Box<dyn DiskFile>> {
         let (inner, trouble) = (self.inner.open(path, create)?, self.trouble.clone());
-        Ok(if path.extension().is_some_and(|it| it == "draft") {
+        Ok(if path.starts_with("snapshots") && path.extension().is_some_and(|it| it == "draft") {
             Box::new(Troubled { inner, trouble })
         } else {
             inner

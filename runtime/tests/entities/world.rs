@@ -49,8 +49,8 @@ pub(crate) struct World {
 type NodeDisk = Arc<Troubled<Arc<dyn Disk>>>;
 
 /// With a third of all seeds, hosts have no memory for entities: they read each record from the disk, and merge all the time.
-pub(crate) fn is_short_of_memory(seed: u64) -> bool {
-    seed % 3 == 2 || std::env::var_os("TINY").is_some()
+pub(crate) const fn is_short_of_memory(seed: u64) -> bool {
+    seed % 3 == 2
 }
 
 pub(crate) fn budgeted(kinds: Kinds, seed: u64) -> Kinds {
@@ -139,7 +139,10 @@ impl World {
             Self { hosts: &NAMES, core: &[], log, shards: SHARDS, kinds, raft, nodes, disks: Rc::default() };
         let mut first = ALL.to_vec();
         match layout {
-            Layout::Hosts(hosts, log) => (world.hosts, world.log) = (hosts, log),
+            Layout::Hosts(hosts, log) => {
+                (world.hosts, world.log) = (hosts, log);
+                first.retain(|name| hosts.contains(name) || *name == "writer");
+            }
             Layout::Shards(shards) => world.shards = shards,
             Layout::Kinds { kinds, entry_bytes_max } => {
                 world.kinds.replace(kinds);

@@ -266,12 +266,12 @@ impl Node {
         let (keys, served) = (self.keys().await?.clone(), pools.clone());
         self.spawn(PLACEMENT_SERVER, move || PlacementServer(served.clone())).await?;
         let (pages, gauges) =
-            (Pages::new(keys, store.clone(), self.metrics()), ShardGauges::register(self.metrics()));
+            (Pages::new(keys, store, self.metrics()), ShardGauges::register(self.metrics()));
         let quarantine = WorkQuarantine::start(self).await;
         pools.spawn(quarantine.clone().follow());
         let upkeep = TableUpkeep::new(MemoryBudget::new(self.env()), self.metrics());
         self.add_service(upkeep.clone());
-        pools.spawn(upkeep.clone().run(store, pages.clone()));
+        pools.spawn(upkeep.clone().run(pages.clone()));
         let resources = Arc::new(HostResources { pages, upkeep, gauges, quarantine });
         self.add_service(resources.clone());
         Ok(resources)

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use synod_protocols::NodeId;
-use synod_protocols::shard::{Placement, ShardHost};
+use synod_protocols::shard::{MoveReason, Placement, ShardHost};
 use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
@@ -127,6 +127,7 @@ impl Controller<'_> {
         let mut up = host.placements.reachable()?;
         up.retain(|node| placement.hosts.contains_key(node));
         self.replace_lost(placement, view, &up);
+        self.leave_damaged(placement, &up);
         if up != self.up.0 {
             (self.up, self.settled) = ((up, Instant::now()), None);
         } else if self.first_host(placement) == Some(node.id())
@@ -138,6 +139,21 @@ impl Controller<'_> {
             self.settled = (*placement == before).then_some(before);
         }
         Ok(())
+    }
+
+    /// Takes this node out of shards whose tables are damaged here, if two other replicas are up. An ordinary move brings it back.
+    ///
+    /// The replica is erased only after the other two have committed that change.
+    fn leave_damaged(&self, placement: &mut Placement, up: &BTreeSet<NodeId>) {
+        let own = self.replicas.node.id();
+        for (shard, since) in self.replicas.damaged() {
+            let place = &mut placement.shards[shard as usize];
+            let others = place.voters().filter(|node| *node != own && up.contains(node)).count();
+            if others >= 2 && place.moving.is_none() && place.on(own).is_some_and(|it| it.since == since) {
+                (place.epoch, place.moving) = (place.epoch + 1, Some(MoveReason::Repair));
+                place.replicas.iter_mut().for_each(|replica| replica.leaves = replica.node == own);
+            }
+        }
     }
 
     /// Lets shards move away from the hosts that self-repair names, and reports what is left.

@@ -58,6 +58,14 @@ impl LocalReplicas {
         shards.iter().filter_map(|(shard, local)| Some((*shard, local.as_ref()?.journal.clone()))).collect()
     }
 
+    /// The shards whose tables are damaged here, each with the epoch in which its replica began.
+    pub(crate) fn damaged(&self) -> Vec<(u32, u64)> {
+        let shards = self.shards.lock();
+        let running = shards.iter().filter_map(|(shard, local)| Some((*shard, local.as_ref()?)));
+        let damaged = running.filter(|(_, local)| local.journal.inspect(|it| it.records().is_damaged()));
+        damaged.map(|(shard, local)| (shard, local.since)).collect()
+    }
+
     /// Starts the replicas that this node is to run. Gives the first failure; the others run all the same.
     pub(crate) async fn open_missing(&self, placement: &Placement) -> Result<(), ServiceError> {
         self.stop_recovered(placement).await?;

@@ -5,24 +5,26 @@ use std::future::ready;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures_util::future::{BoxFuture, join4};
+use futures_util::future::{BoxFuture, join5};
 use parking_lot::Mutex;
 use synod_protocols::raft::Role;
+use synod_protocols::vec_map::VecMap;
 use tokio::sync::Notify;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::node::{Problem, Service};
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
-use crate::services::replicated::Replicated;
-use crate::storage::{Store, StoreFailure};
+use crate::services::replicated::{Audience, LeaderRequest, Replicated};
 use crate::telemetry::{Counter, Gauge, Metrics};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The pause after merges that freed nothing, and between two steps of work in the background.
+/// The pause between two steps of work in the background.
 const PAUSE: Duration = Duration::from_secs(1);
+/// The time until a shard's failed merge is tried again, and between two attempts to hand a shard over.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// After this time other shards get their turn, while the merge goes on.
 const MERGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Bytes that the background check reads in one step. That is up to 84 GiB a day.
@@ -35,8 +37,8 @@ pub(crate) struct TableUpkeep {
     pub(crate) budget: Arc<MemoryBudget>,
     pools: Mutex<Vec<Weak<LocalReplicas>>>,
     has_excess: Notify,
-    /// Why the last merges failed, if all of them did.
-    failure: Mutex<Option<String>>,
+    /// The groups whose merges have failed lately, each with the time and the reason.
+    failures: Mutex<VecMap<String, (Instant, String)>>,
     gauges: [Gauge; 4],
     merges: Counter,
 }
@@ -54,8 +56,8 @@ impl TableUpkeep {
             metrics.gauge("synod_entity_table_bytes", "Bytes of records in the shards' snapshots"),
         ];
         let merges = metrics.counter("synod_entity_merges", "Snapshots of shards written to free memory");
-        let (pools, has_excess, failure) = Default::default();
-        Arc::new(Self { budget, pools, has_excess, failure, gauges, merges })
+        let (pools, has_excess, failures) = Default::default();
+        Arc::new(Self { budget, pools, has_excess, failures, gauges, merges })
     }
 
     pub(crate) fn add(&self, replicas: &Arc<LocalReplicas>) {
@@ -64,8 +66,9 @@ impl TableUpkeep {
     }
 
     /// Runs until it is dropped.
-    pub(crate) async fn run(self: Arc<Self>, store: Store, pages: Arc<Pages>) {
-        join4(self.watch(&store), self.merge(), self.check(&pages), self.confirm_counts(&pages)).await;
+    pub(crate) async fn run(self: Arc<Self>, pages: Arc<Pages>) {
+        join5(self.watch(), self.hand_over(), self.merge(), self.check(&pages), self.confirm_counts(&pages))
+            .await;
     }
 
     fn shards(&self) -> Vec<KeptShard> {
@@ -76,20 +79,35 @@ impl TableUpkeep {
         pools.into_iter().flat_map(shards_of).collect()
     }
 
-    /// Lets the node fail if a record that it needs cannot be read. Its next start replaces a damaged snapshot from the other replicas.
-    async fn watch(&self, store: &Store) {
+    async fn watch(&self) {
         loop {
             sleep(POLL_INTERVAL).await;
-            let shards = self.shards();
-            if self.measure(&shards) > self.budget.part() {
+            if self.measure(&self.shards()) > self.budget.part() {
                 self.has_excess.notify_one();
+            } else {
+                *self.failures.lock() = VecMap::default();
             }
-            for (pool, shard, journal) in shards {
-                if let Some(reason) =
-                    journal.inspect(|it| it.table().file()).as_ref().and_then(|it| it.failure())
+        }
+    }
+
+    /// Why merges fail, if writers wait for them.
+    fn blockage(&self) -> Option<String> {
+        let last = self.failures.lock().iter().map(|(_, failure)| failure).max().cloned();
+        last.filter(|_| self.budget.holds_writers()).map(|(_, reason)| reason)
+    }
+
+    /// Lets other replicas lead the shards that this node cannot read or write.
+    async fn hand_over(&self) {
+        loop {
+            sleep(RETRY_DELAY).await;
+            for (.., journal) in self.shards() {
+                let replica = journal.replica();
+                if replica.shared.standing().get().role == Role::Leader
+                    && (self.blockage().is_some() || journal.inspect(|it| it.records().is_damaged()))
                 {
-                    let reason = pool.host.placements.pool.label(&format!("shard {shard}: {reason}"));
-                    store.give_up(StoreFailure::Record { reason });
+                    // There may be no other replica that is up.
+                    let _ = timeout(PAUSE, replica.answer(Audience::Members, LeaderRequest::Transfer(None)))
+                        .await;
                 }
             }
         }
@@ -100,6 +118,7 @@ impl TableUpkeep {
         let (mut changes, mut cached, mut pinned, mut on_disk) = (0, 0, 0, 0);
         for (.., journal) in shards {
             let (usage, file_bytes) = journal.inspect(|it| (it.table().usage(), it.table().file_bytes()));
+            pinned += journal.inspect(|it| it.outbox().reminder_bytes());
             // A replica that has stopped cannot merge, and must not hold the writers of other shards.
             let has_stopped = journal.replica().shared.standing().get().has_stopped;
             *(if has_stopped { &mut pinned } else { &mut changes }) += usage.changes;
@@ -127,26 +146,31 @@ impl TableUpkeep {
         let changes_of = |journal: &Replicated<Journal>| journal.inspect(|it| it.table().usage().changes);
         loop {
             self.has_excess.notified().await;
-            let (mut shards, mut failure, mut has_merged) = (self.shards(), None, false);
+            let (mut shards, mut least) = (self.shards(), 0);
             shards.sort_by_cached_key(|(.., journal)| Reverse(changes_of(journal)));
-            let most = shards.first().map_or(0, |(.., journal)| changes_of(journal));
-            for (.., journal) in &shards {
-                // A shard with few changes is not worth its rewrite while a busy one can be merged again.
-                let least = if has_merged { most / 2 } else { 0 };
-                if changes_of(journal) <= least || self.measure(&self.shards()) <= self.budget.part() {
+            for (pool, shard, journal) in shards {
+                let (group, changes, began) =
+                    (pool.host.placements.pool.group(shard), changes_of(&journal), Instant::now());
+                if self.failures.lock().get(&group).is_some_and(|(at, _)| at.elapsed() < RETRY_DELAY) {
+                    continue;
+                }
+                if changes <= least || self.measure(&self.shards()) <= self.budget.part() {
                     break;
                 }
                 match timeout(MERGE_TIMEOUT, journal.snapshot()).await {
-                    Ok(Ok(_)) => (has_merged, _) = (true, self.merges.inc()),
-                    Ok(Err(error)) => failure = Some(error.to_string()),
+                    Ok(Ok(_)) => {
+                        self.merges.inc();
+                        self.failures.lock().remove(&group);
+                        // A shard with few changes is not worth its rewrite while a busy one can be merged again.
+                        least = least.max(changes / 2);
+                    }
+                    Ok(Err(error)) => {
+                        _ = self.failures.lock().insert(group, (Instant::now(), error.to_string()))
+                    }
                     Err(_) => {}
                 }
-            }
-            drop(shards);
-            let failure = failure.filter(|_| !has_merged);
-            self.failure.lock().clone_from(&failure);
-            if failure.is_some() {
-                sleep(PAUSE).await;
+                // Snapshots that are sent or received need the same worker, for one piece at a time.
+                sleep(began.elapsed() / 4).await;
             }
         }
     }
@@ -196,10 +220,10 @@ impl Service for TableUpkeep {
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
         let damage = self.shards().into_iter().find_map(|(pool, shard, journal)| {
             let file = journal.inspect(|it| it.table().file())?;
-            let advice = "restart this node while the others are up, so that it gets a new copy";
+            let advice = "check the disk. A cluster replaces this copy while two others are up";
             Some(pool.host.placements.pool.label(&format!("shard {shard}: {}: {advice}", file.damage()?)))
         });
-        let failure = self.failure.lock().clone().filter(|_| self.budget.holds_writers()).map(|reason| {
+        let failure = self.blockage().map(|reason| {
             format!("writes to entities wait, because their memory budget is used up and snapshots fail ({reason}): make room on the disk")
         });
         Box::pin(ready(damage.into_iter().chain(failure).map(|text| Problem::new("shards", text)).collect()))

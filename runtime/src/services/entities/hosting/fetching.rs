@@ -51,7 +51,7 @@ impl Region {
 
     /// Reads records from the disk, and calls `then` while `fetched` has them.
     ///
-    /// A record that cannot be read stays unread. That makes the node fail, so the shard's next host gets its messages.
+    /// A record that cannot be read stays unread. Its messages come again, and after damage they reach the shard's next host.
     pub(crate) fn read_then(&self, unread: UnreadRecords, then: impl FnOnce(&mut Self) + 'static) {
         let pages = self.host.pages.clone();
         let reading = async move {

@@ -10,9 +10,7 @@ use crate::services::entities::persistence::annotations::{date_in, trace_in};
 use crate::services::entities::persistence::change::{
     EntityAction, ShardChange, ShardCommand, ShardCommandResult,
 };
-use crate::services::entities::persistence::erasure::{
-    TOMBSTONES, erase_answers, erase_records, without_erased,
-};
+use crate::services::entities::persistence::erasure::{TOMBSTONES, erase_answers, erase_records};
 use crate::services::entities::persistence::outbox::{Outbox, later};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::side_records::expiry_after;

@@ -174,6 +174,11 @@ impl Outbox {
         from.map(|(key, _)| key.0.as_str()).take_while(move |name| name.starts_with(prefix))
     }
 
+    /// About how much memory the reminders take, if their messages are small.
+    pub(crate) fn reminder_bytes(&self) -> usize {
+        600 * self.reminders.len()
+    }
+
     /// When the next reminder is due.
     pub(crate) fn next(&self) -> Option<LogTime> {
         self.due.first().map(|(due, ..)| *due)

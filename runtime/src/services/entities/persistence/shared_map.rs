@@ -27,7 +27,7 @@ impl<K, V> SharedMap<K, V> {
         self.chunks.iter().flat_map(|chunk| chunk.iter())
     }
 
-    fn len(&self) -> usize {
+    pub(super) fn len(&self) -> usize {
         self.chunks.iter().map(|chunk| chunk.len()).sum()
     }
 }

@@ -105,7 +105,7 @@ async fn stored_state(pages: &Pages, journal: &Replicated<Journal>, name: &Workf
         Some((ended.read(&ended_name).ok()?, is_open))
     };
     match if is_known { read() } else { pages.on_reader(read).await.flatten() } {
-        // This node fails, and the next host answers.
+        // The caller asks again, and after damage another host.
         None => AwaitReply::Elsewhere(None),
         Some((Some(ended), _)) => {
             let end = WorkflowHistory::read(&ended).and_then(|history| history.ended);

@@ -233,7 +233,8 @@ impl RecordTable {
     /// Drops cached records, bucket by bucket, until they take `most` bytes.
     pub(crate) fn shrink_cache(&mut self, most: usize) {
         for _ in 0..BUCKETS {
-            if self.usage.cached <= most {
+            // Memory may have the only whole copy.
+            if self.usage.cached <= most || (self.is_complete && self.is_damaged()) {
                 break;
             }
             self.view.is_complete = false;

@@ -24,9 +24,7 @@ pub(crate) struct TableFile {
     pub(super) counts: RecordCounts,
     pub(super) memory_bytes: usize,
     pub(super) disk_bytes: u64,
-    /// Why a block that was needed could not be read.
-    failure: OnceLock<String>,
-    /// What the background check has found.
+    /// The first damage that a read has found.
     damage: OnceLock<String>,
     /// How many blocks the background check has read.
     checked: AtomicUsize,
@@ -80,8 +78,8 @@ impl TableFile {
         let names: usize = blocks.iter().map(|block| block.first.len() + 16).sum();
         let memory_bytes = filter.bytes() + size_of_val(&blocks[..]) + names;
         let disk_bytes = blocks.iter().map(|block| u64::from(block.length)).sum();
-        let (file, (failure, damage, checked)) = (content.file(), Default::default());
-        Ok(Self { file, blocks, filter, counts, memory_bytes, disk_bytes, failure, damage, checked })
+        let (file, (damage, checked)) = (content.file(), Default::default());
+        Ok(Self { file, blocks, filter, counts, memory_bytes, disk_bytes, damage, checked })
     }
 
     pub(super) fn may_contain(&self, name: &str) -> bool {
@@ -112,36 +110,29 @@ impl TableFile {
                     .partition_point(|it| it.bucket == bucket && it.first.starts_with(prefix))
     }
 
-    /// The verified rows of a block. Blocks.
-    pub(super) fn read(&self, block: usize) -> io::Result<Vec<u8>> {
-        self.verified(block).inspect_err(|error| _ = self.failure.set(error.to_string()))
-    }
-
     /// Verifies the next blocks, and gives the damage found so far. It begins again after the last one. Blocks.
     pub(crate) fn check(&self, bytes_max: usize) -> Option<&str> {
         let mut bytes = 0;
         for _ in 0..self.blocks.len() {
             let block = self.checked.fetch_add(1, Ordering::Relaxed) % self.blocks.len();
             bytes += self.blocks[block].length as usize;
-            if self.verified(block).is_err() || bytes >= bytes_max {
+            if self.read(block).is_err() || bytes >= bytes_max {
                 break;
             }
         }
         self.damage()
     }
 
-    pub(crate) fn failure(&self) -> Option<&str> {
-        self.failure.get().map(String::as_str)
-    }
-
     pub(crate) fn damage(&self) -> Option<&str> {
         self.damage.get().map(String::as_str)
     }
 
-    fn verified(&self, block: usize) -> io::Result<Vec<u8>> {
+    /// The verified rows of a block. Blocks.
+    pub(super) fn read(&self, block: usize) -> io::Result<Vec<u8>> {
         let TableBlock { position, length, checksum, .. } = self.blocks[block];
         self.file.read(position, length as usize, checksum).inspect_err(|error| {
             if error.kind() == io::ErrorKind::InvalidData && self.damage.set(error.to_string()).is_ok() {
+                tracing::error!(%error, "a shard cannot read its table; `synod status` names it");
                 self.file.count_damage();
             }
         })

@@ -104,6 +104,10 @@ impl TableView {
         self.file.clone()
     }
 
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.file.as_ref().is_some_and(|file| file.damage().is_some())
+    }
+
     pub(crate) const fn is_complete(&self) -> bool {
         self.is_complete
     }
