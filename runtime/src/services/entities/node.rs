@@ -124,24 +124,10 @@ impl Node {
         let _starting = pools.starting.lock().await;
         self.check_undeclared(&placements.pool)?;
         let resources = self.host_resources(&pools, store).await?;
-        let (system, pages, hosted) = (self.system().clone(), resources.pages.clone(), AtomicUsize::new(0));
-        let kinds = kinds.with_settings(UniqueIds::new(system.env().seed, name));
+        let kinds = kinds.with_settings(UniqueIds::new(self.env().seed, name));
         Projections::host(self, &kinds);
         resources.quarantine.watch_kinds(&kinds);
-        let metrics = HostMetrics::new(self, &placements.pool, &kinds);
-        let workflows = WorkflowHost::new(self, kinds.clone(), &metrics.step_failures);
-        let host = HostContext {
-            system,
-            kinds,
-            options,
-            placements: placements.clone(),
-            pages,
-            budget: resources.upkeep.budget.clone(),
-            metrics,
-            workflows,
-            hosted,
-            quarantine: resources.quarantine.clone(),
-        };
+        let host = self.host_context(&resources, kinds, options, placements.clone());
         let replicas = Arc::new(LocalReplicas::new(self.clone(), Arc::new(host)));
         resources.upkeep.add(&replicas);
         match &claim {
@@ -252,6 +238,29 @@ impl Node {
             return Err(ServiceError::Settings(pool.label(&other.to_string())));
         }
         Ok(())
+    }
+
+    fn host_context(
+        &self,
+        resources: &HostResources,
+        kinds: Kinds,
+        options: EntityOptions,
+        placements: Arc<PlacementStore>,
+    ) -> HostContext {
+        let metrics = HostMetrics::new(self, &placements.pool, &kinds);
+        let workflows = WorkflowHost::new(self, kinds.clone(), &metrics.step_failures);
+        HostContext {
+            system: self.system().clone(),
+            kinds,
+            options,
+            placements,
+            pages: resources.pages.clone(),
+            budget: resources.upkeep.budget.clone(),
+            metrics,
+            workflows,
+            hosted: AtomicUsize::new(0),
+            quarantine: resources.quarantine.clone(),
+        }
     }
 
     /// Starts them for the node's first pool.

@@ -7,7 +7,7 @@ use synod_protocols::vec_map::VecMap;
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::persistence::annotations::is_counter;
 use crate::services::entities::persistence::side_records::{SideRecord, split_owner};
-use crate::services::entities::persistence::table::format::{Expiry, is_expired};
+use crate::services::entities::persistence::table::format::{RecordExpiry, is_expired};
 
 const COUNTED: [SideRecord; 5] =
     [SideRecord::Open, SideRecord::Runnable, SideRecord::Paused, SideRecord::Ended, SideRecord::Answer];
@@ -30,7 +30,7 @@ pub(crate) struct SideCounts([i32; COUNTED.len()]);
 
 impl RecordCounts {
     /// A record was added (1) or removed (-1).
-    pub(super) fn add(&mut self, name: &str, expiry: Expiry, by: i32) {
+    pub(super) fn add(&mut self, name: &str, expiry: RecordExpiry, by: i32) {
         if !is_counter(name) {
             let kind = kind_of(name);
             return match self.kinds.binary_search_by(|(known, _)| (**known).cmp(kind)) {

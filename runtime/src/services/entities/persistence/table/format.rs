@@ -18,13 +18,13 @@ const RECORD_BYTES_MAX: u32 = 1 << 30;
 const EXPIRES: [u8; 4] = (u32::MAX - 1).to_le_bytes();
 
 /// The log time in nanoseconds from which a record is absent, if there is one.
-pub(crate) type Expiry = Option<NonZeroU64>;
+pub(crate) type RecordExpiry = Option<NonZeroU64>;
 
 /// A record in a snapshot.
 #[derive(Clone, Copy)]
 pub(crate) struct TableRow<'a> {
     pub(crate) name: &'a str,
-    pub(crate) expiry: Expiry,
+    pub(crate) expiry: RecordExpiry,
     /// As [`EntityRecord::bytes`] gives them.
     pub(crate) parts: &'a [u8],
 }
@@ -81,7 +81,7 @@ pub(super) const fn is_pinned(name: &str) -> bool {
     matches!(name.as_bytes(), [b'#', b':', b'f' | b'o' | b'p' | b'r' | b'x', ..])
 }
 
-pub(super) fn is_expired(expiry: Expiry, now: u64) -> bool {
+pub(super) fn is_expired(expiry: RecordExpiry, now: u64) -> bool {
     expiry.is_some_and(|expiry| expiry.get() <= now)
 }
 

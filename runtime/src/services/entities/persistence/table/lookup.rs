@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::persistence::table::format::{Expiry, is_expired};
+use crate::services::entities::persistence::table::format::{RecordExpiry, is_expired};
 use crate::services::entities::persistence::table::table_file::TableFile;
 
 pub(crate) enum RecordLookup {
@@ -28,7 +28,7 @@ pub(crate) struct FetchedRecord {
     pub(crate) record: Option<EntityRecord>,
     pub(super) source: UnreadRecord,
     /// The file's part.
-    pub(super) stored: Option<(EntityRecord, Expiry)>,
+    pub(super) stored: Option<(EntityRecord, RecordExpiry)>,
 }
 
 impl RecordLookup {

@@ -12,10 +12,10 @@ use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::side_records::{SideRecord, split_owner};
 use crate::services::entities::persistence::table::counts::RecordCounts;
 use crate::services::entities::persistence::table::format::{
-    BUCKETS, Expiry, TableRow, bucket_of, is_expired, is_pinned, read_number,
+    BUCKETS, RecordExpiry, TableRow, bucket_of, is_expired, is_pinned, read_number,
 };
 use crate::services::entities::persistence::table::lookup::{FetchedRecord, UnreadRecord};
-use crate::services::entities::persistence::table::slot::{InFile, RecordSlot, SlotUsage};
+use crate::services::entities::persistence::table::slot::{InFile, SlotUsage, TableSlot};
 use crate::services::entities::persistence::table::table_file::TableFile;
 use crate::services::entities::persistence::table::view::TableView;
 use crate::storage::SnapshotContent;
@@ -84,7 +84,7 @@ impl RecordTable {
     }
 
     /// Replaces a record.
-    pub(crate) fn put(&mut self, name: &str, record: EntityRecord, expiry: Expiry) {
+    pub(crate) fn put(&mut self, name: &str, record: EntityRecord, expiry: RecordExpiry) {
         self.change(name, |slot| (slot.record, slot.expiry, slot.tail_from) = (Some(record), expiry, 0));
     }
 
@@ -199,7 +199,7 @@ impl RecordTable {
         let (record, presence) = read.stored.clone().unzip();
         let (in_file, expiry) = (InFile::of(presence), presence.flatten());
         match self.slot(name).map(|slot| slot.in_file) {
-            None => self.insert(name, RecordSlot { record, expiry, in_file, ..RecordSlot::default() }),
+            None => self.insert(name, TableSlot { record, expiry, in_file, ..TableSlot::default() }),
             Some(InFile::Unknown) => {
                 self.update(name, |slot| slot.in_file = in_file);
                 self.counts.add(name, None, i32::from(in_file != InFile::Lasting));
@@ -312,7 +312,7 @@ impl RecordTable {
         self.trim_queue();
     }
 
-    fn change(&mut self, name: &str, change: impl FnOnce(&mut RecordSlot)) {
+    fn change(&mut self, name: &str, change: impl FnOnce(&mut TableSlot)) {
         let (number, generation) = (bucket_of(name), self.ended + 1);
         let slot = match Arc::make_mut(&mut self.view.buckets[number]).get_mut(name) {
             Some(slot) => {
@@ -320,7 +320,7 @@ impl RecordTable {
                 slot
             }
             None => {
-                let mut slot = RecordSlot { made: generation, ..RecordSlot::default() };
+                let mut slot = TableSlot { made: generation, ..TableSlot::default() };
                 if self.view.file_with(name).is_some() {
                     slot.tail_from = slot.record.get_or_insert_default().bytes().len() as u32;
                     slot.in_file = InFile::Unknown;
@@ -341,7 +341,7 @@ impl RecordTable {
     }
 
     /// Changes a slot, but not what it says.
-    fn update(&mut self, name: &str, update: impl FnOnce(&mut RecordSlot)) {
+    fn update(&mut self, name: &str, update: impl FnOnce(&mut TableSlot)) {
         if let Some(slot) = Arc::make_mut(&mut self.view.buckets[bucket_of(name)]).get_mut(name) {
             self.usage.add(name, slot, self.merged, -1);
             update(slot);
@@ -349,7 +349,7 @@ impl RecordTable {
         }
     }
 
-    fn insert(&mut self, name: &str, mut slot: RecordSlot) {
+    fn insert(&mut self, name: &str, mut slot: TableSlot) {
         self.usage.add(name, &slot, self.merged, 1);
         enqueue(&mut self.queue, name, &mut slot);
         Arc::make_mut(&mut self.view.buckets[bucket_of(name)]).insert(name.into(), slot);
@@ -371,7 +371,7 @@ impl RecordTable {
     }
 }
 
-fn enqueue(queue: &mut VecDeque<Box<str>>, name: &str, slot: &mut RecordSlot) {
+fn enqueue(queue: &mut VecDeque<Box<str>>, name: &str, slot: &mut TableSlot) {
     if slot.pageable() > 0 && !std::mem::replace(&mut slot.is_queued, true) {
         queue.push_back(name.into());
     }

@@ -1,7 +1,7 @@
 //! The state of one name in memory: a change since the snapshot, or a cached copy.
 
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::persistence::table::format::{Expiry, is_pinned};
+use crate::services::entities::persistence::table::format::{RecordExpiry, is_pinned};
 
 /// About how much memory a slot takes beside its name and its bytes, and a page beside that.
 const SLOT_BYTES: usize = 176;
@@ -10,10 +10,10 @@ const PAGE_BYTES: usize = 200;
 const PAGE_BYTES_MIN: usize = 128;
 
 #[derive(Clone, Default)]
-pub(super) struct RecordSlot {
+pub(super) struct TableSlot {
     /// `None` if there is no such record.
     pub(super) record: Option<EntityRecord>,
-    pub(super) expiry: Expiry,
+    pub(super) expiry: RecordExpiry,
     /// Zero if `record` replaces the file's. Otherwise its bytes from this offset on are events that follow the file's record.
     pub(super) tail_from: u32,
     /// The generations in which the slot was made and last changed. Zero for a copy from the file.
@@ -46,9 +46,9 @@ pub(crate) struct SlotUsage {
     pub(super) pageable: usize,
 }
 
-impl RecordSlot {
+impl TableSlot {
     /// The record's expiry, if there is a record.
-    pub(super) fn presence(&self) -> Option<Expiry> {
+    pub(super) fn presence(&self) -> Option<RecordExpiry> {
         self.record.as_ref().map(|_| self.expiry)
     }
 
@@ -64,7 +64,7 @@ impl RecordSlot {
 }
 
 impl InFile {
-    pub(super) const fn of(presence: Option<Expiry>) -> Self {
+    pub(super) const fn of(presence: Option<RecordExpiry>) -> Self {
         match presence {
             None => Self::Nothing,
             Some(None) => Self::Lasting,
@@ -75,7 +75,7 @@ impl InFile {
 
 impl SlotUsage {
     /// Adds (1) or removes (-1) a slot.
-    pub(super) fn add(&mut self, name: &str, slot: &RecordSlot, merged: u32, by: isize) {
+    pub(super) fn add(&mut self, name: &str, slot: &TableSlot, merged: u32, by: isize) {
         let record = slot.record.as_ref().map_or(0, |it| it.bytes().len() + it.page_count() * PAGE_BYTES);
         let sum = if is_pinned(name) {
             &mut self.pinned

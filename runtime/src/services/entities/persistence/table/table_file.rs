@@ -9,7 +9,7 @@ use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::table::counts::RecordCounts;
 use crate::services::entities::persistence::table::filter::NameFilter;
 use crate::services::entities::persistence::table::format::{
-    Expiry, TableRow, bucket_of, invalid, is_pinned, read_number,
+    RecordExpiry, TableRow, bucket_of, invalid, is_pinned, read_number,
 };
 use crate::storage::{SnapshotContent, SnapshotFile};
 
@@ -87,7 +87,7 @@ impl TableFile {
     }
 
     /// Blocks.
-    pub(super) fn find(&self, name: &str) -> io::Result<Option<(EntityRecord, Expiry)>> {
+    pub(super) fn find(&self, name: &str) -> io::Result<Option<(EntityRecord, RecordExpiry)>> {
         let Some(block) = self.blocks_of(bucket_of(name), name, name).next() else { return Ok(None) };
         let bytes = self.read(block)?;
         let mut rest = &bytes[..];

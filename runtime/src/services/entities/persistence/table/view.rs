@@ -9,16 +9,16 @@ use std::sync::Arc;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::side_records::{SideRecord, split_owner};
 use crate::services::entities::persistence::table::format::{
-    BUCKETS, Expiry, TableRow, bucket_of, is_expired, is_pinned,
+    BUCKETS, RecordExpiry, TableRow, bucket_of, is_expired, is_pinned,
 };
 use crate::services::entities::persistence::table::lookup::{RecordLookup, UnreadRecord, joined};
-use crate::services::entities::persistence::table::slot::RecordSlot;
+use crate::services::entities::persistence::table::slot::TableSlot;
 use crate::services::entities::persistence::table::table_file::TableFile;
 
 #[derive(Clone)]
 pub(crate) struct TableView {
     /// A write to a bucket copies it while a clone exists.
-    pub(super) buckets: Vec<Arc<BTreeMap<Box<str>, RecordSlot>>>,
+    pub(super) buckets: Vec<Arc<BTreeMap<Box<str>, TableSlot>>>,
     pub(super) file: Option<Arc<TableFile>>,
     /// Whether the slots have all records, so that the file is not read.
     pub(super) is_complete: bool,
@@ -31,7 +31,7 @@ pub(crate) struct TableView {
 /// A record that a scan has met.
 pub(crate) struct ScannedRecord<'a> {
     pub(crate) name: &'a str,
-    pub(crate) expiry: Expiry,
+    pub(crate) expiry: RecordExpiry,
     stored: Option<TableRow<'a>>,
     rest: Option<(&'a EntityRecord, u32)>,
 }
@@ -112,7 +112,7 @@ impl TableView {
         self.is_complete
     }
 
-    pub(super) fn slot(&self, name: &str) -> Option<&RecordSlot> {
+    pub(super) fn slot(&self, name: &str) -> Option<&TableSlot> {
         self.buckets[bucket_of(name)].get(name)
     }
 
@@ -131,7 +131,7 @@ impl TableView {
             && self.erased.contains_key(split_owner(name).0)
     }
 
-    fn record_in<'a>(&self, slot: &'a RecordSlot) -> Option<&'a EntityRecord> {
+    fn record_in<'a>(&self, slot: &'a TableSlot) -> Option<&'a EntityRecord> {
         slot.record.as_ref().filter(|_| !is_expired(slot.expiry, self.now))
     }
 
@@ -140,7 +140,7 @@ impl TableView {
         bucket: usize,
         prefix: &'a str,
         last: Option<&'a str>,
-    ) -> impl Iterator<Item = (&'a str, &'a RecordSlot)> {
+    ) -> impl Iterator<Item = (&'a str, &'a TableSlot)> {
         let from = last.filter(|last| *last >= prefix).map_or(Bound::Included(prefix), Bound::Excluded);
         let slots = self.buckets[bucket].range::<str, _>((from, Bound::Unbounded));
         slots.map(|(name, slot)| (&**name, slot)).take_while(move |(name, _)| name.starts_with(prefix))
@@ -154,7 +154,7 @@ impl TableView {
         visit: ScanVisitor<'_>,
     ) -> io::Result<Option<String>> {
         let mut slots = self.slots_of(bucket, prefix, last).peekable();
-        let mut stops_at = |name: &str, slot: Option<&RecordSlot>, stored: Option<TableRow<'_>>| {
+        let mut stops_at = |name: &str, slot: Option<&TableSlot>, stored: Option<TableRow<'_>>| {
             self.scanned(name, slot, stored).map_or(Ok(false), |record| visit(record).map(|it| it.is_break()))
         };
         if let Some(file) = self.file_for(prefix) {
@@ -189,7 +189,7 @@ impl TableView {
     fn scanned<'a>(
         &self,
         name: &'a str,
-        slot: Option<&'a RecordSlot>,
+        slot: Option<&'a TableSlot>,
         stored: Option<TableRow<'a>>,
     ) -> Option<ScannedRecord<'a>> {
         let stored = stored.filter(|row| !is_expired(row.expiry, self.now) && !self.is_erased(name));
