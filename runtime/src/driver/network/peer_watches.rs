@@ -53,6 +53,11 @@ impl Watches {
         if vigil.is_some() { BTreeSet::new() } else { peers }
     }
 
+    /// Whether a machine watches any peer.
+    pub(crate) fn has(&self, machine: MachineId) -> bool {
+        self.machines.iter().any(|(_, machines)| machines.contains(&machine))
+    }
+
     /// A peer has fallen silent: gives the machines that want to know, which have to ask again to hear of it again.
     pub(crate) fn silent(&mut self, peer: NodeId) -> BTreeSet<MachineId> {
         let told = self.machines.remove(&peer).unwrap_or_default();
