@@ -12,12 +12,13 @@ use crate::services::offline::at_rest::Replayed;
 use crate::services::offline::error::OfflineFault;
 use crate::services::offline::restore::put;
 use crate::services::replicated::pack;
+use crate::services::rows::prefix_of;
 use crate::services::state_machine::StateMachine;
 use crate::storage::Store;
 use crate::wire::decode;
 
-/// The rows of `synod-store`.
-const STORES: &str = "synod/names/synod-stores/";
+/// The name under which `synod-store` opens its rows.
+const STORES: &str = "synod-stores";
 
 /// The part of such a row that a restore reads.
 #[derive(Deserialize)]
@@ -64,11 +65,12 @@ pub(super) fn groups(first: &Replayed<Map>) -> Vec<Listed> {
 
 /// The name and N of each store with a ring.
 pub(super) fn ring_stores(first: &Replayed<Map>) -> Vec<(String, usize)> {
+    let prefix = prefix_of(STORES).expect("the name is valid and not reserved");
     let ring = |row: KeyValue| {
         let store: CataloguedStore = decode(&row.value, usize::MAX).ok()?;
-        Some((row.key.strip_prefix(STORES)?.to_owned(), store.definition.n?))
+        Some((row.key.strip_prefix(&prefix)?.to_owned(), store.definition.n?))
     };
-    rows(first, STORES).into_iter().filter_map(ring).collect()
+    rows(first, &prefix).into_iter().filter_map(ring).collect()
 }
 
 /// All rows below `prefix`.

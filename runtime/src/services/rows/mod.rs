@@ -18,4 +18,5 @@ pub use follow::RowChange;
 pub(crate) use follow::follow;
 pub use handle::Rows;
 pub(crate) use long_poll::EncodedRow;
+pub(crate) use prefix::prefix_of;
 pub(crate) use requests::{compare_and_set, list};

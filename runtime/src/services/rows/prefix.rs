@@ -11,7 +11,7 @@ const RESERVED: [&str; 9] =
     ["actors", "cluster", "expiry", "founded", "founders", "groups", "leases", "map", "schedules"];
 
 /// The prefix of a service. A name has no slash, so no prefix contains another.
-pub(super) fn prefix_of(service: &str) -> Result<String, ServiceError> {
+pub(crate) fn prefix_of(service: &str) -> Result<String, ServiceError> {
     if PeerName::new(service).is_none() {
         return Err(ServiceError::Name(service.to_owned()));
     }
