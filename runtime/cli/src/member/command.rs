@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use synod_gateway::{Leads, Members, MembersChanged, Roster};
 use ureq::http::Method;
 
-use super::ranking::{agreed, best_informed, linked};
+use super::ranking::{agreed, best_informed, has_entries, linked};
 use super::target;
 use super::target::MemberRole;
 use crate::client::{Connection, GroupOption, NoAnswer, Path, Refusals, Request, attempt};
@@ -130,11 +130,20 @@ impl MemberCommand {
 
     /// The members as a node knows them that has heard of what was committed at `seen`, if one has.
     fn present(&self, seen: u64, until: Instant) -> Result<Members, Failure> {
-        let list = |nodes| ask(nodes, |_| Request::read(Path::new("/members")), Repeat::Always, seen, until);
+        let list = |nodes: &Connection| {
+            ask(nodes, |_| Request::read(Path::new("/members")), Repeat::Always, seen, until)
+        };
         match list(&self.connection) {
             Err(Unserved { failure, is_outside: true, .. }) => {
                 let others = linked(&self.connection, until)?.ok_or(failure)?;
                 Ok(list(&others)?)
+            }
+            // A node on a new disk knows only the founders.
+            Ok(founders @ Members { index: 0, .. }) if !has_entries(&self.connection, until)? => {
+                match &linked(&self.connection, until)? {
+                    Some(others) if has_entries(others, until)? => Ok(list(others)?),
+                    _ => Ok(founders),
+                }
             }
             listed => Ok(listed?),
         }

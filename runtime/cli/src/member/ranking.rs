@@ -26,7 +26,8 @@ struct NodeRank {
 /// When the certificates cannot be read.
 pub(super) fn best_informed(connection: &Connection, seen: u64, until: Instant) -> Result<usize, Failure> {
     let endpoints = &connection.addr.0;
-    let mut best = (0, None);
+    // A node on a new disk knows its leader, and has committed nothing.
+    let (mut best, seen) = ((0, None), seen.max(1));
     if endpoints.len() == 1 {
         return Ok(0);
     }
@@ -40,6 +41,19 @@ pub(super) fn best_informed(connection: &Connection, seen: u64, until: Instant) 
         }
     }
     Ok(best.0)
+}
+
+/// Whether one of the addressed nodes is a member with committed entries.
+///
+/// # Errors
+/// When the certificates cannot be read.
+pub(super) fn has_entries(connection: &Connection, until: Instant) -> Result<bool, Failure> {
+    for endpoint in &connection.addr.0 {
+        if ask(connection, endpoint, until)?.is_some_and(|node| node.is_member && node.commit_index > 0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The other nodes to which one of the addressed nodes has a link. `None` if their HTTP addresses are not known.

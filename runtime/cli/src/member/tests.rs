@@ -176,6 +176,26 @@ fn a_removed_node_is_passed_over_for_one_that_is_a_member() {
 }
 
 #[test]
+fn a_founder_on_a_new_disk_is_replaced_among_the_present_members() {
+    let member = standing("follower", 11, PRESENT, DONE);
+    let link =
+        format!(r#""links":[{{"peer":"b","connected":true,"queued_bytes":0,"http":"{}"}}]"#, member.address);
+    let status = status("follower", 0).replace(r#""links":[]"#, &link);
+    let emptied = FakeNode::start(move |asked: &FakeRequest| {
+        let (code, answer) = match asked.line.split([' ', '?']).take(2).collect::<Vec<_>>()[..] {
+            ["GET", "/status"] => (200, status.as_str()),
+            ["GET", _] => (200, r#"{"index":0,"members":{"voters":["a","b","c"]},"leaving":[],"goal":null}"#),
+            _ if String::from_utf8_lossy(&asked.body).contains(r#""since":11"#) => DONE,
+            _ => OVERTAKEN,
+        };
+        FakeReply::Answer(code, Vec::new(), answer.into())
+    });
+    for addresses in [emptied.address.clone(), format!("{},{}", emptied.address, member.address)] {
+        run(&["--addr", &addresses, "--timeout", "5", "replace", "c"]).unwrap();
+    }
+}
+
+#[test]
 fn who_the_members_are_after_a_change_is_told_by_a_node_that_has_heard_of_it() {
     let behind = standing("follower", 10, MISSED, DONE);
     let member = standing("follower", 11, PRESENT, DONE);
