@@ -86,7 +86,7 @@ fn copy_set(local: &LocalStores, name: &str, entry: &StoreEntry) -> CopySet {
     let may_have_one = set.own.is_some() && !entry.has_failed && entry.row.definition.level != Level::Quorum;
     set.has_last_copy = entry.status.as_ref().map_or(may_have_one, |it| it.has_last_copy || it.lacks_sources);
     set.recovery_advice = Some(format!(
-        "If the disks are lost for good, remove those nodes with `synod nodes remove`, and see `synod store status {name}`."
+        "If the disks are lost for good, remove those nodes with `synod nodes remove` once the first map has a quorum, and see `synod store status {name}`."
     ));
     set
 }
