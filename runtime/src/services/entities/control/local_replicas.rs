@@ -62,7 +62,8 @@ impl LocalReplicas {
     pub(crate) fn damaged(&self) -> Vec<(u32, u64)> {
         let shards = self.shards.lock();
         let running = shards.iter().filter_map(|(shard, local)| Some((*shard, local.as_ref()?)));
-        let damaged = running.filter(|(_, local)| local.journal.inspect(|it| it.records().is_damaged()));
+        let damaged =
+            running.filter(|(_, local)| local.journal.inspect(|it| it.records().needs_other_replica()));
         damaged.map(|(shard, local)| (shard, local.since)).collect()
     }
 

@@ -119,9 +119,10 @@ impl TableUpkeep {
         for (.., journal) in shards {
             let (usage, file_bytes) = journal.inspect(|it| (it.table().usage(), it.table().file_bytes()));
             pinned += journal.inspect(|it| it.outbox().reminder_bytes());
-            // A replica that has stopped cannot merge, and must not hold the writers of other shards.
-            let has_stopped = journal.replica().shared.standing().get().has_stopped;
-            *(if has_stopped { &mut pinned } else { &mut changes }) += usage.changes;
+            // A replica that cannot merge must not hold the writers of other shards.
+            let is_stuck = journal.replica().shared.standing().get().has_stopped
+                || journal.inspect(|it| it.records().needs_other_replica());
+            *(if is_stuck { &mut pinned } else { &mut changes }) += usage.changes;
             (cached, pinned, on_disk) = (cached + usage.cached, pinned + usage.pinned, on_disk + file_bytes);
         }
         let (total, needed) = (self.budget.total(), changes + pinned + self.budget.awake());

@@ -108,6 +108,11 @@ impl TableView {
         self.file.as_ref().is_some_and(|file| file.damage().is_some())
     }
 
+    /// Whether some records are only in a damaged file, so that no merge can succeed.
+    pub(crate) fn needs_other_replica(&self) -> bool {
+        !self.is_complete && self.is_damaged()
+    }
+
     pub(crate) const fn is_complete(&self) -> bool {
         self.is_complete
     }
