@@ -72,6 +72,16 @@ impl<P: Protocol> Driver<P> {
             self.meters.dropped("no_such_machine");
         }
     }
+
+    /// Drops the questions to a failed machine, and frees the empty queue of one that has answered in its sleep.
+    pub(crate) fn release_questions(&mut self, machine: MachineId, has_failed: bool) {
+        if (has_failed || self.watches.has(machine))
+            && let Some(hosted) = self.machines.get_mut(&machine)
+            && (has_failed || hosted.core.questions.is_empty())
+        {
+            hosted.core.questions.clear();
+        }
+    }
 }
 
 /// Nothing is pinned where it stands here.

@@ -205,14 +205,7 @@ impl<P: Protocol> Driver<P> {
         let token = hosted.core.questions.ask(answer);
         let failed = hosted.core.has_failed();
         self.step(now, machine, Input::Command { token, command });
-        // A machine that answers in its sleep would otherwise keep the memory of the question.
-        let sleeps = self.watches.has(machine);
-        if (failed || sleeps)
-            && let Some(hosted) = self.machines.get_mut(&machine)
-            && (failed || hosted.core.questions.is_empty())
-        {
-            hosted.core.questions.clear();
-        }
+        self.release_questions(machine, failed);
     }
 
     fn written(&mut self, now: Timestamp, result: Result<(), WriteFault>) {
