@@ -231,6 +231,10 @@ impl Raft {
         let Some(progress) = lead.progress.get_mut(&peer) else { return };
         progress.loading = false;
         if progress.next != from || !progress.open(sender.config) {
+            // Flushes passed the peer over during the read, and an idle group has no further one.
+            if progress.open(sender.config) && progress.next <= sender.end_for(progress) {
+                self.flush_soon(now);
+            }
             return;
         }
         let end = sender.end_for(progress);

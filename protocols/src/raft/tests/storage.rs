@@ -383,3 +383,18 @@ fn a_machine_never_panics_on_what_a_peer_sends() {
         node.core.machine.handle(now, Input::Command { token, command: Command::Read }, &mut node.out);
     }
 }
+
+#[test]
+fn a_peer_is_fed_after_a_read_that_its_acknowledgement_has_overtaken() {
+    let cells = vec![Record::Ballot { term: Term(2), vote: Some(n(3)) }];
+    let log = (1..=9).map(|i| Record::Entry(entry(i, 1))).collect();
+    let mut bare = Bare::new(Recovered { cells, log, ..Recovered::default() });
+    bare.raft.become_leader(Timestamp(5), &mut bare.out);
+    let peer = bare.raft.sender(Timestamp(5)).unwrap().0.progress.get_mut(&n(1)).unwrap();
+    peer.acknowledge(LogIndex(9));
+    peer.loading = true;
+    let feeds = |effect: &Effect<Raft>| matches!(effect, Effect::Send { to, .. } if *to == n(1));
+    assert!(!bare.input(Input::Timeout).iter().any(feeds));
+    bare.raft.feed_loaded(Timestamp(5), n(1), LogIndex(1), vec![entry(1, 1)], &mut bare.out);
+    assert!(bare.input(Input::Timeout).iter().any(feeds));
+}
