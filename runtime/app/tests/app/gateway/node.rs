@@ -347,6 +347,7 @@ async fn what_the_alerts_and_the_dashboard_read_is_served() {
         "synod_service_stopped{service=\"kv\"} 0",
         "synod_service_member_lag_entries{service=\"kv\",member=\"only\"} 0",
         "synod_peer_linked{peer=\"absent\"} 0",
+        "synod_cluster_problems{",
     ];
     // The node writes rows of its own, and lags while one of them is on its way to the disk.
     let mut text = String::new();
