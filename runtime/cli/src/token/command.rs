@@ -127,9 +127,8 @@ impl Create {
         let hash = Some(token_hash(token));
         let Self { name, read, write, administer, service, group, .. } = self;
         match group {
-            None => {
-                Client { name, token_sha256: hash, read, write, administer, service, ..Client::default() }
-            }
+            None => Client { name, token_sha256: hash, read, write, administer, ..Client::default() }
+                .with_service(service),
             Some(group) => {
                 let groups = BTreeMap::from([(group, Rights { read, write, administer })]);
                 Client { name, token_sha256: hash, groups, ..Client::default() }

@@ -102,7 +102,7 @@ impl RouteRequest {
     #[must_use]
     pub fn client_service(&self) -> Option<&str> {
         match &self.caller {
-            Caller::Known(client) => client.service.as_deref(),
+            Caller::Known(client) => client.service(),
             Caller::Anybody => None,
         }
     }
