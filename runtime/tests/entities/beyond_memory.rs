@@ -297,3 +297,23 @@ fn keys_on_the_disk_hold_until_they_expire_or_their_entity_is_erased() {
         assert_eq!(send("kept").await, 100);
     });
 }
+
+#[test]
+fn events_that_arrive_during_a_merge_are_kept_once() {
+    for seed in crate::seeds::seeds_or(0..1) {
+        run_on(&["a"], LogOptions::sim(), seed, async |world| {
+            world.restart(Some(kinds(0))).await;
+            let write = async |id: u64| {
+                let (mut rng, mut model) = (Prng::fork(seed, id), Model::default());
+                for round in 0..60 {
+                    model.edit(&world, vec![(id.to_string(), vec![round.to_string()])]).await;
+                    sleep(rng.duration(Duration::ZERO, Duration::from_millis(100))).await;
+                }
+                model.0
+            };
+            let mut model = Model(join_all((0..60).map(write)).await.into_iter().flatten().collect());
+            world.restart(None).await;
+            model.check(&world).await;
+        });
+    }
+}

@@ -13,8 +13,10 @@ use tokio::time::{Instant, sleep};
 use crate::entities::ledger::Note;
 use crate::entities::sweep::trouble;
 use crate::entities::tape::{Play, Step, Tape, Tapes, kinds};
-use crate::entities::world::{SHARDS, TIMEOUT, World, id_in, run_with};
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run_with};
 use crate::seeds::seeds_or;
+use crate::setup::{Disturbance, disturb};
+use crate::sim_nodes::named;
 
 /// What the clients of one run share. Each kind of client has a tape in each shard.
 #[derive(Clone)]
@@ -189,4 +191,25 @@ fn a_send_that_fails_for_long_takes_effect_once_when_it_can() {
         let tape = run.play("receiver", 1).await;
         assert_eq!((tape.notes.len(), tape.strays.len()), (6_000, 1));
     });
+}
+
+#[test]
+fn a_host_that_was_paused_and_replaced_swallows_no_tell() {
+    for seed in seeds_or(0..2) {
+        run_with(kinds(), 8 << 20, seed, |world| async move {
+            world.start("app").await;
+            let run = Run { world, is_over: Rc::default(), breaches: Rc::default() };
+            let tell =
+                |shard| actix::spawn(tell_after_ask(run.clone(), shard, Prng::fork(seed, u64::from(shard))));
+            let (clients, mut rng) = (Vec::from_iter((0..SHARDS).map(tell)), Prng::new(seed));
+            for name in NAMES.into_iter().cycle().take(18) {
+                sleep(Duration::from_secs(3)).await;
+                let lasts = rng.duration(Duration::from_millis(400), Duration::from_millis(1_800));
+                disturb(&run.world.simulation, &mut rng, named(name), Disturbance::Pause, lasts).await;
+            }
+            run.is_over.set(true);
+            assert!(join_all(clients).await.into_iter().all(|told| told.unwrap() > 0));
+            assert_eq!(run.breaches.take(), [""; 0], "SYNOD_SEEDS={seed}..{} replays this", seed + 1);
+        });
+    }
 }
