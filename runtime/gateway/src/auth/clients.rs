@@ -168,7 +168,8 @@ impl Clients {
                         .bytes()
                         .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
             };
-            if let Some(group) = groups.keys().find(|group| group.is_empty() || !is_name(group)) {
+            let mut groups = groups.keys().filter(|key| !key.starts_with(SERVICE_PREFIX));
+            if let Some(group) = groups.find(|group| group.is_empty() || !is_name(group)) {
                 return Err(format!("client {name:?}: {group:?} is no name of a group"));
             }
         }
