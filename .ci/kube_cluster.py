@@ -41,6 +41,11 @@ class ControlPlane:
         box.start("scheduler", ["kube-scheduler", *options])
         controllers = "--controllers statefulset,job,disruption,persistentvolume-binder --pvclaimbinder-sync-period 2s"
         box.start("controllers", ["kube-controller-manager", *options, *controllers.split()])
+        # The scheduler passes over a machine whose volumes are still pending, and so over its zone.
+        box.until("available volumes", lambda: self.volume_phases() == {"Available"})
+
+    def volume_phases(self) -> set[str]:
+        return {it["status"]["phase"] for it in self.objects("/api/v1/persistentvolumes").values()}
 
     def send(self, line: str, body: Any = None) -> tuple[int, bytes]:
         kind = "merge-patch+json" if line.startswith("PATCH") else "json"
