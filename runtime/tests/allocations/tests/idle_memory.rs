@@ -21,7 +21,7 @@ const NAMES: [&str; 3] = ["a", "b", "c"];
 const FIRST: usize = 100;
 const COUNTED: usize = 500;
 /// What one service may hold on one node, in bytes asked of the allocator.
-const LIMIT: usize = 2_820;
+const LIMIT: usize = 2_800;
 
 async fn start(boot: Boot) -> Result<Node, StartError> {
     let raft = RaftConfig { hibernate_after: Some(Duration::from_secs(1)), ..RaftConfig::default() };
@@ -42,7 +42,7 @@ async fn asleep(nodes: &[Node], numbers: Range<usize>) -> Vec<Replicated<Counter
 }
 
 #[test]
-fn an_idle_service_holds_about_two_thousand_eight_hundred_bytes_on_each_node() {
+fn an_idle_service_holds_less_than_two_thousand_eight_hundred_bytes_on_each_node() {
     alone(|| {
         SimCluster::run(1, &NAMES, start, async |cluster| {
             let nodes = join_all(NAMES.map(|name| cluster.node(name))).await;

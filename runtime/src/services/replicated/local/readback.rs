@@ -12,7 +12,7 @@ use crate::services::state_machine::StateMachine;
 use crate::wire::{Form, decode, encode, unknown_name};
 
 /// A snapshot of `machine` that fails unless it may replace the log. `unknown` is what [`restore`] found.
-pub(crate) fn snapshot<S: StateMachine>(machine: &S, service: &str, unknown: Option<Arc<str>>) -> Frozen {
+pub(crate) fn snapshot<S: StateMachine>(machine: &S, service: &str, unknown: Option<Arc<String>>) -> Frozen {
     if !S::VERIFIES_SNAPSHOTS {
         return machine.snapshot();
     }
@@ -37,7 +37,7 @@ pub(crate) fn snapshot<S: StateMachine>(machine: &S, service: &str, unknown: Opt
 }
 
 /// The state in a snapshot, and a part of it that this version would lose, in words.
-pub(crate) fn restore<S: StateMachine>(reader: &mut dyn Read) -> io::Result<(S, Option<Arc<str>>)> {
+pub(crate) fn restore<S: StateMachine>(reader: &mut dyn Read) -> io::Result<(S, Option<Arc<String>>)> {
     if !S::VERIFIES_SNAPSHOTS {
         return Ok((S::restore(reader)?, None));
     }
@@ -45,7 +45,7 @@ pub(crate) fn restore<S: StateMachine>(reader: &mut dyn Read) -> io::Result<(S, 
     reader.read_to_end(&mut stored)?;
     let machine = S::restore(&mut &stored[..])?;
     let unknown = written(&machine).and_then(|rewritten| unknown_part::<S>(&stored, &rewritten));
-    Ok((machine, unknown.map(Arc::from)))
+    Ok((machine, unknown.map(Arc::new)))
 }
 
 /// The format is the program's own. MessagePack and JSON have names; of any other, only a lost end can be seen.
