@@ -15,7 +15,7 @@ use synod::services::entities::{EntityKind, EntityOptions, HostedEntity, Kinds, 
 use synod::services::locks::Ownership;
 use synod::services::singletons::{Schedule, ScheduledRun};
 use synod_discovery::config::ConfigCentre;
-use synod_gateway::Route;
+use synod_gateway::{LoadShedder, Route};
 
 use crate::backup_schedule;
 use crate::built_in::{BUILT_IN, BuiltInFeature};
@@ -283,6 +283,14 @@ impl App {
             Server::Own(_) => self.mistake = Some(TWO_SERVERS),
         }
         self
+    }
+
+    /// Runs every request at once. By default, an overloaded node refuses some requests to routes, entities and workflows with 503.
+    pub fn without_load_shedding(self) -> Self {
+        self.step("turn load shedding off".to_owned(), async |node| {
+            LoadShedder::of(&node).disable();
+            Ok(())
+        })
     }
 
     /// Serves `listen.app` with a server of your own, such as axum, instead of routes. The listener is non-blocking.

@@ -6,15 +6,16 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use actix_web::body::BoxBody;
 use actix_web::dev::{ServerHandle, Service, ServiceFactory, ServiceRequest, ServiceResponse};
 use actix_web::error::JsonPayloadError;
-use actix_web::middleware::from_fn;
+use actix_web::middleware::{Next, from_fn};
 use actix_web::web::{Data, FormConfig, JsonConfig, PathConfig, QueryConfig, ServiceConfig};
 use actix_web::{Error, HttpServer, ResponseError};
 use socket2::{Domain, Socket, Type};
 use synod::node::Node;
 use synod::telemetry::TraceSpan;
-use synod_gateway::{end_request_span, request_span};
+use synod_gateway::{LoadShedder, end_request_span, request_span};
 use tokio::task::JoinHandle;
 
 use crate::cli::failure::Failure;
@@ -78,7 +79,8 @@ impl Server {
             }
         };
         let (metrics, node) = (RequestMetrics::register(node), Data::new(node.clone()));
-        let app = move || application(&routes, node.clone(), &*settings, metrics.clone());
+        let shedder = LoadShedder::of(&node);
+        let app = move || application(&routes, node.clone(), &*settings, metrics.clone(), shedder.clone());
         let workers = std::thread::available_parallelism().map_or(1, usize::from);
         let server = HttpServer::new(app)
             .workers(workers)
@@ -123,6 +125,7 @@ pub(crate) fn application(
     node: Data<Node>,
     settings: &dyn Settings,
     metrics: RequestMetrics,
+    shedder: Arc<LoadShedder>,
 ) -> actix_web::App<
     impl ServiceFactory<ServiceRequest, Config = (), Response = ServiceResponse, Error = Error, InitError = ()>
     + use<>,
@@ -136,7 +139,8 @@ pub(crate) fn application(
         .configure(methods::configure)
         .configure(|app| settings.add_to_routes(app));
     let (app, metrics) = (routes.iter().fold(app, |app, routes| app.configure(&**routes)), Rc::new(metrics));
-    let app = app.wrap(from_fn(methods::dispatch));
+    let admission = Rc::new((shedder, node.clone()));
+    let app = app.wrap(from_fn(move |request, next| admit(admission.clone(), request, next)));
     let app = app.wrap_fn(move |request, next| metrics.clone().count(next.call(request)));
     app.wrap_fn(move |request, routes| {
         let span = request_span(&node, &request);
@@ -148,6 +152,19 @@ pub(crate) fn application(
             Ok(answer)
         }
     })
+}
+
+/// A refused request reaches neither a handler nor the program's middleware.
+async fn admit(
+    admission: Rc<(Arc<LoadShedder>, Data<Node>)>,
+    request: ServiceRequest,
+    next: Next<BoxBody>,
+) -> Result<ServiceResponse, Error> {
+    let (shedder, node) = &*admission;
+    let Some(_ticket) = shedder.admit(node, &|| request.match_pattern().unwrap_or_default()).await else {
+        return Ok(request.into_response(HttpError::overload_response()));
+    };
+    methods::dispatch(request, next).await
 }
 
 fn json_refusal(error: &JsonPayloadError) -> Error {

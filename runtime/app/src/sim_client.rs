@@ -13,6 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use synod::error::{AskError, Cause};
 use synod::node::{Node, Service};
+use synod_gateway::LoadShedder;
 use synod_macros::boxed;
 use tokio::sync::{mpsc, oneshot};
 
@@ -158,8 +159,8 @@ pub(crate) fn serve(node: &Node, routes: Vec<Routes>, settings: Arc<dyn Settings
     actix_rt::spawn(async move {
         // A test that calls no route does not pay for building them.
         let mut next = requests.recv().await;
-        let metrics = RequestMetrics::register(&node);
-        let service = init_service(application(&routes, node, &*settings, metrics)).await;
+        let (metrics, shedder) = (RequestMetrics::register(&node), LoadShedder::of(&node));
+        let service = init_service(application(&routes, node, &*settings, metrics, shedder)).await;
         while let Some(SimRequest { method, uri, headers, body, reply }) = next {
             let request = TestRequest::with_uri(&uri.to_string()).method(method.clone());
             let request = headers.into_iter().fold(request, TestRequest::insert_header);

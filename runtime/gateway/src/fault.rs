@@ -72,6 +72,9 @@ pub(crate) enum Fault {
     /// This node lacks what the request needs, and waiting does not help; nothing changed.
     #[error("{0}")]
     Elsewhere(&'static str),
+    /// The request was not admitted.
+    #[error("the cluster is overloaded: try again later")]
+    Overloaded,
     /// Another watch would take a connection that is kept for other requests.
     #[error("this node has {limit} watches, and lets no more begin (http.connections_max): ask another one")]
     ManyWatches {
@@ -168,6 +171,7 @@ impl Fault {
             | Self::Late(_)
             | Self::NotReady(_)
             | Self::Elsewhere(_)
+            | Self::Overloaded
             | Self::ManyWatches { .. }
             | Self::Replaced { .. }
             | Self::Departure(_)
@@ -216,6 +220,7 @@ impl ResponseError for Fault {
             | Self::Unfinished(_)
             | Self::NotReady(_)
             | Self::Elsewhere(_)
+            | Self::Overloaded
             | Self::ManyWatches { .. } => StatusCode::SERVICE_UNAVAILABLE,
             Self::Members(unchanged) => match unchanged.error.cause {
                 ReplicaCause::Members(_) | ReplicaCause::Successor(_) => StatusCode::BAD_REQUEST,
@@ -249,7 +254,7 @@ impl ResponseError for Fault {
             Self::Method { allowed, .. } => {
                 response.insert_header((ALLOW, allowed.as_str()));
             }
-            Self::Map(KvError { cause: KvCause::Busy, .. }) => {
+            Self::Map(KvError { cause: KvCause::Busy, .. }) | Self::Overloaded => {
                 response.insert_header((RETRY_AFTER, "1"));
             }
             Self::Map(KvError { cause: KvCause::Compacted { oldest: index }, .. }) => oldest = Some(index.0),

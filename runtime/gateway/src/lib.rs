@@ -21,6 +21,7 @@ mod auth;
 mod backend;
 mod config;
 mod fault;
+mod overload;
 mod redis;
 mod request;
 mod routes;
@@ -49,6 +50,8 @@ pub use backend::status::redact_statuses;
 #[doc(hidden)]
 pub use backend::status::{Link, Role, Status, StatusReport, Uncounted};
 pub use config::{Config, ConfigError};
+#[doc(hidden)]
+pub use overload::{AdmissionTicket, LoadShedder};
 pub use redis::{RedisError, RedisListener, RedisOptions};
 #[doc(hidden)]
 pub use routes::backup_frames::BackupFrameReader;

@@ -7,6 +7,8 @@ mod gateway;
 mod greeter;
 #[cfg(feature = "sim")]
 mod jobs;
+#[cfg(feature = "sim")]
+mod overload;
 mod process;
 mod registration;
 #[cfg(feature = "sim")]

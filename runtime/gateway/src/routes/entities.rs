@@ -33,6 +33,7 @@ pub(crate) async fn post(
     let key = key_of_client(&request)?;
     let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
     let body = message_of(&request, payload, &state, deadline).await?;
+    let _ticket = state.admit("message", deadline).await?;
     let answer = match key {
         Some(key) => entities
             .call_once((&kind, &id), &key, &message, body, deadline.left())

@@ -33,6 +33,7 @@ pub(crate) async fn start(
     let (workflow, name) = (named(&request, &state, deadline).await?, required(&query, "workflow")?);
     let (wait, _place) = admit_wait(&query, &state)?;
     let input = message_of(&request, payload, &state, deadline).await?;
+    let _ticket = state.admit("start", deadline).await?;
     workflow.clone().deadline(deadline.left()).start(&name, input).await.map_err(HttpError::from)?;
     if wait.is_zero() {
         return Ok(accepted());
@@ -53,6 +54,7 @@ pub(crate) async fn status(request: HttpRequest, state: Data<GatewayState>) -> R
     let deadline = query.deadline(&request, &state.config)?;
     let workflow = named(&request, &state, deadline).await?;
     let (wait, _place) = admit_wait(&query, &state)?;
+    let _ticket = state.admit("status", deadline).await?;
     Ok(HttpResponse::Ok().json(shown(poll(workflow, wait, deadline, &state).await?)?))
 }
 
@@ -66,6 +68,7 @@ pub(crate) async fn signal(
     let deadline = query.deadline(&request, &state.config)?;
     let (workflow, name) = (named(&request, &state, deadline).await?, required(&query, "signal")?);
     let value = message_of(&request, payload, &state, deadline).await?;
+    let _ticket = state.admit("signal", deadline).await?;
     workflow.deadline(deadline.left()).signal(&name, value).await.map_err(HttpError::from)?;
     Ok(accepted())
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use actix_web::http::StatusCode;
+use actix_web::http::header::{HeaderValue, RETRY_AFTER};
 use actix_web::{HttpResponse, ResponseError};
 use serde_json::json;
 use synod::error::{AskError, Cause, Outcome, outcome_text};
@@ -52,6 +53,15 @@ impl HttpError {
     /// Status 503: the request may have had an effect, or may still have one.
     pub fn unknown(message: impl fmt::Display) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, message).with_outcome(Outcome::Unknown)
+    }
+
+    /// The answer to a request that was not admitted.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn overload_response() -> HttpResponse {
+        let mut response = HttpResponse::from_error(Self::from(Fault::Overloaded));
+        response.headers_mut().insert(RETRY_AFTER, HeaderValue::from_static("1"));
+        response
     }
 
     /// Whether the request may have had an effect.

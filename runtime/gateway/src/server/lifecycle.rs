@@ -27,6 +27,7 @@ use crate::auth::authenticator;
 use crate::auth::authenticator::{Authenticator, TokensError};
 use crate::backend::service::Service;
 use crate::config::Config;
+use crate::overload::LoadShedder;
 use crate::routes::table::built_in;
 use crate::routing::{Route, Router};
 use crate::server::connections::Connections;
@@ -132,6 +133,7 @@ impl Gateway {
         let watches = Arc::new(Semaphore::new(config.watches_max().min(Semaphore::MAX_PERMITS)));
         let state = Data::new(GatewayState {
             metrics: HttpMetrics::new(service.metrics()),
+            shedder: service.node().as_ref().map(LoadShedder::of),
             first: service,
             config,
             authenticator,

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use actix_web::HttpRequest;
 use synod::services::members::{ClusterMember, MemberState};
 use tokio::sync::Semaphore;
+use tokio::time::timeout;
 
 use crate::auth::authenticator::{Authenticator, Caller};
 use crate::auth::clients::token_hash;
 use crate::backend::service::Service;
 use crate::config::Config;
 use crate::fault::Fault;
+use crate::overload::{AdmissionTicket, LoadShedder};
 use crate::request::deadline::Deadline;
 use crate::request::group_path;
 use crate::request::query;
@@ -30,6 +32,8 @@ pub(crate) struct GatewayState {
     pub(crate) stopping: ShutdownSignal,
     /// A place for each watch that there may be.
     pub(crate) watches: Arc<Semaphore>,
+    /// `None` without a node.
+    pub(crate) shedder: Option<Arc<LoadShedder>>,
     pub(crate) paths: SpecialPaths,
 }
 
@@ -51,6 +55,17 @@ impl GatewayState {
         let Some(name) = group_path::group(request) else { return Ok(self.first.clone()) };
         let found = deadline.wait(self.first.group(name.clone(), deadline.left())).await?;
         found?.ok_or(Fault::NoGroup(name))
+    }
+
+    /// Waits until a request to an entity or a workflow may run. That leaves it at least half of its time.
+    pub(crate) async fn admit(
+        &self,
+        route: &'static str,
+        deadline: Deadline,
+    ) -> Result<Option<AdmissionTicket>, Fault> {
+        let (Some(shedder), Some(node)) = (&self.shedder, self.first.node()) else { return Ok(None) };
+        let admitted = timeout(deadline.left() / 2, shedder.admit(&node, &|| route.to_owned())).await;
+        admitted.inspect_err(|_| shedder.count_refusal()).ok().flatten().map(Some).ok_or(Fault::Overloaded)
     }
 
     /// What a write and its retries have in common, and no request of another client has.

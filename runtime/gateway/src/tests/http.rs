@@ -70,6 +70,7 @@ impl Node {
         let stop = ShutdownSender::new();
         let router = Router::new(built_in(), Vec::new()).unwrap();
         let state = Data::new(GatewayState {
+            shedder: None,
             metrics: HttpMetrics::new(memory.metrics()),
             first: memory.clone(),
             config: Config { body_limit: 100, ..config },

@@ -6,13 +6,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use serde_json::{Value, json};
 use synod::prelude::*;
 use synod::services::entities::WorkflowQuery;
-use synod_gateway::{Config, token_hash};
+use synod_gateway::{Config, LoadShedder, token_hash};
 use synod_testkit::eventually;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -321,4 +321,40 @@ async fn waiting_requests_leave_connections_to_others_and_end_with_the_gateway()
     check(&served, &script).await;
     let ((), answers) = tokio::join!(served.stop(), waiting.collect::<Vec<_>>());
     assert!(answers.len() == 6 && answers.iter().all(|answer| answer.contains("shuts down")), "{answers:?}");
+}
+
+#[actix_web::test]
+async fn without_a_free_slot_only_requests_to_entities_and_workflows_are_refused() {
+    let directory = tempfile::tempdir().unwrap();
+    let served = start(directory.path(), 1).await;
+    let (shedder, mut tickets) = (LoadShedder::of(&served.node), Vec::new());
+    for route in ["message", "start", "status", "signal"] {
+        while let Some(ticket) = shedder.admit(&served.node, &|| route.to_owned()).now_or_never() {
+            tickets.push(ticket);
+        }
+    }
+    // The shedder's timer is on this thread, so no slot expires while the thread blocks.
+    for (line, is_refused) in [
+        ("POST /entities/order/1/order.Receipt?timeout_ms=200", true),
+        ("PUT /workflows/order/1/s?workflow=order.Sign&timeout_ms=200", true),
+        ("POST /workflows/order/1/s?signal=approve&timeout_ms=200", true),
+        ("GET /workflows/order/1/s?timeout_ms=200", true),
+        ("GET /healthz", false),
+    ] {
+        let mut stream = std::net::TcpStream::connect(served.address()).unwrap();
+        let request = format!(
+            "{line} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nAuthorization: Bearer shop\r\n\r\n"
+        );
+        std::io::Write::write_all(&mut stream, request.as_bytes()).unwrap();
+        let answer = std::io::read_to_string(stream).unwrap();
+        for words in [" 503 ", "retry-after: 1", "overloaded", "not_executed"] {
+            assert_eq!(answer.contains(words), is_refused, "{line}: {answer}");
+        }
+    }
+    let script = [
+        ("shop GET /workflows/order/1/s", 404, ""),
+        ("root GET /metrics", 200, "synod_overload_refusals_total 4\n"),
+    ];
+    check(&served, &script).await;
+    served.stop().await;
 }
