@@ -63,6 +63,7 @@ fn payment(app: App) -> App {
 
 fn orders(app: App) -> App {
     app.entity::<Order>()
+        .kinds(|kinds| kinds.with_workflow_options("order", settings::checkout_options()))
         .on_start(settings::connect_provider)
         .config_with("offer", Offer::default(), Offer::check)
         .projection("orders", async |node| Ok(OrderList::of(&node)?))

@@ -1,0 +1,167 @@
+"""The shop and PostgreSQL for .ci/shop_measure.py. Each has three servers on loopback, of which two sync a write."""
+
+import collections
+import json
+import os
+import re
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from http.client import HTTPConnection
+from pathlib import Path
+
+from proxy_measure import processor_seconds
+from proxy_servers import HOST, Server, free_ports
+from sandbox import Sandbox, request, sandbox
+from shop_clients import Clients
+
+# The credit of each user, and the stock of each item. An order has two items, which cost 1 each.
+PLENTY = 1_000_000_000
+
+TABLES = """
+create table items (id int primary key, pieces bigint check (pieces >= 0));
+create table users (id int primary key, credit bigint check (credit >= 0));
+create table orders (id int primary key, buyer int, one int, other int, paid bool);
+insert into items select generate_series(1, :items), :plenty;
+insert into users select generate_series(1, :users), :plenty;
+insert into orders select id, 1 + floor(random() * :users), 1 + floor(random() * :items), 1 + floor(random() * :items), false
+  from generate_series(1, :orders) id;
+create index on orders (buyer);
+create sequence unpaid;
+create function checkout() returns void language plpgsql as $$
+declare
+  chosen int := nextval('unpaid');
+  bought orders;
+begin
+  update orders set paid = true where id = chosen and not paid returning * into strict bought;
+  update users set credit = credit - 2 where id = bought.buyer;
+  -- Locks in a fixed order cannot deadlock.
+  update items set pieces = pieces - 1 where id = least(bought.one, bought.other);
+  update items set pieces = pieces - 1 where id = greatest(bought.one, bought.other);
+end $$;
+analyze;
+checkpoint;
+"""
+
+
+class Shop:
+    """A cluster for development, which restarts a killed node."""
+
+    def __init__(self, box: Sandbox, port: int, items: int, users: int) -> None:
+        self.box, self.ports, self.items, self.users = box, [port, port + 1, port + 2], items, users
+        self.unpaid: collections.deque[int] = collections.deque()
+
+    def post(self, path: str) -> None:
+        def is_done() -> bool:
+            with closing(HTTPConnection(HOST, self.ports[0], timeout=600)) as connection:
+                connection.request("POST", path)
+                return connection.getresponse().status == 200
+
+        self.box.until(path, is_done)
+
+    def create_orders(self, count: int) -> None:
+        """Replaces the earlier ones."""
+        self.post(f"/orders/batch_init/{count}/{self.items}/{self.users}/1")
+        self.unpaid = collections.deque(range(count))
+
+    def settle(self) -> None:
+        """Waits until the projection and the snapshots leave the processor alone."""
+        def is_quiet() -> bool:
+            before = self.processor_seconds()
+            time.sleep(1)
+            return self.processor_seconds() - before < 0.3
+
+        self.box.until("idle nodes", is_quiet)
+
+    def clients(self, connections: int, nodes: int = 1) -> closing[Clients]:
+        return closing(Clients(self.ports[:nodes], self.unpaid, connections))
+
+    def nodes(self) -> dict[int, str]:
+        """The operator's address of each node, by the id of its latest process."""
+        lines = (self.box.folder / "shop.log").read_text().splitlines()
+        starts = [json.loads(line) for line in lines if '"started"' in line]
+        return dict({it["node"]: (it["pid"], it["http"]) for it in starts}.values())
+
+    def await_nodes(self) -> None:
+        self.box.until("three nodes", lambda: [request(it, "GET /readyz")[0] for it in self.nodes().values()] == [200] * 3)
+
+    def processor_seconds(self) -> float:
+        return sum(processor_seconds(Server(self.ports[0], self.box.processes["shop"])))
+
+    def memory_bytes(self) -> float:
+        """The mean of the nodes, without the page cache."""
+        return sum(process_figure(pid, "status", "RssAnon") for pid in self.nodes()) * 1024 / 3
+
+    def disk_bytes(self) -> float:
+        total = 0
+        for folder, _, names in os.walk(self.box.folder / "cluster"):
+            for name in names:
+                with suppress(FileNotFoundError):
+                    total += Path(folder, name).stat().st_blocks * 512
+        return total / 3
+
+    def terms(self) -> float:
+        """Grows with each election in any Raft group."""
+        return sum(metric(address, "synod_service_term") for address in self.nodes().values()) / 3
+
+    def taken(self, path: str, count: int, field: str) -> int:
+        def left(number: int) -> int:
+            status, body, _ = request(f"{HOST}:{self.ports[0]}", f"GET {path}/{number}")
+            return int(json.loads(body)[field]) if status == 200 else 0
+
+        return sum(PLENTY - self.box.until(path, lambda: left(number)) for number in range(count))
+
+
+@contextmanager
+def running_shop(program: str, port: int, items: int, users: int, **env: str) -> Iterator[Shop]:
+    with sandbox() as box:
+        box.start("shop", [program, "--json", "--port", str(port), "--dir", "cluster"], **env)
+        try:
+            shop = Shop(box, port, items, users)
+            shop.await_nodes()
+            shop.post(f"/stock/batch_init/{items}/{PLENTY}/1")
+            shop.post(f"/payment/batch_init/{users}/{PLENTY}")
+            yield shop
+        finally:
+            box.processes["shop"].terminate()
+            box.processes["shop"].wait(60)
+
+
+def process_figure(pid: int, file: str, name: str) -> int:
+    return int(re.findall(rf"^{name}:\s+(\d+)", Path(f"/proc/{pid}/{file}").read_text(), re.MULTILINE)[0])
+
+
+def metric(address: str, name: str) -> float:
+    """The sum of its series."""
+    status, body, _ = request(address, "GET /metrics")
+    assert status == 200, (address, status)
+    return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", body.decode(), re.MULTILINE)))
+
+
+def postgres_rates(programs: Path, clients: list[int], seconds: int, **sizes: int) -> list[float]:
+    """Checkouts a second by a stored function, without any HTTP server."""
+    with sandbox() as box, ExitStack() as servers:
+        ports = free_ports(3)
+        box.folder.chmod(0o777)
+
+        def run(program: str, *arguments: str, stdin: str = "") -> str:
+            done = subprocess.run(
+                [programs / program, *arguments], input=stdin, capture_output=True, text=True, cwd=box.folder,
+                env={"PGHOST": HOST, "PGPORT": str(ports[0]), "PGUSER": "postgres"}, user=None if os.geteuid() else "nobody",
+            )
+            assert done.returncode == 0, done
+            return done.stdout
+
+        for port in ports:
+            if port == ports[0]:
+                run("initdb", f"--pgdata={port}", "--username=postgres")
+            else:
+                run("pg_basebackup", f"--pgdata={port}", "--write-recovery-conf", "--checkpoint=fast")
+            settings = f"-h {HOST} -p {port} -k '' -B 512MB -N {max(clients) + 20} -c synchronous_standby_names='ANY 1 (*)'"
+            run("pg_ctl", "start", f"--pgdata={port}", f"--log={port}.log", "-o", settings)
+            servers.callback(run, "pg_ctl", "stop", f"--pgdata={port}", "--mode=immediate")
+        run("psql", *(f"--set={name}={value}" for name, value in dict(sizes, plenty=PLENTY, ON_ERROR_STOP=1).items()), stdin=TABLES)
+        texts = [run("pgbench", "-n", "-Mprepared", f"-c{it}", f"-T{seconds}", "-f-", stdin="select checkout();") for it in clients]
+        assert all("tps = " in it for it in texts), "pgbench needed all its time to connect: raise --seconds"
+        return [float(re.findall(r"tps = (\S+)", text)[0]) for text in texts]
