@@ -242,6 +242,15 @@ impl<P: Protocol> DriverHandle<P> {
         Ok(())
     }
 
+    /// Tells one machine that the disk is full. The next news of the real disk ends that.
+    pub(crate) fn deny_space(&self, machine: MachineId) {
+        self.inner.inputs.of(machine).push(DriverInput::LimitSpace((machine, false)));
+    }
+
+    pub(crate) fn allow_space(&self, machine: MachineId) {
+        self.inner.inputs.of(machine).push(DriverInput::LimitSpace((machine, true)));
+    }
+
     /// Hosts a machine no longer, and lets it be created again. Its records stay, but the store does not hand them over a second time.
     pub(crate) async fn release(&self, name: &str) {
         let machine = MachineId::of(P::NAME, name);

@@ -104,6 +104,10 @@ impl<P: Protocol> Driver<P> {
         }
     }
 
+    pub(crate) fn limit_space(&mut self, now: Timestamp, (machine, is_allowed): (MachineId, bool)) {
+        self.step(now, machine, Input::Space { available: is_allowed && self.room.is_available() });
+    }
+
     /// Tells a new machine of a full disk and of the links that are up.
     fn tell_surroundings(&mut self, now: Timestamp, machine: MachineId) {
         if !self.room.is_available() {

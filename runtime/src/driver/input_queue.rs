@@ -40,6 +40,8 @@ pub(crate) enum DriverInput<P: Protocol> {
     Reconfigure { machine: MachineId, config: Box<P::Config> },
     /// A machine is to give back the space that it would on a full disk.
     FreeSpace(MachineId),
+    /// A machine, and whether it may use the room that the disk has.
+    LimitSpace((MachineId, bool)),
     /// A machine is to be hosted no longer.
     Remove { machine: MachineId, done: oneshot::Sender<bool> },
     /// Somebody wants to hear a machine's events.

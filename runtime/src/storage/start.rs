@@ -110,7 +110,7 @@ fn open(request: OpenStore) -> Result<(Store, OpenReport), OpenError> {
         refuse_missing_log(&*disk)?;
     }
     let (log, mut report) = match damaged {
-        DamagedLog::Repair => open_or_replace(&opening, &found)?,
+        DamagedLog::Repair => open_or_replace(&opening, &*disk, &mut found)?,
         DamagedLog::Refuse => {
             if let Some((_, fault)) = found.damaged.pop_first() {
                 return Err(open_error(fault));
@@ -118,8 +118,12 @@ fn open(request: OpenStore) -> Result<(Store, OpenReport), OpenError> {
             opening.open()?
         }
     };
-    // Only what the log can do without is left of them.
-    for machine in found.damaged.into_keys() {
+    found.verify_dispensable(&*disk, &log.compacted()).map_err(open_error)?;
+    // The log can do without these, or their applications repair them.
+    for (machine, fault) in std::mem::take(&mut found.damaged) {
+        if matches!(damaged, DamagedLog::Refuse) {
+            return Err(open_error(fault));
+        }
         report.snapshots_set_aside.push(set_aside(&*disk, machine).map_err(open_error)?);
     }
     let restored = RestoredParts::find(disk.clone()).map_err(|source| OpenError::Io {
@@ -127,7 +131,7 @@ fn open(request: OpenStore) -> Result<(Store, OpenReport), OpenError> {
         path: directory().into(),
         source,
     })?;
-    let snapshots = Snapshots::new(disk, snapshot_worker, log.clone(), found.whole, found.partial, &metrics);
+    let snapshots = Snapshots::new(disk, snapshot_worker, log.clone(), found, &metrics);
     Ok((Store::new(log, snapshots, restored), report))
 }
 
@@ -160,7 +164,11 @@ fn refuse_missing_log(disk: &dyn Disk) -> Result<(), OpenError> {
     Err(failed("open the log", "log", io::Error::other(what)))
 }
 
-fn open_or_replace(opening: &LogOpener, found: &SnapshotSurvey) -> Result<(Log, OpenReport), OpenError> {
+fn open_or_replace(
+    opening: &LogOpener,
+    disk: &dyn Disk,
+    found: &mut SnapshotSurvey,
+) -> Result<(Log, OpenReport), OpenError> {
     let reason = match opening.open() {
         Ok((log, report)) => match unreached(&log, found) {
             None => return Ok((log, report)),
@@ -169,6 +177,9 @@ fn open_or_replace(opening: &LogOpener, found: &SnapshotSurvey) -> Result<(Log, 
         Err(error @ OpenError::Corrupt { .. }) => error.to_string(),
         Err(error) => return Err(error),
     };
+    // The new log drops the entries that they cover.
+    let indexed = found.indexed.clone();
+    found.verify(disk, &|machine| indexed.contains(&machine)).map_err(open_error)?;
     let covered = found.whole.iter().map(|(&machine, meta)| (machine, meta.index)).collect();
     let replaced = opening.replace(&Beside { covered, lasting: book() }, reason)?;
     let (log, report) = opening.open()?;
@@ -183,7 +194,8 @@ fn unreached(log: &Log, found: &SnapshotSurvey) -> Option<String> {
     let mut living = compacted.into_iter().filter(|(machine, _)| !removed.contains(machine));
     living.find_map(|(machine, compacted)| {
         let covered = found.whole.get(&machine).map_or(LogIndex::ZERO, |meta| meta.index);
-        if compacted <= covered {
+        // A machine with an index fails alone, when it is recovered.
+        if compacted <= covered || found.indexed.contains(&machine) {
             return None;
         }
         Some(match found.damaged.get(&machine) {

@@ -117,9 +117,8 @@ fn a_backup_under_load_loses_and_doubles_no_coin_and_keeps_no_client_waiting() {
                 world.simulation.distance(&named("writer"), &far, Duration::ZERO);
             }
             payers.is_over.set(true);
-            // In virtual time, and with the usual wait. Without a budget, writers also wait for the next merge.
-            let merge_ms = if crate::entities::world::is_short_of_memory(seed) { 250 } else { 0 };
-            assert!(payers.longest.get() < Duration::from_millis(200 + merge_ms), "{:?}", payers.longest);
+            // In virtual time, and with the usual wait.
+            assert!(payers.longest.get() < Duration::from_millis(200), "{:?}", payers.longest);
             assert!(backups[5].0.values().sum::<usize>() > 50, "{:?}", backups[5].0);
             check_all(&world, backups).await;
         });

@@ -1,10 +1,9 @@
 //! Entities that exceed their memory budget: their shards' snapshots are tables on the disk.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures_util::FutureExt;
 use futures_util::future::join_all;
 use synod::node::RestoreOptions;
 use synod::prelude::*;
@@ -20,7 +19,7 @@ use crate::entities::sweep::seeds;
 use crate::entities::workflows::job::seconds;
 use crate::entities::world::{NAMES, TIMEOUT, World, id_in, run_cluster, run_on};
 
-const MEMORY: &str = "synod_entity_memory_bytes";
+pub(super) const MEMORY: &str = "synod_entity_memory_bytes";
 const UNMERGED: &str = "synod_entity_unmerged_bytes";
 const TABLE: &str = "synod_entity_table_bytes";
 
@@ -55,11 +54,11 @@ impl Receive<Edit> for Text {
 
 /// The texts as they have to be.
 #[derive(Default)]
-struct Model(BTreeMap<String, (String, u64)>);
+pub(super) struct Model(BTreeMap<String, (String, u64)>);
 
 impl Model {
     /// Sends all edits at once.
-    async fn edit(&mut self, world: &World, edits: Vec<(String, Vec<String>)>) {
+    pub(super) async fn edit(&mut self, world: &World, edits: Vec<(String, Vec<String>)>) {
         let asks =
             edits.iter().map(|(id, pieces)| text(world, id).ask(Edit(pieces.clone())).deadline(TIMEOUT));
         for (answer, (id, pieces)) in join_all(asks).await.into_iter().zip(edits) {
@@ -71,12 +70,12 @@ impl Model {
         }
     }
 
-    async fn fill(&mut self, world: &World, count: usize, bytes: usize) {
+    pub(super) async fn fill(&mut self, world: &World, count: usize, bytes: usize) {
         self.edit(world, (0..count).map(|id| (id.to_string(), vec![format!("{id:bytes$}")])).collect()).await;
     }
 
     /// Compares the count, the listing and each text.
-    async fn check(&mut self, world: &World) {
+    pub(super) async fn check(&mut self, world: &World) {
         seconds(4).await;
         let stored = Vec::from_iter(self.0.iter().filter(|(_, it)| it.1 > 0).map(|(id, _)| id.clone()));
         let (entities, mut listed, mut after) = (world.entities(), Vec::new(), None::<String>);
@@ -97,11 +96,11 @@ fn text(world: &World, id: &str) -> ActorRef<Texts> {
     world.entity("writer", "text", id)
 }
 
-fn kinds(budget: usize) -> Kinds {
+pub(super) fn kinds(budget: usize) -> Kinds {
     Kinds::default().with::<Text, Texts>("text").with_memory_budget(budget)
 }
 
-async fn has_problem(world: &World, node: &str, words: &str) -> bool {
+pub(super) async fn has_problem(world: &World, node: &str, words: &str) -> bool {
     world.node(node).problems().await.iter().any(|problem| problem.text.contains(words))
 }
 
@@ -210,11 +209,27 @@ async fn exhaust(world: &World) {
 }
 
 #[test]
-fn a_host_that_cannot_merge_hands_its_shards_over() {
+fn a_host_that_cannot_merge_hands_its_shards_over_and_takes_no_more_entries() {
     run_on(&NAMES, LogOptions::sim(), 1, async |world| {
         exhaust(&world).await;
         assert!(world.gauge("a", "synod_shards_hosted") > 0);
-        Model::default().fill(&world, 20, 1).await;
+        let mut model = Model::default();
+        model.fill(&world, 20, 1).await;
+        seconds(2).await;
+        for part in 0..24 {
+            model
+                .edit(
+                    &world,
+                    (0..100).map(|id| (format!("more {part} {id:990}"), vec!["x".into()])).collect(),
+                )
+                .await;
+            sleep(Duration::from_millis(500)).await;
+            assert_eq!(world.gauge("a", "synod_shards_hosted"), 0);
+        }
+        assert!(world.gauge("a", UNMERGED) < 3_400_000);
+        *world.disk("a").trouble.lock() = SnapshotTrouble::None;
+        world.kill("b");
+        model.fill(&world, 20, 1).await;
     });
 }
 
@@ -229,43 +244,6 @@ fn writers_wait_while_changes_cannot_be_merged_and_readers_do_not() {
         *world.disk("a").trouble.lock() = SnapshotTrouble::None;
         assert_eq!(write.await.unwrap(), Ok(Default::default()));
         assert!(!has_problem(&world, "a", "writes to entities wait").await);
-    });
-}
-
-#[test]
-fn damage_is_reported_never_served_and_repaired_from_a_replica() {
-    run_cluster(&NAMES, 1, async |world| {
-        world.restart(Some(kinds(0))).await;
-        let (mut model, id) = (Model::default(), id_in("text", "rich", 0));
-        for _ in 0..15 {
-            model.fill(&world, 20, 5).await;
-        }
-        model.edit(&world, vec![(id.clone(), vec!["1000 coins".into()])]).await;
-        world.rest().await;
-        let host = world.entities().shards().await[0].host.clone().unwrap();
-        let absent = NAMES.into_iter().find(|name| *name != host).unwrap();
-        world.kill(absent);
-        seconds(15).await;
-        let disk = world.disk(&host).inner.clone();
-        for name in disk.list(Path::new("snapshots")).unwrap() {
-            let file = disk.open(&Path::new("snapshots").join(name), false).unwrap();
-            let mut bytes = vec![0; file.length().unwrap() as usize];
-            file.read_at(0, &mut bytes).unwrap();
-            if let Some(at) = bytes.windows(10).position(|it| it == b"1000 coins") {
-                file.write_at(at as u64, b"9").and_then(|()| file.sync()).unwrap();
-            }
-        }
-        // The background check or this read finds it, and the other replica answers.
-        model.edit(&world, vec![(id, Vec::new())]).await;
-        let verdict = format!("{:?}", world.node(&host).verdict().await);
-        assert!(verdict.contains("shard 0: its snapshot is damaged"), "{verdict}");
-        assert_eq!(world.gauge(&host, "synod_snapshot_corruptions_total"), 1);
-        assert!(world.entities().plan(&[], &[]).await.unwrap().moves.is_empty(), "one other copy is too few");
-        world.start(absent).await;
-        assert_eq!(world.rest().await, 2, "the replica has left and come back");
-        assert!(world.node(&host).failed().now_or_never().is_none());
-        assert!(!has_problem(&world, &host, "is damaged").await);
-        model.check(&world).await;
     });
 }
 
@@ -316,4 +294,52 @@ fn events_that_arrive_during_a_merge_are_kept_once() {
             model.check(&world).await;
         });
     }
+}
+
+#[test]
+fn a_start_reads_neither_records_nor_feeds() {
+    run_on(&["a"], LogOptions::sim(), 1, async |world| {
+        world.restart(Some(kinds(0).with_open_feed("text"))).await;
+        let (mut model, entities) = (Model::default(), world.entities());
+        let start = entities.read_feed("text", 0, None, Duration::ZERO, TIMEOUT).await.unwrap().offset;
+        for part in 0..20 {
+            let edit = |id| (id_in("text", &format!("{part} {id}"), 0), vec![format!("{id:4000}")]);
+            model.edit(&world, (0..15).map(edit).collect()).await;
+        }
+        seconds(2).await;
+        world.restart(None).await;
+        let read = world.disk("a").bytes_read.load(Ordering::Relaxed);
+        assert!(read < 60_000, "{read} of 2.4 million bytes");
+        for events in 300..302 {
+            let (mut offset, mut count) = (start.clone(), 0);
+            while count < events {
+                let page =
+                    entities.read_feed("text", 0, Some(&offset), Duration::ZERO, TIMEOUT).await.unwrap();
+                assert!(page.reset.is_none() && !page.items.is_empty());
+                (offset, count) = (page.offset, count + page.items.len());
+            }
+            assert!(count == events && world.gauge("a", "synod_entity_paged_bytes") < 20_000);
+            // The second pass reads the next snapshot.
+            model.edit(&world, vec![(id_in("text", "last", 0), vec!["x".into()])]).await;
+            seconds(2).await;
+        }
+        model.check(&world).await;
+    });
+}
+
+#[test]
+fn an_entity_with_an_idempotency_key_takes_under_ten_bytes_of_memory() {
+    run_cluster(&["a"], 1, async |world| {
+        world.restart(Some(kinds(0))).await;
+        let mut memory = Vec::new();
+        for half in [0..1_500, 1_500..3_000] {
+            let send =
+                async |id: String| text(&world, &id).invoke(Edit(vec!["x".into()])).idempotent(&id).await;
+            world.rest().await;
+            assert!(join_all(half.map(|id| send(id.to_string()))).await.iter().all(Result::is_ok));
+            seconds(3).await;
+            memory.push(world.gauge("a", MEMORY));
+        }
+        assert!(memory[1] - memory[0] < 10 * 1_500, "{memory:?}");
+    });
 }

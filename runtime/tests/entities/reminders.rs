@@ -3,12 +3,15 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use futures_util::future::join_all;
 use synod::prelude::*;
 use synod::services::entities::{Entity, Kinds, Live, Receive};
+use synod::storage::LogOptions;
 use tokio::time::sleep;
 
+use crate::entities::beyond_memory::MEMORY;
 use crate::entities::tape::fail;
-use crate::entities::world::{NAMES, TIMEOUT, World, run_with};
+use crate::entities::world::{NAMES, TIMEOUT, World, id_in, run_on, run_with};
 
 struct Hold(Duration);
 
@@ -138,5 +141,52 @@ fn a_message_that_needs_missing_settings_fails() {
     run_with(Kinds::default().with::<Alarm, Alarms>("alarm"), 8 << 20, 1, |world| async move {
         let answer = world.entity::<Alarms>("a", "alarm", "one").ask(Do::Look).deadline(TIMEOUT).await;
         assert_eq!(answer, Err(AskError::not_executed(Cause::Panicked)));
+    });
+}
+
+#[test]
+fn far_reminders_take_no_memory_and_come_in_time_unless_they_are_cancelled() {
+    const MINUTE: Duration = Duration::from_secs(60);
+    run_on(&["a"], LogOptions::sim(), 1, async |world| {
+        world.simulation.limit(120 * MINUTE);
+        let kinds =
+            Kinds::default().with_settings(Arc::new(Hold(31 * MINUTE))).with::<Alarm, Alarms>("alarm");
+        world.restart(Some(kinds.with_memory_budget(0))).await;
+        world.node("a").finish_upgrade().await.unwrap();
+        let ids = Vec::from_iter((0..1_000).map(|id| id_in("alarm", &id.to_string(), 0)));
+        let all = async |ids: &[String], message: Do| {
+            let answers = join_all(ids.iter().map(|id| ask(&world, id, message.clone()))).await;
+            sleep(Duration::from_secs(3)).await;
+            answers
+        };
+        let (first, after, at, cancelled) = (&ids[..70], &ids[70..100], &ids[100..200], &ids[200..]);
+        all(first, Do::At).await;
+        let before = world.gauge("a", MEMORY);
+        all(after, Do::After).await;
+        all(&ids[100..], Do::At).await;
+        assert!(world.gauge("a", MEMORY) - before < 10 * 930);
+        assert_eq!(world.entities().inspect("alarm", &at[0], TIMEOUT).await.unwrap().reminders.len(), 1);
+        world.kill("a");
+        sleep(29 * MINUTE).await;
+        world.start("a").await;
+        ask(&world, &at[0], Do::Look).await;
+        // Before, during and after the scan that begins the tenure.
+        let cancel = async |(id, number): (&String, u64)| {
+            sleep(Duration::from_millis(3 * number)).await;
+            match number % 7 {
+                0 => world.entities().erase("alarm", id, TIMEOUT).await.unwrap(),
+                1 | 3 | 5 => drop(ask(&world, id, Do::Delete).await),
+                _ => drop(ask(&world, id, Do::Forget).await),
+            }
+        };
+        join_all(cancelled.iter().zip(0..).map(cancel)).await;
+        let silent = all(cancelled, Do::Look).await;
+        sleep(32 * MINUTE).await;
+        assert!(all(cancelled, Do::Look).await == silent);
+        for (ids, seconds) in [(first, 1_860..=1_861), (at, 1_860..=1_861), (after, 3_600..=3_610)] {
+            for rung in all(ids, Do::Look).await {
+                assert!(rung.len() == 2 && seconds.contains(&rung[1]), "{rung:?}");
+            }
+        }
     });
 }

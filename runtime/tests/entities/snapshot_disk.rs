@@ -3,12 +3,13 @@
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use synod::storage::{Disk, DiskFile};
 
-/// The changing operations of a small merge: cut, three writes, sync, rename, and sync of the directory.
-pub(crate) const MERGE_STEPS: u64 = 7;
+/// The changing operations of a small merge: cut, three writes, sync, three for the index, rename, and sync of the directory.
+pub(crate) const MERGE_STEPS: u64 = 10;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum SnapshotTrouble {
@@ -27,6 +28,8 @@ pub(crate) enum SnapshotTrouble {
 pub(crate) struct Troubled<T> {
     pub(crate) inner: T,
     pub(crate) trouble: Arc<Mutex<SnapshotTrouble>>,
+    /// Of snapshots and their indexes.
+    pub(crate) bytes_read: Arc<AtomicU64>,
 }
 
 impl<T> Troubled<T> {
@@ -47,9 +50,11 @@ impl<T> Troubled<T> {
 
 impl Disk for Troubled<Arc<dyn Disk>> {
     fn open(&self, path: &Path, create: bool) -> io::Result<Box<dyn DiskFile>> {
-        let (inner, trouble) = (self.inner.open(path, create)?, self.trouble.clone());
-        Ok(if path.starts_with("snapshots") && path.extension().is_some_and(|it| it == "draft") {
-            Box::new(Troubled { inner, trouble })
+        let (inner, bytes_read) = (self.inner.open(path, create)?, self.bytes_read.clone());
+        let is_merged = path.extension().is_some_and(|it| it == "draft" || it == "index");
+        let trouble = if is_merged { self.trouble.clone() } else { Arc::default() };
+        Ok(if path.starts_with("snapshots") {
+            Box::new(Troubled { inner, trouble, bytes_read })
         } else {
             inner
         })
@@ -86,6 +91,7 @@ impl Disk for Troubled<Arc<dyn Disk>> {
 
 impl DiskFile for Troubled<Box<dyn DiskFile>> {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
+        self.bytes_read.fetch_add(buffer.len() as u64, Ordering::Relaxed);
         self.inner.read_at(offset, buffer)
     }
 

@@ -247,7 +247,7 @@ impl World {
         let (mut env, known) = (self.env(name), if self.core.is_empty() { &ALL } else { self.core });
         env.disk.take_if(|_| name == "writer" && self.core == NAMES);
         if let Some(inner) = env.disk.take() {
-            let disk = Arc::new(Troubled { inner, trouble: Arc::default() });
+            let disk = Arc::new(Troubled { inner, trouble: Arc::default(), bytes_read: Arc::default() });
             self.disks.borrow_mut().insert(name.to_owned(), disk.clone());
             env.disk = Some(disk);
         }

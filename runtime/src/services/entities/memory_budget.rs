@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use crate::env::Env;
 use crate::services::entities::kinds::Kinds;
@@ -26,6 +26,7 @@ pub(crate) struct MemoryBudget {
     /// How many shards have awake entities.
     awake_shards: AtomicUsize,
     changes: AtomicUsize,
+    pub(crate) has_failed_merges: AtomicBool,
 }
 
 /// One shard's part of the memory of awake entities.
@@ -48,9 +49,16 @@ impl MemoryBudget {
     pub(crate) fn new(env: &Env) -> Arc<Self> {
         // A simulation must not depend on its machine.
         let limit = env.spawner.has_threads().then(container_limit).flatten();
-        let (default, (awake, awake_shards, changes)) =
+        let (default, (awake, awake_shards, changes, has_failed_merges)) =
             (limit.map_or(DEFAULT_BYTES, |bytes| bytes / 4), Default::default());
-        Arc::new(Self { default, setting: AtomicUsize::new(usize::MAX), awake, awake_shards, changes })
+        Arc::new(Self {
+            default,
+            setting: AtomicUsize::new(usize::MAX),
+            awake,
+            awake_shards,
+            changes,
+            has_failed_merges,
+        })
     }
 
     pub(crate) fn add_pool(&self, kinds: &Kinds) {
@@ -78,7 +86,21 @@ impl MemoryBudget {
 
     /// Whether merges are so far behind that writers wait.
     pub(crate) fn holds_writers(&self) -> bool {
-        self.changes.load(Ordering::Relaxed) > self.part() + SLACK_BYTES_MIN.max(self.total() / 8)
+        self.changes.load(Ordering::Relaxed) > self.part() + self.slack()
+    }
+
+    /// Whether writers wait for merges that fail.
+    pub(crate) fn is_blocked(&self) -> bool {
+        self.holds_writers() && self.has_failed_merges.load(Ordering::Relaxed)
+    }
+
+    /// Above so many bytes of changes, replicas take no entries from other hosts either.
+    pub(crate) fn changes_max(&self) -> usize {
+        self.part() + 3 * self.slack()
+    }
+
+    fn slack(&self) -> usize {
+        SLACK_BYTES_MIN.max(self.total() / 8)
     }
 }
 

@@ -1,20 +1,20 @@
-//! The application's bytes in a snapshot's file, without holding them in memory: in order and verified, or at any position. Blocking.
+//! The application's bytes in a snapshot's file, without holding them in memory, in order and verified. Blocking.
 
 use std::io::{self, BufRead, Read};
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 
-use crate::storage::disk::DiskFile;
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
-use crate::storage::snapshot::format::{CHUNK, FRAME_HEADER, PROLOGUE, SnapshotFrame};
+use crate::storage::snapshot::format::{CHUNK, Manifest, SnapshotFrame};
+use crate::storage::snapshot::open_file::{PAGE_BYTES, PageChecksums, SnapshotFile};
 use crate::telemetry::Counter;
 
 /// Reads a new snapshot before it replaces the old one. Its result runs once the new one is in place and durable.
 pub(crate) type ReadBack = Box<dyn FnOnce(&mut SnapshotContent) -> io::Result<Box<dyn FnOnce()>> + Send>;
 
-/// Reads a snapshot from its start, one verified chunk at a time.
+/// Reads a snapshot from its start, one verified chunk at a time. With a stored index, it reads only the pages that are asked for.
 pub(crate) struct SnapshotContent {
     cursor: Cursor,
     chunk: Bytes,
@@ -23,17 +23,23 @@ pub(crate) struct SnapshotContent {
     /// Set at the manifest, or at a fault of the file.
     outcome: Option<Result<(), SnapshotFault>>,
     damaged: Counter,
+    /// Those of the chunks so far, until `file` has them.
+    pages: PageChecksums,
+    file: Option<Arc<SnapshotFile>>,
+    manifest: Option<Manifest>,
+    /// The application's index, as it was stored or is to be stored.
+    index: Option<Bytes>,
 }
 
-/// An open snapshot. It stays readable after a newer one has replaced it.
-pub(crate) struct SnapshotFile {
-    file: Arc<dyn DiskFile>,
-    damaged: Counter,
-}
+/// The content of an index file, for a snapshot that was just verified.
+pub(super) type NewIndex = (Manifest, Arc<SnapshotFile>, Bytes);
 
 impl SnapshotContent {
-    pub(super) const fn new(cursor: Cursor, damaged: Counter) -> Self {
-        Self { cursor, chunk: Bytes::new(), end: 0, outcome: None, damaged }
+    pub(super) fn new(cursor: Cursor, stored: Option<(PageChecksums, Bytes)>, damaged: Counter) -> Self {
+        let (pages, index) = stored.unzip();
+        let file = pages.map(|pages| Arc::new(SnapshotFile::new(cursor.clone(), pages, damaged.clone())));
+        let (chunk, end, outcome, pages, manifest) = Default::default();
+        Self { cursor, chunk, end, outcome, damaged, pages, file, manifest, index }
     }
 
     /// How many bytes were read.
@@ -41,30 +47,58 @@ impl SnapshotContent {
         self.end - self.chunk.len() as u64
     }
 
-    pub(crate) fn file(&self) -> SnapshotFile {
-        SnapshotFile { file: self.cursor.file(), damaged: self.damaged.clone() }
+    /// The bytes that [`SnapshotContent::store_index`] was given for this snapshot.
+    pub(crate) const fn take_stored_index(&mut self) -> Option<Bytes> {
+        self.index.take()
     }
 
-    /// Verifies the rest, and gives the file's first fault.
-    pub(super) fn finish(mut self) -> Result<(), SnapshotFault> {
-        loop {
-            match self.outcome {
-                Some(outcome) => return outcome,
-                None => self.advance(),
-            }
+    /// From now on a start does not verify the machine's snapshot. The application has to check its file, and to repair damage.
+    pub(crate) fn store_index(&mut self, index: Bytes) {
+        self.index = Some(index);
+    }
+
+    /// Ends reading in order.
+    pub(crate) fn file(&mut self) -> Arc<SnapshotFile> {
+        while self.file.is_none() && self.outcome.is_none() {
+            self.advance();
         }
+        let open = || {
+            SnapshotFile::new(self.cursor.clone(), std::mem::take(&mut self.pages), self.damaged.clone())
+                .into()
+        };
+        self.file.get_or_insert_with(open).clone()
+    }
+
+    /// Verifies the rest unless the index was stored, and gives the file's first fault.
+    pub(super) fn finish(mut self) -> Result<Option<NewIndex>, SnapshotFault> {
+        let file = self.file();
+        self.outcome.transpose()?;
+        if file.has_failed_read() {
+            return Err(SnapshotFault::io("read", self.cursor.path())(io::ErrorKind::InvalidData.into()));
+        }
+        Ok(self.manifest.zip(self.index).map(|(manifest, index)| (manifest, file, index)))
     }
 
     fn advance(&mut self) {
+        if let Some(file) = &self.file {
+            return match file.read(self.end, (file.length() - self.end).min(PAGE_BYTES as u64) as usize) {
+                Ok(page) if page.is_empty() => self.outcome = Some(Ok(())),
+                Ok(page) => (self.end, self.chunk) = (self.end + page.len() as u64, page),
+                Err(error) => self.outcome = Some(Err(SnapshotFault::io("read", self.cursor.path())(error))),
+            };
+        }
         match self.cursor.next() {
             // `SnapshotFile` computes offsets from the size of a full chunk.
             Ok((_, SnapshotFrame::Chunk(_))) if !self.end.is_multiple_of(CHUNK as u64) => {
                 self.outcome = Some(Err(SnapshotFault::Different));
             }
             Ok((_, SnapshotFrame::Chunk(chunk))) => {
+                self.pages.add_chunk(&chunk);
                 (self.end, self.chunk) = (self.end + chunk.len() as u64, chunk)
             }
-            Ok((_, SnapshotFrame::Manifest(_))) => self.outcome = Some(Ok(())),
+            Ok((_, SnapshotFrame::Manifest(manifest))) => {
+                (self.outcome, self.manifest) = (Some(Ok(())), Some(manifest))
+            }
             Err(fault) => self.outcome = Some(Err(fault)),
         }
     }
@@ -91,29 +125,5 @@ impl Read for SnapshotContent {
         let length = self.fill_buf()?.read(buffer)?;
         self.consume(length);
         Ok(length)
-    }
-}
-
-impl SnapshotFile {
-    /// The bytes at a [position](SnapshotContent::position), which have to have this CRC-32C.
-    pub(crate) fn read(&self, position: u64, length: usize, checksum: u32) -> io::Result<Vec<u8>> {
-        let (mut bytes, mut done) = (vec![0; length], 0);
-        while done < length {
-            let at = position + done as u64;
-            let offset = PROLOGUE as u64 + (at / CHUNK as u64 + 1) * FRAME_HEADER as u64 + at;
-            let end = length.min(done + CHUNK - (at % CHUNK as u64) as usize);
-            self.file.read_at(offset, &mut bytes[done..end])?;
-            done = end;
-        }
-        if crc32c::crc32c(&bytes) != checksum {
-            let reason = format!("its snapshot is damaged near byte {position}");
-            return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
-        }
-        Ok(bytes)
-    }
-
-    /// Counts the file among the damaged ones.
-    pub(crate) fn count_damage(&self) {
-        self.damaged.inc();
     }
 }

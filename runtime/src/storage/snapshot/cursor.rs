@@ -1,5 +1,6 @@
 //! Reading a snapshot's file frame by frame, blocking.
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,10 +9,11 @@ use bytes::Bytes;
 use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::format::{
-    Chain, FRAME_HEADER, FormatFault, FrameHeader, Manifest, PROLOGUE, SnapshotFrame,
+    CHUNK, Chain, FRAME_HEADER, FormatFault, FrameHeader, Manifest, PROLOGUE, SnapshotFrame,
 };
 
 /// A place in a snapshot's file.
+#[derive(Clone)]
 pub(super) struct Cursor {
     file: Arc<dyn DiskFile>,
     path: PathBuf,
@@ -22,15 +24,52 @@ pub(super) struct Cursor {
 impl Cursor {
     /// Opens a file and reads its prologue.
     pub(super) fn open(disk: &dyn Disk, path: &Path) -> Result<Self, SnapshotFault> {
-        let file = disk.open(path, false).map_err(SnapshotFault::io("open", path))?;
+        Self::at_start(disk.open(path, false).map_err(SnapshotFault::io("open", path))?.into(), path)
+    }
+
+    /// Reads the prologue again.
+    pub(super) fn rewound(&self) -> Result<Self, SnapshotFault> {
+        Self::at_start(self.file.clone(), &self.path)
+    }
+
+    fn at_start(file: Arc<dyn DiskFile>, path: &Path) -> Result<Self, SnapshotFault> {
         let mut prologue = [0; PROLOGUE];
         file.read_at(0, &mut prologue).map_err(SnapshotFault::io("read", path))?;
         let chain = Chain::read(&prologue).map_err(SnapshotFault::format(path))?;
-        Ok(Self { file: file.into(), path: path.to_owned(), offset: PROLOGUE as u64, chain })
+        Ok(Self { file, path: path.to_owned(), offset: PROLOGUE as u64, chain })
     }
 
-    pub(super) fn file(&self) -> Arc<dyn DiskFile> {
-        self.file.clone()
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// The same for a file that is about to be renamed.
+    pub(super) fn named(self, path: PathBuf) -> Self {
+        Self { path, ..self }
+    }
+
+    /// How many of the application's bytes it has passed.
+    pub(super) fn content_position(&self) -> u64 {
+        self.chain.bytes()
+    }
+
+    /// Reads the application's bytes at a position, unverified. All chunks before the last one have to be full.
+    pub(super) fn read_content(&self, position: u64, bytes: &mut [u8]) -> io::Result<()> {
+        let mut done = 0;
+        while done < bytes.len() {
+            let at = position + done as u64;
+            let offset = PROLOGUE as u64 + (at / CHUNK as u64 + 1) * FRAME_HEADER as u64 + at;
+            let end = bytes.len().min(done + CHUNK - (at % CHUNK as u64) as usize);
+            self.file.read_at(offset, &mut bytes[done..end])?;
+            done = end;
+        }
+        Ok(())
+    }
+
+    /// Verifies all further frames.
+    pub(super) fn verify(mut self) -> Result<(), SnapshotFault> {
+        while let (_, SnapshotFrame::Chunk(_)) = self.next()? {}
+        Ok(())
     }
 
     /// The prologue's bytes.

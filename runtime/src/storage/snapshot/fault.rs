@@ -86,6 +86,20 @@ impl SnapshotFault {
         *operation != "sync" && passes
     }
 
+    /// Whether what is wrong is the file, be it that the disk does not give its bytes.
+    pub(crate) fn is_damage(&self) -> bool {
+        match self {
+            Self::DamagedChunk { .. } | Self::Damaged { .. } => true,
+            Self::Io { source, .. } => source.kind() == io::ErrorKind::InvalidData,
+            Self::Version { .. }
+            | Self::Missing
+            | Self::Outdated { .. }
+            | Self::Different
+            | Self::LogFailed
+            | Self::Stopped => false,
+        }
+    }
+
     /// An operation that the disk refused.
     pub(super) fn io(operation: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_owned();

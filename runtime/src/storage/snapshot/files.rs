@@ -1,6 +1,5 @@
 //! The snapshots of a node's machines: one whole file per machine, and what is on its way to become one.
 
-use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 
@@ -15,10 +14,10 @@ use crate::storage::snapshot::body::SnapshotBody;
 use crate::storage::snapshot::content::{ReadBack, SnapshotContent};
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::format::SnapshotFrame;
-use crate::storage::snapshot::inventory::SnapshotInventory;
-use crate::storage::snapshot::partial::Partial;
+use crate::storage::snapshot::inventory::{SnapshotInventory, directory};
 use crate::storage::snapshot::reader::SnapshotReader;
 use crate::storage::snapshot::receiver::SnapshotReceiver;
+use crate::storage::snapshot::survey::SnapshotSurvey;
 use crate::storage::worker::Worker;
 use crate::telemetry::Metrics;
 
@@ -31,16 +30,18 @@ pub struct Snapshots {
 }
 
 impl Snapshots {
-    /// The `whole` snapshots that were found, and those to come, of which `left` had begun to.
+    /// The snapshots that were found, and those to come.
     pub(in crate::storage) fn new(
         disk: Arc<dyn Disk>,
         worker: Arc<dyn Worker>,
         log: Log,
-        whole: BTreeMap<MachineId, SnapshotMeta>,
-        left: BTreeMap<MachineId, Partial>,
+        SnapshotSurvey { whole, partial, indexed, .. }: SnapshotSurvey,
         metrics: &Metrics,
     ) -> Self {
-        Self { inventory: Arc::new(SnapshotInventory::new(disk, worker, whole, left, metrics)), log }
+        Self {
+            inventory: Arc::new(SnapshotInventory::new(disk, worker, whole, partial, indexed, metrics)),
+            log,
+        }
     }
 
     /// All machines' newest snapshots.
@@ -182,17 +183,28 @@ impl Snapshots {
         }));
     }
 
-    /// Lets `read` go through the newest snapshot, and verifies all of it. Blocks, so call it in a [job](Snapshots::submit).
+    /// Lets `read` go through the newest snapshot, and verifies all of it unless it has an index. Blocks, so call it in a [job](Snapshots::submit).
     pub(crate) fn stream<T>(
         &self,
         machine: MachineId,
         read: impl FnOnce(&SnapshotMeta, &mut SnapshotContent) -> T,
     ) -> Result<(SnapshotMeta, T), SnapshotFault> {
-        let (cursor, meta) = self.inventory.cursor(machine)?;
-        let mut content = SnapshotContent::new(cursor, self.inventory.damaged.clone());
+        let inventory = &self.inventory;
+        let (mut content, meta) = inventory.content(machine)?;
         let read = read(&meta, &mut content);
-        content.finish().inspect_err(|fault| self.inventory.count(fault))?;
+        let index = content.finish().inspect_err(|fault| inventory.count(fault))?;
+        if index.is_some() && inventory.store_index(machine, index).is_ok() {
+            // Without an index, the next start reads all of the snapshot again.
+            let _ = inventory.disk.sync_directory(directory());
+        }
         Ok((meta, read))
+    }
+
+    /// Renames the snapshot of a machine that does not run, so that erasing the machine keeps it.
+    pub(crate) async fn set_aside(&self, machine: MachineId) -> Result<(), SnapshotFault> {
+        let (inventory, (done, renamed)) = (Arc::clone(&self.inventory), tokio::sync::oneshot::channel());
+        self.submit(move || drop(done.send(inventory.set_aside(machine))));
+        renamed.await.unwrap_or(Err(SnapshotFault::Stopped))
     }
 
     /// Runs a job after everything asked for before.
@@ -241,7 +253,9 @@ fn put_in_place(
     }
     let received = inventory.take_received(machine, from).ok_or(SnapshotFault::Missing)?;
     let placed = if received.meta == *meta {
-        inventory.place(machine, &received.path, meta)
+        inventory
+            .verify_received(machine, &received.path)
+            .and_then(|()| inventory.place(machine, &received.path, meta))
     } else {
         Err(SnapshotFault::Different)
     };

@@ -172,6 +172,11 @@ impl Chain {
         self.chunks
     }
 
+    /// How many bytes they have.
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
     /// Whose snapshot it is.
     pub(super) fn machine(&self) -> MachineId {
         self.machine

@@ -3,7 +3,7 @@
 //! The file of a machine's snapshot is replaced by rename only; everything else in the directory is on its way to become one, and
 //! goes when the node starts, unless the rest of it may yet come.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -15,9 +15,10 @@ use tokio::sync::Semaphore;
 
 use crate::address::MachineId;
 use crate::storage::disk::Disk;
-use crate::storage::snapshot::content::{ReadBack, SnapshotContent};
+use crate::storage::snapshot::content::{NewIndex, ReadBack, SnapshotContent};
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
+use crate::storage::snapshot::index_file::{read_index, write_index};
 use crate::storage::snapshot::partial::Partial;
 use crate::storage::snapshot::writer::SnapshotWriter;
 use crate::storage::worker::Worker;
@@ -39,6 +40,8 @@ pub(super) struct SnapshotInventory {
 #[derive(Default)]
 struct State {
     newest: BTreeMap<MachineId, SnapshotMeta>,
+    /// The machines that may have an index file.
+    indexed: BTreeSet<MachineId>,
     received: BTreeMap<(MachineId, NodeId), ReceivedSnapshot>,
     /// What had come when the node went down.
     left: BTreeMap<MachineId, Partial>,
@@ -66,6 +69,23 @@ pub(in crate::storage) fn snapshot_path(machine: MachineId) -> PathBuf {
     directory().join(format!("{:016x}.snapshot", machine.0))
 }
 
+pub(super) fn index_path(machine: MachineId) -> PathBuf {
+    snapshot_path(machine).with_extension("index")
+}
+
+/// Gives a damaged snapshot a name under which it is kept and not looked for.
+pub(in crate::storage) fn set_aside(disk: &dyn Disk, machine: MachineId) -> Result<PathBuf, SnapshotFault> {
+    let path = snapshot_path(machine);
+    let names = disk.list(directory()).map_err(SnapshotFault::io("list", directory()))?;
+    let aside = (1u64..)
+        .map(|number| path.with_extension(format!("damaged-{number}")))
+        .find(|aside| !names.iter().any(|name| Some(name.as_os_str()) == aside.file_name()))
+        .expect("a directory holds fewer names than there are numbers");
+    disk.rename(&path, &aside).map_err(SnapshotFault::io("rename", &path))?;
+    disk.sync_directory(directory()).map_err(SnapshotFault::io("sync", directory()))?;
+    Ok(aside)
+}
+
 impl SnapshotInventory {
     /// The directory, in which `whole` snapshots were found, and the beginnings of others in `left`.
     pub(super) fn new(
@@ -73,6 +93,7 @@ impl SnapshotInventory {
         worker: Arc<dyn Worker>,
         whole: BTreeMap<MachineId, SnapshotMeta>,
         left: BTreeMap<MachineId, Partial>,
+        indexed: BTreeSet<MachineId>,
         metrics: &Metrics,
     ) -> Self {
         let parts = left.values().map(|partial| partial.number).max().unwrap_or(0);
@@ -82,7 +103,7 @@ impl SnapshotInventory {
             bytes: metrics.counter("synod_snapshot_bytes", "Bytes of snapshots written"),
             damaged: metrics.counter("synod_snapshot_corruptions", "Snapshots found damaged"),
             turns: Semaphore::new(SENT_AT_ONCE),
-            state: Mutex::new(State { newest: whole, left, parts, ..State::default() }),
+            state: Mutex::new(State { newest: whole, indexed, left, parts, ..State::default() }),
         }
     }
 
@@ -107,7 +128,7 @@ impl SnapshotInventory {
         let written = written().map_err(SnapshotFault::io("write", &path));
         let placed = written.and_then(|length| {
             self.bytes.inc_by(length);
-            let then = read_back.map(|read_back| self.read_back(&path, read_back)).transpose()?;
+            let then = read_back.map(|read_back| self.read_back(machine, &path, read_back)).transpose()?;
             self.place(machine, &path, meta)?;
             then.into_iter().for_each(|then| then());
             Ok(length)
@@ -116,11 +137,59 @@ impl SnapshotInventory {
         placed.inspect_err(|_| self.remove_part(&path))
     }
 
-    fn read_back(&self, path: &Path, read_back: ReadBack) -> Result<Box<dyn FnOnce()>, SnapshotFault> {
-        let mut content = SnapshotContent::new(Cursor::open(&*self.disk, path)?, self.damaged.clone());
+    fn read_back(
+        &self,
+        machine: MachineId,
+        path: &Path,
+        read_back: ReadBack,
+    ) -> Result<Box<dyn FnOnce()>, SnapshotFault> {
+        let cursor = Cursor::open(&*self.disk, path)?.named(snapshot_path(machine));
+        let mut content = SnapshotContent::new(cursor, None, self.damaged.clone());
         let then = read_back(&mut content);
-        content.finish().inspect_err(|fault| self.count(fault))?;
-        then.map_err(SnapshotFault::io("read back", path))
+        let index = content.finish().inspect_err(|fault| self.count(fault))?;
+        let then = then.map_err(SnapshotFault::io("read back", path))?;
+        // The old index must not stay, because it may name erased records.
+        self.store_index(machine, index).map(|()| then)
+    }
+
+    /// Opens the machine's snapshot, with its index if that fits.
+    pub(super) fn content(
+        &self,
+        machine: MachineId,
+    ) -> Result<(SnapshotContent, SnapshotMeta), SnapshotFault> {
+        let (cursor, meta) = self.cursor(machine)?;
+        let stored = read_index(&*self.disk, &index_path(machine), &cursor.manifest()?);
+        Ok((SnapshotContent::new(cursor, stored, self.damaged.clone()), meta))
+    }
+
+    /// The name of a new file is durable once the directory is synced.
+    pub(super) fn store_index(
+        &self,
+        machine: MachineId,
+        index: Option<NewIndex>,
+    ) -> Result<(), SnapshotFault> {
+        let (Some((manifest, file, index)), path) = (index, index_path(machine)) else { return Ok(()) };
+        self.state.lock().indexed.insert(machine);
+        write_index(&*self.disk, &path, (&manifest, &file.pages, &index))
+            .map_err(SnapshotFault::io("write", &path))
+    }
+
+    /// Reads a received snapshot back, if it is to replace one with an index.
+    pub(super) fn verify_received(&self, machine: MachineId, path: &Path) -> Result<(), SnapshotFault> {
+        if !self.state.lock().indexed.contains(&machine) {
+            return Ok(());
+        }
+        Cursor::open(&*self.disk, path).and_then(Cursor::verify).inspect_err(|fault| self.count(fault))
+    }
+
+    /// Keeps the machine's snapshot under another name, if it has one.
+    pub(super) fn set_aside(&self, machine: MachineId) -> Result<(), SnapshotFault> {
+        if self.newest(machine).is_some() {
+            let path = set_aside(&*self.disk, machine)?;
+            self.state.lock().newest.remove(&machine);
+            tracing::warn!(path = %path.display(), "a damaged snapshot is set aside");
+        }
+        Ok(())
     }
 
     /// Notes how an attempt to write a machine's snapshot ended. A cause that stays is logged once.
@@ -163,6 +232,9 @@ impl SnapshotInventory {
     pub(super) fn remove(&self, machine: MachineId) -> Result<(), SnapshotFault> {
         for part in self.take_parts(machine) {
             self.remove_part(&part);
+        }
+        if self.state.lock().indexed.remove(&machine) {
+            self.remove_part(&index_path(machine));
         }
         if self.state.lock().newest.remove(&machine).is_none() {
             return Ok(());
@@ -273,8 +345,8 @@ impl SnapshotInventory {
     }
 }
 
-/// Whose snapshot has this file name.
-pub(super) fn machine_of(name: &Path) -> Option<MachineId> {
-    let stem = name.to_str()?.strip_suffix(".snapshot")?;
+/// Whose snapshot or index has this file name.
+pub(super) fn machine_of(name: &Path, suffix: &str) -> Option<MachineId> {
+    let stem = name.to_str()?.strip_suffix(suffix)?;
     u64::from_str_radix(stem, 16).ok().map(MachineId)
 }

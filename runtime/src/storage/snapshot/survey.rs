@@ -1,12 +1,10 @@
 //! Looking through the snapshots that a node left behind: which are whole, and which are damaged.
 //!
-//! Every byte is read. A snapshot of which only the manifest were looked at could turn out to be damaged when the log that could
-//! have done without it has long been given back.
+//! A snapshot with an index file was verified before, and its application checks it. Of the others, every byte is read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use synod_protocols::LogIndex;
 use synod_protocols::log::SnapshotMeta;
@@ -15,8 +13,7 @@ use crate::address::MachineId;
 use crate::storage::disk::Disk;
 use crate::storage::snapshot::cursor::Cursor;
 use crate::storage::snapshot::fault::SnapshotFault;
-use crate::storage::snapshot::format::SnapshotFrame;
-use crate::storage::snapshot::inventory::{directory, machine_of, snapshot_path};
+use crate::storage::snapshot::inventory::{directory, index_path, machine_of, snapshot_path};
 use crate::storage::snapshot::partial::{Partial, part_of};
 
 /// What is in the directory of the snapshots.
@@ -28,6 +25,8 @@ pub(in crate::storage) struct SnapshotSurvey {
     pub(in crate::storage) damaged: BTreeMap<MachineId, SnapshotFault>,
     /// The beginnings of later ones that were coming from peers, the furthest of each machine.
     pub(in crate::storage) partial: BTreeMap<MachineId, Partial>,
+    /// The machines with an index file. Of their snapshots only the manifests were read.
+    pub(in crate::storage) indexed: BTreeSet<MachineId>,
 }
 
 /// Makes the directory if there is none, reads the snapshots, and removes what was on its way to become one, unless the rest of it may yet
@@ -43,14 +42,18 @@ pub(in crate::storage) fn survey(disk: &dyn Disk) -> Result<SnapshotSurvey, Snap
             parts.push(name);
         } else if extension == Some("draft") {
             disk.remove(&path).map_err(SnapshotFault::io("remove", &path))?;
-        } else if let Some(machine) = machine_of(&name) {
-            match verify(disk, &path, machine) {
+        } else if let Some(machine) = machine_of(&name, ".index") {
+            survey.indexed.insert(machine);
+        } else if let Some(machine) = machine_of(&name, ".snapshot") {
+            match read_meta(disk, &path, machine) {
                 Ok(meta) => drop(survey.whole.insert(machine, meta)),
-                Err(fault) if is_damage(&fault) => drop(survey.damaged.insert(machine, fault)),
+                Err(fault) if fault.is_damage() => drop(survey.damaged.insert(machine, fault)),
                 Err(fault) => return Err(fault),
             }
         }
     }
+    let indexed = survey.indexed.clone();
+    survey.verify(disk, &|machine| !indexed.contains(&machine))?;
     for name in parts {
         survey.consider(disk, &name)?;
     }
@@ -60,6 +63,42 @@ pub(in crate::storage) fn survey(disk: &dyn Disk) -> Result<SnapshotSurvey, Snap
 }
 
 impl SnapshotSurvey {
+    /// Reads every byte of these machines' snapshots.
+    pub(in crate::storage) fn verify(
+        &mut self,
+        disk: &dyn Disk,
+        is_due: &dyn Fn(MachineId) -> bool,
+    ) -> Result<(), SnapshotFault> {
+        for machine in Vec::from_iter(self.whole.keys().copied().filter(|machine| is_due(*machine))) {
+            match Cursor::open(disk, &snapshot_path(machine)).and_then(Cursor::verify) {
+                Ok(()) => {}
+                Err(fault) if fault.is_damage() => {
+                    self.whole.remove(&machine);
+                    self.damaged.insert(machine, fault);
+                }
+                Err(fault) => return Err(fault),
+            }
+        }
+        Ok(())
+    }
+
+    /// Verifies the indexed snapshots that the log could still do without, and removes the indexes of those that are gone.
+    pub(in crate::storage) fn verify_dispensable(
+        &mut self,
+        disk: &dyn Disk,
+        compacted: &BTreeMap<MachineId, LogIndex>,
+    ) -> Result<(), SnapshotFault> {
+        let mut due = self.indexed.clone();
+        due.retain(|machine| compacted.get(machine).is_none_or(|index| *index == LogIndex::ZERO));
+        self.verify(disk, &|machine| due.contains(&machine))?;
+        for machine in due.into_iter().filter(|machine| !self.whole.contains_key(machine)) {
+            let path = index_path(machine);
+            disk.remove(&path).map_err(SnapshotFault::io("remove", &path))?;
+            self.indexed.remove(&machine);
+        }
+        Ok(())
+    }
+
     /// Keeps the file of a snapshot that was coming, if there is none that is further, and removes it or the other one otherwise.
     fn consider(&mut self, disk: &dyn Disk, name: &Path) -> Result<(), SnapshotFault> {
         let path = directory().join(name);
@@ -79,40 +118,11 @@ impl SnapshotSurvey {
     }
 }
 
-/// Gives a damaged snapshot a name under which it is kept and not looked for.
-pub(in crate::storage) fn set_aside(disk: &dyn Disk, machine: MachineId) -> Result<PathBuf, SnapshotFault> {
-    let path = snapshot_path(machine);
-    let names = disk.list(directory()).map_err(SnapshotFault::io("list", directory()))?;
-    let aside = (1u64..)
-        .map(|number| path.with_extension(format!("damaged-{number}")))
-        .find(|aside| !names.iter().any(|name| Some(name.as_os_str()) == aside.file_name()))
-        .expect("a directory holds fewer names than there are numbers");
-    disk.rename(&path, &aside).map_err(SnapshotFault::io("rename", &path))?;
-    disk.sync_directory(directory()).map_err(SnapshotFault::io("sync", directory()))?;
-    Ok(aside)
-}
-
-fn verify(disk: &dyn Disk, path: &Path, machine: MachineId) -> Result<SnapshotMeta, SnapshotFault> {
-    let mut cursor = Cursor::open(disk, path)?;
-    let manifest = cursor.manifest()?;
+fn read_meta(disk: &dyn Disk, path: &Path, machine: MachineId) -> Result<SnapshotMeta, SnapshotFault> {
+    let manifest = Cursor::open(disk, path)?.manifest()?;
     if manifest.machine != machine {
         let reason = format!("this is a snapshot of {:?}", manifest.machine);
         return Err(SnapshotFault::Damaged { path: path.to_owned(), reason });
     }
-    while let (_, SnapshotFrame::Chunk(_)) = cursor.next()? {}
     Ok(manifest.meta)
-}
-
-/// Whether what is wrong is the file, be it that the disk does not give its bytes.
-fn is_damage(fault: &SnapshotFault) -> bool {
-    match fault {
-        SnapshotFault::DamagedChunk { .. } | SnapshotFault::Damaged { .. } => true,
-        SnapshotFault::Io { source, .. } => source.kind() == io::ErrorKind::InvalidData,
-        SnapshotFault::Version { .. }
-        | SnapshotFault::Missing
-        | SnapshotFault::Outdated { .. }
-        | SnapshotFault::Different
-        | SnapshotFault::LogFailed
-        | SnapshotFault::Stopped => false,
-    }
 }

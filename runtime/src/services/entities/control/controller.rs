@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use synod_protocols::NodeId;
-use synod_protocols::shard::{MoveReason, Placement, ShardHost};
+use synod_protocols::shard::{MoveReason, Placement, REPLICAS, ShardHost};
 use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
 use crate::services::backup::pending_part;
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
-use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::entities::control::local_replicas::{DamagedReplica, LocalReplicas};
+use crate::services::entities::control::replica_health::{has_whole_copy, is_impaired};
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::recovery_epoch::is_recovering;
 use crate::services::entities::routing::locator::status_on;
@@ -71,6 +72,9 @@ impl Controller<'_> {
         if let Err(error) = replicas.open_missing(&placement).await {
             tracing::error!(%node, %error, "a shard does not run on this node");
         }
+        for damaged in replicas.damaged().iter().filter(|it| it.needs_other_replica) {
+            leave_damaged(replicas, &placement, damaged).await?;
+        }
         let mut erased = Vec::new();
         let leftovers = placement.hosts.get(&own).map(|host| host.leftovers.clone()).unwrap_or_default();
         let checks = stream::iter(leftovers).map(|shard| spare(replicas, &placement, shard));
@@ -127,7 +131,6 @@ impl Controller<'_> {
         let mut up = host.placements.reachable()?;
         up.retain(|node| placement.hosts.contains_key(node));
         self.replace_lost(placement, view, &up);
-        self.leave_damaged(placement, &up);
         if up != self.up.0 {
             (self.up, self.settled) = ((up, Instant::now()), None);
         } else if self.first_host(placement) == Some(node.id())
@@ -139,21 +142,6 @@ impl Controller<'_> {
             self.settled = (*placement == before).then_some(before);
         }
         Ok(())
-    }
-
-    /// Takes this node out of shards whose tables are damaged here, if two other replicas are up. An ordinary move brings it back.
-    ///
-    /// The replica is erased only after the other two have committed that change.
-    fn leave_damaged(&self, placement: &mut Placement, up: &BTreeSet<NodeId>) {
-        let own = self.replicas.node.id();
-        for (shard, since) in self.replicas.damaged() {
-            let place = &mut placement.shards[shard as usize];
-            let others = place.voters().filter(|node| *node != own && up.contains(node)).count();
-            if others >= 2 && place.moving.is_none() && place.on(own).is_some_and(|it| it.since == since) {
-                (place.epoch, place.moving) = (place.epoch + 1, Some(MoveReason::Repair));
-                place.replicas.iter_mut().for_each(|replica| replica.leaves = replica.node == own);
-            }
-        }
     }
 
     /// Lets shards move away from the hosts that self-repair names, and reports what is left.
@@ -178,6 +166,39 @@ impl Controller<'_> {
     }
 }
 
+/// Takes this node out of a shard, if two other replicas run and the shard's host has a whole one. An ordinary move brings it back.
+async fn leave_damaged(
+    replicas: &LocalReplicas,
+    placement: &Placement,
+    damaged: &DamagedReplica,
+) -> Result<(), PlacementError> {
+    let (own, shard, placements) = (replicas.node.id(), damaged.shard, &replicas.host.placements);
+    let (known, up) = (&placement.shards[shard as usize], placements.reachable()?);
+    let others: Vec<NodeId> = known.voters().filter(|node| *node != own && up.contains(node)).collect();
+    if others.len() < 2 || known.moving.is_some() || known.on(own).is_none_or(|it| it.since != damaged.since)
+    {
+        return Ok(());
+    }
+    for node in others {
+        if is_impaired(replicas, placement.name_of(node), shard).await.is_none() {
+            return Ok(());
+        }
+    }
+    let Some(host) = host_of(replicas, placement, shard).await else { return Ok(()) };
+    if !has_whole_copy(replicas, &host, shard).await {
+        return Ok(());
+    }
+    let leave = |placement: &mut Placement| {
+        let place = &mut placement.shards[shard as usize];
+        if place.epoch == known.epoch {
+            (place.epoch, place.moving) = (place.epoch + 1, Some(MoveReason::Repair));
+            place.replicas.iter_mut().for_each(|replica| replica.leaves = replica.node == own);
+        }
+        Ok(())
+    };
+    placements.amend(leave).await.map(drop)
+}
+
 /// Gives the shard if it does not need the replica that this node has left of it.
 async fn spare(replicas: &LocalReplicas, placement: &Placement, shard: u32) -> Option<u32> {
     let Some(place) = placement.shards.get(shard as usize) else { return Some(shard) };
@@ -186,10 +207,17 @@ async fn spare(replicas: &LocalReplicas, placement: &Placement, shard: u32) -> O
         return None;
     }
     // A recovered first map may have forgotten that the shard moved back here. Only its host is sure to have all of it.
+    let host = host_of(replicas, placement, shard).await?;
+    // A replica that has taken this one's place has just verified its snapshot.
+    (place.replicas.len() >= REPLICAS || has_whole_copy(replicas, &host, shard).await).then_some(shard)
+}
+
+/// The node that reports that it hosts a shard.
+async fn host_of(replicas: &LocalReplicas, placement: &Placement, shard: u32) -> Option<String> {
     for node in placement.names(shard) {
         let status = status_on(replicas.node.system(), &replicas.host.placements.pool, &node, shard).await;
-        if status.is_some_and(|status| status.host == Some(node)) {
-            return Some(shard);
+        if status.is_some_and(|status| status.host.as_ref() == Some(&node)) {
+            return Some(node);
         }
     }
     None

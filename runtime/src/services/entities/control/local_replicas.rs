@@ -4,13 +4,15 @@ use std::sync::{Arc, OnceLock};
 
 use futures_util::{StreamExt, stream};
 use parking_lot::Mutex;
-use synod_protocols::StoreId;
 use synod_protocols::prng::Prng;
-use synod_protocols::raft::Config;
+use synod_protocols::raft::{Config, Raft};
 use synod_protocols::shard::{Placement, ShardPlace};
 use synod_protocols::vec_map::VecMap;
+use synod_protocols::{Protocol, StoreId};
 
 use crate::actor::ActorRef;
+use crate::address::MachineId;
+use crate::driver::CreateError;
 use crate::node::{Group, Node};
 use crate::services::backup::PendingPart;
 use crate::services::entities::backup::restore::restore_shard;
@@ -22,8 +24,9 @@ use crate::services::entities::recovery::install::{install, is_due};
 use crate::services::entities::routing::messages::ShardApi;
 use crate::services::error::ServiceError;
 use crate::services::replicated::Replicated;
+use crate::storage::RecoverError;
 
-/// How many shards are opened at a time. The feeds of each are in memory until they are paged out.
+/// How many shards are opened at a time.
 const CONCURRENT_MAX: usize = 8;
 /// Bytes of entries that a replica keeps in memory for members that are a little behind.
 const CACHE_BYTES: usize = 256 << 10;
@@ -37,6 +40,19 @@ pub(crate) struct LocalReplicas {
     regions: RegionSpawner,
     /// `None` for a shard that did not start. It is not tried again before it was erased.
     shards: Mutex<VecMap<u32, Option<LocalReplica>>>,
+    /// Those that did not start because of their snapshots.
+    unreadable: Mutex<Vec<DamagedReplica>>,
+}
+
+/// A replica whose snapshot is damaged.
+#[derive(Clone)]
+pub(crate) struct DamagedReplica {
+    pub(crate) shard: u32,
+    /// The epoch in which it began.
+    pub(crate) since: u64,
+    pub(crate) reason: String,
+    /// Otherwise a merge may still repair it.
+    pub(crate) needs_other_replica: bool,
 }
 
 struct LocalReplica {
@@ -49,7 +65,14 @@ struct LocalReplica {
 impl LocalReplicas {
     pub(crate) fn new(node: Node, host: Arc<HostContext>) -> Self {
         let regions = RegionSpawner::new(host.clone());
-        Self { node, host, regions, pending: OnceLock::new(), shards: Mutex::default() }
+        Self {
+            node,
+            host,
+            regions,
+            pending: OnceLock::new(),
+            shards: Mutex::default(),
+            unreadable: Mutex::default(),
+        }
     }
 
     /// The replicas that run.
@@ -58,16 +81,18 @@ impl LocalReplicas {
         shards.iter().filter_map(|(shard, local)| Some((*shard, local.as_ref()?.journal.clone()))).collect()
     }
 
-    /// The shards whose tables are damaged here, each with the epoch in which its replica began.
-    pub(crate) fn damaged(&self) -> Vec<(u32, u64)> {
-        let shards = self.shards.lock();
-        let running = shards.iter().filter_map(|(shard, local)| Some((*shard, local.as_ref()?)));
-        let damaged =
-            running.filter(|(_, local)| local.journal.inspect(|it| it.records().needs_other_replica()));
-        damaged.map(|(shard, local)| (shard, local.since)).collect()
+    pub(crate) fn damaged(&self) -> Vec<DamagedReplica> {
+        let mut damaged = self.unreadable.lock().clone();
+        damaged.extend(self.shards.lock().iter().filter_map(|(&shard, local)| {
+            let LocalReplica { journal, since, .. } = local.as_ref()?;
+            let file = journal.inspect(|it| it.records().file())?;
+            let (reason, needs_other_replica) = (file.damage()?.to_owned(), file.has_failed_read());
+            Some(DamagedReplica { shard, since: *since, reason, needs_other_replica })
+        }));
+        damaged
     }
 
-    /// Starts the replicas that this node is to run. Gives the first failure; the others run all the same.
+    /// Starts the replicas that this node is to run. Gives the first failure other than damage; the others run all the same.
     pub(crate) async fn open_missing(&self, placement: &Placement) -> Result<(), ServiceError> {
         self.stop_recovered(placement).await?;
         let own = self.node.id();
@@ -76,18 +101,41 @@ impl LocalReplicas {
             listed.filter(|(shard, _)| !self.shards.lock().contains_key(shard)).collect();
         let open = |(shard, since)| async move {
             self.shards.lock().insert(shard, None);
-            let local = self.open(placement, shard, since).await?;
-            self.shards.lock().insert(shard, Some(local));
+            match self.open(placement, shard, since).await {
+                Ok(local) => _ = self.shards.lock().insert(shard, Some(local)),
+                Err(ServiceError::Create(error)) if is_damage(&error) => {
+                    tracing::error!(node = %self.node.name(), shard, %error, "a shard does not run on this node");
+                    let reason = format!("its snapshot is damaged, so it does not run here ({error})");
+                    self.unreadable.lock().push(DamagedReplica {
+                        shard,
+                        since,
+                        reason,
+                        needs_other_replica: true,
+                    });
+                }
+                Err(error) => return Err(error),
+            }
             Ok(())
         };
         let opened: Vec<_> = stream::iter(missing).map(open).buffer_unordered(CONCURRENT_MAX).collect().await;
         opened.into_iter().collect()
     }
 
-    /// Ends this node's replica of a shard, and deletes what the disk has of it.
+    /// Ends this node's replica of a shard, and deletes what the disk has of it. A damaged snapshot is set aside.
     pub(crate) async fn erase(&self, shard: u32) -> Result<(), ServiceError> {
+        let (name, damaged) =
+            (self.host.placements.pool.group(shard), self.damaged().into_iter().find(|it| it.shard == shard));
         self.end_region(shard).await;
-        self.node.erase_replicated(&self.host.placements.pool.group(shard)).await
+        if let Some((damaged, drivers)) = damaged.zip(self.node.drivers()) {
+            self.node.stop_replicated(&name).await?;
+            self.unreadable.lock().retain(|it| it.shard != shard);
+            if let Err(fault) = drivers.store().snapshots().set_aside(MachineId::of(Raft::NAME, &name)).await
+            {
+                self.unreadable.lock().push(damaged);
+                return Err(ServiceError::Create(fault.into()));
+            }
+        }
+        self.node.erase_replicated(&name).await
     }
 
     /// Ends the replicas from which their shards are to go on, so that they are opened again.
@@ -168,4 +216,9 @@ impl LocalReplicas {
         let region = self.regions.spawn(settings, journal.clone(), seeds).await?;
         Ok(LocalReplica { journal, region, since })
     }
+}
+
+fn is_damage(error: &CreateError) -> bool {
+    matches!(error, CreateError::Snapshot(fault) if fault.is_damage())
+        || matches!(error, CreateError::Recover(RecoverError::SnapshotMissing { .. }))
 }

@@ -10,4 +10,5 @@ pub(crate) mod local_replicas;
 mod purge;
 pub(crate) mod purge_schedule;
 pub(crate) mod reconfiguration;
+mod replica_health;
 pub(crate) mod table_upkeep;

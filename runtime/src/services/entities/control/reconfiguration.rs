@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::services::entities::control::gauges::ShardGauges;
 use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::entities::control::replica_health::is_impaired;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::routing::locator::status_on;
 use crate::services::replicated::{Audience, Change, LeaderRequest, Proof, Replicated};
@@ -174,6 +175,7 @@ impl LedShard {
         )
         .await;
         there.is_some_and(|there| there.applied + BEHIND_MAX >= self.status.commit.0)
+            && is_impaired(replicas, placement.name_of(to), self.shard).await != Some(true)
             && self.request(LeaderRequest::Transfer(Some(to))).await.is_some()
     }
 

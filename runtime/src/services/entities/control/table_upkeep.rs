@@ -2,19 +2,24 @@
 
 use std::cmp::Reverse;
 use std::future::ready;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join5};
 use parking_lot::Mutex;
+use synod_protocols::NodeId;
 use synod_protocols::raft::Role;
+use synod_protocols::shard::MoveReason;
 use synod_protocols::vec_map::VecMap;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::node::{Problem, Service};
-use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::entities::control::local_replicas::{DamagedReplica, LocalReplicas};
+use crate::services::entities::control::replica_health::is_impaired;
 use crate::services::entities::memory_budget::MemoryBudget;
+use crate::services::entities::persistence::change::ShardCommand;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::replicated::{Audience, LeaderRequest, Replicated};
@@ -27,8 +32,6 @@ const PAUSE: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// After this time other shards get their turn, while the merge goes on.
 const MERGE_TIMEOUT: Duration = Duration::from_secs(30);
-/// Bytes that the background check reads in one step. That is up to 84 GiB a day.
-const CHECKED_BYTES: usize = 1 << 20;
 /// Names of one shard that are read in one step to make its counts exact.
 const CONFIRMED_MAX: usize = 128;
 
@@ -71,23 +74,66 @@ impl TableUpkeep {
             .await;
     }
 
+    fn pools(&self) -> Vec<Arc<LocalReplicas>> {
+        self.pools.lock().iter().filter_map(Weak::upgrade).collect()
+    }
+
     fn shards(&self) -> Vec<KeptShard> {
-        let pools: Vec<_> = self.pools.lock().iter().filter_map(Weak::upgrade).collect();
         let shards_of = |pool: Arc<LocalReplicas>| {
             pool.journals().into_iter().map(move |(shard, journal)| (pool.clone(), shard, journal))
         };
-        pools.into_iter().flat_map(shards_of).collect()
+        self.pools().into_iter().flat_map(shards_of).collect()
     }
 
     async fn watch(&self) {
+        let mut refusing = VecMap::default();
         loop {
             sleep(POLL_INTERVAL).await;
-            if self.measure(&self.shards()) > self.budget.part() {
+            let shards = self.shards();
+            let (changes, stuck) = self.measure(&shards);
+            if changes > self.budget.part() {
                 self.has_excess.notify_one();
             } else {
                 *self.failures.lock() = VecMap::default();
             }
+            self.budget.has_failed_merges.store(!self.failures.lock().is_empty(), Ordering::Relaxed);
+            if changes + stuck > self.budget.changes_max() || !refusing.is_empty() {
+                refusing = self.limit_entries(&shards, (changes, stuck), &refusing);
+            }
         }
+    }
+
+    /// Lets replicas refuse entries while their changes take too much memory. Gives their groups, each with the time at which it was last told.
+    fn limit_entries(
+        &self,
+        shards: &[KeptShard],
+        (changes, stuck): (usize, usize),
+        before: &VecMap<String, Instant>,
+    ) -> VecMap<String, Instant> {
+        let (mut refusing, most) = (VecMap::default(), self.budget.changes_max());
+        for (pool, shard, journal) in shards {
+            let (replica, placements) = (journal.replica(), &pool.host.placements);
+            let (group, standing) = (placements.pool.group(*shard), replica.shared.standing().get());
+            let has_excess = if is_stuck(journal) {
+                // Its repair is a change of members, which needs entries.
+                changes + stuck > most
+                    && placements.known().1.shards[*shard as usize].moving != Some(MoveReason::Repair)
+            } else {
+                // A leader holds back its writers.
+                changes > most && standing.role != Role::Leader
+            };
+            // Reads need an election, and that needs an entry.
+            if has_excess && standing.leader.is_some() {
+                let told = before.get(&group).copied().filter(|told| told.elapsed() < RETRY_DELAY);
+                if told.is_none() {
+                    replica.refuse_entries();
+                }
+                refusing.insert(group, told.unwrap_or_else(Instant::now));
+            } else if before.contains_key(&group) {
+                replica.accept_entries();
+            }
+        }
+        refusing
     }
 
     /// Why merges fail, if writers wait for them.
@@ -100,32 +146,36 @@ impl TableUpkeep {
     async fn hand_over(&self) {
         loop {
             sleep(RETRY_DELAY).await;
-            for (.., journal) in self.shards() {
-                let replica = journal.replica();
-                if replica.shared.standing().get().role == Role::Leader
-                    && (self.blockage().is_some() || journal.inspect(|it| it.records().is_damaged()))
+            for (pool, shard, journal) in self.shards() {
+                let (replica, is_damaged) =
+                    (journal.replica(), journal.inspect(|it| it.records().is_damaged()));
+                if replica.shared.standing().get().role != Role::Leader
+                    || !(is_damaged || self.budget.is_blocked())
                 {
+                    continue;
+                }
+                let to = successor(&pool, shard).await;
+                // Another damaged replica can probably read the records that this one cannot.
+                if to.is_some() || is_damaged {
                     // There may be no other replica that is up.
-                    let _ = timeout(PAUSE, replica.answer(Audience::Members, LeaderRequest::Transfer(None)))
-                        .await;
+                    let _ =
+                        timeout(PAUSE, replica.answer(Audience::Members, LeaderRequest::Transfer(to))).await;
                 }
             }
         }
     }
 
-    /// Shrinks the caches to the memory that is left. Gives the bytes of all changes.
-    fn measure(&self, shards: &[KeptShard]) -> usize {
-        let (mut changes, mut cached, mut pinned, mut on_disk) = (0, 0, 0, 0);
+    /// Shrinks the caches to the memory that is left. Gives the bytes of the changes that can be merged, and of the others.
+    fn measure(&self, shards: &[KeptShard]) -> (usize, usize) {
+        let (mut changes, mut stuck, mut cached, mut pinned, mut on_disk) = (0, 0, 0, 0, 0);
         for (.., journal) in shards {
             let (usage, file_bytes) = journal.inspect(|it| (it.table().usage(), it.table().file_bytes()));
             pinned += journal.inspect(|it| it.outbox().reminder_bytes());
             // A replica that cannot merge must not hold the writers of other shards.
-            let is_stuck = journal.replica().shared.standing().get().has_stopped
-                || journal.inspect(|it| it.records().needs_other_replica());
-            *(if is_stuck { &mut pinned } else { &mut changes }) += usage.changes;
+            *(if is_stuck(journal) { &mut stuck } else { &mut changes }) += usage.changes;
             (cached, pinned, on_disk) = (cached + usage.cached, pinned + usage.pinned, on_disk + file_bytes);
         }
-        let (total, needed) = (self.budget.total(), changes + pinned + self.budget.awake());
+        let (total, needed) = (self.budget.total(), changes + stuck + pinned + self.budget.awake());
         let room = total.saturating_sub(needed);
         if cached > room {
             let share = room as f64 / cached as f64;
@@ -139,7 +189,7 @@ impl TableUpkeep {
         self.budget.set_changes(changes);
         let values = [total as i64, (needed + cached) as i64, changes as i64, on_disk as i64];
         self.gauges.iter().zip(values).for_each(|(gauge, value)| _ = gauge.set(value));
-        changes
+        (changes, stuck)
     }
 
     /// Writes snapshots of the shards with the most changes, until the rest fits.
@@ -148,6 +198,7 @@ impl TableUpkeep {
         loop {
             self.has_excess.notified().await;
             let (mut shards, mut least) = (self.shards(), 0);
+            shards.retain(|(.., journal)| !is_stuck(journal));
             shards.sort_by_cached_key(|(.., journal)| Reverse(changes_of(journal)));
             for (pool, shard, journal) in shards {
                 let (group, changes, began) =
@@ -155,7 +206,7 @@ impl TableUpkeep {
                 if self.failures.lock().get(&group).is_some_and(|(at, _)| at.elapsed() < RETRY_DELAY) {
                     continue;
                 }
-                if changes <= least || self.measure(&self.shards()) <= self.budget.part() {
+                if changes <= least || self.measure(&self.shards()).0 <= self.budget.part() {
                     break;
                 }
                 match timeout(MERGE_TIMEOUT, journal.snapshot()).await {
@@ -176,18 +227,22 @@ impl TableUpkeep {
         }
     }
 
-    /// Reads all files again and again, so that damage is found while other replicas are whole.
+    /// Reads all files again and again, so that damage is found while other replicas are whole. One chunk a second is 84 GiB a day.
     async fn check(&self, pages: &Pages) {
         for turn in 0_usize.. {
             sleep(PAUSE).await;
             let mut shards = self.shards();
-            shards.retain(|(.., journal)| journal.inspect(|it| it.table().file_bytes()) > 0);
+            shards.retain(|(.., journal)| journal.inspect(|it| it.table().file().is_some()));
             let at = turn % shards.len().max(1);
             let Some((.., journal)) = shards.into_iter().nth(at) else { continue };
             let Some(file) = journal.inspect(|it| it.table().file()) else { continue };
-            let is_damaged = pages.on_reader(move || file.check(CHECKED_BYTES).is_some()).await;
-            if is_damaged == Some(true) && journal.inspect(|it| it.table().is_complete()) {
-                // Memory has all records. The damage stays a problem of the node until this succeeds.
+            pages.on_reader(move || file.check_next()).await;
+            if journal.inspect(|it| it.records().is_damaged()) && !is_stuck(&journal) {
+                // A new snapshot needs a new entry. This one changes nothing.
+                let nothing = ShardCommand::Write { tenure: 0, round: 0, changes: Vec::new() };
+                let _ = journal.execute_unsessioned(&nothing, PAUSE).await;
+                let _ = journal.query_here((), PAUSE).await;
+                // It succeeds if memory has the damaged part. Otherwise it shows that another replica is needed.
                 let _ = timeout(MERGE_TIMEOUT, journal.snapshot()).await;
             }
         }
@@ -219,14 +274,34 @@ impl TableUpkeep {
 
 impl Service for TableUpkeep {
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
-        let damage = self.shards().into_iter().find_map(|(pool, shard, journal)| {
-            let file = journal.inspect(|it| it.table().file())?;
-            let advice = "check the disk. A cluster replaces this copy while two others are up";
-            Some(pool.host.placements.pool.label(&format!("shard {shard}: {}: {advice}", file.damage()?)))
+        let damage = self.pools().into_iter().find_map(|pool| {
+            let DamagedReplica { shard, reason, .. } = pool.damaged().into_iter().next()?;
+            let advice =
+                "check the disk. A cluster replaces this copy while two others are up and one is whole";
+            Some(pool.host.placements.pool.label(&format!("shard {shard}: {reason}: {advice}")))
         });
         let failure = self.blockage().map(|reason| {
             format!("writes to entities wait, because their memory budget is used up and snapshots fail ({reason}): make room on the disk")
         });
         Box::pin(ready(damage.into_iter().chain(failure).map(|text| Problem::new("shards", text)).collect()))
     }
+}
+
+/// Whether no merge of this replica can succeed.
+fn is_stuck(journal: &Replicated<Journal>) -> bool {
+    journal.replica().shared.standing().get().has_stopped
+        || journal.inspect(|it| it.records().needs_other_replica())
+}
+
+/// The first other voter that can read and write the shard.
+async fn successor(pool: &LocalReplicas, shard: u32) -> Option<NodeId> {
+    let (placement, linked) = (pool.host.placements.known().1, pool.node.system().members());
+    for node in Vec::from_iter(placement.shards[shard as usize].voters()) {
+        let name = placement.name_of(node);
+        if linked.iter().any(|it| it.as_str() == name) && is_impaired(pool, name, shard).await == Some(false)
+        {
+            return Some(node);
+        }
+    }
+    None
 }

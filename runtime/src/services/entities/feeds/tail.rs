@@ -16,10 +16,9 @@ use crate::services::entities::feeds::records::FeedHead;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::feed_segments::{segment_name, segments_of, span_of};
 use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::table::format::SEGMENT_BYTES;
 use crate::wire::{decode, encode_body};
 
-/// A segment ends with the entry that takes it to this size. Each read goes through one from its start.
-const SEGMENT_BYTES: u64 = 16 << 10;
 /// Minimum number of bytes that a shard keeps.
 const BYTES_MIN: u64 = 1 << 10;
 

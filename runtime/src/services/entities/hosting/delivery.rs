@@ -17,6 +17,9 @@ use crate::services::entities::routing::packing::{CallResult, EntityCall, put_an
 use crate::services::entities::shard_turn::CallOrigin;
 use crate::telemetry::TraceSampler;
 
+/// How often the records of one bundle are read. Messages whose records are outdated even then are sent again.
+const READS_MAX: u8 = 4;
+
 /// The kind of node that has sent a bundle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallSource {
@@ -96,10 +99,23 @@ impl Region {
             call.trace.take_if(|_| !is_followed);
             call
         });
-        if self.journal.inspect(|journal| journal.table().has_unread()) {
+        self.read_and_handle(sender, first, calls, batch, READS_MAX);
+    }
+
+    /// A merge or an eviction during a read makes another one necessary. That is much quicker than the sender's retry.
+    fn read_and_handle(
+        &mut self,
+        sender: u64,
+        first: u64,
+        calls: impl Iterator<Item = EntityCall> + Clone + 'static,
+        batch: Rc<ReplyBatch>,
+        reads: u8,
+    ) {
+        if reads > 0 && self.journal.inspect(|journal| journal.table().has_unread()) {
             let unread = self.unread_for(calls.clone());
-            if !unread.is_empty() {
-                return self.read_then(unread, move |it| it.handle_all(sender, first, calls, &batch));
+            if self.needs_read(&unread) {
+                return self
+                    .read_then(unread, move |it| it.read_and_handle(sender, first, calls, batch, reads - 1));
             }
         }
         self.handle_all(sender, first, calls, &batch);

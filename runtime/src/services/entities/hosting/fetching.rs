@@ -49,6 +49,13 @@ impl Region {
         found
     }
 
+    /// Whether `fetched` lacks some of these, and not because of their size.
+    pub(crate) fn needs_read(&self, unread: &UnreadRecords) -> bool {
+        let sizes = self.fetched.values().filter_map(|read| Some(read.record.as_ref()?.bytes().len()));
+        unread.iter().any(|(name, unread)| !self.fetched.get(name).is_some_and(|read| read.answers(unread)))
+            && sizes.sum::<usize>() < READ_BYTES_MAX
+    }
+
     /// Reads records from the disk, and calls `then` while `fetched` has them.
     ///
     /// A record that cannot be read stays unread. Its messages come again, and after damage they reach the shard's next host.

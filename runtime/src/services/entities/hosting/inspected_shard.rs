@@ -3,19 +3,24 @@
 //! The work for each answer is bounded, because it runs on the shard's thread and holds the journal's lock.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 use actix::{MessageResult, ResponseFuture};
 use bytes::Bytes;
+use synod_protocols::LogTime;
 
 use crate::services::entities::admin::inspection::PAGE_MAX;
 use crate::services::entities::entity::{id_of, kind_of};
 use crate::services::entities::hosting::region::{HostContext, Region, RegionHandler};
+use crate::services::entities::persistence::far_reminders::FarReminder;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::side_records::{FAR_REMINDERS, split_owner};
 use crate::services::entities::persistence::table::lookup::RecordLookup;
+use crate::services::entities::persistence::table::view::TableView;
 use crate::services::entities::quarantine::work::UserWork;
 use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, KindSummary, MessageExcerpt, RetrySend, SendProgress, ShardIds,
@@ -92,17 +97,23 @@ impl RegionHandler<AskEntity> for Region {
         let (host, journal) = (self.host.clone(), self.journal.clone());
         Box::pin(async move {
             is_current.await.then_some(())?;
-            let (record, reminders, reminder_count) = read_entity(&journal, &name);
+            let (record, mut list, far) = read_entity(&journal, &name);
             let messages = host.kinds.find(kind_of(&name)).map(|kind| kind.messages().to_vec());
             let messages = messages.unwrap_or_default().into_iter().map(str::to_owned).collect();
             let (node, pages) = (host.system.name().to_string(), host.pages.clone());
             // Reading blocks, and replaying events may take long.
-            let read = move || match record.read(&name) {
-                Ok(record) => (record.is_some(), state_of(&host, &name, record.as_ref())),
-                Err(error) => (true, Err(format!("it cannot wake: its host cannot read its disk: {error}"))),
+            let read = move || {
+                let listed = far.map_or(Ok(()), |table| list.add_far(&table, &name));
+                let (is_stored, state) = match listed.and_then(|()| record.read(&name)) {
+                    Ok(record) => (record.is_some(), state_of(&host, &name, record.as_ref())),
+                    Err(error) => {
+                        (true, Err(format!("it cannot wake: its host cannot read its disk: {error}")))
+                    }
+                };
+                let ReminderList { first: reminders, count: reminder_count, .. } = list;
+                StoredEntity { host: node, is_stored, is_awake, state, messages, reminders, reminder_count }
             };
-            let (is_stored, state) = pages.on_reader(read).await?;
-            Some(StoredEntity { host: node, is_stored, is_awake, state, messages, reminders, reminder_count })
+            pages.on_reader(read).await
         })
     }
 }
@@ -200,23 +211,49 @@ impl Region {
     }
 }
 
-/// An entity's record, its first reminders, and the number of all its reminders.
-fn read_entity(journal: &Replicated<Journal>, name: &str) -> (RecordLookup, Vec<StoredReminder>, u64) {
-    let state = journal.replica().shared.state();
-    let machine = &state.application.machine;
-    let (outbox, mut reminders, mut count) = (machine.outbox(), Vec::new(), 0);
-    for (reminder, due, posted, date_ms) in outbox.reminders_of(name).take(SEARCHED_MAX) {
-        count += 1;
-        if reminders.len() < REMINDERS_MAX {
-            reminders.push(StoredReminder {
-                name: reminder.chars().take(NAME_CHARS_MAX).collect(),
-                due_in_ms: Duration::from_nanos(due.0.saturating_sub(machine.time().0)).as_millis() as u64,
-                date_ms,
-                message: excerpt_of(posted),
-            });
+/// The first reminders of an entity by name, and the number of all.
+struct ReminderList {
+    now: LogTime,
+    first: Vec<StoredReminder>,
+    count: u64,
+}
+
+impl ReminderList {
+    fn add(&mut self, (name, due, posted, date_ms): (&str, LogTime, &OutboxMessage, Option<u64>)) {
+        self.count += 1;
+        let at = self.first.partition_point(|it| it.name.as_str() <= name);
+        if at < REMINDERS_MAX {
+            let name = name.chars().take(NAME_CHARS_MAX).collect();
+            let due_in_ms = Duration::from_nanos(due.0.saturating_sub(self.now.0)).as_millis() as u64;
+            self.first.insert(at, StoredReminder { name, due_in_ms, date_ms, message: excerpt_of(posted) });
+            self.first.truncate(REMINDERS_MAX);
         }
     }
-    (machine.records().lookup(name), reminders, count)
+
+    /// Blocks.
+    fn add_far(&mut self, table: &TableView, entity: &str) -> io::Result<()> {
+        let scanned = table.scan(&[FAR_REMINDERS, entity, "\n"].concat(), None, &mut |found| {
+            let ((owner, name), far) = (split_owner(found.name), FarReminder::of(&found.record()?)?);
+            if owner == entity {
+                self.add((name, far.due, &far.posted, far.date_ms));
+            }
+            Ok(if self.count < SEARCHED_MAX as u64 {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            })
+        });
+        scanned.map(drop)
+    }
+}
+
+/// An entity's record, its reminders in memory, and the table if that may have more.
+fn read_entity(journal: &Replicated<Journal>, name: &str) -> (RecordLookup, ReminderList, Option<TableView>) {
+    journal.inspect(|journal| {
+        let mut list = ReminderList { now: journal.time(), first: Vec::new(), count: 0 };
+        journal.outbox().reminders_of(name).take(SEARCHED_MAX).for_each(|reminder| list.add(reminder));
+        (journal.records().lookup(name), list, journal.far_marked().map(|_| journal.records().clone()))
+    })
 }
 
 /// Wakes a copy of the entity, and encodes its state. Blocks.

@@ -14,6 +14,7 @@ pub(crate) mod receipts;
 pub(crate) mod region;
 pub(crate) mod region_actor;
 pub(crate) mod region_spawner;
+mod reminder_scan;
 pub(crate) mod reminders;
 pub(crate) mod reply_batch;
 pub(crate) mod resident_entities;

@@ -20,6 +20,7 @@ use crate::services::entities::feeds::owned_feeds::OwnedFeeds;
 use crate::services::entities::hosting::backlog::{Backlog, ROUND_HEAD_BYTES};
 use crate::services::entities::hosting::guarded_cell::GuardedCell;
 use crate::services::entities::hosting::metrics::{HostMetrics, RegionMetrics};
+use crate::services::entities::hosting::reminder_scan::ReminderScans;
 use crate::services::entities::hosting::reply_batch::Ticket;
 use crate::services::entities::hosting::resident_entities::Residents;
 use crate::services::entities::hosting::unrecorded_replies::Unrecorded;
@@ -74,7 +75,9 @@ impl HostContext {
 
     /// How many bytes of one shard's records stay in memory.
     pub(crate) fn memory_share(&self) -> usize {
-        self.options.memory_bytes.min(self.budget.total() / 4) / self.options.shards as usize
+        let setting =
+            Some(self.options.memory_bytes).filter(|it| *it != EntityOptions::default().memory_bytes);
+        setting.unwrap_or(usize::MAX).min(self.budget.total() / 4) / self.options.shards as usize
     }
 }
 
@@ -142,6 +145,7 @@ pub(crate) struct Region {
     pub(super) own_sender: u64,
     /// The last round that set reminders anew for their dates.
     pub(super) redated: u64,
+    pub(super) reminder_scans: ReminderScans,
     /// How often an entity has met a limit or was not saved. Few of these are logged.
     pub(super) complaints: u64,
     pub(super) decoder: Decoder,
@@ -198,6 +202,7 @@ impl Region {
             unrecorded: Unrecorded::default(),
             own_sender: sender_of(shard, shard),
             redated: 0,
+            reminder_scans: ReminderScans::default(),
             complaints: 0,
             decoder,
             handled: 0,
@@ -256,6 +261,7 @@ impl Region {
         self.with_keys(|keys, turn| keys.tick(turn));
         self.evict_idle();
         self.tick_feeds();
+        self.scan_reminders();
         self.publish_metrics();
         self.unrecorded.sweep(|sender| self.counter.is_waiting(sender));
         let owner = &self.owner;

@@ -5,11 +5,15 @@ use std::time::Duration;
 use synod_protocols::shard::MessageId;
 
 use crate::services::entities::hosting::region::Region;
+use crate::services::entities::hosting::reminder_scan::{LATENESS_MAX, ReminderScan, ScanStep, read_step};
 use crate::services::entities::persistence::annotations::changes_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
+use crate::services::entities::persistence::far_reminders::{FAR_BYTES_MAX, far_mark};
 
-/// A reminder that would be later than its date by more than this is set anew.
-const LATENESS_MAX: Duration = Duration::from_secs(1);
+/// The time between two scans: a third of the delay from which a reminder is far.
+const INTERVAL: Duration = Duration::from_secs(10 * 60);
+/// A shard with fewer reminders keeps them in memory, and needs no scans.
+const REMINDERS_MIN: usize = 64;
 
 /// Whether a message may be handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,5 +62,58 @@ impl Region {
                 self.redated = self.gather(changes);
             }
         }
+    }
+
+    /// Begins a scan if one is due, or takes its next step.
+    pub(super) fn scan_reminders(&mut self) {
+        let Some(tenure) = self.owner.tenure().filter(|_| !self.is_full()) else { return };
+        let Some(scan) = &mut self.reminder_scans.running else { return self.begin_scan() };
+        if scan.is_reading || !self.owner.is_settled(scan.round) {
+            return;
+        }
+        scan.is_reading = true;
+        let (table, marked) =
+            self.journal.inspect(|it| (it.table().freeze(), it.far_marked().unwrap_or_default()));
+        let (pages, last, began_ms) = (self.host.pages.clone(), scan.last.clone(), scan.began_ms);
+        let reading = async move {
+            pages.on_reader(move || read_step(&table, last.as_deref(), marked, began_ms)).await
+        };
+        self.spawn(reading, move |region, step| {
+            if region.tenure == Some(tenure) {
+                region.end_step(step.and_then(Result::ok));
+            }
+        });
+    }
+
+    fn begin_scan(&mut self) {
+        let (system, scans) = (&self.host.system, &self.reminder_scans);
+        let (is_marked, count) =
+            self.journal.inspect(|it| (it.far_marked().is_some(), it.outbox().reminder_count()));
+        let may_mark = || system.is_upgrade_finished() && self.round_bytes_max >= 2 * FAR_BYTES_MAX;
+        if (is_marked || (scans.has_seen_far && count >= REMINDERS_MIN && may_mark()))
+            && scans.ended.is_none_or(|ended| system.core.now().since(ended) >= INTERVAL)
+        {
+            let began_ms = system.env().clock.wall().as_millis() as u64;
+            let round = self.gather([far_mark()]);
+            self.reminder_scans.running = Some(ReminderScan { round, began_ms, ..ReminderScan::default() });
+            self.work();
+        }
+    }
+
+    /// After a failure, the next tick begins another scan.
+    fn end_step(&mut self, step: Option<ScanStep>) {
+        let (scan, step) =
+            (self.reminder_scans.running.take(), step.filter(|_| self.owner.tenure().is_some()));
+        let Some((scan, (found, last))) = scan.zip(step) else { return };
+        for (record, reminder) in found.into_iter().filter(|(record, _)| !scan.is_outdated(record)) {
+            self.gather([reminder.load(record)]);
+        }
+        if last.is_some() {
+            self.reminder_scans.running = Some(ReminderScan { last, is_reading: false, ..scan });
+            self.scan_reminders();
+        } else {
+            self.reminder_scans.ended = Some(self.host.system.core.now());
+        }
+        self.work();
     }
 }

@@ -1,4 +1,4 @@
-//! A region's answers to members that ask all shards: where its log ends, for a recovery, and which kinds it stores, for a new pool.
+//! A region's answers to members that ask all shards: where its log ends, whether its snapshot is whole, and which kinds it stores.
 
 use std::future::ready;
 
@@ -8,9 +8,12 @@ use crate::node::Node;
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::hosting::region::{Region, RegionHandler};
 use crate::services::entities::persistence::journal::Journal;
-use crate::services::entities::routing::messages::{AskReplica, AskStoredKinds, ReplicaReport};
+use crate::services::entities::routing::messages::{
+    AskReplica, AskStoredKinds, ReplicaReport, VerifySnapshot,
+};
 use crate::services::offline::term_at;
 use crate::services::replicated::{Audience, LeaderRequest, Proof};
+use crate::storage::SnapshotCheck;
 
 impl RegionHandler<AskReplica> for Region {
     type Result = ResponseFuture<Option<ReplicaReport>>;
@@ -18,6 +21,8 @@ impl RegionHandler<AskReplica> for Region {
     fn handle(&mut self, _: AskReplica) -> Self::Result {
         let (journal, node) = (self.journal.clone(), Node::around(&self.host.system));
         let service = self.host.placements.pool.group(self.shard);
+        let is_impaired =
+            Some(self.host.budget.is_blocked() || journal.inspect(|it| it.records().is_damaged()));
         // A group that sleeps does not notice what it has lost.
         journal.replica().wake();
         Box::pin(async move {
@@ -30,7 +35,29 @@ impl RegionHandler<AskReplica> for Region {
                 membership: membership.encode(),
                 has_voice: membership.member(status.id).is_some() && !status.flaws.contains_key(&status.id),
                 knows_leader: status.leader.is_some(),
+                is_impaired,
             })
+        })
+    }
+}
+
+impl RegionHandler<VerifySnapshot> for Region {
+    type Result = ResponseFuture<bool>;
+
+    fn handle(&mut self, _: VerifySnapshot) -> Self::Result {
+        let (file, pages) = (self.journal.inspect(|it| it.records().file()), self.host.pages.clone());
+        Box::pin(async move {
+            let (Some(file), mut check) = (file, SnapshotCheck::default()) else { return true };
+            // One chunk at a time, because entities that wake up need the same reader.
+            while file.damage().is_none() {
+                let file = file.clone();
+                match pages.on_reader(move || file.check(check)).await {
+                    Some(Ok(Some(next))) => check = next,
+                    Some(Ok(None)) => return true,
+                    Some(Err(_)) | None => break,
+                }
+            }
+            false
         })
     }
 }

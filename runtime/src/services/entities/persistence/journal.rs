@@ -6,14 +6,19 @@ use std::sync::{Arc, Weak};
 use synod_protocols::shard::{Admission, OwnerEpoch, OwnershipHistory, Receipts};
 use synod_protocols::{LogIndex, LogTime};
 
-use crate::services::entities::persistence::annotations::{date_in, trace_in};
+use crate::services::entities::persistence::annotations::{count_in, date_in, is_counter, trace_in};
 use crate::services::entities::persistence::change::{
     EntityAction, ShardChange, ShardCommand, ShardCommandResult,
 };
-use crate::services::entities::persistence::erasure::{TOMBSTONES, erase_answers, erase_records};
-use crate::services::entities::persistence::outbox::{Outbox, later};
+use crate::services::entities::persistence::erasure::{AT_ERASURE, TOMBSTONES, erase_answers, erase_records};
+use crate::services::entities::persistence::far_reminders::{
+    FAR_BYTES_MAX, FAR_DELAY, FAR_MARK, FarReminder, far_name, is_far,
+};
+use crate::services::entities::persistence::outbox::{Outbox, OutboxMessage, later};
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::persistence::side_records::expiry_after;
+use crate::services::entities::persistence::side_records::{
+    FAR_REMINDERS, SideRecord, expiry_after, split_owner,
+};
 use crate::services::entities::persistence::snapshot::{
     FrozenJournal, JournalHead, read_notes, read_start, skip_start,
 };
@@ -24,6 +29,7 @@ use crate::services::file_backing::{FileBacking, ReadMerged};
 use crate::services::replicated::Watched;
 use crate::services::{Applied, Frozen, Objection, StateMachine};
 use crate::storage::SnapshotContent;
+use crate::wire::{decode, encode_body};
 
 /// One replica of it.
 pub(crate) struct Journal {
@@ -35,6 +41,8 @@ pub(crate) struct Journal {
     outbox: Outbox,
     /// The time of the last entry on this replica.
     time: LogTime,
+    /// When [`FAR_MARK`] was last written, if the table has it.
+    far_marked: Option<LogTime>,
     /// Counts what the owner on this node has to hear of: tenures that begin, and reminders that are due.
     news: Watched<u64>,
     /// Each copy of records holds a clone, because it keeps their pages on the disk.
@@ -50,6 +58,7 @@ impl Default for Journal {
             receipts: Receipts::default(),
             outbox: Outbox::default(),
             time: LogTime::default(),
+            far_marked: None,
             news: Watched::new(0),
             copies: Arc::default(),
         }
@@ -95,6 +104,11 @@ impl Journal {
         self.time
     }
 
+    /// When the last scan for far reminders began. `None` if the shard stores none.
+    pub(crate) const fn far_marked(&self) -> Option<LogTime> {
+        self.far_marked
+    }
+
     /// Changes when a tenure begins or a reminder is due.
     pub(crate) const fn news(&self) -> &Watched<u64> {
         &self.news
@@ -133,6 +147,13 @@ impl Journal {
     fn happen(&mut self, at: Applied, entity: &str, action: EntityAction) {
         match action {
             EntityAction::Event(event) => self.table.push(entity, &event),
+            EntityAction::State(_) if entity == FAR_MARK => {
+                self.far_marked = Some(at.time);
+                self.table.save(entity, &at.time.0.to_le_bytes());
+            }
+            EntityAction::State(state) if entity.starts_with(FAR_REMINDERS) => {
+                self.load_reminder(entity, &state)
+            }
             EntityAction::State(state) => self.table.save(entity, &state),
             EntityAction::Keep { value, for_ms } => {
                 self.table.put(entity, EntityRecord::of_state(&value), expiry_after(at.time, for_ms));
@@ -140,10 +161,13 @@ impl Journal {
             EntityAction::Delete => {
                 self.table.remove(entity);
                 self.outbox.forget_all(entity);
+                if self.stores_far(entity) {
+                    self.table.remove_far_reminders(entity);
+                }
             }
             EntityAction::Send(posted) => self.outbox.send(posted),
             EntityAction::Remind { name, after_ms, posted, .. } => {
-                self.outbox.remind(entity, name, later(at.time, after_ms), posted);
+                self.remind(entity, name, after_ms, posted);
             }
             EntityAction::Forget(time) if entity.starts_with(TOMBSTONES) => {
                 let (entity, erased_ms) = (&entity[TOMBSTONES.len()..], time.parse().unwrap_or_default());
@@ -151,13 +175,51 @@ impl Journal {
                 erase_answers(&mut self.receipts, entity, at.time);
             }
             EntityAction::Forget(name) => match date_in(entity, &name) {
-                Some((entity, name, date_ms)) => self.outbox.date(entity, name, date_ms),
+                Some((entity, name, date_ms)) => match self.far_record(entity, name) {
+                    Some(record) if !self.outbox.has_reminder(entity, name) => {
+                        self.table.push(&record, &date_ms.to_le_bytes())
+                    }
+                    Some(_) | None => self.outbox.date(entity, name, date_ms),
+                },
                 None => match trace_in(entity, &name) {
                     Some((count, parent)) => self.outbox.trace_last(count, parent),
-                    None => self.outbox.forget(entity, &name),
+                    None => {
+                        self.outbox.forget(entity, &name);
+                        self.far_record(entity, &name).iter().for_each(|record| self.table.remove(record));
+                    }
                 },
             },
         }
+    }
+
+    fn remind(&mut self, owner: &str, name: String, after_ms: u64, posted: OutboxMessage) {
+        let due = later(self.time, after_ms);
+        if let Some(record) = self.far_record(owner, &name) {
+            if is_far(after_ms) && record.len() + posted.to.len() + posted.body.len() <= FAR_BYTES_MAX {
+                self.outbox.forget(owner, &name);
+                return self.table.save(&record, &encode_body(&FarReminder { due, posted, date_ms: None }));
+            }
+            self.table.remove(&record);
+        }
+        self.outbox.remind(owner, name, due, posted);
+    }
+
+    fn load_reminder(&mut self, record: &str, reminder: &[u8]) {
+        let Ok(FarReminder { due, posted, date_ms }) = decode(reminder, usize::MAX) else { return };
+        let (owner, name) = split_owner(record);
+        self.table.remove(record);
+        // The leader writes no entry for a time that the log has reached.
+        self.outbox.remind(owner, name.to_owned(), due.max(later(self.time, 1)), posted);
+        date_ms.into_iter().for_each(|date_ms| self.outbox.date(owner, name, date_ms));
+    }
+
+    /// The record that a reminder has if it is far. An erasure needs its own reminder in memory.
+    fn far_record(&self, owner: &str, name: &str) -> Option<String> {
+        (self.stores_far(owner) && name != AT_ERASURE).then(|| far_name(owner, name))?
+    }
+
+    fn stores_far(&self, owner: &str) -> bool {
+        self.far_marked.is_some() && (!is_counter(owner) || owner.starts_with(SideRecord::Open.prefix()))
     }
 
     /// Completes a journal whose snapshot was read up to the end of its records.
@@ -167,18 +229,21 @@ impl Journal {
         rest: &mut dyn BufRead,
     ) -> io::Result<Self> {
         let outbox = outbox.restored(read_notes(rest)?);
-        Ok(Self { succession, shards, table, receipts, outbox, ..Self::default() })
+        let far_marked = table.pinned(FAR_MARK).map(|mark| LogTime(count_in(mark)));
+        Ok(Self { succession, shards, table, far_marked, receipts, outbox, ..Self::default() })
     }
 
     fn open(content: &mut SnapshotContent) -> io::Result<Self> {
-        Self::assemble(read_start(content)?, RecordTable::open(content)?, content)
+        let (start, file) = (read_start(content)?, TableFile::open(content)?);
+        let rest = file.read_rest()?;
+        Self::assemble(start, RecordTable::open(file)?, &mut &rest[..])
     }
 
     fn merge(&mut self) -> (Frozen, ReadMerged<Self>) {
         let merge = self.table.begin_merge();
         let read_merged: ReadMerged<Self> = Box::new(move |content| {
             skip_start(content)?;
-            let file = TableFile::index(content, &mut |_| Ok(()))?;
+            let file = TableFile::open(content)?;
             Ok(Box::new(move |journal| {
                 let replaced = journal.table.file();
                 journal.table.end_merge(merge, file);
@@ -252,7 +317,9 @@ impl StateMachine for Journal {
     }
 
     fn wake(&self) -> Option<LogTime> {
-        self.outbox.next().into_iter().chain(self.table.counts().next_expiry().map(LogTime)).min()
+        // The log records its time only while something waits.
+        let far = self.far_marked.map(|_| self.time.after(FAR_DELAY));
+        self.outbox.next().into_iter().chain(far).chain(self.table.counts().next_expiry().map(LogTime)).min()
     }
 }
 

@@ -4,6 +4,7 @@ pub(crate) mod annotations;
 pub(crate) mod call_result;
 pub(crate) mod change;
 pub(crate) mod erasure;
+pub(crate) mod far_reminders;
 pub(crate) mod feed_segments;
 pub(crate) mod journal;
 pub(crate) mod outbox;

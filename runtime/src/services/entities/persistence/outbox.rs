@@ -179,6 +179,14 @@ impl Outbox {
         600 * self.reminders.len()
     }
 
+    pub(crate) fn reminder_count(&self) -> usize {
+        self.reminders.len()
+    }
+
+    pub(crate) fn has_reminder(&self, entity: &str, name: &str) -> bool {
+        self.reminders.get(&(entity.to_owned(), name.to_owned())).is_some()
+    }
+
     /// When the next reminder is due.
     pub(crate) fn next(&self) -> Option<LogTime> {
         self.due.first().map(|(due, ..)| *due)

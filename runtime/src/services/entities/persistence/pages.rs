@@ -1,4 +1,4 @@
-//! Parts of records that are in the keyed store instead of memory.
+//! Parts of records that are in the keyed store or in a snapshot instead of memory.
 //!
 //! Not what makes entities durable: logs and snapshots do, and a node that starts writes its pages anew. A page never changes, and is deleted
 //! when the last record drops it. So a snapshot that is being written still reads the pages of its moment.
@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::address::MachineId;
-use crate::storage::{Change, Keys, Store, StoreFailure, WriteFault};
+use crate::storage::{Change, Keys, SnapshotFile, Store, StoreFailure, WriteFault};
 use crate::telemetry::{Gauge, Metrics};
 
 /// The pages of all shards of a node.
@@ -28,9 +28,13 @@ pub(crate) struct Pages {
 
 /// Bytes on the disk.
 pub(crate) struct RecordPage {
-    pages: Arc<Pages>,
-    number: u64,
+    place: PagePlace,
     pub(crate) length: usize,
+}
+
+enum PagePlace {
+    Keyed { pages: Arc<Pages>, number: u64 },
+    Snapshot { file: Arc<SnapshotFile>, position: u64 },
 }
 
 impl Pages {
@@ -51,7 +55,10 @@ impl Pages {
         let page = |value: Bytes| {
             let (number, length) = (self.last.fetch_add(1, Ordering::Relaxed), value.len());
             self.bytes.inc_by(length as i64);
-            (RecordPage { pages: self.clone(), number, length }, self.change(number, Some(value)))
+            (
+                RecordPage { place: PagePlace::Keyed { pages: self.clone(), number }, length },
+                self.change(number, Some(value)),
+            )
         };
         let (pages, changes) = values.into_iter().map(page).unzip();
         let (done, written) = oneshot::channel();
@@ -84,10 +91,17 @@ impl Pages {
 }
 
 impl RecordPage {
-    /// Blocks. A page that cannot be read makes the node fail, as only a restart brings it back.
+    pub(super) const fn in_snapshot(file: Arc<SnapshotFile>, position: u64, length: usize) -> Self {
+        Self { place: PagePlace::Snapshot { file, position }, length }
+    }
+
+    /// Blocks. A page of the keyed store that cannot be read makes the node fail, as only a restart brings it back.
     pub(crate) fn read(&self) -> io::Result<Bytes> {
-        let Pages { keys, store, machine, .. } = &*self.pages;
-        let reason = match keys.read_blocking(*machine, &self.number.to_be_bytes()) {
+        let (Pages { keys, store, machine, .. }, number) = match &self.place {
+            PagePlace::Keyed { pages, number } => (&**pages, number),
+            PagePlace::Snapshot { file, position } => return file.read(*position, self.length),
+        };
+        let reason = match keys.read_blocking(*machine, &number.to_be_bytes()) {
             Ok(Some(bytes)) => return Ok(bytes),
             Ok(None) => "a record is missing".to_owned(),
             Err(fault) => fault.to_string(),
@@ -99,7 +113,9 @@ impl RecordPage {
 
 impl Drop for RecordPage {
     fn drop(&mut self) {
-        self.pages.bytes.dec_by(self.length as i64);
-        self.pages.dropped.lock().push(self.number);
+        if let PagePlace::Keyed { pages, number } = &self.place {
+            pages.bytes.dec_by(self.length as i64);
+            pages.dropped.lock().push(*number);
+        }
     }
 }

@@ -14,6 +14,8 @@ use crate::services::entities::persistence::outbox::OutboxMessage;
 
 /// The id of the message that deletes a side record. Its body is the record's name.
 pub(crate) const EXPIRE: &str = "synod.entities.Expire";
+/// How the records of [far reminders](super::far_reminders) begin. [`split_owner`] reads their names too.
+pub(crate) const FAR_REMINDERS: &str = "#:l/";
 /// Maximum size of a workflow's id, a step's name and an idempotency key.
 const LABEL_BYTES_MAX: usize = 255;
 pub(crate) const LABEL_RULE: &str = "1 to 255 bytes without control characters";
@@ -61,6 +63,15 @@ pub(crate) fn is_label(text: &str) -> bool {
 /// The entity and the label in the name of a side record.
 pub(crate) fn split_owner(record: &str) -> (&str, &str) {
     record.split_once('/').and_then(|(_, owner)| owner.rsplit_once('\n')).unwrap_or_default()
+}
+
+/// The entity of a side record. Any other name stays as it is.
+pub(crate) fn entity_of(name: &str) -> &str {
+    if SideRecord::ALL.iter().any(|side| name.starts_with(side.prefix())) {
+        split_owner(name).0
+    } else {
+        name
+    }
 }
 
 /// Stores a record that expires without a reminder, and so takes no memory once it is merged.

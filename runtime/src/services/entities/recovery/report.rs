@@ -21,6 +21,7 @@ impl Handler<AskStoredReplica> for PlacementServer {
                 membership: meta.configuration,
                 has_voice: false,
                 knows_leader: false,
+                is_impaired: None,
             }))
         })
     }

@@ -169,7 +169,10 @@ mod tests {
     fn report(node: u64, term: u64, index: u64) -> (NodeId, ReplicaReport) {
         let membership = Membership::founding(&[1, 2, 3].map(NodeId).into(), &BTreeSet::new()).encode();
         let end = (term, index);
-        (NodeId(node), ReplicaReport { end, membership, has_voice: index > 0, knows_leader: false })
+        (
+            NodeId(node),
+            ReplicaReport { end, membership, has_voice: index > 0, knows_leader: false, is_impaired: None },
+        )
     }
 
     fn founded() -> Placement {

@@ -218,7 +218,16 @@ pub(crate) struct ReplicaReport {
     /// Whether it is a member, on the disk that the configuration names.
     pub(crate) has_voice: bool,
     pub(crate) knows_leader: bool,
+    /// Whether its snapshot is damaged, or its host cannot merge. Release 8216cee neither sends nor reads this.
+    #[serde(default)]
+    pub(crate) is_impaired: Option<bool>,
 }
+
+/// Asks a node to read all of its snapshot of a shard. The answer says whether it is whole.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "bool")]
+#[wire(id = "synod.entities.VerifySnapshot")]
+pub(crate) struct VerifySnapshot;
 
 /// Asks where the shards are.
 #[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
@@ -295,6 +304,6 @@ interface!(
     pub(crate) ShardApi = "synod.entities" {
         Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica,
         AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed,
-        AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory
+        AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory, VerifySnapshot
     }
 );

@@ -132,6 +132,15 @@ impl<S: StateMachine> Replica<S> {
         self.driver.free_space(self.machine);
     }
 
+    /// Takes no further entries, as with a full disk. Repeat it from time to time.
+    pub(crate) fn refuse_entries(&self) {
+        self.driver.deny_space(self.machine);
+    }
+
+    pub(crate) fn accept_entries(&self) {
+        self.driver.allow_space(self.machine);
+    }
+
     /// Opens the newest snapshot of this replica.
     pub(crate) async fn read_snapshot(&self) -> Result<SnapshotReader, SnapshotFault> {
         self.driver.read_snapshot(self.machine).await

@@ -2,30 +2,30 @@
 
 use std::collections::VecDeque;
 
-use synod_protocols::vec_map::VecMap;
+use serde::{Deserialize, Serialize};
 
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::persistence::annotations::is_counter;
-use crate::services::entities::persistence::side_records::{SideRecord, split_owner};
+use crate::services::entities::persistence::side_records::{FAR_REMINDERS, SideRecord, split_owner};
 use crate::services::entities::persistence::table::format::{RecordExpiry, is_expired};
 
 const COUNTED: [SideRecord; 5] =
     [SideRecord::Open, SideRecord::Runnable, SideRecord::Paused, SideRecord::Ended, SideRecord::Answer];
 
 /// A number may be too low, even negative, while the table takes a new name for a stored one.
-#[derive(Clone, Default)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct RecordCounts {
     kinds: Vec<(Box<str>, i64)>,
     side: SideCounts,
     /// The parts of `side` that expire, the earliest first.
     expiring: VecDeque<(u64, SideCounts)>,
     /// When the last such record of each kind expires.
-    last_expiries: VecMap<String, u64>,
+    last_expiries: Vec<(Box<str>, u64)>,
     now: u64,
 }
 
 /// In the order of [`COUNTED`].
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct SideCounts([i32; COUNTED.len()]);
 
 impl RecordCounts {
@@ -38,6 +38,10 @@ impl RecordCounts {
                 Err(at) => self.kinds.insert(at, (kind.into(), by.into())),
             };
         }
+        if name.starts_with(FAR_REMINDERS) {
+            // Until a merge finds none.
+            return self.keep_kind(name, u64::MAX);
+        }
         let counted = COUNTED.iter().position(|record| name.starts_with(record.prefix()));
         let Some(counted) = counted.filter(|_| !is_expired(expiry, self.now)) else { return };
         self.side.0[counted] += by;
@@ -47,9 +51,14 @@ impl RecordCounts {
             at
         });
         self.expiring[at].1.0[counted] += by;
+        self.keep_kind(name, due);
+    }
+
+    fn keep_kind(&mut self, name: &str, due: u64) {
         let kind = kind_of(split_owner(name).0);
-        if self.last_expiries.lookup(kind).is_none_or(|last| *last < due) {
-            self.last_expiries.insert(kind.to_owned(), due);
+        match self.last_expiries.iter_mut().find(|(known, _)| **known == *kind) {
+            Some((_, last)) => *last = due.max(*last),
+            None => self.last_expiries.push((kind.into(), due)),
         }
     }
 
@@ -65,10 +74,10 @@ impl RecordCounts {
         self.expiring.front().map(|(due, _)| *due)
     }
 
-    /// Whether an entity of the kind has a record, a result or an idempotency key.
+    /// Whether an entity of the kind has a record, a result, a far reminder or an idempotency key.
     pub(crate) fn has_kind(&self, kind: &str) -> bool {
         self.kinds().any(|(known, _)| known == kind)
-            || self.last_expiries.lookup(kind).is_some_and(|last| *last > self.now)
+            || self.last_expiries.iter().any(|(known, last)| **known == *kind && *last > self.now)
     }
 
     /// How many entities have a record, for each kind that has any.

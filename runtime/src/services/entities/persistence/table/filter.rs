@@ -1,35 +1,38 @@
 //! A blocked Bloom filter of names (Putze, Sanders and Singler, 2007). It takes 2 bytes a name, and passes about 1 in 500 others.
 
-use crate::address::stable_hash;
+use serde::{Deserialize, Serialize};
+
+use crate::services::entities::persistence::table::format::NameHash;
 
 const NAMES_PER_WORD: usize = 8;
-const BITS_PER_NAME: u32 = 8;
 
-pub(super) struct NameFilter(Vec<u128>);
+#[derive(Serialize, Deserialize)]
+pub(super) struct NameFilter(Box<[[u64; 2]]>);
 
 impl NameFilter {
     pub(super) fn with_capacity(names: usize) -> Self {
-        Self(vec![0; names / NAMES_PER_WORD + 1])
+        Self(vec![[0; 2]; names / NAMES_PER_WORD + 1].into())
     }
 
-    pub(super) fn insert(&mut self, name: &str) {
+    pub(super) fn insert(&mut self, name: NameHash) {
         let (word, bits) = self.place_of(name);
-        self.0[word] |= bits;
+        self.0[word] = [self.0[word][0] | bits[0], self.0[word][1] | bits[1]];
     }
 
-    pub(super) fn may_contain(&self, name: &str) -> bool {
+    pub(super) fn may_contain(&self, name: NameHash) -> bool {
         let (word, bits) = self.place_of(name);
-        self.0[word] & bits == bits
+        [self.0[word][0] & bits[0], self.0[word][1] & bits[1]] == bits
     }
 
     pub(super) fn bytes(&self) -> usize {
         size_of_val(&self.0[..])
     }
 
-    fn place_of(&self, name: &str) -> (usize, u128) {
-        let hash = stable_hash(name.as_bytes());
-        let mixed = hash.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 8;
-        let bits = (0..BITS_PER_NAME).fold(0, |bits, bit| bits | 1 << (mixed >> (7 * bit) & 127));
-        ((hash % self.0.len() as u64) as usize, bits)
+    /// A word, and four bits in each of its halves.
+    fn place_of(&self, NameHash(hash): NameHash) -> (usize, [u64; 2]) {
+        let mixed = hash.wrapping_mul(0x9E37_79B9_7F4A_7C15);
+        let half =
+            |it: u64| 1 << (it & 63) | 1 << (it >> 6 & 63) | 1 << (it >> 12 & 63) | 1 << (it >> 18 & 63);
+        ((hash % self.0.len() as u64) as usize, [half(mixed >> 16), half(mixed >> 40)])
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A record is its name and its value, each behind its length as a `u32`. A value that expires begins with a mark and the log time.
 
-use std::io::{self, Read};
+use std::io::{self, BufRead, Read};
 use std::num::NonZeroU64;
 
 use crate::address::stable_hash;
@@ -10,6 +10,8 @@ use crate::services::entities::persistence::record::{EntityRecord, take_part};
 
 /// Records are sorted by bucket, then by name. The offsets of feeds depend on this order.
 pub(super) const BUCKETS: usize = 64;
+/// A segment of a feed ends with the entry that takes it to this size. Each read goes through one from its start.
+pub(crate) const SEGMENT_BYTES: u64 = 16 << 10;
 /// A name above this was never written by us.
 const NAME_BYTES_MAX: u32 = 64 << 10;
 /// A record above this was never written by us: it holds one state and the events until the next one.
@@ -29,6 +31,20 @@ pub(crate) struct TableRow<'a> {
     pub(crate) parts: &'a [u8],
 }
 
+/// Gives a name its bucket and its place in a filter.
+#[derive(Clone, Copy)]
+pub(super) struct NameHash(pub(super) u64);
+
+impl NameHash {
+    pub(super) const fn of(name: &str) -> Self {
+        Self(stable_hash(name.as_bytes()))
+    }
+
+    pub(super) const fn bucket(self) -> usize {
+        self.0 as usize % BUCKETS
+    }
+}
+
 impl<'a> TableRow<'a> {
     /// Takes the first row from `rest`.
     pub(super) fn take(rest: &mut &'a [u8]) -> io::Result<Self> {
@@ -43,14 +59,50 @@ impl<'a> TableRow<'a> {
         take().ok_or_else(|| invalid("a malformed record"))
     }
 
-    /// Reads the next row. `buffer` then has its bytes.
-    pub(super) fn read(reader: &mut dyn Read, buffer: &'a mut Vec<u8>) -> io::Result<(Self, &'a [u8])> {
-        buffer.clear();
-        read_part(reader, NAME_BYTES_MAX, buffer)?;
-        read_part(reader, RECORD_BYTES_MAX, buffer)?;
-        let row = Self::take(&mut &buffer[..])?;
-        EntityRecord::check(row.parts).ok_or_else(|| invalid("a malformed record"))?;
-        Ok((row, buffer))
+    /// The row with this name.
+    pub(super) fn find(mut rows: &'a [u8], name: &str) -> io::Result<Option<Self>> {
+        while !rows.is_empty() {
+            let mut row = rows;
+            let (found, _) = take_part(&mut rows)
+                .zip(take_part(&mut rows))
+                .ok_or_else(|| invalid("a malformed record"))?;
+            if found == name.as_bytes() {
+                return Self::take(&mut row).map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Visits the next `count` rows, each with its length. Only one that crosses the end of the reader's buffer is copied.
+    pub(super) fn read_each(
+        reader: &mut dyn BufRead,
+        count: u32,
+        visit: &mut dyn FnMut(TableRow<'_>, usize) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut check = |row: TableRow<'_>, length| {
+            EntityRecord::check(row.parts).ok_or_else(|| invalid("a malformed record"))?;
+            visit(row, length)
+        };
+        for _ in 0..count {
+            let buffered = reader.fill_buf()?;
+            let mut rest = buffered;
+            if let Ok(row) = TableRow::take(&mut rest) {
+                let length = buffered.len() - rest.len();
+                check(row, length)?;
+                reader.consume(length);
+            } else {
+                let mut copy = Vec::new();
+                read_part(reader, NAME_BYTES_MAX, &mut copy)?;
+                read_part(reader, RECORD_BYTES_MAX, &mut copy)?;
+                check(TableRow::take(&mut &copy[..])?, copy.len())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether it is a segment of a feed that takes no more entries. The length of its state does not count.
+    pub(super) fn is_full_segment(self) -> bool {
+        self.parts.len() as u64 >= 4 + SEGMENT_BYTES && self.name.starts_with("#:f/")
     }
 
     pub(crate) fn write(self, out: &mut Vec<u8>) -> io::Result<()> {
@@ -72,13 +124,13 @@ pub(crate) fn rank_of(name: String) -> (usize, String) {
 }
 
 pub(super) fn bucket_of(name: &str) -> usize {
-    stable_hash(name.as_bytes()) as usize % BUCKETS
+    NameHash::of(name).bucket()
 }
 
 /// Whether memory always has the record, because entries or the start of a tenure read it: those of feeds and their offsets,
-/// the marks of paused and runnable workflows, and erasures. Its value may be paged out.
+/// the marks of paused and runnable workflows and of far reminders, and erasures. Its value may be paged out.
 pub(super) const fn is_pinned(name: &str) -> bool {
-    matches!(name.as_bytes(), [b'#', b':', b'f' | b'o' | b'p' | b'r' | b'x', ..])
+    matches!(name.as_bytes(), [b'#', b':', b'f' | b'o' | b'p' | b'r' | b't' | b'x', ..])
 }
 
 pub(super) fn is_expired(expiry: RecordExpiry, now: u64) -> bool {

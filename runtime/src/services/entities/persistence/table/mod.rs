@@ -6,6 +6,7 @@ pub(crate) mod counts;
 mod filter;
 pub(crate) mod format;
 pub(crate) mod lookup;
+mod owned_records;
 pub(crate) mod record_table;
 mod slot;
 pub(crate) mod table_file;

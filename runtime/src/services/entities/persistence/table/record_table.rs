@@ -3,13 +3,12 @@
 //! Each merge ends a generation. Once its file is durable, the slots that have not changed since then are only a cache.
 
 use std::collections::VecDeque;
-use std::io::{self, Read};
+use std::io::{self, BufRead};
 use std::ops::Deref;
 use std::sync::Arc;
 
 use crate::services::entities::persistence::pages::RecordPage;
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::persistence::side_records::{SideRecord, split_owner};
 use crate::services::entities::persistence::table::counts::RecordCounts;
 use crate::services::entities::persistence::table::format::{
     BUCKETS, RecordExpiry, TableRow, bucket_of, is_expired, is_pinned, read_number,
@@ -18,7 +17,6 @@ use crate::services::entities::persistence::table::lookup::{FetchedRecord, Unrea
 use crate::services::entities::persistence::table::slot::{InFile, SlotUsage, TableSlot};
 use crate::services::entities::persistence::table::table_file::TableFile;
 use crate::services::entities::persistence::table::view::TableView;
-use crate::storage::SnapshotContent;
 
 /// Maximum number of records that are paged out together, and of their bytes.
 const BATCH_MAX: (usize, usize) = (1_024, 1 << 20);
@@ -61,18 +59,17 @@ impl Deref for RecordTable {
 
 impl RecordTable {
     /// Reads the count and the records of a snapshot into memory.
-    pub(crate) fn load(reader: &mut dyn Read) -> io::Result<Self> {
-        let (mut table, mut buffer) = (Self::default(), Vec::new());
-        for _ in 0..read_number(reader)? {
-            table.put_row(TableRow::read(reader, &mut buffer)?.0)?;
-        }
+    pub(crate) fn load(reader: &mut dyn BufRead) -> io::Result<Self> {
+        let (mut table, count) = (Self::default(), read_number(reader)?);
+        TableRow::read_each(reader, count, &mut |row, _| table.put_row(row))?;
         Ok(table)
     }
 
     /// The same, but leaves them in the file. Blocks.
-    pub(crate) fn open(content: &mut SnapshotContent) -> io::Result<Self> {
+    pub(crate) fn open(file: TableFile) -> io::Result<Self> {
         let mut table = Self::default();
-        let file = TableFile::index(content, &mut |row| table.put_row(row))?;
+        file.read_pinned(&mut |row| table.put_row(row))?;
+        file.segments().for_each(|(name, record)| table.put(name, record, None));
         table.view.is_complete = false;
         table.adopt(file);
         Ok(table)
@@ -109,16 +106,10 @@ impl RecordTable {
         self.trim_queue();
     }
 
-    /// Removes all side records of an entity. Those that are only in the file are counted until the next merge.
-    pub(crate) fn remove_side_records(&mut self, entity: &str) {
-        for side in SideRecord::ALL {
-            let prefix = side.name(entity, "");
-            // The id of another entity may continue this one with a line feed.
-            let own = self.names_in_memory(&prefix, None).filter(|name| split_owner(name).0 == entity);
-            own.map(str::to_owned).collect::<Vec<_>>().iter().for_each(|name| self.remove(name));
-        }
+    /// Hides the records that this owner has in the file.
+    pub(super) fn mark_erased(&mut self, owner: &str) {
         if !self.is_complete {
-            Arc::make_mut(&mut self.view.erased).insert(entity.into(), self.ended + 1);
+            Arc::make_mut(&mut self.view.erased).insert(owner.into(), self.ended + 1);
         }
     }
 
@@ -186,6 +177,13 @@ impl RecordTable {
             });
         }
         Arc::make_mut(&mut self.view.erased).retain(|_, generation| *generation > merged);
+        for (name, record) in file.segments() {
+            // This frees its pages, which may keep the old file open.
+            let slot = self.slot(name).filter(|slot| slot.changed <= merged);
+            if slot.and_then(|slot| slot.record.as_ref()).is_some_and(|it| it.page_count() > 0) {
+                self.update(name, |slot| slot.record = Some(record));
+            }
+        }
         self.merged = merged;
         self.adopt(file);
     }
@@ -293,7 +291,7 @@ impl RecordTable {
 
     /// Takes another file, and counts anew.
     fn adopt(&mut self, file: TableFile) {
-        (self.counts, self.usage) = (file.counts.clone(), SlotUsage::default());
+        (self.counts, self.usage) = (file.counts().clone(), SlotUsage::default());
         self.counts.expire(self.view.now);
         for (name, slot) in self.view.buckets.iter().flat_map(|bucket| bucket.iter()) {
             self.usage.add(name, slot, self.merged, 1);
@@ -308,7 +306,7 @@ impl RecordTable {
                 self.counts.add(name, expiry, 1);
             }
         }
-        self.view.file = (file.disk_bytes > 0).then(|| Arc::new(file));
+        self.view.file = Some(Arc::new(file));
         self.trim_queue();
     }
 

@@ -1,140 +1,210 @@
-//! The records in a snapshot's file. Memory has a filter, and the first name, position and checksum of each block.
+//! The records in a snapshot's file. Memory has a filter, and the first name and the position of each block.
+//!
+//! That index is also stored beside the snapshot. If you change it, change the magic in `storage::snapshot::index_file`.
 
 use std::io;
 use std::ops::Range;
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
 
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::services::entities::persistence::pages::RecordPage;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::table::counts::RecordCounts;
 use crate::services::entities::persistence::table::filter::NameFilter;
 use crate::services::entities::persistence::table::format::{
-    RecordExpiry, TableRow, bucket_of, invalid, is_pinned, read_number,
+    NameHash, RecordExpiry, TableRow, bucket_of, invalid, is_pinned, read_number,
 };
 use crate::storage::{SnapshotContent, SnapshotFile};
+use crate::wire::{decode, encode_body};
 
-/// Maximum size of a block with several records.
+/// Maximum size of a block with several records, and their number.
 const BLOCK_BYTES: usize = 16 << 10;
+const BLOCK_ROWS: usize = 96;
 
-/// It never changes. Pinned records are in no block.
+/// It never changes.
 pub(crate) struct TableFile {
-    file: SnapshotFile,
-    blocks: Vec<TableBlock>,
-    filter: NameFilter,
-    pub(super) counts: RecordCounts,
+    pub(super) file: Arc<SnapshotFile>,
+    index: TableIndex,
     pub(super) memory_bytes: usize,
     pub(super) disk_bytes: u64,
-    /// The first damage that a read has found.
-    damage: OnceLock<String>,
-    /// How many blocks the background check has read.
-    checked: AtomicUsize,
+}
+
+#[derive(Serialize, Deserialize)]
+struct TableIndex {
+    /// Pinned records are in none of them.
+    blocks: Vec<TableBlock>,
+    filter: NameFilter,
+    counts: RecordCounts,
+    /// The positions and lengths of the pinned rows that a start reads.
+    pinned: Vec<(u64, usize)>,
+    /// The full segments of feeds, with the position and length of their values.
+    segments: Vec<(Box<str>, u64, usize)>,
+    /// The position behind the last record.
+    end: u64,
 }
 
 /// Adjacent records of one bucket.
+#[derive(Serialize, Deserialize)]
 struct TableBlock {
-    bucket: usize,
+    bucket: u8,
     first: Box<str>,
     position: u64,
     length: u32,
-    checksum: u32,
 }
 
 impl TableFile {
-    /// Reads the count and the records, and gives the pinned ones to `pinned`. Blocks.
-    pub(crate) fn index(
-        content: &mut SnapshotContent,
-        pinned: &mut dyn FnMut(TableRow<'_>) -> io::Result<()>,
-    ) -> io::Result<Self> {
-        let count = read_number(content)?;
-        let (mut filter, mut counts) = (NameFilter::with_capacity(count as usize), RecordCounts::default());
-        let (mut blocks, mut buffer, mut last) = (Vec::<TableBlock>::new(), Vec::new(), (0, String::new()));
-        for number in 0..count {
-            let position = content.position();
-            let (row, bytes) = TableRow::read(content, &mut buffer)?;
-            let bucket = bucket_of(row.name);
-            if number > 0 && (bucket, row.name) <= (last.0, &last.1) {
-                return Err(invalid("records that are not in order"));
-            }
-            last.0 = bucket;
-            row.name.clone_into(&mut last.1);
-            if is_pinned(row.name) {
-                pinned(row)?;
-                continue;
-            }
-            filter.insert(row.name);
-            counts.add(row.name, row.expiry, 1);
-            let fits = |block: &TableBlock| {
-                (block.bucket, block.position + u64::from(block.length)) == (bucket, position)
-                    && block.length as usize + bytes.len() <= BLOCK_BYTES
-            };
-            if !blocks.last().is_some_and(fits) {
-                blocks.push(TableBlock { bucket, first: row.name.into(), position, length: 0, checksum: 0 });
-            }
-            let block = blocks.last_mut().expect("there is one");
-            block.length += bytes.len() as u32;
-            block.checksum = crc32c::crc32c_append(block.checksum, bytes);
-        }
-        blocks.shrink_to_fit();
-        let names: usize = blocks.iter().map(|block| block.first.len() + 16).sum();
-        let memory_bytes = filter.bytes() + size_of_val(&blocks[..]) + names;
+    /// Takes the stored index. Without one, it reads the count and the records. Blocks.
+    pub(crate) fn open(content: &mut SnapshotContent) -> io::Result<Self> {
+        let mut index = match content.take_stored_index() {
+            Some(stored) => decode(&stored, usize::MAX).map_err(io::Error::other)?,
+            None => TableIndex::build(content).inspect(|index| content.store_index(encode_body(index)))?,
+        };
+        index.blocks.shrink_to_fit();
+        let (file, TableIndex { blocks, filter, segments, .. }) = (content.file(), &index);
+        let names = blocks.iter().map(|block| &block.first).chain(segments.iter().map(|(name, ..)| name));
+        let entries: usize = names.map(|name| size_of::<TableBlock>() + name.len() + 16).sum();
+        let memory_bytes = filter.bytes() + file.memory_bytes() + entries;
         let disk_bytes = blocks.iter().map(|block| u64::from(block.length)).sum();
-        let (file, (damage, checked)) = (content.file(), Default::default());
-        Ok(Self { file, blocks, filter, counts, memory_bytes, disk_bytes, damage, checked })
+        Ok(Self { file, index, memory_bytes, disk_bytes })
+    }
+
+    /// The bytes that follow the records. Blocks.
+    pub(crate) fn read_rest(&self) -> io::Result<Bytes> {
+        match self.file.length().saturating_sub(self.index.end) {
+            0 => Ok(Bytes::new()),
+            length => self.file.read(self.index.end, length as usize),
+        }
+    }
+
+    /// Visits the pinned records, except for [`TableFile::segments`]. Blocks.
+    pub(super) fn read_pinned(
+        &self,
+        visit: &mut dyn FnMut(TableRow<'_>) -> io::Result<()>,
+    ) -> io::Result<()> {
+        for &(position, length) in &self.index.pinned {
+            let mut rest = &self.file.read(position, length)?[..];
+            while !rest.is_empty() {
+                visit(TableRow::take(&mut rest)?)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// The full segments of feeds, as records whose only page is in this file.
+    pub(super) fn segments(&self) -> impl Iterator<Item = (&str, EntityRecord)> {
+        self.index.segments.iter().map(|(name, position, length)| {
+            let mut record = EntityRecord::default();
+            record.page_out(RecordPage::in_snapshot(self.file.clone(), *position, *length));
+            (&**name, record)
+        })
+    }
+
+    pub(super) const fn counts(&self) -> &RecordCounts {
+        &self.index.counts
     }
 
     pub(super) fn may_contain(&self, name: &str) -> bool {
-        self.filter.may_contain(name)
+        self.index.filter.may_contain(NameHash::of(name))
     }
 
     /// Blocks.
     pub(super) fn find(&self, name: &str) -> io::Result<Option<(EntityRecord, RecordExpiry)>> {
-        let Some(block) = self.blocks_of(bucket_of(name), name, name).next() else { return Ok(None) };
-        let bytes = self.read(block)?;
-        let mut rest = &bytes[..];
-        while !rest.is_empty() {
-            let row = TableRow::take(&mut rest)?;
-            if row.name == name {
-                return Ok(Some((row.record()?, row.expiry)));
-            }
-        }
-        Ok(None)
+        let Some(block) = self.blocks_up_to(bucket_of(name), name).checked_sub(1) else { return Ok(None) };
+        let bytes = self.read(block..block + 1)?;
+        TableRow::find(&bytes, name)?.map(|row| Ok((row.record()?, row.expiry))).transpose()
     }
 
     /// The blocks of a bucket that can have names with this prefix, from the name `from` on.
     pub(super) fn blocks_of(&self, bucket: usize, prefix: &str, from: &str) -> Range<usize> {
-        let begun = self.blocks.partition_point(|it| (it.bucket, &*it.first) <= (bucket, from));
-        let start = begun.checked_sub(1).filter(|last| self.blocks[*last].bucket == bucket).unwrap_or(begun);
-        start
-            ..begun
-                + self.blocks[begun..]
-                    .partition_point(|it| it.bucket == bucket && it.first.starts_with(prefix))
+        let (blocks, begun) = (&self.index.blocks, self.blocks_up_to(bucket, from));
+        let is_in_bucket = |block: &TableBlock| usize::from(block.bucket) == bucket;
+        let start = begun.checked_sub(1).filter(|last| is_in_bucket(&blocks[*last])).unwrap_or(begun);
+        start..begun + blocks[begun..].partition_point(|it| is_in_bucket(it) && it.first.starts_with(prefix))
     }
 
-    /// Verifies the next blocks, and gives the damage found so far. It begins again after the last one. Blocks.
-    pub(crate) fn check(&self, bytes_max: usize) -> Option<&str> {
-        let mut bytes = 0;
-        for _ in 0..self.blocks.len() {
-            let block = self.checked.fetch_add(1, Ordering::Relaxed) % self.blocks.len();
-            bytes += self.blocks[block].length as usize;
-            if self.read(block).is_err() || bytes >= bytes_max {
-                break;
+    /// Takes the first few of these blocks, and gives their verified rows. Blocks.
+    pub(super) fn read_next(&self, blocks: &mut Range<usize>) -> io::Result<Option<Bytes>> {
+        let all = &self.index.blocks[blocks.clone()];
+        let Some(first) = all.first() else { return Ok(None) };
+        let follows = |pair: &&[TableBlock]| {
+            pair[0].end() == pair[1].position && pair[1].end() - first.position <= 2 * BLOCK_BYTES as u64
+        };
+        let start = blocks.start;
+        blocks.start += 1 + all.windows(2).take_while(follows).count();
+        self.read(start..blocks.start).map(Some)
+    }
+
+    /// How many blocks begin at or before this name.
+    fn blocks_up_to(&self, bucket: usize, name: &str) -> usize {
+        self.index.blocks.partition_point(|it| (usize::from(it.bucket), &*it.first) <= (bucket, name))
+    }
+
+    fn read(&self, adjacent: Range<usize>) -> io::Result<Bytes> {
+        let (first, last) = (&self.index.blocks[adjacent.start], &self.index.blocks[adjacent.end - 1]);
+        self.file.read(first.position, (last.end() - first.position) as usize)
+    }
+}
+
+impl TableIndex {
+    fn build(content: &mut SnapshotContent) -> io::Result<Self> {
+        let count = read_number(content)?;
+        let (filter, end) = (NameFilter::with_capacity(count as usize), content.position());
+        let (blocks, counts, pinned, segments) = Default::default();
+        let mut index = Self { blocks, filter, counts, pinned, segments, end };
+        let (mut last, mut rows) = ((None, String::new()), 0);
+        TableRow::read_each(content, count, &mut |row, length| {
+            let (hash, position) = (NameHash::of(row.name), index.end);
+            let bucket = hash.bucket() as u8;
+            if (Some(bucket), row.name) <= (last.0, &last.1) {
+                return Err(invalid("records that are not in order"));
             }
+            last.0 = Some(bucket);
+            row.name.clone_into(&mut last.1);
+            index.end += length as u64;
+            if is_pinned(row.name) {
+                index.add_pinned(row, position, length);
+                return Ok(());
+            }
+            index.filter.insert(hash);
+            index.counts.add(row.name, row.expiry, 1);
+            let has_room =
+                |block: &TableBlock| block.length as usize + length <= BLOCK_BYTES && rows < BLOCK_ROWS;
+            match index.blocks.last_mut() {
+                Some(block) if (block.bucket, block.end()) == (bucket, position) && has_room(block) => {
+                    (block.length, rows) = (block.length + length as u32, rows + 1);
+                }
+                Some(_) | None => {
+                    index.blocks.push(TableBlock {
+                        bucket,
+                        first: row.name.into(),
+                        position,
+                        length: length as u32,
+                    });
+                    rows = 1;
+                }
+            }
+            Ok(())
+        })?;
+        Ok(index)
+    }
+
+    fn add_pinned(&mut self, row: TableRow<'_>, position: u64, length: usize) {
+        if row.is_full_segment() {
+            return self.segments.push((row.name.into(), self.end - row.parts.len() as u64, row.parts.len()));
         }
-        self.damage()
-    }
-
-    pub(crate) fn damage(&self) -> Option<&str> {
-        self.damage.get().map(String::as_str)
-    }
-
-    /// The verified rows of a block. Blocks.
-    pub(super) fn read(&self, block: usize) -> io::Result<Vec<u8>> {
-        let TableBlock { position, length, checksum, .. } = self.blocks[block];
-        self.file.read(position, length as usize, checksum).inspect_err(|error| {
-            if error.kind() == io::ErrorKind::InvalidData && self.damage.set(error.to_string()).is_ok() {
-                tracing::error!(%error, "a shard cannot read its table; `synod status` names it");
-                self.file.count_damage();
+        match self.pinned.last_mut() {
+            Some((start, bytes)) if *start + *bytes as u64 == position && *bytes < BLOCK_BYTES => {
+                *bytes += length
             }
-        })
+            Some(_) | None => self.pinned.push((position, length)),
+        }
+    }
+}
+
+impl TableBlock {
+    const fn end(&self) -> u64 {
+        self.position + self.length as u64
     }
 }

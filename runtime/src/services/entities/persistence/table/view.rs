@@ -7,13 +7,16 @@ use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::persistence::side_records::{SideRecord, split_owner};
+use crate::services::entities::persistence::side_records::{
+    FAR_REMINDERS, SideRecord, entity_of, split_owner,
+};
 use crate::services::entities::persistence::table::format::{
     BUCKETS, RecordExpiry, TableRow, bucket_of, is_expired, is_pinned,
 };
 use crate::services::entities::persistence::table::lookup::{RecordLookup, UnreadRecord, joined};
 use crate::services::entities::persistence::table::slot::TableSlot;
 use crate::services::entities::persistence::table::table_file::TableFile;
+use crate::storage::SnapshotFile;
 
 #[derive(Clone)]
 pub(crate) struct TableView {
@@ -23,6 +26,7 @@ pub(crate) struct TableView {
     /// Whether the slots have all records, so that the file is not read.
     pub(super) is_complete: bool,
     /// Entities whose side records in the file are erased, each with the generation of the erasure.
+    /// Also owners whose far reminders are removed, behind the prefix of those.
     pub(super) erased: Arc<BTreeMap<Box<str>, u32>>,
     /// The log time of the last expiry.
     pub(super) now: u64,
@@ -100,17 +104,17 @@ impl TableView {
     }
 
     /// The file, whether it is needed or not.
-    pub(crate) fn file(&self) -> Option<Arc<TableFile>> {
-        self.file.clone()
+    pub(crate) fn file(&self) -> Option<Arc<SnapshotFile>> {
+        self.file.as_ref().map(|table| table.file.clone())
     }
 
     pub(crate) fn is_damaged(&self) -> bool {
-        self.file.as_ref().is_some_and(|file| file.damage().is_some())
+        self.file.as_ref().is_some_and(|table| table.file.damage().is_some())
     }
 
     /// Whether some records are only in a damaged file, so that no merge can succeed.
     pub(crate) fn needs_other_replica(&self) -> bool {
-        !self.is_complete && self.is_damaged()
+        self.file.as_ref().is_some_and(|table| table.file.has_failed_read())
     }
 
     pub(crate) const fn is_complete(&self) -> bool {
@@ -131,6 +135,12 @@ impl TableView {
     }
 
     fn is_erased(&self, name: &str) -> bool {
+        if !self.erased.is_empty() && name.starts_with(FAR_REMINDERS) {
+            let owner = split_owner(name).0;
+            return [entity_of(owner), &name[..FAR_REMINDERS.len() + owner.len()]]
+                .iter()
+                .any(|it| self.erased.contains_key(*it));
+        }
         !self.erased.is_empty()
             && SideRecord::ALL.iter().any(|side| name.starts_with(side.prefix()))
             && self.erased.contains_key(split_owner(name).0)
@@ -163,8 +173,8 @@ impl TableView {
             self.scanned(name, slot, stored).map_or(Ok(false), |record| visit(record).map(|it| it.is_break()))
         };
         if let Some(file) = self.file_for(prefix) {
-            for block in file.blocks_of(bucket, prefix, last.unwrap_or_default().max(prefix)) {
-                let bytes = file.read(block)?;
+            let mut blocks = file.blocks_of(bucket, prefix, last.unwrap_or_default().max(prefix));
+            while let Some(bytes) = file.read_next(&mut blocks)? {
                 let mut rest = &bytes[..];
                 while !rest.is_empty() {
                     let row = TableRow::take(&mut rest)?;

@@ -1,0 +1,93 @@
+//! Finds the far reminders that are due soon. The owner scans when its tenure begins, and then at intervals.
+//!
+//! A scan begins with a round of its own. It reads all changes before that round, and skips the reminders that later ones concern.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use synod_protocols::{LogTime, Timestamp};
+
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::erasure::TOMBSTONES;
+use crate::services::entities::persistence::far_reminders::{FAR_DELAY, FarReminder, far_name, is_far};
+use crate::services::entities::persistence::outbox::later;
+use crate::services::entities::persistence::side_records::{FAR_REMINDERS, entity_of, split_owner};
+use crate::services::entities::persistence::table::view::TableView;
+
+/// A reminder that would be later than its date by more than this is set anew.
+pub(super) const LATENESS_MAX: Duration = Duration::from_secs(1);
+/// About how many bytes one step reads.
+const STEP_BYTES: usize = 128 << 10;
+
+/// The scans of one tenure.
+#[derive(Default)]
+pub(crate) struct ReminderScans {
+    pub(super) has_seen_far: bool,
+    /// When the last whole scan ended.
+    pub(super) ended: Option<Timestamp>,
+    pub(super) running: Option<ReminderScan>,
+}
+
+#[derive(Default)]
+pub(super) struct ReminderScan {
+    pub(super) round: u64,
+    /// The date in milliseconds, shortly before that round.
+    pub(super) began_ms: u64,
+    pub(super) is_reading: bool,
+    pub(super) last: Option<String>,
+    /// Since that round: the records of reminders that were set or cancelled, deleted owners, and tombstones.
+    pub(super) changed: BTreeSet<String>,
+}
+
+/// The records of reminders that are due soon, and where the scan continues.
+pub(super) type ScanStep = (Vec<(String, FarReminder)>, Option<String>);
+
+impl ReminderScans {
+    /// Call it with all changes that the owner gathers.
+    pub(crate) fn note(&mut self, changes: &[ShardChange]) {
+        for change in changes {
+            let ShardChange::Entity { name: owner, deed } = change else { continue };
+            self.has_seen_far |= matches!(deed, EntityAction::Remind { after_ms, .. } if is_far(*after_ms));
+            let Some(scan) = &mut self.running else { continue };
+            if matches!(deed, EntityAction::Delete) || owner.starts_with(TOMBSTONES) {
+                scan.changed.insert(owner.clone());
+            } else if let EntityAction::Remind { name, .. } | EntityAction::Forget(name) = deed {
+                scan.changed.extend(far_name(owner, name));
+            }
+        }
+    }
+}
+
+impl ReminderScan {
+    pub(super) fn is_outdated(&self, record: &str) -> bool {
+        let owner = split_owner(record).0;
+        [record, owner, &[TOMBSTONES, entity_of(owner)].concat()]
+            .iter()
+            .any(|name| self.changed.contains(*name))
+    }
+}
+
+/// The log reached `now` at the date `now_ms` or a little later. Blocks.
+pub(super) fn read_step(
+    table: &TableView,
+    last: Option<&str>,
+    now: LogTime,
+    now_ms: u64,
+) -> io::Result<ScanStep> {
+    let (mut found, mut bytes) = (Vec::new(), 0);
+    let last = table.scan(FAR_REMINDERS, last, &mut |scanned| {
+        let record = scanned.record()?;
+        let mut reminder = FarReminder::of(&record)?;
+        // The log's time stood still while the shard had no leader.
+        let dated = reminder.date_ms.map(|date_ms| later(now, date_ms.saturating_sub(now_ms)));
+        reminder.due = dated.filter(|dated| dated.after(LATENESS_MAX) < reminder.due).unwrap_or(reminder.due);
+        if reminder.due <= now.after(FAR_DELAY) {
+            found.push((scanned.name.to_owned(), reminder));
+        }
+        bytes += scanned.name.len() + record.bytes().len();
+        Ok(if bytes < STEP_BYTES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
+    })?;
+    Ok((found, last))
+}

@@ -1,0 +1,153 @@
+//! Damage in the snapshots of shards and in their indexes.
+
+use std::path::{Path, PathBuf};
+
+use futures_util::FutureExt;
+use synod::storage::LogOptions;
+
+use crate::entities::beyond_memory::{Model, has_problem, kinds};
+use crate::entities::workflows::job::seconds;
+use crate::entities::world::{NAMES, World, id_in, run_cluster, run_on};
+
+/// Bytes in a record, in the head of a journal, and in the prologue of a file.
+const RECORD: &[u8] = b"1000 coins";
+const HEAD: &[u8] = b"synoden1";
+const PROLOGUE: &[u8] = b"synodsnp";
+
+/// Stores [`RECORD`] in shard 0, beyond the bytes that a start reads, and lets the logs drop entries.
+async fn fill(world: &World) -> Model {
+    world.restart(Some(kinds(0))).await;
+    let mut model = Model::default();
+    for _ in 0..15 {
+        model.fill(world, 20, 5).await;
+    }
+    model.edit(world, vec![(id_in("text", "rich", 0), vec![format!("{:>9000}", "1000 coins")])]).await;
+    seconds(8).await;
+    model
+}
+
+/// The files among a node's snapshots with this extension, and their bytes.
+fn files(world: &World, node: &str, extension: &str) -> Vec<(PathBuf, Vec<u8>)> {
+    let (disk, folder) = (world.disk(node).inner.clone(), Path::new("snapshots"));
+    let read = |name| {
+        let path = folder.join(name);
+        let file = disk.open(&path, false).unwrap();
+        let mut bytes = vec![0; file.length().unwrap() as usize];
+        file.read_at(0, &mut bytes).unwrap();
+        (path, bytes)
+    };
+    disk.list(folder)
+        .unwrap()
+        .into_iter()
+        .filter(|name| name.extension().is_some_and(|it| it == extension))
+        .map(read)
+        .collect()
+}
+
+fn write(world: &World, node: &str, path: &Path, at: usize, bytes: &[u8]) {
+    let file = world.disk(node).inner.open(path, false).unwrap();
+    file.write_at(at as u64, bytes)
+        .and_then(|()| file.set_length((at + bytes.len()) as u64))
+        .and_then(|()| file.sync())
+        .unwrap();
+}
+
+/// Changes a byte in the snapshot of shard 0.
+fn damage(world: &World, node: &str, place: &[u8]) {
+    let find = |bytes: &[u8], part: &[u8]| bytes.windows(part.len()).position(|it| it == part);
+    let (path, bytes) =
+        files(world, node, "snapshot").into_iter().find(|(_, it)| find(it, RECORD).is_some()).unwrap();
+    let at = find(&bytes, place).unwrap();
+    write(world, node, &path, at, &[b"9", &bytes[at + 1..]].concat());
+}
+
+async fn host(world: &World) -> String {
+    world.entities().shards().await[0].host.clone().unwrap()
+}
+
+#[test]
+fn damage_is_reported_never_served_and_repaired_from_a_replica() {
+    run_cluster(&NAMES, 1, async |world| {
+        let (mut model, damaged) = (fill(&world).await, host(&world).await);
+        let absent = NAMES.into_iter().find(|name| *name != damaged).unwrap();
+        world.kill(absent);
+        seconds(15).await;
+        damage(&world, &damaged, RECORD);
+        // The background check or this read finds it, and the other replica answers.
+        model.edit(&world, vec![(id_in("text", "rich", 0), Vec::new())]).await;
+        let verdict = format!("{:?}", world.node(&damaged).verdict().await);
+        assert!(verdict.contains("shard 0: its snapshot is damaged"), "{verdict}");
+        assert_eq!(world.gauge(&damaged, "synod_snapshot_corruptions_total"), 1);
+        for _ in 0..25 {
+            seconds(1).await;
+            assert_ne!(host(&world).await, damaged);
+        }
+        assert!(world.entities().plan(&[], &[]).await.unwrap().moves.is_empty(), "one other copy is too few");
+        world.start(absent).await;
+        assert_eq!(world.rest().await, 2, "the replica has left and come back");
+        assert!(world.node(&damaged).failed().now_or_never().is_none());
+        assert!(!has_problem(&world, &damaged, "is damaged").await);
+        assert_eq!(files(&world, &damaged, "damaged-1").len(), 1);
+        model.check(&world).await;
+    });
+}
+
+#[test]
+fn a_start_with_damage_keeps_the_log_and_replaces_one_replica() {
+    for place in [RECORD, HEAD, PROLOGUE] {
+        run_cluster(&NAMES, 1, async |world| {
+            let mut model = fill(&world).await;
+            damage(&world, "a", place);
+            world.restart(None).await;
+            world.restart(None).await;
+            seconds(10).await;
+            assert_eq!(world.rest().await, 2);
+            assert!(!world.disk("a").inner.list(Path::new("")).unwrap().contains(&"log.damaged-1".into()));
+            assert_eq!(files(&world, "a", "damaged-1").len(), 1);
+            world.kill("b");
+            model.check(&world).await;
+        });
+    }
+}
+
+#[test]
+fn two_damaged_replicas_are_repaired_and_three_all_stay() {
+    run_cluster(&NAMES, 1, async |world| {
+        let mut model = fill(&world).await;
+        world.entities().shards().await[0].nodes[..2].iter().for_each(|node| damage(&world, node, RECORD));
+        seconds(20).await;
+        assert_eq!(world.rest().await, 4);
+        model.check(&world).await;
+        NAMES.iter().for_each(|node| damage(&world, node, RECORD));
+        seconds(22).await;
+        assert_eq!(world.entities().shards().await[0].moves, 4);
+    });
+}
+
+#[test]
+fn the_only_copy_is_rewritten_if_memory_has_the_damaged_part() {
+    run_on(&["a"], LogOptions::sim(), 1, async |world| {
+        let mut model = fill(&world).await;
+        damage(&world, "a", PROLOGUE);
+        seconds(6).await;
+        assert_eq!(world.gauge("a", "synod_snapshot_corruptions_total"), 1);
+        world.restart(None).await;
+        model.check(&world).await;
+    });
+}
+
+#[test]
+fn an_index_that_is_outdated_damaged_or_empty_is_made_anew() {
+    run_on(&["a"], LogOptions::sim(), 1, async |world| {
+        let (mut model, outdated) = (fill(&world).await, files(&world, "a", "index"));
+        model.fill(&world, 40, 5).await;
+        seconds(2).await;
+        let present = files(&world, "a", "index");
+        write(&world, "a", &outdated[0].0, 0, &outdated[0].1);
+        write(&world, "a", &present[1].0, present[1].1.len() - 1, &[present[1].1.last().unwrap() ^ 1]);
+        write(&world, "a", &present[2].0, 0, &[]);
+        world.restart(None).await;
+        assert!(files(&world, "a", "index") == present);
+        model.check(&world).await;
+    });
+}
