@@ -28,6 +28,11 @@ impl BatchSize {
             Self { most: self.most.saturating_mul(2), singles: self.singles.saturating_sub(1), failures: 0 };
     }
 
+    /// Whether more entries would have fitted into a batch of this many.
+    pub(super) const fn has_room_beyond(&self, entries: usize) -> bool {
+        entries < self.most
+    }
+
     pub(super) const fn failed(&mut self) {
         self.failures = self.failures.saturating_add(1);
         if self.failures > 1 {

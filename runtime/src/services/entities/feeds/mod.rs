@@ -5,6 +5,7 @@
 
 pub(crate) mod batch;
 pub(crate) mod declaration;
+mod gathering;
 mod isolation;
 pub(crate) mod messages;
 pub(crate) mod offset;

@@ -83,7 +83,7 @@ impl OwnedFeeds {
     pub(crate) fn announce(&mut self, is_settled: impl Fn(u64) -> bool) {
         for feed in self.by_kind.values_mut().filter(|feed| feed.unannounced.is_some()) {
             feed.unannounced.take_if(|round| is_settled(*round));
-            feed.reader.news.set(());
+            feed.reader.news.set(feed.tail.end());
         }
     }
 
@@ -143,7 +143,8 @@ impl OwnedFeed {
             kind: kind.to_owned(),
             shard: shard.number,
             tenure,
-            news: Watched::new(()),
+            news: Watched::new(tail.end()),
+            kept_bytes: bytes,
         });
         let mut unannounced = None;
         for change in changes {
@@ -156,7 +157,7 @@ impl OwnedFeed {
 impl Drop for OwnedFeed {
     /// Readers that wait find out that the tenure has ended.
     fn drop(&mut self) {
-        self.reader.news.set(());
+        self.reader.news.set(self.tail.end());
     }
 }
 

@@ -46,8 +46,10 @@ pub(crate) struct FeedReader {
     pub(crate) kind: String,
     pub(crate) shard: u32,
     pub(crate) tenure: OwnerEpoch,
-    /// Changes when the journal may have more of the feed.
-    pub(crate) news: Watched<()>,
+    /// Changes when the journal may have more of the feed. Its value is the feed's end, committed or not.
+    pub(crate) news: Watched<u64>,
+    /// How much of the feed the shard keeps.
+    pub(crate) kept_bytes: u64,
 }
 
 pub(crate) struct EncodedBatch {

@@ -14,6 +14,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::env::spawn_boxed;
 use crate::retry::{Backoff, Pauses};
+use crate::services::entities::feeds::gathering::BatchGathering;
 use crate::services::entities::feeds::isolation::{BatchSize, work_of};
 use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
 use crate::services::entities::feeds::projection::SinkFuture;
@@ -43,6 +44,7 @@ struct ProjectionRunner {
     progress: Arc<Mutex<ShardProgress>>,
     pauses: Pauses,
     size: BatchSize,
+    gathering: BatchGathering,
     /// Whether the sink has ever returned an offset. One that never does begins from the states once a tenure.
     keeps_offsets: bool,
 }
@@ -59,6 +61,7 @@ impl RunningProjection {
             progress: progress.clone(),
             pauses,
             size: BatchSize::new(),
+            gathering: BatchGathering::default(),
             keeps_offsets: false,
         };
         Self { task: spawn_boxed(runner.run()), progress, record }
@@ -120,6 +123,9 @@ impl ProjectionRunner {
             let oldest_ms = batch.entries.first().map_or_else(|| reader.now_ms(), |entry| entry.time_ms);
             let known_ms = self.progress.lock().behind_since_ms.unwrap_or(oldest_ms);
             self.progress.lock().behind_since_ms = Some(known_ms.min(oldest_ms));
+            let (began, count) = (Instant::now(), batch.entries.len());
+            let is_busy = count > 1 && self.size.has_room_beyond(count) && !batch.offset.is_copying();
+            let position = batch.offset.position;
             let (reset, next) = (batch.reset, batch.offset.clone());
             let items: usize = batch.entries.iter().map(|entry| entry.changes.len()).sum();
             let (id, sort) = work_of(&batch);
@@ -129,6 +135,7 @@ impl ProjectionRunner {
             self.size.succeeded();
             projection.items.inc_by(items as u64);
             self.advance(reset, offset.insert(next));
+            self.gathering.wait(&reader, position, is_busy.then(|| began.elapsed())).await;
             // A sink that never waits must not hold up the shard.
             tokio::task::yield_now().await;
         }

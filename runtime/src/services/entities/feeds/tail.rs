@@ -73,6 +73,10 @@ impl FeedTail {
         segment_name(&self.kind, start)
     }
 
+    pub(crate) const fn end(&self) -> u64 {
+        self.end
+    }
+
     /// Drops the oldest segment, if the others have enough bytes.
     pub(crate) fn trim(&mut self) -> Option<ShardChange> {
         self.starts.get(1).filter(|second| self.end - **second >= self.bytes)?;
