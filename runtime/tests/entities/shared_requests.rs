@@ -11,7 +11,7 @@ use synod::services::entities::Receive;
 use synod::wire::{Form, encode};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::entities::ledger::{Add, Count, Note};
+use crate::entities::ledger::{Add, Count, Ledgers, Note};
 use crate::entities::world::{NAMES, TIMEOUT, World, run_sharded};
 use crate::sim_nodes::named;
 
@@ -51,7 +51,13 @@ interface!(Region = "synod.entities.clients" { OfClient });
 #[wire(id = "test.filler.Fill")]
 struct Fill(usize);
 
-interface!(Fillers = "test.fillers" { Fill });
+/// Sends a note to an entity of this kind in each of so many shards.
+#[derive(Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "()")]
+#[wire(id = "test.filler.Spread")]
+struct Spread(String, u32);
+
+interface!(Fillers = "test.fillers" { Fill, Spread });
 
 #[derive(Default, Serialize, Deserialize)]
 struct Filler;
@@ -65,6 +71,14 @@ impl Entity for Filler {
 impl Receive<Fill> for Filler {
     fn receive(_: &mut Live<'_, Self>, Fill(bytes): Fill) -> Bytes {
         vec![7; bytes].into()
+    }
+}
+
+impl Receive<Spread> for Filler {
+    fn receive(filler: &mut Live<'_, Self>, Spread(kind, shards): Spread) {
+        for shard in 0..shards {
+            filler.send::<Ledgers, _>(&kind, &id_in(&kind, shard), Add(NOTE));
+        }
     }
 }
 
@@ -143,6 +157,46 @@ fn answers_that_do_not_fit_into_one_reply_all_arrive() {
         };
         let answers = try_join_all(settle(&world).await[..8].iter().map(fill)).await.unwrap();
         assert!(answers.iter().all(|answer| answer.len() == BYTES));
+    });
+}
+
+/// Lets each of the first shards send to each of them, and waits for the effects.
+async fn spread(world: &World, kind: &str, shards: u32) {
+    let filler = |shard| world.entity::<Fillers>("writer", "filler", &id_in("filler", shard));
+    let asks = (0..shards).map(|shard| filler(shard).ask(Spread(kind.to_owned(), shards)).deadline(TIMEOUT));
+    try_join_all(asks).await.unwrap();
+    sleep(Duration::from_millis(200)).await;
+}
+
+#[test]
+fn sends_between_shards_share_requests_and_rounds() {
+    run_sharded(SHARDS, 6, |world| async move {
+        world.restart(Some(Kinds::default().with::<Filler, Fillers>("filler"))).await;
+        settle(&world).await;
+        spread(&world, "ledger", 16).await;
+        let sum = |counter| NAMES.iter().map(|host| world.gauge(host, counter)).sum::<u64>();
+        let costs = || (sum(FRAMES), sum("synod_driver_records_total{protocol=\"raft\"}") / 3);
+        let before = costs();
+        spread(&world, "ledger", 16).await;
+        let (frames, entries) = (costs().0 - before.0, costs().1 - before.1);
+        println!("256 sends: {frames} frames, {entries} entries");
+        assert!(frames <= 220 && entries <= 64);
+        for shard in 0..16 {
+            assert_eq!(world.ledger("writer", &id_in("ledger", shard)).ask(Count).await, Ok(32));
+        }
+    });
+}
+
+#[test]
+fn a_send_that_fails_in_a_shared_request_is_repeated() {
+    run_sharded(SHARDS, 7, |world| async move {
+        world.restart(Some(Kinds::default().with::<Filler, Fillers>("filler"))).await;
+        for kind in ["ledger", "ledger", "ledger", "unknown"] {
+            spread(&world, kind, 1).await;
+        }
+        sleep(Duration::from_secs(7)).await;
+        let failed = world.entities().failed_sends().await.sends;
+        assert_eq!(Vec::from_iter(failed.iter().map(|send| send.attempts)), [2]);
     });
 }
 

@@ -4,14 +4,15 @@ use std::cell::Cell;
 use std::error::Error;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use synod::Node;
 use synod::services::entities::{EntityOptions, Kinds};
 use synod::services::members::{Cluster, UpgradeError};
 use synod::sim::{Boot, SimCluster};
 
 use crate::entities::backup::back_up;
-use crate::entities::ledger::{Ledger, Ledgers};
-use crate::entities::world::NAMES;
+use crate::entities::ledger::{Add, Count, Ledger, Ledgers, Note};
+use crate::entities::world::{NAMES, TIMEOUT};
 use crate::sim_nodes::named;
 
 const SETTLING: Duration = Duration::from_secs(5);
@@ -66,6 +67,37 @@ fn new_nodes_begin_finished_before_a_shard_has_a_host() {
             assert_eq!(finished(&cluster).await, NAMES, "seed {seed}");
         });
     }
+}
+
+#[test]
+fn rounds_are_packed_only_after_the_finish_and_a_log_with_both_forms_is_replayed() {
+    run(1, &NAMES, "c", async |cluster| {
+        let ledger = async || cluster.node("a").await.entity::<Ledgers>("ledger", "one").unwrap();
+        let written = async || -> u64 {
+            let metrics = cluster.node("a").await.metrics().render();
+            metrics
+                .lines()
+                .find_map(|line| line.strip_prefix("synod_log_bytes_total ")?.parse().ok())
+                .unwrap()
+        };
+        let bytes_of_an_event = async || {
+            cluster.sleep(SETTLING).await;
+            let (ledger, before) = (ledger().await, written().await);
+            let add = |number| ledger.ask(Add(Note { writer: 0, number })).deadline(TIMEOUT);
+            try_join_all((0..45).map(add)).await.unwrap();
+            cluster.sleep(Duration::from_millis(50)).await;
+            (written().await - before) / 45
+        };
+        let plain = bytes_of_an_event().await;
+        OLD.set("");
+        cluster.restart("c");
+        cluster.sleep(SETTLING).await;
+        cluster.node("a").await.finish_upgrade().await.unwrap();
+        let packed = bytes_of_an_event().await;
+        assert!(3 * packed <= 2 * plain, "{plain} bytes before the finish, {packed} after it");
+        NAMES.iter().for_each(|name| cluster.restart(name));
+        assert_eq!(ledger().await.ask(Count).deadline(TIMEOUT).await, Ok(90));
+    });
 }
 
 #[test]

@@ -11,7 +11,7 @@ use crate::services::entities::routing::pool_sender::PoolSender;
 /// The shards of one pool. Most clusters have only the pool `default`.
 pub struct Entities {
     system: ActorSystem,
-    sender: Arc<PoolSender>,
+    sender: PoolSender,
     placements: Arc<PlacementStore>,
     owners: KnownOwners,
 }
@@ -26,7 +26,7 @@ impl Entities {
     }
 
     pub(crate) fn new(system: &ActorSystem, placements: Arc<PlacementStore>) -> Arc<Self> {
-        let sender = PoolSender::new(system, placements.clone());
+        let sender = PoolSender::new(system, &placements);
         Arc::new(Self { system: system.clone(), sender, placements, owners: KnownOwners::default() })
     }
 

@@ -39,6 +39,7 @@ use crate::services::entities::routing::messages::PLACEMENT_SERVER;
 use crate::services::entities::routing::placement_follower::follow;
 use crate::services::entities::routing::placement_server::PlacementServer;
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::routing::shared_sender::SharedSender;
 use crate::services::entities::unique_ids::UniqueIds;
 use crate::services::entities::workflows::executions::WorkflowHost;
 use crate::services::error::ServiceError;
@@ -258,6 +259,7 @@ impl Node {
             budget: resources.upkeep.budget.clone(),
             metrics,
             workflows,
+            sends: SharedSender::new(self.system()),
             hosted: AtomicUsize::new(0),
             quarantine: resources.quarantine.clone(),
         }

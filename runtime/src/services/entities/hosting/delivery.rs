@@ -146,6 +146,7 @@ impl Region {
         if !is_keeping(sender) {
             self.unrecorded.confirm(sender, first);
         }
+        let gathered = self.backlog.bytes;
         for mut call in calls {
             let ticket = batch.ticket();
             if self.owner.tenure().is_none() || bytes > HELD_BYTES_MAX || self.is_full() {
@@ -166,6 +167,7 @@ impl Region {
         if self.residents.len() > self.host.awake_share() || awake_bytes > self.awake.report(awake_bytes) {
             self.evict_idle();
         }
-        self.work();
+        let has_sends = is_keeping(sender) || self.outbox_sender.last() > 0;
+        if has_sends && self.backlog.bytes > gathered { self.work_soon() } else { self.work() }
     }
 }

@@ -125,7 +125,7 @@ impl RegionHandler<AskPending> for Region {
         if self.owner.tenure().is_none() {
             return MessageResult(None);
         }
-        let arrived: BTreeSet<u64> = self.arrived.iter().copied().collect();
+        let arrived: BTreeSet<u64> = self.arrived.numbers().iter().copied().collect();
         let mut found = self.journal.inspect(|journal| {
             let outbox = journal.outbox();
             let mut to_it = outbox.after(0).take(SEARCHED_MAX).filter(|(number, posted)| {
@@ -154,7 +154,9 @@ impl RegionHandler<RetrySend> for Region {
         if self.owner.tenure().is_none() {
             return MessageResult(None);
         }
-        if self.arrived.contains(&number) || !self.journal.inspect(|it| it.outbox().contains(number)) {
+        if self.arrived.numbers().contains(&number)
+            || !self.journal.inspect(|it| it.outbox().contains(number))
+        {
             return MessageResult(Some(SendProgress::Absent));
         }
         let Some((cause, attempts)) = self.failures(&[number]).remove(&number) else {
@@ -194,7 +196,7 @@ impl RegionHandler<DropSend> for Region {
         };
         let (node, entity) = (self.host.system.name(), &*envelope.entity);
         tracing::warn!(%node, shard = self.shard, number, entity, "an operator has dropped a send that failed");
-        self.arrived.push(number);
+        self.arrived.numbers().push(number);
         self.gather_arrived();
         self.work();
         MessageResult(SendState::Dropping)

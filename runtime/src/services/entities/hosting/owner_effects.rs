@@ -1,17 +1,14 @@
 //! Carries out the decisions of a shard's owner: writes claims and changes into the log, requests proofs, and releases answers.
 
-use std::future::ready;
-
-use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt, StreamExt};
 use synod_protocols::raft::Role;
 use synod_protocols::shard::{Ended, InFlightMessages, Verdict, Want};
+use tokio::task::yield_now;
 use tokio::time::sleep;
 
-use crate::env::spawn_boxed;
 use crate::services::entities::entity::EntityName;
 use crate::services::entities::hosting::region::{HeldReply, HostContext, PAUSE, Region};
 use crate::services::entities::persistence::change::{ShardCommand, ShardCommandResult};
+use crate::services::entities::persistence::packed_changes::pack_changes;
 use crate::services::entities::routing::outbox_sender::OutboxSender;
 use crate::services::entities::routing::packing::CallResult;
 use crate::services::replicated::{
@@ -25,13 +22,12 @@ impl Region {
         if self.owner.id() != self.tenure {
             self.tenure = self.owner.id();
             self.residents.clear();
-            (self.backlog, self.unrecorded, self.redated) = Default::default();
+            (self.backlog, self.unrecorded, self.redated, self.arrived) = Default::default();
             self.parked.clear();
             // Senders that still wait are told to ask the next owner.
             self.counter = InFlightMessages::default();
-            let HostContext { system, placements, .. } = &*self.host;
-            self.outbox_sender = OutboxSender::new(system.clone(), self.shard, placements.clone());
-            self.arrived.clear();
+            let HostContext { sends, placements, .. } = &*self.host;
+            self.outbox_sender = OutboxSender::new(sends.clone(), self.shard, placements.clone());
             self.holds.clear();
             self.renew_features();
             if self.tenure.is_some() {
@@ -55,8 +51,13 @@ impl Region {
         self.sent_back.clear();
         self.advance_workflows();
         self.feeds.announce(|round| self.owner.is_settled(round));
+        let posted = self.outbox_sender.last();
         self.post();
-        self.work();
+        if self.outbox_sender.last() > posted && self.backlog.bytes > 0 {
+            self.work_soon()
+        } else {
+            self.work()
+        }
     }
 
     fn answer_all(&mut self, verdicts: Vec<Verdict<HeldReply>>) {
@@ -80,19 +81,19 @@ impl Region {
             let posted = journal.outbox().after(last).take_while(|_| journal.succession().tenure() == tenure);
             posted.map(|(number, posted)| (number, posted.clone(), journal.outbox().trace(number))).collect()
         });
-        if posted.is_empty() {
-            return;
+        for (number, posted, trace) in posted {
+            self.arrived.watch(number, self.outbox_sender.take(number, posted, trace));
         }
-        let take = |(number, posted, trace)| {
-            self.outbox_sender.take(number, posted, trace).map(move |it| it.map(|_| number))
-        };
-        let answers: FuturesUnordered<_> = posted.into_iter().map(take).collect();
-        let (cell, tenure) = (self.cell.clone(), self.tenure);
-        spawn_boxed(answers.for_each(move |answer| {
-            let note = |it: &mut Self| it.arrived.extend(answer.ok().filter(|_| it.tenure == tenure));
-            cell.upgrade().and_then(|cell| cell.with(note));
-            ready(())
-        }));
+    }
+
+    /// As [`Region::work`], after the other tasks of this thread. Sends come in many small bundles, which then share a round.
+    pub(crate) fn work_soon(&mut self) {
+        if !std::mem::replace(&mut self.is_work_due, true) {
+            self.spawn(yield_now(), |region, ()| {
+                region.is_work_due = false;
+                region.work();
+            });
+        }
     }
 
     /// Does what the owner wants.
@@ -108,8 +109,13 @@ impl Region {
                 }
                 Want::Write(round) => {
                     self.backlog.written(round.number);
-                    let (tenure, number, changes) = (round.tenure.0, round.number, round.changes.clone());
-                    self.write(Ended::Write, &ShardCommand::Write { tenure, round: number, changes });
+                    let (tenure, changes, round) = (round.tenure.0, &round.changes, round.number);
+                    let command = if self.host.system.is_upgrade_finished() {
+                        ShardCommand::Packed { tenure, round, changes: pack_changes(changes) }
+                    } else {
+                        ShardCommand::Write { tenure, round, changes: changes.clone() }
+                    };
+                    self.write(Ended::Write, &command);
                 }
                 Want::Prove(number) if self.has_lease() => self.prove_by_lease(number),
                 Want::Prove(number) => {

@@ -17,6 +17,7 @@ use synod_protocols::shard::{InFlightMessages, MessageId, Owner, OwnerEpoch};
 use crate::actor::ActorSystem;
 use crate::services::entities::entity::EntityName;
 use crate::services::entities::feeds::owned_feeds::OwnedFeeds;
+use crate::services::entities::hosting::arrived_sends::ArrivedSends;
 use crate::services::entities::hosting::backlog::{Backlog, ROUND_HEAD_BYTES};
 use crate::services::entities::hosting::guarded_cell::GuardedCell;
 use crate::services::entities::hosting::metrics::{HostMetrics, RegionMetrics};
@@ -38,6 +39,7 @@ use crate::services::entities::routing::messages::{AskStatus, ShardStatus};
 use crate::services::entities::routing::outbox_sender::{OutboxSender, sender_of};
 use crate::services::entities::routing::packing::{CallResult, EntityCall};
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::routing::shared_sender::SharedSender;
 use crate::services::entities::shard_turn::CallOrigin;
 use crate::services::entities::workflows::executions::{Executions, WorkflowHost};
 use crate::services::replicated::Replicated;
@@ -63,6 +65,8 @@ pub(crate) struct HostContext {
     pub(crate) metrics: Arc<HostMetrics>,
     pub(crate) workflows: Arc<WorkflowHost>,
     pub(crate) quarantine: Arc<WorkQuarantine>,
+    /// Carries the messages of all outboxes.
+    pub(crate) sends: Arc<SharedSender>,
     /// How many shards this node leads.
     pub(crate) hosted: AtomicUsize,
 }
@@ -130,11 +134,12 @@ pub(crate) struct Region {
     pub(super) counter: InFlightMessages<Ticket>,
     /// Takes the messages of entities to others.
     pub(super) outbox_sender: OutboxSender,
-    /// Messages that were answered, which the log does not say yet.
-    pub(super) arrived: Vec<u64>,
+    pub(super) arrived: ArrivedSends,
     /// The cuts for which the outbox is held in this tenure: nothing more is sent, or recorded as delivered.
     pub(super) holds: BTreeSet<u64>,
     pub(super) backlog: Backlog,
+    /// Whether a task is about to call [`Region::work`].
+    pub(super) is_work_due: bool,
     /// How often a round was given to the log.
     pub(super) writes: u64,
     pub(super) feeds: OwnedFeeds,
@@ -192,10 +197,11 @@ impl Region {
             keys: IdempotencyKeys::default(),
             erased: Vec::new(),
             counter: InFlightMessages::default(),
-            outbox_sender: OutboxSender::new(host.system.clone(), shard, host.placements.clone()),
-            arrived: Vec::new(),
+            outbox_sender: OutboxSender::new(host.sends.clone(), shard, host.placements.clone()),
+            arrived: ArrivedSends::default(),
             holds: BTreeSet::new(),
             backlog: Backlog::default(),
+            is_work_due: false,
             writes: 0,
             feeds: OwnedFeeds::default(),
             round_bytes_max: settings.entry_bytes_max.saturating_sub(ROUND_HEAD_BYTES),
@@ -246,13 +252,13 @@ impl Region {
 
     /// Call it once a second.
     pub(crate) fn tick(&mut self) {
-        if !self.arrived.is_empty() && self.owner.tenure().is_some() {
+        if !self.arrived.numbers().is_empty() && self.owner.tenure().is_some() {
             self.gather_arrived();
             self.work();
         }
         if self.outbox_sender.is_outdated() {
-            let HostContext { system, placements, .. } = &*self.host;
-            self.outbox_sender = OutboxSender::new(system.clone(), self.shard, placements.clone());
+            let HostContext { sends, placements, .. } = &*self.host;
+            self.outbox_sender = OutboxSender::new(sends.clone(), self.shard, placements.clone());
             self.go_on(Vec::new());
         }
         if self.with_workflows(Executions::tick) {

@@ -38,7 +38,7 @@ impl Region {
         if !self.holds.is_empty() {
             return;
         }
-        for number in std::mem::take(&mut self.arrived) {
+        for number in std::mem::take(self.arrived.numbers()) {
             self.gather([ShardChange::Arrived(number)]);
         }
     }

@@ -90,8 +90,10 @@ impl ThreadRegions {
             let ShardBundle { shard, sender, first, mut calls } = bundle;
             first_sender.get_or_insert(source.name_of(sender));
             let batch = ReplyBatch::new(&finished, position);
-            // The limits of a region hold for one bundle, so a request has only one for it.
-            let is_new = seen.get_mut(shard as usize).is_some_and(|seen| !std::mem::replace(seen, true));
+            // The limits of a region hold for one bundle, so a client's request has only one for it. A member has many outboxes.
+            let is_new = seen
+                .get_mut(shard as usize)
+                .is_some_and(|seen| !std::mem::replace(seen, source == CallSource::Client));
             let region = is_new.then(|| self.regions.borrow()[shard as usize].upgrade()).flatten();
             match region.filter(|region| region.with(|region| region.accepts_calls()) == Some(true)) {
                 Some(region) => _ = region.with(|region| region.deliver(source, sender, first, calls, batch)),

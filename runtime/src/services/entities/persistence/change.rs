@@ -25,6 +25,8 @@ pub(crate) enum ShardCommand {
         /// The changes, in order.
         changes: Vec<ShardChange>,
     },
+    /// As `Write`, in the form of `packed_changes`. It needs a finished upgrade.
+    Packed { tenure: u64, round: u64, changes: Bytes },
 }
 
 /// The answer to a command.

@@ -15,6 +15,7 @@ use crate::services::entities::persistence::far_reminders::{
     FAR_BYTES_MAX, FAR_DELAY, FAR_MARK, FarReminder, far_name, is_far,
 };
 use crate::services::entities::persistence::outbox::{Outbox, OutboxMessage, later};
+use crate::services::entities::persistence::packed_changes::read_command;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::side_records::{
     FAR_REMINDERS, SideRecord, expiry_after, split_owner,
@@ -280,8 +281,17 @@ impl StateMachine for Journal {
                     changes.into_iter().for_each(|change| self.change(at, change));
                 }
             }
+            ShardCommand::Packed { .. } => unreachable!("`apply_encoded` unpacks the commands of the log"),
         }
         ShardCommandResult::Done
+    }
+
+    fn apply_encoded(&mut self, at: Applied, command: &[u8]) -> Option<ShardCommandResult> {
+        read_command(command).map(|command| self.apply(at, command))
+    }
+
+    fn admit(command: &[u8]) -> Result<(), Objection> {
+        read_command(command).map(drop).ok_or(Objection::Unreadable)
     }
 
     fn admit_of_client(_command: &[u8]) -> Result<(), Objection> {

@@ -8,6 +8,7 @@ pub(crate) mod far_reminders;
 pub(crate) mod feed_segments;
 pub(crate) mod journal;
 pub(crate) mod outbox;
+pub(crate) mod packed_changes;
 pub(crate) mod pages;
 pub(crate) mod paging;
 pub(crate) mod record;

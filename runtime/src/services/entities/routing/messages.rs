@@ -71,7 +71,7 @@ pub(crate) enum DeliverReply {
 #[rtype(result = "BundleAnswers")]
 #[wire(id = "synod.entities.Bundles")]
 pub(crate) enum BundleRequest {
-    /// One bundle for each of several shards, packed.
+    /// Bundles for several shards, packed.
     Deliver {
         #[serde(with = "synod::wire::slice")]
         bundles: Bytes,

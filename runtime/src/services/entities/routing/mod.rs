@@ -15,4 +15,5 @@ pub(crate) mod pool_sender;
 pub(crate) mod routes;
 pub(crate) mod shard_queue;
 pub(crate) mod shard_task;
+pub(crate) mod shared_sender;
 pub(crate) mod workflow_messages;

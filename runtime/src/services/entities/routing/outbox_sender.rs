@@ -16,15 +16,15 @@ use synod_protocols::vec_map::VecMap;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::actor::{ActorSystem, EntityEnvelope};
+use crate::actor::EntityEnvelope;
 use crate::address::stable_hash;
 use crate::error::AskError;
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::pools::Pools;
-use crate::services::entities::routing::locator::ShardLocator;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shard_queue::ShardQueue;
+use crate::services::entities::routing::shared_sender::{RoutedQueue, SharedSender};
 use crate::telemetry::TraceContext;
 
 /// Longer than any cluster waits.
@@ -35,7 +35,7 @@ pub(crate) type SendCompletion = oneshot::Receiver<Result<Bytes, AskError>>;
 
 /// The messages of one shard, for the length of a tenure.
 pub(crate) struct OutboxSender {
-    system: ActorSystem,
+    sender: Arc<SharedSender>,
     shard: u32,
     placements: Arc<PlacementStore>,
     /// The last message that was taken.
@@ -43,12 +43,12 @@ pub(crate) struct OutboxSender {
     /// The other pool of each kind that was sent to, as it was known at the first message.
     pools: VecMap<String, Option<Arc<PlacementStore>>>,
     /// By the receiver's shard, and for other pools by its kind.
-    queues: VecMap<(u32, Option<String>), Arc<ShardQueue>>,
+    queues: VecMap<(u32, Option<String>), Arc<RoutedQueue>>,
 }
 
 impl OutboxSender {
-    pub(crate) const fn new(system: ActorSystem, shard: u32, placements: Arc<PlacementStore>) -> Self {
-        Self { system, shard, placements, last: 0, pools: VecMap::new(), queues: VecMap::new() }
+    pub(crate) const fn new(sender: Arc<SharedSender>, shard: u32, placements: Arc<PlacementStore>) -> Self {
+        Self { sender, shard, placements, last: 0, pools: VecMap::new(), queues: VecMap::new() }
     }
 
     /// The number after which messages were not taken yet.
@@ -58,7 +58,7 @@ impl OutboxSender {
 
     /// The queues to the shards of the receivers.
     pub(crate) fn queues(&self) -> impl Iterator<Item = &ShardQueue> {
-        self.queues.values().map(|queue| &**queue)
+        self.queues.values().map(|routed| &routed.queue)
     }
 
     /// Whether messages went to the own pool for a kind that is now known to be in another one.
@@ -74,14 +74,14 @@ impl OutboxSender {
         trace: Option<TraceContext>,
     ) -> SendCompletion {
         self.last = number;
-        let (answered, answer) = oneshot::channel();
+        let ((answered, answer), now) = (oneshot::channel(), Instant::now());
         let envelope = EntityEnvelope {
             entity: posted.to.into(),
             message: posted.message,
             id: "",
             is_foreign: false,
             body: posted.body,
-            until: Instant::now() + NO_TIMEOUT,
+            until: now + NO_TIMEOUT,
             answer: Some(answered),
             trace: trace.map(Box::new),
         };
@@ -92,24 +92,22 @@ impl OutboxSender {
         let other = self.pools.lookup(kind).and_then(Option::as_ref);
         let (placements, kind) = (other.unwrap_or(&self.placements), other.map(|_| kind.to_owned()));
         let to = shard_of(envelope.entity.as_bytes(), placements.shards);
-        let queue = self.queues.entry((to, kind.clone()), || Arc::new(ShardQueue::durable())).clone();
-        if queue.push_numbered(envelope, number) {
+        let routed = self.queues.entry((to, kind.clone()), || {
             let (own, from) = (&self.placements.pool, self.shard);
             let sender = kind.map_or_else(
                 || sender_of(from, to),
                 |kind| keeping(&format!("{own}/{from} to {}/{to} for {kind}", placements.pool)),
             );
-            let mut locator = ShardLocator::new(self.system.clone(), to, placements.clone());
-            let system = self.system.clone();
-            self.system.core.run(self.shard as usize, async move {
-                queue.run(&system, sender, &mut locator, |_| false).await;
-            });
+            RoutedQueue::new(ShardQueue::durable(), sender, placements.clone(), to)
+        });
+        if routed.queue.push_numbered(envelope, number) {
+            self.sender.schedule(routed, now);
         }
         answer
     }
 
     fn other_pool(&self, kind: &str) -> Option<Arc<PlacementStore>> {
-        Pools::of(&self.system)?.other_pool(&self.placements.pool, kind)
+        Pools::of(self.sender.system())?.other_pool(&self.placements.pool, kind)
     }
 }
 
@@ -124,6 +122,6 @@ fn keeping(name: &str) -> u64 {
 
 impl Drop for OutboxSender {
     fn drop(&mut self) {
-        self.queues.values().for_each(|queue| queue.close());
+        self.queues().for_each(ShardQueue::close);
     }
 }

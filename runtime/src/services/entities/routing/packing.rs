@@ -19,7 +19,7 @@ const TRACE_BYTES: usize = 24;
 /// Maximum number of traced calls in a bundle, so that their contexts are shorter than that name.
 pub(crate) const TRACED_MAX: usize = (u16::MAX as usize - 1) / TRACE_BYTES;
 
-/// Maximum number of bundles in a request: one for each shard.
+/// Maximum number of bundles in a request.
 pub(crate) const BUNDLES_MAX: u16 = 4_096;
 
 /// The calls of one sender to one shard.

@@ -84,6 +84,10 @@ impl ShardQueue {
         Self { is_durable: true, ..Self::default() }
     }
 
+    pub(crate) const fn is_durable(&self) -> bool {
+        self.is_durable
+    }
+
     /// Takes a message; says whether the caller has to start the sending.
     pub(crate) fn push(&self, envelope: EntityEnvelope) -> Result<bool, EntityEnvelope> {
         let state = self.state.lock();
@@ -185,17 +189,17 @@ impl ShardQueue {
         }
     }
 
-    /// Whether the next bundle is small enough to share a request with those of other shards.
+    /// Whether the next bundle is small enough to share a request with those of other queues. Only a task repeats failed messages.
     pub(crate) fn may_share(&self) -> bool {
         let state = self.state.lock();
-        state.waiting.len() < SHARED_MAX.0 && state.bytes < SHARED_MAX.1
+        state.waiting.len() < SHARED_MAX.0 && state.bytes < SHARED_MAX.1 && state.retrying.is_empty()
     }
 
     /// The last bundle is answered, and the queue has no task. The caller sends the next one if this returns [`Sending::Shared`].
     pub(crate) fn rest(&self) -> Sending {
         let mut state = self.state.lock();
         state.sending = match state.waiting.len() {
-            0 => Sending::Idle,
+            0 if state.retrying.is_empty() => Sending::Idle,
             _ if state.may_linger() => Sending::Lingering,
             _ => Sending::Shared,
         };
