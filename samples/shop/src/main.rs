@@ -9,6 +9,7 @@ mod settings;
 mod split;
 #[cfg(test)]
 mod tests;
+mod tuning;
 
 use std::time::Duration;
 
@@ -22,12 +23,11 @@ use crate::settings::{Offer, Settings};
 
 /// Maximum time that a request waits for a checkout. The checkout itself goes on.
 const CHECKOUT_TIMEOUT: Duration = Duration::from_secs(20);
-const BATCH_CONCURRENCY: usize = 2000;
 const BATCH_CALL_TIMEOUT: Duration = Duration::from_secs(60);
 type Reply = HttpResult<Json<serde_json::Value>>;
 
 fn main() -> std::process::ExitCode {
-    app().run_with_services(split::services())
+    app().configure_node(tuning::threads).run_with_services(split::services())
 }
 
 fn app() -> App {
@@ -151,7 +151,7 @@ async fn init_orders(node: Data<Node>, path: Path<(u64, u64, u64, u64)>) -> Repl
 /// Calls `create` with the ids 0 to `n - 1`, many at a time, so that each write to a log holds many of them.
 async fn batch(n: u64, create: impl AsyncFn(String) -> HttpResult<()>) -> Reply {
     require((n <= 1_000_000).then_some(()), "a batch has at most 1,000,000 entries")?;
-    let calls = stream::iter(0..n).map(|id| create(id.to_string())).buffer_unordered(BATCH_CONCURRENCY);
+    let calls = stream::iter(0..n).map(|id| create(id.to_string())).buffer_unordered(tuning::BATCH_CALLS);
     let incomplete = |error| HttpError::unknown(format!("the batch is incomplete: {error}"));
     calls.try_collect::<()>().await.map_err(incomplete)?;
     Ok(Json(json!({ "created": n })))

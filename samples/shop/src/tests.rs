@@ -1,5 +1,7 @@
 //! Tests of single entities without a node, and of the whole shop in simulation.
 
+mod costs;
+
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -44,7 +44,14 @@ pub async fn apply(map: &Kv, batch: FeedBatch<Order>) -> Result<(), Box<dyn Erro
     let (key, prefix) = (format!("shop/offsets/{}", batch.shard), format!("shop/orders/{}/", batch.shard));
     // Writing the offset again gives it a new index, which stops the writes of a replaced host.
     let previous = batch.previous.map(|it| it.to_string()).unwrap_or_default();
-    let claim = txn(map, &key, Expect::Value(previous.clone().into()), vec![put(&key, previous)]).await?;
+    let reads_of = |chunk: usize| {
+        let items = batch.items.iter().skip(chunk * CHUNK).take(CHUNK);
+        items.map(|item| Operation::Get { key: format!("{prefix}{}", item.id) })
+    };
+    let opening = reads_of(0).chain([put(&key, previous.clone())]).collect();
+    let claim = txn(map, &key, Expect::Value(previous.into()), opening).await?;
+    // A reset deletes the rows that were just read.
+    let mut first_read = batch.reset.is_none().then_some(claim.results);
     let run = async |operations| txn(map, &key, Expect::Index(claim.index), operations).await;
 
     while batch.reset.is_some()
@@ -58,10 +65,17 @@ pub async fn apply(map: &Kv, batch: FeedBatch<Order>) -> Result<(), Box<dyn Erro
         }
         run(deletions).await?;
     }
-    for items in batch.items.chunks(CHUNK) {
-        let reads = items.iter().map(|item| Operation::Get { key: format!("{prefix}{}", item.id) });
-        let (mut rows, mut writes) = (BTreeMap::<_, (u64, Row)>::new(), Vec::new());
-        for (item, stored) in items.iter().zip(run(reads.collect()).await?.results) {
+    let mut writes = Vec::new();
+    for (chunk, items) in batch.items.chunks(CHUNK).enumerate() {
+        if !writes.is_empty() {
+            run(std::mem::take(&mut writes)).await?;
+        }
+        let found = match first_read.take() {
+            Some(found) => found,
+            None => run(reads_of(chunk).collect()).await?.results,
+        };
+        let mut rows = BTreeMap::<_, (u64, Row)>::new();
+        for (item, stored) in items.iter().zip(found) {
             if let OperationResult::Get(Some(stored)) = stored
                 && !rows.contains_key(&item.id)
             {
@@ -80,9 +94,9 @@ pub async fn apply(map: &Kv, batch: FeedBatch<Order>) -> Result<(), Box<dyn Erro
             writes.push(put(&user_key(&row), json!(row).to_string()));
             writes.push(put(&format!("{prefix}{id}"), json!([number, row]).to_string()));
         }
-        run(writes).await?;
     }
-    run(vec![put(&key, batch.offset.to_string())]).await.map(drop)
+    writes.push(put(&key, batch.offset.to_string()));
+    run(writes).await.map(drop)
 }
 
 fn update(row: &mut Row, order_id: String, change: &FeedChange<Order>) {

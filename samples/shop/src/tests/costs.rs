@@ -1,0 +1,77 @@
+//! The cost of one checkout, with its projection. The nodes count it in virtual time, so it is the same on every machine.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use futures_util::{StreamExt, stream};
+use synod_app::SimClient;
+use synod_app::synod::sim::SimCluster;
+
+use crate::app;
+use crate::entities::{Order, Stock, User};
+
+const NODES: [&str; 3] = ["n1", "n2", "n3"];
+const ITEMS: u32 = 100;
+const ORDERS: u32 = 600;
+
+/// A counter of all nodes together, and its maximum for a checkout with 64 clients and with one.
+const BOUNDS: [(&str, [f64; 2]); 4] = [
+    ("synod_driver_records_total{protocol=\"raft\"}", [9.0, 40.0]),
+    ("synod_log_bytes_total", [9_000.0, 14_800.0]),
+    ("synod_log_syncs_total", [1.55, 35.0]),
+    ("synod_link_frames_sent_total", [12.5, 85.0]),
+];
+
+#[test]
+fn a_checkout_costs_few_entries_bytes_syncs_and_frames() {
+    let test = async |cluster: SimCluster| {
+        fill(&cluster).await;
+        // The shards find each other.
+        check_out(&cluster, 0..128, 64).await;
+        for (column, (clients, orders)) in [(64, 128..576), (1, 576..ORDERS)].into_iter().enumerate() {
+            cluster.sleep(Duration::from_secs(2)).await;
+            let before = counted(&cluster).await;
+            check_out(&cluster, orders.clone(), clients).await;
+            for (((name, most), before), after) in BOUNDS.iter().zip(before).zip(counted(&cluster).await) {
+                let cost = (after - before) / orders.len() as f64;
+                println!("{clients} clients: {name} {cost:.2}");
+                assert!(cost <= most[column], "the maximum is {}", most[column]);
+            }
+        }
+    };
+    SimCluster::run(0, &NODES, |boot| app().start_simulated(boot, ""), test);
+}
+
+/// Creates orders with two items each.
+async fn fill(cluster: &SimCluster) {
+    let (node, limit) = (cluster.node("n1").await, Duration::from_secs(60));
+    let id = |number: u32| (number % ITEMS).to_string();
+    let create = async |n: u32| {
+        if n < ITEMS {
+            node.entities_of::<Stock>().unwrap().get(&id(n)).create(1, 1000).deadline(limit).await.unwrap();
+            node.entities_of::<User>().unwrap().get(&id(n)).create(1000).deadline(limit).await.unwrap();
+        }
+        let order = node.entities_of::<Order>().unwrap().get(&n.to_string());
+        order.create(id(n), vec![id(7 * n), id(n / 3)], 1).deadline(limit).await.unwrap().unwrap();
+    };
+    stream::iter(0..ORDERS).for_each_concurrent(None, &create).await;
+    cluster.sleep(Duration::from_secs(3)).await;
+}
+
+async fn check_out(cluster: &SimCluster, orders: Range<u32>, clients: usize) {
+    let client = SimClient::of(&cluster.node("n1").await);
+    let buy = async |order: u32| {
+        assert_eq!(client.post(&format!("/orders/checkout/{order}"), ()).await.unwrap().status(), 200);
+    };
+    stream::iter(orders).for_each_concurrent(clients, &buy).await;
+}
+
+async fn counted(cluster: &SimCluster) -> [f64; 4] {
+    let mut text = String::new();
+    for name in NODES {
+        text += &cluster.node(name).await.metrics().render();
+    }
+    BOUNDS.map(|(name, _)| {
+        text.lines().filter_map(|line| line.strip_prefix(name)?.trim().parse::<f64>().ok()).sum()
+    })
+}
