@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::persistence::annotations::is_counter;
-use crate::services::entities::persistence::side_records::{FAR_REMINDERS, SideRecord, split_owner};
+use crate::services::entities::persistence::side_records::{
+    FAR_REMINDERS, SideRecord, entity_of, split_owner,
+};
 use crate::services::entities::persistence::table::format::{RecordExpiry, is_expired};
 
 const COUNTED: [SideRecord; 5] =
@@ -55,7 +57,7 @@ impl RecordCounts {
     }
 
     fn keep_kind(&mut self, name: &str, due: u64) {
-        let kind = kind_of(split_owner(name).0);
+        let kind = kind_of(entity_of(split_owner(name).0));
         match self.last_expiries.iter_mut().find(|(known, _)| **known == *kind) {
             Some((_, last)) => *last = due.max(*last),
             None => self.last_expiries.push((kind.into(), due)),
@@ -95,5 +97,19 @@ impl SideCounts {
     pub(crate) fn by_state(self) -> [u32; 5] {
         let [open, running, paused, ended, keys] = self.0;
         [running, open - running - paused, paused, ended, keys].map(|count| count.max(0) as u32)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_far_reminder_keeps_the_kind_of_its_entity_or_workflow() {
+        for owner in ["cart/one".to_owned(), SideRecord::Open.name("cart/one", "checkout")] {
+            let mut counts = RecordCounts::default();
+            counts.add(&format!("{FAR_REMINDERS}{owner}\ntimer"), None, 1);
+            assert!(counts.has_kind("cart"), "{owner}");
+        }
     }
 }
