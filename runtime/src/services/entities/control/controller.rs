@@ -174,9 +174,11 @@ async fn leave_damaged(
 ) -> Result<(), PlacementError> {
     let (own, shard, placements) = (replicas.node.id(), damaged.shard, &replicas.host.placements);
     let (known, up) = (&placement.shards[shard as usize], placements.reachable()?);
-    let others: Vec<NodeId> = known.voters().filter(|node| *node != own && up.contains(node)).collect();
-    if others.len() < 2 || known.moving.is_some() || known.on(own).is_none_or(|it| it.since != damaged.since)
-    {
+    let nodes = known.replicas.iter().map(|replica| replica.node);
+    let others: Vec<NodeId> = nodes.filter(|node| *node != own && up.contains(node)).collect();
+    // The move that adds this replica would wait for it forever.
+    let awaits_move = known.moving.is_some() && damaged.since != known.epoch;
+    if others.len() < 2 || awaits_move || known.on(own).is_none_or(|it| it.since != damaged.since) {
         return Ok(());
     }
     for node in others {
@@ -190,9 +192,12 @@ async fn leave_damaged(
     }
     let leave = |placement: &mut Placement| {
         let place = &mut placement.shards[shard as usize];
-        if place.epoch == known.epoch {
+        if (place.epoch, place.moving) == (known.epoch, known.moving) {
             (place.epoch, place.moving) = (place.epoch + 1, Some(MoveReason::Repair));
-            place.replicas.iter_mut().for_each(|replica| replica.leaves = replica.node == own);
+            for replica in &mut place.replicas {
+                // The replica that this one was to replace stays if it runs.
+                replica.leaves = replica.node == own || (replica.leaves && !up.contains(&replica.node));
+            }
         }
         Ok(())
     };
