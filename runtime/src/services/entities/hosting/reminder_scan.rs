@@ -2,6 +2,7 @@
 //!
 //! A scan begins with a round of its own. It reads all changes before that round, and skips the reminders that later ones concern.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::ControlFlow;
@@ -14,7 +15,7 @@ use crate::services::entities::persistence::erasure::TOMBSTONES;
 use crate::services::entities::persistence::far_reminders::{FAR_DELAY, FarReminder, far_name, is_far};
 use crate::services::entities::persistence::outbox::later;
 use crate::services::entities::persistence::side_records::{FAR_REMINDERS, entity_of, split_owner};
-use crate::services::entities::persistence::table::view::TableView;
+use crate::services::entities::persistence::table::view::{ScannedRecord, TableView};
 
 /// A reminder that would be later than its date by more than this is set anew.
 pub(super) const LATENESS_MAX: Duration = Duration::from_secs(1);
@@ -25,8 +26,10 @@ const STEP_BYTES: usize = 128 << 10;
 #[derive(Default)]
 pub(crate) struct ReminderScans {
     pub(super) has_seen_far: bool,
-    /// When the last whole scan ended.
+    /// When the last scan ended.
     pub(super) ended: Option<Timestamp>,
+    /// Whether the latest scan could not read everything.
+    pub(super) has_skipped: bool,
     pub(super) running: Option<ReminderScan>,
 }
 
@@ -41,8 +44,8 @@ pub(super) struct ReminderScan {
     pub(super) changed: BTreeSet<String>,
 }
 
-/// The records of reminders that are due soon, and where the scan continues.
-pub(super) type ScanStep = (Vec<(String, FarReminder)>, Option<String>);
+/// The records of reminders that are due soon, where the scan continues, and whether it skipped unreadable ones.
+pub(super) type ScanStep = (Vec<(String, FarReminder)>, Option<String>, bool);
 
 impl ReminderScans {
     /// Call it with all changes that the owner gathers.
@@ -76,9 +79,16 @@ pub(super) fn read_step(
     now: LogTime,
     now_ms: u64,
 ) -> io::Result<ScanStep> {
-    let (mut found, mut bytes) = (Vec::new(), 0);
-    let last = table.scan(FAR_REMINDERS, last, &mut |scanned| {
-        let record = scanned.record()?;
+    let (mut found, mut bytes, has_skipped) = (Vec::new(), 0, Cell::new(false));
+    let mut skip = |_: io::Error| -> io::Result<()> {
+        has_skipped.set(true);
+        Ok(())
+    };
+    let mut visit = |scanned: ScannedRecord<'_>| -> io::Result<ControlFlow<()>> {
+        let Ok(record) = scanned.record() else {
+            has_skipped.set(true);
+            return Ok(ControlFlow::Continue(()));
+        };
         let mut reminder = FarReminder::of(&record)?;
         // The log's time stood still while the shard had no leader.
         let dated = reminder.date_ms.map(|date_ms| later(now, date_ms.saturating_sub(now_ms)));
@@ -88,6 +98,7 @@ pub(super) fn read_step(
         }
         bytes += scanned.name.len() + record.bytes().len();
         Ok(if bytes < STEP_BYTES { ControlFlow::Continue(()) } else { ControlFlow::Break(()) })
-    })?;
-    Ok((found, last))
+    };
+    let last = table.scan_readable(FAR_REMINDERS, last, &mut visit, &mut skip)?;
+    Ok((found, last, has_skipped.get()))
 }

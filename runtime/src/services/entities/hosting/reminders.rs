@@ -12,6 +12,8 @@ use crate::services::entities::persistence::far_reminders::{FAR_BYTES_MAX, far_m
 
 /// The time between two scans: a third of the delay from which a reminder is far.
 const INTERVAL: Duration = Duration::from_secs(10 * 60);
+/// The same after a scan that could not read everything.
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 /// A shard with fewer reminders keeps them in memory, and needs no scans.
 const REMINDERS_MIN: usize = 64;
 
@@ -90,21 +92,24 @@ impl Region {
         let (is_marked, count) =
             self.journal.inspect(|it| (it.far_marked().is_some(), it.outbox().reminder_count()));
         let may_mark = || system.is_upgrade_finished() && self.round_bytes_max >= 2 * FAR_BYTES_MAX;
+        let interval = if scans.has_skipped { RETRY_DELAY } else { INTERVAL };
         if (is_marked || (scans.has_seen_far && count >= REMINDERS_MIN && may_mark()))
-            && scans.ended.is_none_or(|ended| system.core.now().since(ended) >= INTERVAL)
+            && scans.ended.is_none_or(|ended| system.core.now().since(ended) >= interval)
         {
             let began_ms = system.env().clock.wall().as_millis() as u64;
             let round = self.gather([far_mark()]);
+            self.reminder_scans.has_skipped = false;
             self.reminder_scans.running = Some(ReminderScan { round, began_ms, ..ReminderScan::default() });
             self.work();
         }
     }
 
-    /// After a failure, the next tick begins another scan.
     fn end_step(&mut self, step: Option<ScanStep>) {
-        let (scan, step) =
-            (self.reminder_scans.running.take(), step.filter(|_| self.owner.tenure().is_some()));
-        let Some((scan, (found, last))) = scan.zip(step) else { return };
+        let Some(scan) = self.reminder_scans.running.take().filter(|_| self.owner.tenure().is_some()) else {
+            return;
+        };
+        let (found, last, has_skipped) = step.unwrap_or((Vec::new(), None, true));
+        self.reminder_scans.has_skipped |= has_skipped;
         for (record, reminder) in found.into_iter().filter(|(record, _)| !scan.is_outdated(record)) {
             self.gather([reminder.load(record)]);
         }

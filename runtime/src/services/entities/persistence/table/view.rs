@@ -6,6 +6,8 @@ use std::io;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::side_records::{
     FAR_REMINDERS, SideRecord, entity_of, split_owner,
@@ -95,8 +97,19 @@ impl TableView {
         last: Option<&str>,
         visit: ScanVisitor<'_>,
     ) -> io::Result<Option<String>> {
+        self.scan_readable(prefix, last, visit, &mut Err)
+    }
+
+    /// The same, but it skips blocks that cannot be read if `on_fault` succeeds.
+    pub(crate) fn scan_readable(
+        &self,
+        prefix: &str,
+        last: Option<&str>,
+        visit: ScanVisitor<'_>,
+        on_fault: &mut dyn FnMut(io::Error) -> io::Result<()>,
+    ) -> io::Result<Option<String>> {
         for (bucket, last) in buckets_after(last) {
-            if let Some(name) = self.scan_bucket(bucket, prefix, last, visit)? {
+            if let Some(name) = self.scan_bucket(bucket, prefix, last, visit, on_fault)? {
                 return Ok(Some(name));
             }
         }
@@ -167,6 +180,7 @@ impl TableView {
         prefix: &str,
         last: Option<&str>,
         visit: ScanVisitor<'_>,
+        on_fault: &mut dyn FnMut(io::Error) -> io::Result<()>,
     ) -> io::Result<Option<String>> {
         let mut slots = self.slots_of(bucket, prefix, last).peekable();
         let mut stops_at = |name: &str, slot: Option<&TableSlot>, stored: Option<TableRow<'_>>| {
@@ -174,7 +188,8 @@ impl TableView {
         };
         if let Some(file) = self.file_for(prefix) {
             let mut blocks = file.blocks_of(bucket, prefix, last.unwrap_or_default().max(prefix));
-            while let Some(bytes) = file.read_next(&mut blocks)? {
+            while let Some(read) = file.read_next(&mut blocks).transpose() {
+                let bytes = read.or_else(|error| on_fault(error).map(|()| Bytes::new()))?;
                 let mut rest = &bytes[..];
                 while !rest.is_empty() {
                     let row = TableRow::take(&mut rest)?;
