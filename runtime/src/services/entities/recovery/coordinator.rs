@@ -19,7 +19,7 @@ use crate::services::entities::recovery::verdict::{LostShard, PoolSurvey, Report
 use crate::services::entities::recovery_epoch::{STRIDE, ShardRecovery};
 use crate::services::entities::routing::locator::RegionRef;
 use crate::services::entities::routing::messages::{
-    AskReplica, AskStoredReplica, HostDiskApi, PLACEMENT_SERVER, ReplicaReport,
+    AskReplica, AskStoredReplica, HostDiskApi, PLACEMENT_SERVER, ReplicaReport, VerifySnapshot,
 };
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::kv::{Consistency, Read};
@@ -34,7 +34,7 @@ const LEAD_KEY: &str = "synod/entities/lead";
 const CONCURRENT_MAX: usize = 64;
 /// How long a replica may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a host may take to read the log of a replica that does not run.
+/// How long a host may take to read the log of a replica that does not run, or a snapshot.
 const DISK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What [`Cluster::recover_shards`] does with shards of which no replica is left.
@@ -171,8 +171,30 @@ impl Cluster {
                     None => {}
                 }
             }
+            self.verify_tied(pool, placement, shard, &mut reports).await;
         }
         survey.judge(shard, &reports, &vacant)
+    }
+
+    /// If several replicas have the latest log, marks those that find damage in their snapshots now.
+    async fn verify_tied(&self, pool: &PoolName, placement: &Placement, shard: u32, reports: &mut Reports) {
+        let latest = reports.values().map(|report| report.end).max().filter(|end| end.1 > 0);
+        let tied: Vec<_> = reports.iter_mut().filter(|(_, report)| Some(report.end) == latest).collect();
+        if tied.len() < 2 {
+            return;
+        }
+        for (node, report) in tied {
+            if report.is_impaired == Some(false)
+                && let Some(RegionRef::Member(region)) =
+                    RegionRef::on(self.system(), pool, placement.name_of(*node), shard).await
+            {
+                if region.ask(VerifySnapshot).deadline(DISK_TIMEOUT).await != Ok(false) {
+                    // The first one without known damage is chosen.
+                    return;
+                }
+                report.is_impaired = Some(true);
+            }
+        }
     }
 
     /// What a host's disk has of a shard. `None` if the host does not tell, as one of release dea9174.

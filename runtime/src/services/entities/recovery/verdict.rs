@@ -106,7 +106,8 @@ impl PoolSurvey<'_> {
             return None;
         }
         let mut survivors: Vec<_> = reports.iter().filter(|(_, report)| has_data(report)).collect();
-        survivors.sort_by_key(|(_, report)| std::cmp::Reverse(report.end));
+        survivors
+            .sort_by_key(|(_, report)| (std::cmp::Reverse(report.end), report.is_impaired == Some(true)));
         // The placement may be older than the shard's members, after a recovery of the first map.
         let voters = survivors.first().and_then(|(_, best)| Membership::decode(&best.membership));
         let is_down = |node: &NodeId| self.placement.hosts.contains_key(node) && !self.linked.contains(node);
@@ -194,6 +195,7 @@ mod tests {
     fn only_a_shard_that_cannot_elect_is_recovered_and_from_the_latest_log() {
         let mute = |(node, report)| (node, ReplicaReport { has_voice: false, ..report });
         let led = |(node, report)| (node, ReplicaReport { knows_leader: true, ..report });
+        let impaired = |(node, report)| (node, ReplicaReport { is_impaired: Some(true), ..report });
         for (gone, reports, expected) in [
             (&[3][..], vec![report(1, 2, 9), report(2, 2, 7)], None),
             (&[2, 3], vec![led(report(1, 2, 9))], None),
@@ -205,6 +207,16 @@ mod tests {
                 Some((ShardFate::Recoverable, "n2")),
             ),
             (&[3], vec![report(1, 2, 9), mute(report(2, 3, 8))], Some((ShardFate::Recoverable, "n2"))),
+            (
+                &[3],
+                vec![impaired(report(1, 2, 9)), mute(report(2, 2, 9))],
+                Some((ShardFate::Recoverable, "n2")),
+            ),
+            (
+                &[3],
+                vec![impaired(report(1, 2, 9)), mute(report(2, 2, 8))],
+                Some((ShardFate::Recoverable, "n1")),
+            ),
             (&[1, 2], vec![report(3, 0, 0)], Some((ShardFate::NoReplica, "n3"))),
             (&[1, 2, 3], vec![], Some((ShardFate::Waiting, ""))),
         ] {
