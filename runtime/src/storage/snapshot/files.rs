@@ -14,7 +14,7 @@ use crate::storage::snapshot::body::SnapshotBody;
 use crate::storage::snapshot::content::{ReadBack, SnapshotContent};
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::format::SnapshotFrame;
-use crate::storage::snapshot::inventory::{SnapshotInventory, directory};
+use crate::storage::snapshot::inventory::{SnapshotInventory, directory, index_path};
 use crate::storage::snapshot::reader::SnapshotReader;
 use crate::storage::snapshot::receiver::SnapshotReceiver;
 use crate::storage::snapshot::survey::SnapshotSurvey;
@@ -82,6 +82,11 @@ impl Snapshots {
     #[must_use]
     pub fn newest(&self, machine: MachineId) -> Option<SnapshotMeta> {
         self.inventory.newest(machine)
+    }
+
+    /// Whether a machine has a snapshot, or the index of one that is gone.
+    pub(crate) fn has_files(&self, machine: MachineId) -> bool {
+        self.newest(machine).is_some() || self.inventory.is_indexed(machine)
     }
 
     /// Whether the last attempt to write a machine's snapshot failed because the disk is full.
@@ -193,7 +198,11 @@ impl Snapshots {
         let (mut content, meta) = inventory.content(machine)?;
         let read = read(&meta, &mut content);
         let index = content.finish().inspect_err(|fault| inventory.count(fault))?;
-        if index.is_some() && inventory.store_index(machine, index).is_ok() {
+        if index.is_some() {
+            if inventory.store_index(machine, index).is_err() {
+                // The old index may name erased records.
+                inventory.remove_part(&index_path(machine));
+            }
             // Without an index, the next start reads all of the snapshot again.
             let _ = inventory.disk.sync_directory(directory());
         }

@@ -174,9 +174,13 @@ impl SnapshotInventory {
             .map_err(SnapshotFault::io("write", &path))
     }
 
+    pub(super) fn is_indexed(&self, machine: MachineId) -> bool {
+        self.state.lock().indexed.contains(&machine)
+    }
+
     /// Reads a received snapshot back, if it is to replace one with an index.
     pub(super) fn verify_received(&self, machine: MachineId, path: &Path) -> Result<(), SnapshotFault> {
-        if !self.state.lock().indexed.contains(&machine) {
+        if !self.is_indexed(machine) {
             return Ok(());
         }
         Cursor::open(&*self.disk, path).and_then(Cursor::verify).inspect_err(|fault| self.count(fault))

@@ -65,7 +65,7 @@ async fn purge_shards(replicas: &LocalReplicas, store: &Store, copies: &mut Vec<
         let machine = machine_of(shard);
         store.snapshots().drop_left(machine);
         if journals.iter().all(|(running, _)| *running != shard)
-            && (store.snapshots().newest(machine).is_some()
+            && (store.snapshots().has_files(machine)
                 || extent(store, machine).await.is_none_or(|log| log.last > log.compacted))
         {
             failures.push(format!("shard {shard} is on the disk, but does not run"));
