@@ -446,6 +446,18 @@ fn a_removed_node_undoes_a_delete_only_with_the_word_of_the_operator() {
 }
 
 #[test]
+fn a_node_that_joins_again_passes_no_late_write_from_its_log() {
+    let mut it = with_removed_writer(10);
+    it.set_members(2, &[1, 2, 3]);
+    it.strike(Fault::Heal);
+    // It cannot store a snapshot yet, from which it would learn that it is outdated.
+    it.strike(Fault::FillDisk(NodeId(3), Duration::from_secs(2)));
+    it.pass(20_000);
+    assert!(it.read(1, "k").values.is_empty() && it.read(2, "k").values.is_empty());
+    assert!(it.status(3).is_outdated);
+}
+
+#[test]
 fn a_removed_node_whose_writes_are_later_than_the_deletes_returns_by_itself() {
     let mut it = with_removed_writer(200);
     it.set_members(2, &[1, 2, 3]);

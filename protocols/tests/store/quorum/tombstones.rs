@@ -173,6 +173,19 @@ fn an_older_copy_of_a_disk_revives_no_key_and_only_coordinates() {
 }
 
 #[test]
+fn a_copy_from_before_a_move_does_not_count_even_without_deletes() {
+    let mut cluster = Cluster::new(3, 3, quorum(3, 2, 2));
+    cluster.add(1, "k", "kept");
+    let copy = cluster.node(1).disk.clone();
+    cluster.begin_move(&[1, 2, 3], &[]);
+    cluster.finish_move();
+    cluster.node(1).disk = copy;
+    cluster.restart(1);
+    cluster.pass(30);
+    assert_eq!(cluster.each(|status| status.is_older_copy.into()), [1, 0, 0]);
+}
+
+#[test]
 fn an_older_copy_counts_again_when_it_is_accepted() {
     let mut cluster = with_older_copy(Cluster::new(3, 3, quorum(3, 2, 2)), |_| {});
     cluster.publish(cluster.layout.accept_older_copies());
