@@ -24,6 +24,8 @@ const PROBES_MAX: usize = 256;
 const SAMPLES: usize = 9;
 /// Without any answer for so long, the delay is at least the time since the last one.
 const SILENCE_MIN: Duration = Duration::from_millis(100);
+/// A longer silence is an outage, which must not hold up routes that need no entities.
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(10);
 /// The delay until probes are answered.
 const INITIAL_DELAY: Duration = Duration::from_millis(20);
 /// A call travels to the host and on to the replicas, and may wait for the previous one.
@@ -53,7 +55,8 @@ impl CallDelay {
 
     /// The longest of the delays, without the time in the network.
     pub(super) fn current(&self) -> Duration {
-        let silence = Some(self.silence()).filter(|it| *it >= SILENCE_MIN + self.network).unwrap_or_default();
+        let counted = SILENCE_MIN + self.network..SILENCE_MAX;
+        let silence = Some(self.silence()).filter(|it| counted.contains(it)).unwrap_or_default();
         self.targets.iter().map(|(_, delay)| delay.get().max(silence)).max().unwrap_or_default()
     }
 

@@ -12,7 +12,7 @@ use synod::telemetry::{Counter, Gauge};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
-use crate::overload::call_delay::CallDelay;
+use crate::overload::call_delay::{CallDelay, SILENCE_MAX};
 use crate::overload::distances::MemberDistances;
 use crate::overload::queue::AdmissionQueue;
 
@@ -26,7 +26,7 @@ const PEAK_MAX: Duration = Duration::from_millis(150);
 /// The links are read once for so many requests.
 const REQUESTS_PER_READING: u64 = 1_024;
 /// A cluster that answers nothing for such a time is taken to elect leaders, so requests wait for it.
-const FAILOVER: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(10);
+const FAILOVER: Range<Duration> = Duration::from_secs(1)..SILENCE_MAX;
 
 /// Admits the requests to all ports of one node.
 pub struct LoadShedder {
