@@ -61,6 +61,21 @@ fn disks_that_are_replaced_at_readiness_lose_nothing() {
 }
 
 #[test]
+fn a_voter_on_a_new_disk_is_not_ready_before_it_has_its_vote() {
+    operate(1, Layout::THREE, |operator| {
+        Box::pin(async move {
+            assert!(operator.act(Action::Wipe, "b").await);
+            sleep(seconds(6)).await;
+            // Its vote in the other group is still missing.
+            operator.replace(Kind::Map, "b").await;
+            sleep(seconds(15)).await;
+            let readiness = operator.fleet.running()["b"].node.readiness().await;
+            assert!(format!("{readiness:?}").contains("has no vote yet"), "{readiness:?}");
+        })
+    });
+}
+
+#[test]
 fn the_registers_keep_a_voter_whose_disk_is_being_replaced() {
     operate(1, Layout::THREE, |operator| {
         Box::pin(async move {
