@@ -177,12 +177,14 @@ fn sends_between_shards_share_requests_and_rounds() {
         let sum = |counter| NAMES.iter().map(|host| world.gauge(host, counter)).sum::<u64>();
         let costs = || (sum(FRAMES), sum("synod_driver_records_total{protocol=\"raft\"}") / 3);
         let before = costs();
-        spread(&world, "ledger", 16).await;
-        let (frames, entries) = (costs().0 - before.0, costs().1 - before.1);
-        println!("256 sends: {frames} frames, {entries} entries");
-        assert!(frames <= 220 && entries <= 64);
+        // Together they last a second, in which each shard's tick writes once.
+        for _ in 0..5 {
+            spread(&world, "ledger", 16).await;
+        }
+        let (frames, entries) = ((costs().0 - before.0) / 5, (costs().1 - before.1) / 5);
+        assert!(frames <= 215 && entries <= 56, "256 sends: {frames} frames, {entries} entries");
         for shard in 0..16 {
-            assert_eq!(world.ledger("writer", &id_in("ledger", shard)).ask(Count).await, Ok(32));
+            assert_eq!(world.ledger("writer", &id_in("ledger", shard)).ask(Count).await, Ok(6 * 16));
         }
     });
 }
