@@ -48,10 +48,10 @@ async fn fill(cluster: &SimCluster) {
     let id = |number: u32| (number % ITEMS).to_string();
     let create = async |n: u32| {
         if n < ITEMS {
-            node.entities_of::<Stock>().unwrap().get(&id(n)).create(1, 1000).deadline(limit).await.unwrap();
-            node.entities_of::<User>().unwrap().get(&id(n)).create(1000).deadline(limit).await.unwrap();
+            node.entities_of::<Stock>().unwrap().get(id(n)).create(1, 1000).deadline(limit).await.unwrap();
+            node.entities_of::<User>().unwrap().get(id(n)).create(1000).deadline(limit).await.unwrap();
         }
-        let order = node.entities_of::<Order>().unwrap().get(&n.to_string());
+        let order = node.entities_of::<Order>().unwrap().get(n.to_string());
         order.create(id(n), vec![id(7 * n), id(n / 3)], 1).deadline(limit).await.unwrap().unwrap();
     };
     stream::iter(0..ORDERS).for_each_concurrent(None, &create).await;
