@@ -73,7 +73,7 @@ impl<'a> TableRow<'a> {
         Ok(None)
     }
 
-    /// Visits the next `count` rows, each with its length. Only one that crosses the end of the reader's buffer is copied.
+    /// Reads the next `count` rows, each with its length. Only one that crosses the end of the reader's buffer is copied.
     pub(super) fn read_each(
         reader: &mut dyn BufRead,
         count: u32,

@@ -78,7 +78,7 @@ impl TableFile {
         }
     }
 
-    /// Visits the pinned records, except for [`TableFile::segments`]. Blocks.
+    /// Reads the pinned records, except for [`TableFile::segments`]. Blocks.
     pub(super) fn read_pinned(
         &self,
         visit: &mut dyn FnMut(TableRow<'_>) -> io::Result<()>,

@@ -89,7 +89,7 @@ impl TableView {
         slots.filter(|(_, slot)| self.record_in(slot).is_some()).map(|(name, _)| name)
     }
 
-    /// Visits the records with this prefix that follow `last`, which need not exist. The order is the same on all replicas.
+    /// Reads the records with this prefix that follow `last`, which need not exist. The order is the same on all replicas.
     /// Gives the name at which `visit` stopped. Blocks.
     pub(crate) fn scan(
         &self,
