@@ -89,7 +89,7 @@ impl AdmissionQueue {
         admitted
     }
 
-    /// Frees the slots that were held for `hold`, and refuses what has waited too long.
+    /// Frees slots that are older than `hold`. During an overload, it refuses requests that have waited too long.
     pub(super) fn tick(&mut self, hold: Duration, now: Instant) {
         let Some(mut window) = self.window.take() else { return };
         self.slots.retain(|_, since| now - *since < hold);

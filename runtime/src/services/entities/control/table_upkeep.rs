@@ -238,7 +238,7 @@ impl TableUpkeep {
             let Some(file) = journal.inspect(|it| it.table().file()) else { continue };
             pages.on_reader(move || file.check_next()).await;
             if journal.inspect(|it| it.records().is_damaged()) && !is_stuck(&journal) {
-                // A new snapshot needs a new entry. This one changes nothing.
+                // A new snapshot needs a new entry. This one changes nothing. After a failure, the next check tries again.
                 let nothing = ShardCommand::Write { tenure: 0, round: 0, changes: Vec::new() };
                 let _ = journal.execute_unsessioned(&nothing, PAUSE).await;
                 let _ = journal.query_here((), PAUSE).await;
