@@ -9,3 +9,7 @@ pub const BATCH_CALLS: usize = 2000;
 pub fn threads(node: NodeBuilder) -> NodeBuilder {
     node.link_thread(LinkThread::WithProtocols)
 }
+
+/// Threads of a node free each other's memory, which is slow in glibc's allocator.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -27,8 +27,8 @@ const BANNED_OF_STD: [(&str, &str); 3] = [
 
 /// The one file that may keep something per thread, once.
 const SCOPE: &str = "runtime/src/scope.rs";
-/// The one file that may name an allocator, once.
-const PROGRAM: &str = "runtime/cli/src/main.rs";
+/// The files of programs that may name an allocator, once.
+const PROGRAMS: [&str; 2] = ["runtime/cli/src/main.rs", "samples/shop/src/tuning.rs"];
 /// Hands out ports to all tests of a process, which takes global state.
 const TEST_PORTS: &str = "runtime/testkit/src/ports.rs";
 
@@ -63,7 +63,8 @@ fn check_globals(source: &Source, words: &[Word], found: &mut Vec<Violation>) {
     let allowed = if source.path == SCOPE { 1 } else { 0 };
     let named = |name: &str| words.iter().filter(|word| word.name == name).collect::<Vec<_>>();
     let (statics, locals) = (named("static"), named("thread_local"));
-    let allocators = if source.path == PROGRAM { named("global_allocator").len() } else { 0 };
+    let allocators =
+        if PROGRAMS.contains(&source.path.as_str()) { named("global_allocator").len() } else { 0 };
     for word in statics.iter().skip(allowed.min(locals.len()) + allocators.min(1)) {
         found.push(Violation::new(&source.path, word.line, "static", "a node is a value: no static"));
     }
