@@ -19,6 +19,7 @@ mod feeds;
 mod handle;
 mod hosting;
 mod idempotency;
+mod keys;
 mod kinds;
 mod memory_budget;
 mod node;
@@ -63,6 +64,7 @@ pub use feeds::offset::{FeedOffset, ParseOffsetError, ResetReason};
 pub use feeds::projection::Projection;
 pub use handle::Entities;
 pub use idempotency::calls::IdempotencyError;
+pub use keys::typed::{KeyLike, KeyTuple};
 #[doc(hidden)]
 pub use kinds::Receiver;
 pub use kinds::{Kinds, Reaches};

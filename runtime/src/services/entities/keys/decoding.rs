@@ -1,0 +1,190 @@
+//! Reads a key as a value, and checks the keys of callers without Rust types against a type.
+
+use serde::de::{DeserializeOwned, DeserializeSeed, Deserializer, IntoDeserializer, SeqAccess, Visitor};
+
+use crate::services::entities::keys::parts::{DEPTH_MAX, END, KeyError, KeyPart, NONE};
+
+pub(crate) fn decode_key<K: DeserializeOwned>(bytes: &[u8]) -> Result<K, KeyError> {
+    let mut reader = KeyReader { rest: bytes, converted: None, depth: 0, is_exhausted: false };
+    let key = K::deserialize(&mut reader)?;
+    reader.finish().map(|()| key)
+}
+
+/// The bytes of a key of type `K` or of its first parts. A text becomes a number or a boolean where `K` has one.
+pub(crate) fn convert_prefix<K: DeserializeOwned>(bytes: &[u8]) -> Result<Vec<u8>, KeyError> {
+    let mut reader = KeyReader { rest: bytes, converted: Some(Vec::new()), depth: 0, is_exhausted: false };
+    match K::deserialize(&mut reader) {
+        Err(error) if !reader.is_exhausted => Err(error),
+        Ok(_) | Err(_) => reader.finish().map(|()| reader.converted.unwrap_or_default()),
+    }
+}
+
+struct KeyReader<'a> {
+    rest: &'a [u8],
+    /// The parts so far, if they are converted.
+    converted: Option<Vec<u8>>,
+    depth: usize,
+    /// Whether the type has asked for a part after the last one.
+    is_exhausted: bool,
+}
+
+/// Gives the part of the wanted type that another part stands for.
+type Conversion = fn(&KeyPart) -> Option<KeyPart>;
+
+impl KeyReader<'_> {
+    fn finish(&self) -> Result<(), KeyError> {
+        if self.rest.is_empty() { Ok(()) } else { Err(KeyError("the key has too many parts".to_owned())) }
+    }
+
+    fn part(&mut self, convert: Conversion) -> Result<KeyPart, KeyError> {
+        self.is_exhausted = self.rest.is_empty();
+        let part = KeyPart::read(&mut self.rest)?;
+        let Some(converted) = &mut self.converted else { return Ok(part) };
+        let part = convert(&part).unwrap_or(part);
+        part.write(converted);
+        Ok(part)
+    }
+
+    fn visit<'de, V: Visitor<'de>>(&mut self, convert: Conversion, visitor: V) -> Result<V::Value, KeyError> {
+        match self.part(convert)? {
+            KeyPart::None => visitor.visit_unit(),
+            KeyPart::Bool(value) => visitor.visit_bool(value),
+            KeyPart::Unsigned(wide) => match u64::try_from(wide) {
+                Ok(number) => visitor.visit_u64(number),
+                Err(_) => visitor.visit_u128(wide),
+            },
+            KeyPart::Negative(wide) => match i64::try_from(wide) {
+                Ok(number) => visitor.visit_i64(number),
+                Err(_) => visitor.visit_i128(wide),
+            },
+            KeyPart::Float(number) => visitor.visit_f64(number),
+            KeyPart::Text(text) => visitor.visit_string(text),
+            KeyPart::Bytes(bytes) => visitor.visit_byte_buf(bytes),
+            KeyPart::ListStart => self.nested(|reader| visitor.visit_seq(KeyMembers { reader, left: None })),
+            KeyPart::ListEnd => Err(KeyError("a list in the key ends too early".to_owned())),
+        }
+    }
+
+    fn nested<T>(&mut self, read: impl FnOnce(&mut Self) -> Result<T, KeyError>) -> Result<T, KeyError> {
+        if self.depth == DEPTH_MAX {
+            return Err(KeyError::too_deep());
+        }
+        self.depth += 1;
+        read(self).inspect(|_| self.depth -= 1)
+    }
+}
+
+macro_rules! converting {
+    ($($convert:expr => $($method:ident)+;)+) => {$($(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, KeyError> {
+            self.visit($convert, visitor)
+        }
+    )+)+};
+}
+
+impl<'de> Deserializer<'de> for &mut KeyReader<'_> {
+    type Error = KeyError;
+
+    serde::forward_to_deserialize_any!(char str string unit unit_struct seq map identifier ignored_any);
+
+    converting! {
+        |_| None => deserialize_any;
+        |part| text_of(part)?.parse().ok().map(KeyPart::Bool) => deserialize_bool;
+        as_integer => deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128;
+        as_integer => deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128;
+        |part| Some(KeyPart::Float(f64::from(as_float(part)? as f32))) => deserialize_f32;
+        |part| as_float(part).map(KeyPart::Float) => deserialize_f64;
+        |part| Some(KeyPart::Bytes(text_of(part)?.into())) => deserialize_bytes deserialize_byte_buf;
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, KeyError> {
+        if self.rest.first() == Some(&NONE) {
+            return self.part(|_| None).and_then(|_| visitor.visit_none());
+        }
+        self.nested(|reader| visitor.visit_some(reader))
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, KeyError> {
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_tuple<V: Visitor<'de>>(self, length: usize, visitor: V) -> Result<V::Value, KeyError> {
+        visitor.visit_seq(KeyMembers { reader: self, left: Some(length) })
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        length: usize,
+        visitor: V,
+    ) -> Result<V::Value, KeyError> {
+        self.deserialize_tuple(length, visitor)
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &str,
+        fields: &[&str],
+        visitor: V,
+    ) -> Result<V::Value, KeyError> {
+        self.deserialize_tuple(fields.len(), visitor)
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        name: &str,
+        _: &[&str],
+        visitor: V,
+    ) -> Result<V::Value, KeyError> {
+        let part = self.part(|_| None)?;
+        let variant = text_of(&part).ok_or_else(|| KeyError(format!("expected a variant of {name}")))?;
+        visitor.visit_enum(variant.into_deserializer())
+    }
+}
+
+struct KeyMembers<'a, 'b> {
+    reader: &'a mut KeyReader<'b>,
+    /// `None` in a list, which marks its end.
+    left: Option<usize>,
+}
+
+impl<'de> SeqAccess<'de> for KeyMembers<'_, '_> {
+    type Error = KeyError;
+
+    fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>, KeyError> {
+        let before = self.reader.rest.len();
+        match &mut self.left {
+            Some(0) => return Ok(None),
+            Some(left) => *left -= 1,
+            None if self.reader.rest.first() == Some(&END) => {
+                return self.reader.part(|_| None).map(|_| None);
+            }
+            None => {}
+        }
+        let member = seed.deserialize(&mut *self.reader)?;
+        if self.left.is_none() && self.reader.rest.len() == before {
+            return Err(KeyError("a list in a key cannot have empty members".to_owned()));
+        }
+        Ok(Some(member))
+    }
+}
+
+fn text_of(part: &KeyPart) -> Option<&str> {
+    if let KeyPart::Text(text) = part { Some(text) } else { None }
+}
+
+/// Takes one spelling of each number, so that the users `7` and `07` never share a prefix.
+fn as_integer(part: &KeyPart) -> Option<KeyPart> {
+    let text = text_of(part)?;
+    let unsigned = text.parse::<u128>().ok().filter(|it| it.to_string() == text).map(KeyPart::Unsigned);
+    unsigned.or_else(|| text.parse::<i128>().ok().filter(|it| it.to_string() == text).map(KeyPart::signed))
+}
+
+fn as_float(part: &KeyPart) -> Option<f64> {
+    match part {
+        KeyPart::Unsigned(number) => Some(*number as f64),
+        KeyPart::Negative(number) => Some(*number as f64),
+        KeyPart::Float(number) => Some(*number),
+        other => text_of(other)?.parse().ok(),
+    }
+}

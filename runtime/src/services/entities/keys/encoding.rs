@@ -1,0 +1,177 @@
+//! Writes a value as a key.
+//!
+//! Tuples and structs are their members in order, so a tuple's first members are a prefix of it. A variant is its name, so a later
+//! version can add and reorder variants. An integer has the same bytes in every width.
+
+use serde::ser::{self, Impossible, Serialize, Serializer};
+
+use crate::services::entities::keys::parts::{KeyError, KeyPart, NONE, write_text};
+
+pub(crate) fn encode_key<K: Serialize + ?Sized>(key: &K) -> Result<Vec<u8>, KeyError> {
+    let mut writer = KeyWriter(Vec::new());
+    key.serialize(&mut writer)?;
+    Ok(writer.0)
+}
+
+struct KeyWriter(Vec<u8>);
+
+type KeyWritten = Result<(), KeyError>;
+
+impl KeyWriter {
+    fn part(&mut self, part: &KeyPart) -> KeyWritten {
+        part.write(&mut self.0);
+        Ok(())
+    }
+}
+
+macro_rules! scalars {
+    ($($part:path: $($method:ident $ty:ty),+;)+) => {$($(
+        fn $method(self, value: $ty) -> KeyWritten {
+            self.part(&$part(value.into()))
+        }
+    )+)+};
+}
+
+impl Serializer for &mut KeyWriter {
+    type Ok = ();
+    type Error = KeyError;
+    type SerializeSeq = Self;
+    type SerializeTuple = Self;
+    type SerializeTupleStruct = Self;
+    type SerializeTupleVariant = Impossible<(), KeyError>;
+    type SerializeMap = Impossible<(), KeyError>;
+    type SerializeStruct = Self;
+    type SerializeStructVariant = Impossible<(), KeyError>;
+
+    scalars! {
+        KeyPart::Bool: serialize_bool bool;
+        KeyPart::signed: serialize_i8 i8, serialize_i16 i16, serialize_i32 i32, serialize_i64 i64, serialize_i128 i128;
+        KeyPart::Unsigned: serialize_u8 u8, serialize_u16 u16, serialize_u32 u32, serialize_u64 u64, serialize_u128 u128;
+        KeyPart::Float: serialize_f32 f32, serialize_f64 f64;
+        KeyPart::Text: serialize_char char;
+        KeyPart::Bytes: serialize_bytes &[u8];
+    }
+
+    fn serialize_str(self, text: &str) -> KeyWritten {
+        write_text(text, &mut self.0);
+        Ok(())
+    }
+
+    fn serialize_none(self) -> KeyWritten {
+        self.part(&KeyPart::None)
+    }
+
+    fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> KeyWritten {
+        let start = self.0.len();
+        value.serialize(&mut *self)?;
+        match self.0.get(start) {
+            None | Some(&NONE) => Err(unsupported("a `Some` that begins with `None` or `()`")),
+            Some(_) => Ok(()),
+        }
+    }
+
+    fn serialize_unit(self) -> KeyWritten {
+        self.serialize_none()
+    }
+
+    fn serialize_unit_struct(self, _: &str) -> KeyWritten {
+        self.serialize_none()
+    }
+
+    fn serialize_unit_variant(self, _: &str, _: u32, variant: &str) -> KeyWritten {
+        self.serialize_str(variant)
+    }
+
+    fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> KeyWritten {
+        value.serialize(self)
+    }
+
+    fn serialize_newtype_variant<T: Serialize + ?Sized>(self, _: &str, _: u32, _: &str, _: &T) -> KeyWritten {
+        Err(unsupported("a variant with fields"))
+    }
+
+    fn serialize_seq(self, _: Option<usize>) -> Result<Self, KeyError> {
+        self.part(&KeyPart::ListStart).map(|()| self)
+    }
+
+    fn serialize_tuple(self, _: usize) -> Result<Self, KeyError> {
+        Ok(self)
+    }
+
+    fn serialize_tuple_struct(self, _: &str, _: usize) -> Result<Self, KeyError> {
+        Ok(self)
+    }
+
+    fn serialize_struct(self, _: &str, _: usize) -> Result<Self, KeyError> {
+        Ok(self)
+    }
+
+    fn serialize_map(self, _: Option<usize>) -> Result<Self::SerializeMap, KeyError> {
+        Err(unsupported("a map"))
+    }
+
+    fn serialize_tuple_variant(
+        self,
+        _: &str,
+        _: u32,
+        _: &str,
+        _: usize,
+    ) -> Result<Self::SerializeMap, KeyError> {
+        Err(unsupported("a variant with fields"))
+    }
+
+    fn serialize_struct_variant(
+        self,
+        _: &str,
+        _: u32,
+        _: &str,
+        _: usize,
+    ) -> Result<Self::SerializeMap, KeyError> {
+        Err(unsupported("a variant with fields"))
+    }
+}
+
+macro_rules! members {
+    ($($serializer:ident $method:ident $($end:path)?;)+) => {$(
+        impl ser::$serializer for &mut KeyWriter {
+            type Ok = ();
+            type Error = KeyError;
+
+            fn $method<T: Serialize + ?Sized>(&mut self, value: &T) -> KeyWritten {
+                value.serialize(&mut **self)
+            }
+
+            fn end(self) -> KeyWritten {
+                $($end.write(&mut self.0);)?
+                Ok(())
+            }
+        }
+    )+};
+}
+
+members! {
+    SerializeSeq serialize_element KeyPart::ListEnd;
+    SerializeTuple serialize_element;
+    SerializeTupleStruct serialize_field;
+}
+
+impl ser::SerializeStruct for &mut KeyWriter {
+    type Ok = ();
+    type Error = KeyError;
+
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, _: &str, value: &T) -> KeyWritten {
+        value.serialize(&mut **self)
+    }
+
+    fn skip_field(&mut self, _: &str) -> KeyWritten {
+        Err(unsupported("a field with `skip_serializing_if`"))
+    }
+
+    fn end(self) -> KeyWritten {
+        Ok(())
+    }
+}
+
+fn unsupported(what: &str) -> KeyError {
+    KeyError(format!("a key cannot hold {what}"))
+}
