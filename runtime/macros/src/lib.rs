@@ -48,9 +48,12 @@ pub fn interface(input: TokenStream) -> TokenStream {
 /// A method takes `&self` to read, or `&mut Live<Self>` to persist, send and remind. `fn apply(&mut self, event: …)` implements `Entity`.
 /// The attribute writes the interface `CartApi`, the client `CartRef`, and for `fn add` the message `CartAdd` with the id `cart.Add`.
 ///
+/// `#[index] fn by_item(&self) -> Vec<String>` declares the index `CartByItem`, and is no message.
+///
 /// | option | effect |
 /// |---|---|
 /// | `clients` | opens the kind to clients and to HTTP |
+/// | `transact_last` | puts the kind last in transactions, where it holds no lock |
 /// | `messages(A, B)` | adds hand-written messages to the interface |
 /// | `derive(Clone)` | derives more traits for the generated messages |
 ///

@@ -4,6 +4,7 @@ use proc_macro2::TokenStream;
 use quote::{format_ident, quote};
 use syn::{Ident, LitStr};
 
+use crate::block::index::IndexMethod;
 use crate::block::method::{Field, Method, last_segment};
 use crate::block::options::{BlockOptions, Target};
 use crate::block::rejected::RejectedMethod;
@@ -14,9 +15,13 @@ pub(super) fn items(
     owner: &Ident,
     options: &BlockOptions,
     methods: &[Method],
+    indexes: &[IndexMethod],
     rejected: &[RejectedMethod],
 ) -> syn::Result<TokenStream> {
-    let (synod, name) = (root(), options.name()?);
+    let (synod, kind) = (root(), options.name()?);
+    // The placement key of a kind is no part of the ids on the wire.
+    let name = &LitStr::new(kind.value().split('@').next().unwrap_or_default(), kind.span());
+    let indexes = indexes.iter().map(|index| index.marker(owner));
     let (api, client) = (format_ident!("{owner}Api"), format_ident!("{owner}Ref"));
     let messages = methods.iter().map(|method| message(owner, name, options, method));
     let generated = methods.iter().filter(|method| !method.is_workflow).map(|method| method.message(owner));
@@ -26,9 +31,12 @@ pub(super) fn items(
     let doc = format!("A client of `{owner}`. Each method gives an invocation, which you await or send.");
     let reference = quote!(#synod::actor::ActorRef<#api>);
     let kind = (options.target == Target::Entity).then(|| {
+        let last =
+            options.transact_last.as_ref().map(|_| quote! { const IS_LAST_IN_TRANSACTIONS: bool = true; });
         quote! {
             impl #synod::services::entities::EntityKind for #api {
-                const KIND: &'static str = #name;
+                const KIND: &'static str = #kind;
+                #last
                 type Api = Self;
                 type Ref = #client;
             }
@@ -36,6 +44,7 @@ pub(super) fn items(
     });
     Ok(quote! {
         #(#messages)*
+        #(#indexes)*
         #(#placeholders)*
         #synod::interface!(#[allow(unreachable_pub)] pub #api = #name { #(#generated,)* #(#written,)* });
         #kind

@@ -9,6 +9,7 @@ use syn::{
 
 use crate::block::caller;
 use crate::block::host::{Host, is_constant_of_entity, is_hook};
+use crate::block::index::{IndexMethod, is_index};
 use crate::block::method::Method;
 use crate::block::options::{BlockOptions, Target};
 use crate::block::rejected::RejectedMethod;
@@ -37,12 +38,16 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
     let declaration = block.trait_.as_ref().map(|(_, path, _)| path.clone());
     let mut rejected = Vec::new();
     let (mut methods, mut hooks, mut rest) = (Vec::new(), Vec::new(), Vec::new());
-    let mut constants = Vec::new();
+    let (mut constants, mut indexes) = (Vec::new(), Vec::new());
     for item in block.items {
         match item {
             ImplItem::Fn(mut hook) if is_hook(options.target, &hook.sig.ident) => {
                 hook.vis = Visibility::Inherited;
                 hooks.push(hook);
+            }
+            ImplItem::Fn(mut it) if is_index(options.target, &it.attrs) => {
+                indexes.push(IndexMethod::take(it.vis.clone(), &mut it.attrs, &it.sig, &it.block)?);
+                rest.push(ImplItem::Fn(it));
             }
             ImplItem::Fn(mut it) if declaration.is_some() || !matches!(it.vis, Visibility::Inherited) => {
                 match Method::take(options.target, it.vis.clone(), &mut it.attrs, &mut it.sig) {
@@ -63,6 +68,9 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
         if let Some(id) = methods.iter().find_map(|method| method.id.as_ref()) {
             return Err(Error::new(id.span(), "move the id to the method of the trait"));
         }
+        if let Some(version) = indexes.iter().find_map(|index| index.version.as_ref()) {
+            return Err(Error::new(version.span(), "move the version to the method of the trait"));
+        }
         if let Some(it) = methods.iter().flat_map(Method::fields).find_map(|field| field.attributes.first()) {
             return Err(Error::new_spanned(it, "move the attribute to the parameter in the trait"));
         }
@@ -73,13 +81,14 @@ fn implementation(options: &BlockOptions, mut block: ItemImpl) -> syn::Result<To
             "the block has no message: write `pub` before the methods for callers",
         ));
     } else {
-        caller::items(&ty, options, &methods, &rejected)?
+        caller::items(&ty, options, &methods, &indexes, &rejected)?
     };
     let host = Host {
         ty: &ty,
         declaration: declaration.as_ref(),
         options,
         methods: &methods,
+        indexes: &indexes,
         hooks: &hooks,
         constants,
     };
@@ -92,7 +101,7 @@ fn declaration(options: &BlockOptions, mut block: ItemTrait) -> syn::Result<Toke
     if let Some(option) = options.hosting.first() {
         return Err(Error::new_spanned(option, "move this to the attribute of the `impl` block"));
     }
-    let (mut methods, mut rejected) = (Vec::new(), Vec::new());
+    let (mut methods, mut indexes, mut rejected) = (Vec::new(), Vec::new(), Vec::new());
     for item in &mut block.items {
         let TraitItem::Fn(it) = item else {
             return Err(Error::new_spanned(
@@ -102,6 +111,10 @@ fn declaration(options: &BlockOptions, mut block: ItemTrait) -> syn::Result<Toke
         };
         if it.default.is_some() || is_hook(options.target, &it.sig.ident) {
             return Err(Error::new_spanned(it, "an interface has no code: move this to the `impl` block"));
+        }
+        if is_index(options.target, &it.attrs) {
+            indexes.push(IndexMethod::take(block.vis.clone(), &mut it.attrs, &it.sig, &it.default)?);
+            continue;
         }
         match Method::take(options.target, block.vis.clone(), &mut it.attrs, &mut it.sig) {
             Ok(method) => methods.push(method),
@@ -113,7 +126,7 @@ fn declaration(options: &BlockOptions, mut block: ItemTrait) -> syn::Result<Toke
         Target::Entity => parse_quote!(#synod::services::entities::Entity),
         Target::Actor => parse_quote!(#synod::actix::Actor<Context = #synod::actix::Context<Self>>),
     });
-    let for_callers = caller::items(&block.ident, options, &methods, &rejected)?;
+    let for_callers = caller::items(&block.ident, options, &methods, &indexes, &rejected)?;
     // A program that only calls never implements the trait.
     Ok(quote!(#[allow(dead_code, async_fn_in_trait)] #block #for_callers))
 }

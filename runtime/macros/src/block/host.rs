@@ -4,7 +4,8 @@ use proc_macro2::{Span, TokenStream};
 use quote::{format_ident, quote};
 use syn::{Error, FnArg, Ident, ImplItemFn, Path, parse_quote};
 
-use crate::block::method::{Method, Parameter};
+use crate::block::index::IndexMethod;
+use crate::block::method::{Method, Parameter, message_name};
 use crate::block::options::{BlockOptions, Target};
 use crate::remote;
 use crate::root::root;
@@ -16,6 +17,7 @@ pub(super) struct Host<'a> {
     pub(super) declaration: Option<&'a Path>,
     pub(super) options: &'a BlockOptions,
     pub(super) methods: &'a [Method],
+    pub(super) indexes: &'a [IndexMethod],
     /// The methods of the block that belong to `Entity` or `Actor`.
     pub(super) hooks: &'a [ImplItemFn],
     /// The constants of the block that belong to `Entity`.
@@ -85,6 +87,7 @@ impl Host<'_> {
                 }
             }
         });
+        let indexes = self.declared_indexes();
         Ok(quote! {
             #state
             #(#receivers)*
@@ -97,10 +100,25 @@ impl Host<'_> {
 
             impl #entities::HostedEntity for #ty {
                 const IS_OPEN: bool = #is_open;
+                #indexes
 
                 #[allow(unused_variables)]
                 fn workflows() -> ::std::vec::Vec<#entities::WorkflowDefinition> {
                     ::std::vec![#(#workflows),*]
+                }
+            }
+        })
+    }
+
+    fn declared_indexes(&self) -> Option<TokenStream> {
+        let synod = root();
+        let definitions = self.indexes.iter().map(|index| {
+            index.definition(&self.sibling(|owner| message_name(owner, &index.ident)), &self.owner())
+        });
+        (!self.indexes.is_empty()).then(|| {
+            quote! {
+                fn declared_indexes() -> ::std::vec::Vec<#synod::services::entities::IndexDefinition> {
+                    ::std::vec![#(#definitions),*]
                 }
             }
         })
@@ -149,8 +167,13 @@ impl Host<'_> {
             }
             Parameter::Context => quote!(context),
         });
-        let owner = self.declaration.map_or_else(|| quote!(Self), |path| quote!(<Self as #path>));
+        let owner = self.owner();
         quote!(#owner::#ident(#receiver, #(#arguments),*))
+    }
+
+    /// The path before the name of a method.
+    fn owner(&self) -> TokenStream {
+        self.declaration.map_or_else(|| quote!(Self), |path| quote!(<Self as #path>))
     }
 
     fn api(&self) -> Path {

@@ -191,7 +191,7 @@ pub(super) fn refers_to(ty: &Type, name: &str) -> bool {
     matches!(ty, Type::Reference(it) if is_named(&it.elem, name))
 }
 
-fn is_named(ty: &Type, name: &str) -> bool {
+pub(super) fn is_named(ty: &Type, name: &str) -> bool {
     last_segment(ty).is_some_and(|last| last.ident == name)
 }
 
@@ -210,14 +210,14 @@ fn deferred_answer(returned: &Type) -> Option<Type> {
     last_argument(returned).filter(|_| DEFERRED.iter().any(|name| is_named(returned, name))).cloned()
 }
 
-fn last_argument(ty: &Type) -> Option<&Type> {
+pub(super) fn last_argument(ty: &Type) -> Option<&Type> {
     let PathArguments::AngleBracketed(arguments) = &last_segment(ty)?.arguments else { return None };
     let GenericArgument::Type(argument) = arguments.args.last()? else { return None };
     Some(argument)
 }
 
 /// Rejects a type that cannot be a field or an answer.
-fn check_owned(ty: &Type) -> syn::Result<()> {
+pub(super) fn check_owned(ty: &Type) -> syn::Result<()> {
     objection(ty.to_token_stream()).map_or(Ok(()), |cure| Err(Error::new_spanned(ty, cure)))
 }
 

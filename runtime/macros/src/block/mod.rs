@@ -6,6 +6,7 @@
 mod caller;
 mod expansion;
 mod host;
+mod index;
 mod method;
 mod options;
 mod rejected;

@@ -19,6 +19,7 @@ pub(super) struct BlockOptions {
     /// Hand-written messages of the interface.
     pub(super) messages: Vec<Path>,
     pub(super) derives: Vec<Path>,
+    pub(super) transact_last: Option<Path>,
     /// Options of the implementation: `clients`, and those of `#[remote(…)]`.
     pub(super) hosting: Vec<Meta>,
 }
@@ -33,7 +34,8 @@ impl BlockOptions {
             Ok((name, Punctuated::<Meta, Token![,]>::parse_terminated(input)?))
         };
         let (name, list) = parser.parse2(tokens)?;
-        let mut options = Self { target, name, messages: vec![], derives: vec![], hosting: vec![] };
+        let mut options =
+            Self { target, name, messages: vec![], derives: vec![], transact_last: None, hosting: vec![] };
         list.into_iter().try_for_each(|option| options.add(option))?;
         Ok(options)
     }
@@ -49,7 +51,8 @@ impl BlockOptions {
         };
         let text = name.value();
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-        if !(1..=63).contains(&text.len()) || !text.bytes().all(is_allowed) {
+        let mut parts = text.splitn(if self.target == Target::Entity { 2 } else { 1 }, '@');
+        if text.len() > 63 || !parts.all(|part| !part.is_empty() && part.bytes().all(is_allowed)) {
             return Err(Error::new(
                 name.span(),
                 "write 1 to 63 letters, digits, dots, hyphens and underscores",
@@ -61,7 +64,7 @@ impl BlockOptions {
     /// Refuses the options of an interface on the implementation of a trait.
     pub(super) fn refuse_declaration(&self) -> syn::Result<()> {
         let cure = "move this to the attribute of the trait, which declares the interface";
-        match (&self.name, self.messages.iter().chain(&self.derives).next()) {
+        match (&self.name, self.messages.iter().chain(&self.derives).chain(&self.transact_last).next()) {
             (Some(name), _) => Err(Error::new(name.span(), cure)),
             (None, Some(path)) => Err(Error::new_spanned(path, cure)),
             (None, None) => Ok(()),
@@ -77,9 +80,13 @@ impl BlockOptions {
             ("messages", _) => self.messages.extend(paths(&option)?),
             ("derive", _) => self.derives.extend(paths(&option)?),
             ("clients", _) if matches!(option, Meta::Path(_)) => self.hosting.push(option),
+            ("transact_last", Target::Entity) => {
+                self.transact_last = Some(option.require_path_only()?.clone())
+            }
             ("mailbox" | "restart" | "restarts", Target::Actor) => self.hosting.push(option),
             (_, Target::Entity) => {
-                let cure = "write the kind in quotes, then `clients`, `messages(…)` or `derive(…)`";
+                let cure =
+                    "write the kind in quotes, then `clients`, `transact_last`, `messages(…)` or `derive(…)`";
                 return Err(Error::new_spanned(option, cure));
             }
             (_, Target::Actor) => {
