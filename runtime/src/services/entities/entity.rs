@@ -328,9 +328,10 @@ pub(crate) fn checked_name(kind: &str, id: &str) -> Result<String, String> {
 
 pub(crate) const KIND_RULE: &str = "a kind has 1 to 63 letters, digits, dots, hyphens and underscores";
 
+/// It may end with `@` and the name of its placement key.
 pub(crate) fn is_kind(kind: &str) -> bool {
-    (1..=63).contains(&kind.len())
-        && kind.bytes().all(|it| it.is_ascii_alphanumeric() || b"-_.".contains(&it))
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    kind.len() <= 63 && kind.splitn(2, '@').all(|part| !part.is_empty() && part.bytes().all(is_allowed))
 }
 
 /// The id in a name.

@@ -25,6 +25,7 @@ mod memory_budget;
 mod node;
 mod options;
 mod persistence;
+mod placement_key;
 mod pool;
 mod pools;
 mod quarantine;

@@ -7,7 +7,6 @@ use actix::Message;
 use futures_util::future::{join, join_all};
 use serde_json::Value;
 use synod_macros::boxed;
-use synod_protocols::shard::shard_of;
 use synod_transport::Role;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -21,6 +20,7 @@ use crate::services::entities::admin::reports::{
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
 use crate::services::entities::entity::checked_name;
 use crate::services::entities::handle::Entities;
+use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, KindSummary, MessageExcerpt, RetrySend, SendProgress,
     ShardSends, StoredReminder,

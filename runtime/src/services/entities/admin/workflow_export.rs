@@ -6,7 +6,6 @@ use actix::ResponseFuture;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::boxed;
-use synod_protocols::shard::shard_of;
 
 use crate::address::stable_hash;
 use crate::services::entities::admin::reports::InspectError;
@@ -14,6 +13,7 @@ use crate::services::entities::entity::checked_name;
 use crate::services::entities::handle::Entities;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::side_records::SideRecord;
+use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::workflow_messages::{AskHistory, HistoryPart};
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::workflows::history::WorkflowHistory;

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use synod_macros::boxed;
-use synod_protocols::shard::shard_of;
 use tokio::time::Instant;
 
 use crate::error::Cause;
@@ -15,6 +14,7 @@ use crate::services::entities::admin::workflow_reports::{WorkflowPage, WorkflowR
 use crate::services::entities::entity::checked_name;
 use crate::services::entities::handle::Entities;
 use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
+use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::workflow_messages::{
     AskWorkflow, AskWorkflows, WorkflowState, WorkflowSummary,
 };

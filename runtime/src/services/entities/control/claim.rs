@@ -14,6 +14,7 @@ use crate::retry::Backoff;
 use crate::services::backup::read_pending_row;
 use crate::services::entities::control::kind_survey::stored_kind;
 use crate::services::entities::error::PlacementError;
+use crate::services::entities::placement_key::changed_placement;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::directory::{KindDirectory, stored_placement};
 use crate::services::entities::routing::placement_store::PlacementStore;
@@ -97,6 +98,13 @@ impl KindClaim {
                 Some(_) => {}
                 None => new.push(kind.clone()),
             }
+        }
+        let dropped =
+            |(kind, owner): &(&String, &String)| *owner == pool.as_str() && !self.kinds.contains(kind);
+        if let Some(mistake) =
+            directory.kinds.iter().filter(dropped).find_map(|it| changed_placement(it.0, &new))
+        {
+            return Err(ClaimObstacle::Refused(mistake));
         }
         if !pool.is_default() {
             if !directory.kinds.values().any(|owner| owner == pool.as_str()) {

@@ -7,7 +7,6 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use synod_macros::boxed;
-use synod_protocols::shard::shard_of;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::actor::{ActorRef, ActorSystem, EntityTarget};
@@ -17,6 +16,7 @@ use crate::services::entities::entity::{checked_name, millis};
 use crate::services::entities::erasure::handling::PAGE_MAX;
 use crate::services::entities::erasure::reports::{ErasureError, ErasurePage, PurgeReport};
 use crate::services::entities::handle::Entities;
+use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::erasure_messages::{AskErasures, EraseEntity, EraseReply, PurgeDisk};
 use crate::services::entities::routing::messages::{HostDiskApi, PLACEMENT_SERVER};
 

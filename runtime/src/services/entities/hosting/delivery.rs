@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use actix::Response;
 use bytes::{Bytes, BytesMut};
-use synod_protocols::shard::{MessageId, shard_of};
+use synod_protocols::shard::MessageId;
 
 use crate::error::{AskError, Cause};
 use crate::services::entities::entity::kind_of;
@@ -12,6 +12,7 @@ use crate::services::entities::hosting::fetching::UnreadRecords;
 use crate::services::entities::hosting::receipts::is_keeping;
 use crate::services::entities::hosting::region::{HELD_BYTES_MAX, Region, RegionHandler};
 use crate::services::entities::hosting::reply_batch::{FinishedBundles, ReplyBatch};
+use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, placement_key, shard_of};
 use crate::services::entities::routing::messages::{Deliver, DeliverForClient, DeliverReply};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, put_answer, take_call};
 use crate::services::entities::shard_turn::CallOrigin;
@@ -152,7 +153,10 @@ impl Region {
             if self.owner.tenure().is_none() || bytes > HELD_BYTES_MAX || self.is_full() {
                 ticket.answer(CallResult::Elsewhere);
             } else if shard_of(&call.entity, self.host.options.shards) != self.shard {
-                // Its sender counts another number of shards. The entity must not exist here too.
+                // Its sender counts another number of shards, or knows no placement keys. The entity must not exist here too.
+                ticket.answer(CallResult::Failure(AskError::not_executed(Cause::Unsupported)));
+            } else if !self.host.system.is_upgrade_finished() && placement_key(&call.entity).is_some() {
+                self.complain(&String::from_utf8_lossy(&call.entity), "a message fails", KEYS_NEED_UPGRADE);
                 ticket.answer(CallResult::Failure(AskError::not_executed(Cause::Unsupported)));
             } else {
                 // The first copy of a message may arrive after another owner has handled the second one.

@@ -19,6 +19,7 @@ use crate::services::entities::kinds::{EntityWork, Failed, IncomingMessage};
 use crate::services::entities::persistence::annotations::{count_in, counter_of};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::erases;
+use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, is_send_by_key};
 use crate::services::entities::quarantine::work::UserWork;
 use crate::services::entities::routing::packing::{CallResult, EntityCall, take_answer};
 use crate::services::entities::shard_turn::{CallOrigin, Changed, check_size};
@@ -215,6 +216,9 @@ impl Region {
             .any(|change| matches!(change, ShardChange::Entity { deed: EntityAction::Send(_), .. }))
         {
             return Ok(());
+        }
+        if !self.host.system.is_upgrade_finished() && changes.iter().any(is_send_by_key) {
+            return Err(Failed::at_limit(Cause::Unsupported, KEYS_NEED_UPGRADE.to_owned()));
         }
         let most = if is_keeping(sender) { 4 * OUTBOX_BYTES_MAX } else { OUTBOX_BYTES_MAX };
         let bytes = self.journal.inspect(|journal| journal.outbox().bytes());

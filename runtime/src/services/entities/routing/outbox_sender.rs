@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use synod_protocols::shard::{MessageId, shard_of};
+use synod_protocols::shard::MessageId;
 use synod_protocols::vec_map::VecMap;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -21,6 +21,7 @@ use crate::address::stable_hash;
 use crate::error::AskError;
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::pools::Pools;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shard_queue::ShardQueue;

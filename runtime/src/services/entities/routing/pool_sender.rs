@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use synod_protocols::prng::Prng;
-use synod_protocols::shard::{MessageId, RECEIPTS_KEPT, shard_of};
+use synod_protocols::shard::{MessageId, RECEIPTS_KEPT};
 use tokio::time::Instant;
 
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::address::node_id;
+use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shard_queue::ShardQueue;
 use crate::services::entities::routing::shared_sender::{RoutedQueue, SharedSender};

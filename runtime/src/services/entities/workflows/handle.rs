@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_macros::boxed;
-use synod_protocols::shard::shard_of;
 use tokio::time::{Instant, sleep};
 
 use crate::actor::{ActorSystem, EntityTarget};
@@ -13,6 +12,7 @@ use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{kind_of, millis, name_of};
 use crate::services::entities::handle::Entities;
 use crate::services::entities::persistence::side_records::is_label;
+use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::pools::Pools;
 use crate::services::entities::routing::locator::ShardLocator;
 use crate::services::entities::workflows::error::{StepError, WorkflowError};

@@ -10,6 +10,7 @@ use crate::services::entities::persistence::annotations::trace_of_sends;
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::side_records::SideRecord;
+use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, placement_key};
 use crate::services::entities::workflows::decision::{StepDecision, StepStart, cancel_for, decide};
 use crate::services::entities::workflows::error::{CallError, StepError};
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, PROGRAM_CHANGED};
@@ -299,6 +300,11 @@ impl Execution {
                 if !history.run.is_observed && !env.is_upgrade_finished =>
             {
                 Some("children and continuations need `synod upgrade finish`".to_owned())
+            }
+            StepStart::Ask(OutboxMessage { to, .. })
+                if !env.is_upgrade_finished && placement_key(to.as_bytes()).is_some() =>
+            {
+                Some(KEYS_NEED_UPGRADE.to_owned())
             }
             StepStart::Continue(next) => {
                 (next.entity != self.name.entity() || next.workflow != history.workflow).then(|| {
