@@ -9,11 +9,14 @@ pub(crate) enum Capability {
     Pools = 1,
     /// Reads the formats of level 1.
     FormatLevel1 = 2,
+    /// Reads the sorted rows of shards, and so collections, indexes and transactions. That is level 2.
+    SortedRows = 3,
 }
 
 impl Capability {
     /// The bits of all capabilities of this build.
-    pub(crate) const OWN: u64 = Self::UncountedLeases.bit() | Self::Pools.bit() | Self::FormatLevel1.bit();
+    pub(crate) const OWN: u64 =
+        Self::UncountedLeases.bit() | Self::Pools.bit() | Self::FormatLevel1.bit() | Self::SortedRows.bit();
 
     pub(crate) const fn bit(self) -> u64 {
         1 << self as u32

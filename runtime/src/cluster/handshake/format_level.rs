@@ -1,4 +1,4 @@
-//! [`FormatLevel`]: which formats the nodes of a cluster write for programs that use no new feature.
+//! [`FormatLevel`]: which formats the nodes of a cluster write.
 //!
 //! It only rises: at the founding, and by `synod upgrade finish`.
 
@@ -8,12 +8,15 @@ use synod_transport::PeerName;
 use super::capability::Capability;
 
 /// For each level from 1 on, the capability that it needs and the fixes that wait for it.
-const LEVELS: [(Capability, &str); 1] = [(
-    Capability::FormatLevel1,
-    "workflow histories that record what the function observed, so that races keep their winners; \
+const LEVELS: [(Capability, &str); 2] = [
+    (
+        Capability::FormatLevel1,
+        "workflow histories that record what the function observed, so that races keep their winners; \
      results and idempotency keys that take no memory; \
      causal stores that compare their values and recover from wrong clocks",
-)];
+    ),
+    (Capability::SortedRows, "collections, indexes and transactions of entities"),
+];
 
 /// Ends the refusal of a node that is too old.
 pub(crate) const UPGRADE_ADVICE: &str = ": upgrade that node";

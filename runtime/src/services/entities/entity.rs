@@ -16,6 +16,7 @@ use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
 use crate::services::entities::state_version::StateVersion;
+use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::unique_ids::UniqueIds;
 use crate::wire::{Form, Unwritten, decode, encode_within, widen_header};
 
@@ -127,6 +128,7 @@ pub(crate) struct EntityTurn {
     /// The node to which references in events are bound.
     pub(crate) node: Option<AnyNode>,
     pub(crate) actions: Vec<EntityAction>,
+    pub(crate) rows: TurnRows,
     /// Whether the entity is erased before the actions.
     pub(crate) is_erasure: bool,
     /// Why nothing of it can take effect.
@@ -134,7 +136,7 @@ pub(crate) struct EntityTurn {
 }
 
 impl EntityTurn {
-    pub(crate) const fn new(name: EntityName, now: SystemTime, settings: EntitySettings) -> Self {
+    pub(crate) fn new(name: EntityName, now: SystemTime, settings: EntitySettings) -> Self {
         Self {
             name,
             token: 0,
@@ -143,6 +145,7 @@ impl EntityTurn {
             settings,
             node: None,
             actions: Vec::new(),
+            rows: TurnRows::default(),
             is_erasure: false,
             fault: None,
         }
@@ -175,9 +178,10 @@ impl<E: Entity> Live<'_, E> {
         }
     }
 
-    /// Deletes the entity with its events and reminders. The next message finds it as new. To remove its data everywhere, call [`Live::erase_entity`].
+    /// Deletes the entity with its events, collections and reminders. The next message finds it as new. To remove its data everywhere, call [`Live::erase_entity`].
     pub fn delete(&mut self) {
         self.turn.actions.push(EntityAction::Delete);
+        self.turn.rows.delete(&self.turn.name);
         self.turn.event_number = 0;
         *self.state = E::default();
     }

@@ -304,6 +304,9 @@ impl<E: Entity> ErasedEntity for TypedEntity<E> {
         };
         let answered = answered.unwrap_or(Err(AskError::not_executed(Cause::Panicked)));
         let is_torn = !turn.actions.is_empty() || turn.fault.is_some();
+        if let Some((cause, reason)) = turn.rows.take_fault() {
+            return Err(Failed { cause, is_torn, reason });
+        }
         match (answered, turn.fault) {
             (Ok(answer), None) => Ok(answer),
             (Ok(_), Some(cause)) => Err(Failed { cause, is_torn, reason: None }),

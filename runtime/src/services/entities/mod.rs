@@ -10,6 +10,7 @@
 
 mod admin;
 mod backup;
+mod collections;
 mod control;
 mod entity;
 mod erasure;
@@ -33,10 +34,12 @@ mod rebuild;
 mod recovery;
 mod recovery_epoch;
 mod routing;
+mod row_access;
 mod settings;
 mod shard_turn;
 mod state_version;
 mod testing;
+mod turn_rows;
 mod typed;
 mod unique_ids;
 mod workflows;
@@ -47,14 +50,17 @@ pub use admin::feed_pages::FeedPage;
 pub use admin::json::json_of;
 pub use admin::plan::{PlannedMove, PlannedNode, ShardPlan};
 pub use admin::reports::{
-    EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage, RetryOutcome,
-    ScheduledReminder,
+    CollectionReport, EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage,
+    RetryOutcome, ScheduledReminder,
 };
 pub use admin::set_aside::SetAsideError;
 pub use admin::workflow_export::ExportedWorkflow;
 pub use admin::workflow_inspection::WorkflowQuery;
 pub use admin::workflow_reports::{StepReport, WorkflowPage, WorkflowReport};
 pub(crate) use backup::cut::EntityBackup;
+pub use collections::collection::Collection;
+pub use collections::page::{ParseRowCursorError, RowCursor, RowPage};
+pub use collections::range::RowRange;
 pub(crate) use entity::checked_name;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
 pub use erasure::reports::{ErasureError, ErasurePage, PurgeReport};

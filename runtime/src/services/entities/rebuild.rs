@@ -67,7 +67,8 @@ pub(super) fn event_of<E: Entity>(stored: &[u8]) -> Result<E::Event, String> {
     }
 }
 
-fn read<T: Serialize + DeserializeOwned>(stored: &[u8], own: u8, removed: &[&str]) -> Rebuilt<T> {
+/// A stored value of the version `own`.
+pub(super) fn read<T: Serialize + DeserializeOwned>(stored: &[u8], own: u8, removed: &[&str]) -> Rebuilt<T> {
     let bytes = of_version(stored, own)?;
     let value = decode(bytes, usize::MAX).map_err(|error| error.to_string())?;
     let unknown = unknown_in(bytes, &value, removed);

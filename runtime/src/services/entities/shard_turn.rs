@@ -16,8 +16,11 @@ use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
+use crate::services::entities::persistence::rows::table::UnreadRows;
 use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::routing::packing::EntityCall;
+pub(crate) use crate::services::entities::turn_rows::ROWS_UNREAD;
 use crate::services::replicated::Replicated;
 use crate::wire::decode;
 
@@ -35,6 +38,15 @@ pub(crate) trait ShardTurn {
 
     /// A committed record.
     fn record(&self, name: &str) -> Result<Option<EntityRecord>, Unhandled>;
+
+    /// Rows, with the changes of all rounds so far.
+    fn scan_rows(&self, scan: &RowScan) -> Result<ScannedRows, UnreadRows>;
+
+    /// The region's next read fetches these rows. They stay in memory until a turn of the entity takes effect.
+    fn want_rows(&mut self, entity: &str, unread: UnreadRows) -> Unhandled;
+
+    /// Lets the next turn of an entity see changes that are not staged yet.
+    fn assume_rows(&mut self, earlier: &[ShardChange]);
 
     /// Whether a round is committed, and the journal has it.
     fn is_settled(&self, round: u64) -> bool;
@@ -58,7 +70,7 @@ pub(crate) trait ShardTurn {
         entity: &str,
         work: EntityWork<'_>,
         check: WorkCheck<'_>,
-    ) -> Result<(Bytes, Changed), String>;
+    ) -> Result<(Bytes, Changed), WorkFailure>;
 
     /// Gives the last round with these changes.
     fn stage_work(&mut self, entity: &str, changed: Changed) -> u64;
@@ -129,14 +141,21 @@ pub(crate) struct CallOrigin {
 /// Why a message was not handled.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Unhandled {
-    /// A record is on the disk. It is read when the message comes again.
+    /// A record or a row is on the disk. It is read when the message comes again.
     Paged,
     Refused(Cause),
 }
 
+/// Why work without a caller had no effect.
+pub(crate) enum WorkFailure {
+    /// It needs rows from the disk. Run it again after the region's next read.
+    Paged,
+    Failed(String),
+}
+
 impl From<Cause> for Unhandled {
     fn from(cause: Cause) -> Self {
-        Self::Refused(cause)
+        if cause == ROWS_UNREAD { Self::Paged } else { Self::Refused(cause) }
     }
 }
 
@@ -164,7 +183,8 @@ pub(crate) fn check_size(bytes: usize, most: usize) -> Result<(), Failed> {
     if bytes <= most {
         return Ok(());
     }
-    let reason = format!("its events, sends and reminders take {bytes} bytes, and the maximum is {most}");
+    let reason =
+        format!("its events, rows, sends and reminders take {bytes} bytes, and the maximum is {most}");
     Err(Failed::at_limit(Cause::TooLarge, reason))
 }
 

@@ -127,6 +127,11 @@ impl ActorSystem {
         self.core.greetings.level() >= FormatLevel(1)
     }
 
+    /// The same for level 2: collections, indexes and transactions.
+    pub(crate) fn may_write_rows(&self) -> bool {
+        self.core.greetings.level() >= FormatLevel(2)
+    }
+
     /// Shares the format level with the other hosts of entities, for a node without a cluster. The future stores it.
     pub(crate) fn share_level(&self, hosts: Vec<PeerName>) -> impl Future<Output = ()> + use<> {
         let (system, mut stored) = (self.clone(), self.core.greetings.level());

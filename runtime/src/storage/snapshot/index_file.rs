@@ -13,7 +13,7 @@ use crate::storage::snapshot::format::Manifest;
 use crate::storage::snapshot::open_file::PageChecksums;
 use crate::wire::{decode, encode_body};
 
-const MAGIC: &[u8; 8] = b"synodix1";
+const MAGIC: &[u8; 8] = b"synodix2";
 /// A larger file is not read.
 const BYTES_MAX: u64 = 1 << 30;
 

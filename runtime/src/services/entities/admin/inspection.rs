@@ -14,16 +14,17 @@ use crate::actor::{Accepts, ActorRef, RemoteMessage, RemoteValue, number_of};
 use crate::error::Cause;
 use crate::services::entities::admin::json::json_of;
 use crate::services::entities::admin::reports::{
-    EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage, RetryOutcome,
-    ScheduledReminder,
+    CollectionReport, EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage,
+    RetryOutcome, ScheduledReminder,
 };
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
 use crate::services::entities::entity::checked_name;
 use crate::services::entities::handle::Entities;
+use crate::services::entities::keys::json::key_to_json;
 use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, KindSummary, MessageExcerpt, RetrySend, SendProgress,
-    ShardSends, StoredReminder,
+    ShardSends, StoredCollection, StoredReminder,
 };
 use crate::services::entities::routing::messages::ShardApi;
 
@@ -148,6 +149,7 @@ impl Entities {
             awake: entity.is_awake,
             state,
             error,
+            collections: entity.collections.into_iter().map(collection_report).collect(),
             reminders: entity.reminders.into_iter().map(scheduled).collect(),
             reminder_count: entity.reminder_count,
             pending: Vec::new(),
@@ -290,6 +292,13 @@ impl Entities {
         };
         timeout_at(until, asking).await.unwrap_or(Err(InspectError::NoHost(shard)))
     }
+}
+
+fn collection_report(StoredCollection { name, count, has_more, rows }: StoredCollection) -> CollectionReport {
+    let rows = rows.into_iter().map(|(key, value)| {
+        (key_to_json(&key).unwrap_or_default(), value.and_then(|it| json_of(&it).ok()).unwrap_or_default())
+    });
+    CollectionReport { name, count, more: has_more, rows: rows.collect() }
 }
 
 fn content_of(excerpt: MessageExcerpt, messages: &[String]) -> MessageContent {

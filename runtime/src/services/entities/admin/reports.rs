@@ -42,6 +42,9 @@ pub struct EntityReport {
     pub state: Value,
     /// Why it cannot wake, or its state cannot be shown.
     pub error: Option<String>,
+    /// Its collections that have rows. Maximum 20, the first by name.
+    #[serde(default)]
+    pub collections: Vec<CollectionReport>,
     /// The reminders that are not due yet. Maximum 100, the first by name.
     pub reminders: Vec<ScheduledReminder>,
     /// How many such reminders there are, counted up to 100,000.
@@ -52,6 +55,20 @@ pub struct EntityReport {
     pub pending_count: u64,
     /// A sentence for each shard from which pending messages may be missing.
     pub incomplete: Vec<String>,
+}
+
+/// One collection of an entity.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CollectionReport {
+    /// Its name.
+    pub name: String,
+    /// How many rows it has, counted up to 10,000 or 4 MiB.
+    pub count: u64,
+    /// Whether the count has stopped at its limit.
+    pub more: bool,
+    /// Its first 10 keys with their values. A value is null if it is larger than 4 KiB.
+    pub rows: Vec<(Value, Value)>,
 }
 
 /// A reminder that is not due yet.

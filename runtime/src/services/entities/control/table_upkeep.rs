@@ -42,7 +42,7 @@ pub(crate) struct TableUpkeep {
     has_excess: Notify,
     /// The groups whose merges have failed lately, each with the time and the reason.
     failures: Mutex<VecMap<String, (Instant, String)>>,
-    gauges: [Gauge; 4],
+    gauges: [Gauge; 5],
     merges: Counter,
 }
 
@@ -57,6 +57,8 @@ impl TableUpkeep {
             metrics
                 .gauge("synod_entity_unmerged_bytes", "Memory of changes since the shards' last snapshots"),
             metrics.gauge("synod_entity_table_bytes", "Bytes of records in the shards' snapshots"),
+            metrics
+                .gauge("synod_entity_row_bytes", "Bytes of collections and indexes in the shards' snapshots"),
         ];
         let merges = metrics.counter("synod_entity_merges", "Snapshots of shards written to free memory");
         let (pools, has_excess, failures) = Default::default();
@@ -169,7 +171,7 @@ impl TableUpkeep {
     fn measure(&self, shards: &[KeptShard]) -> (usize, usize) {
         let (mut changes, mut stuck, mut cached, mut pinned, mut on_disk) = (0, 0, 0, 0, 0);
         for (.., journal) in shards {
-            let (usage, file_bytes) = journal.inspect(|it| (it.table().usage(), it.table().file_bytes()));
+            let (usage, file_bytes) = journal.inspect(|it| (it.usage(), it.table().file_bytes()));
             pinned += journal.inspect(|it| it.outbox().reminder_bytes());
             // A replica that cannot merge must not hold the writers of other shards.
             *(if is_stuck(journal) { &mut stuck } else { &mut changes }) += usage.changes;
@@ -180,21 +182,21 @@ impl TableUpkeep {
         if cached > room {
             let share = room as f64 / cached as f64;
             let shrink = |journal: &mut Journal| {
-                let table = journal.table();
-                table.shrink_cache((table.usage().cached as f64 * share) as usize);
-                table.usage().cached
+                journal.shrink_caches(share);
+                journal.usage().cached
             };
             cached = shards.iter().map(|(.., journal)| journal.inspect(shrink)).sum();
         }
         self.budget.set_changes(changes);
-        let values = [total as i64, (needed + cached) as i64, changes as i64, on_disk as i64];
+        let rows: u64 = shards.iter().map(|(.., journal)| journal.inspect(|it| it.rows().file_bytes())).sum();
+        let values = [total as i64, (needed + cached) as i64, changes as i64, on_disk as i64, rows as i64];
         self.gauges.iter().zip(values).for_each(|(gauge, value)| _ = gauge.set(value));
         (changes, stuck)
     }
 
     /// Writes snapshots of the shards with the most changes, until the rest fits.
     async fn merge(&self) {
-        let changes_of = |journal: &Replicated<Journal>| journal.inspect(|it| it.table().usage().changes);
+        let changes_of = |journal: &Replicated<Journal>| journal.inspect(|it| it.usage().changes);
         loop {
             self.has_excess.notified().await;
             let (mut shards, mut least) = (self.shards(), 0);

@@ -112,9 +112,11 @@ impl Region {
         batch: Rc<ReplyBatch>,
         reads: u8,
     ) {
-        if reads > 0 && self.journal.inspect(|journal| journal.table().has_unread()) {
+        if reads > 0
+            && (self.rows.needs_read() || self.journal.inspect(|journal| journal.table().has_unread()))
+        {
             let unread = self.unread_for(calls.clone());
-            if self.needs_read(&unread) {
+            if self.rows.needs_read() || self.needs_read(&unread) {
                 return self
                     .read_then(unread, move |it| it.read_and_handle(sender, first, calls, batch, reads - 1));
             }
@@ -123,7 +125,7 @@ impl Region {
     }
 
     /// The records on the disk that handling these messages may read.
-    fn unread_for(&self, calls: impl Iterator<Item = EntityCall>) -> UnreadRecords {
+    pub(super) fn unread_for(&self, calls: impl Iterator<Item = EntityCall>) -> UnreadRecords {
         let mut names = Vec::new();
         for call in calls {
             if let Ok(name) = std::str::from_utf8(&call.entity)
@@ -147,6 +149,7 @@ impl Region {
         if !is_keeping(sender) {
             self.unrecorded.confirm(sender, first);
         }
+        self.rows.answered.remove(&sender);
         let gathered = self.backlog.bytes;
         for mut call in calls {
             let ticket = batch.ticket();

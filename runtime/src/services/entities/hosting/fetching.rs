@@ -1,4 +1,4 @@
-//! Reads the records that messages and workflows need from the disk, before the region handles them.
+//! Reads the records and rows that messages and workflows need from the disk, before the region handles them.
 
 use std::collections::BTreeSet;
 
@@ -6,14 +6,19 @@ use tokio::time::sleep;
 
 use crate::services::entities::entity::EntityName;
 use crate::services::entities::hosting::region::{PAUSE, Region};
+use crate::services::entities::hosting::row_waits::read_blocks;
 use crate::services::entities::persistence::annotations::{counter_of, is_counter};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::table::lookup::{FetchedRecord, RecordLookup, UnreadRecord};
+use crate::services::entities::routing::packing::EntityCall;
+use crate::services::entities::shard_turn::CallOrigin;
 
 /// Bytes of records that are read for one bundle. Messages to further entities are sent again.
 const READ_BYTES_MAX: usize = 16 << 20;
 /// The most records that one message needs. They are read whatever their size.
 const READS_MIN: usize = 4;
+/// Maximum number of entities whose messages wait for rows. Further messages that need rows are sent again.
+const WAITING_MAX: usize = 128;
 
 /// In the order in which they are needed.
 pub(crate) type UnreadRecords = Vec<(EntityName, UnreadRecord)>;
@@ -56,20 +61,37 @@ impl Region {
             && sizes.sum::<usize>() < READ_BYTES_MAX
     }
 
-    /// Reads records from the disk, and calls `then` while `fetched` has them.
+    /// A message needs the disk. If that is for rows, it waits here, and later ones to its entity wait behind it.
+    pub(crate) fn defer(&mut self, letter: CallOrigin, entity: &str, call: &EntityCall) {
+        if !self.rows.needs_read() || self.rows.has_failed_read() || self.rows.reading.len() >= WAITING_MAX {
+            return self.send_back(letter.id, entity);
+        }
+        let (entity, tenure) = (EntityName::from(entity), self.tenure);
+        self.parked.entry(entity.clone()).or_default().1.push((letter, call.clone()));
+        self.rows.reading.insert(entity.clone());
+        self.read_then(self.unread_for(std::iter::once(call.clone())), move |region| {
+            if region.tenure == tenure {
+                region.rows.reading.remove(&entity);
+                region.go_on(Vec::new());
+            }
+        });
+    }
+
+    /// Reads records and all wanted rows from the disk, and calls `then` while `fetched` has them.
     ///
     /// A record that cannot be read stays unread. Its messages come again, and after damage they reach the shard's next host.
-    pub(crate) fn read_then(&self, unread: UnreadRecords, then: impl FnOnce(&mut Self) + 'static) {
-        let pages = self.host.pages.clone();
+    pub(crate) fn read_then(&mut self, unread: UnreadRecords, then: impl FnOnce(&mut Self) + 'static) {
+        let (pages, rows) = (self.host.pages.clone(), self.rows.begin_reads());
         let reading = async move {
-            let (read, has_failed) =
-                pages.on_reader(move || read_all(unread)).await.unwrap_or((Vec::new(), true));
-            if has_failed {
+            let read = pages.on_reader(move || (read_all(unread), read_blocks(rows))).await;
+            let ((read, has_failed), blocks) = read.unwrap_or(((Vec::new(), true), Vec::new()));
+            if has_failed || blocks.iter().any(|(_, result)| result.is_err()) {
                 sleep(PAUSE).await;
             }
-            read
+            (read, blocks)
         };
-        self.spawn(reading, |region, read| {
+        self.spawn(reading, |region, (read, blocks)| {
+            region.rows.end_reads(&region.journal, blocks);
             region
                 .journal
                 .inspect(|it| read.iter().for_each(|(name, read)| it.table().note_read(name, read)));

@@ -20,9 +20,10 @@ use crate::services::entities::persistence::annotations::{count_in, counter_of};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::erases;
 use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, is_send_by_key};
-use crate::services::entities::quarantine::work::UserWork;
+use crate::services::entities::quarantine::work::{UserWork, WorkSort};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, take_answer};
-use crate::services::entities::shard_turn::{CallOrigin, Changed, check_size};
+use crate::services::entities::row_access::{UPGRADE_UNFINISHED, writes_rows};
+use crate::services::entities::shard_turn::{CallOrigin, Changed, ROWS_UNREAD, check_size};
 use crate::telemetry::{TraceContext, TraceSpan};
 
 /// Size of a shard's undelivered messages above which a message that sends fails. Messages between entities may go on to four times as much,
@@ -112,6 +113,10 @@ impl Region {
         };
         let time = self.host.system.core.now().since(began);
         self.metrics.count_message(kind_of(name), time, handled.as_ref().err().copied());
+        if matches!(handled, Err(ROWS_UNREAD)) {
+            self.defer(letter, name, &call);
+            return 0;
+        }
         let (answer, changed) = handled.unwrap_or_else(|cause| (refused(cause), Changed::default()));
         self.hold(letter, &call.entity, answer, changed, after)
     }
@@ -156,12 +161,14 @@ impl Region {
         name: &str,
         work: EntityWork<'_>,
     ) -> Result<(Bytes, Changed), Failed> {
-        let admitted = match work {
+        let rows = self.rows.begin_turn();
+        let (sort, admitted) = match work {
             EntityWork::Message(number, body) => {
-                self.host.quarantine.admit(name, UserWork::message(number, body))
+                let work = UserWork::message(number, body);
+                (work.sort, self.host.quarantine.admit(name, work))
             }
             // Its workflow is noted.
-            EntityWork::Change(_) => Ok(None),
+            EntityWork::Change(_) => (WorkSort::Workflow, Ok(None)),
         };
         let _running = admitted.map_err(|cause| Failed { cause, is_torn: false, reason: None })?;
         let span = TraceContext::current().and_then(|parent| self.span_of(parent, name, &work));
@@ -172,15 +179,24 @@ impl Region {
         let turn = EntityTurn {
             token: self.tenure.map_or(0, |tenure| tenure.0),
             node: Some(system.core.clone()),
+            rows,
             ..EntityTurn::new(resident.name.clone(), now, kinds.settings.clone())
         };
         let limit = system.core.settings.limits.message_bytes_max;
         let received = IncomingMessage { work, decoder: &mut self.decoder, limit };
+        let mut ran = run_turn(resident, received, turn, self.round_bytes_max);
+        self.rows.end_turn(name, sort, ran.as_mut().err());
+        if matches!(ran, Err(Failed { cause: ROWS_UNREAD, .. })) {
+            self.host.metrics.reruns.inc();
+            return ran;
+        }
         self.handled += 1;
-        let ran = run_turn(resident, received, turn, self.round_bytes_max);
         let (answer, changed) = ran.inspect_err(|_| span.iter().for_each(TraceSpan::record_failure))?;
         if erases(&changed.actions) && !self.host.system.is_upgrade_finished() {
             return Err(Failed::at_limit(Cause::Unsupported, ErasureError::UpgradeUnfinished.to_string()));
+        }
+        if !self.host.system.may_write_rows() && writes_rows(&changed.actions) {
+            return Err(Failed::at_limit(Cause::Unsupported, UPGRADE_UNFINISHED.to_owned()));
         }
         if let Some(reason) = &changed.unsaved {
             self.complain(name, "an entity's state is not saved, and its events grow", reason);
@@ -243,6 +259,7 @@ impl Region {
         changed: Changed,
         mut after: u64,
     ) -> usize {
+        self.rows.release(entity);
         let Changed { actions, state, .. } = changed;
         let bytes = if let CallResult::Success(answer) = &answer { answer.len() } else { 0 };
         if !actions.is_empty() {
@@ -266,6 +283,7 @@ impl Region {
         actions: Vec<ShardChange>,
         state: Vec<ShardChange>,
     ) -> u64 {
+        self.rows.release(name.as_bytes());
         let is_erasure = erases(&actions);
         let mut round = self.gather(actions);
         if !state.is_empty() {
@@ -330,7 +348,7 @@ impl Region {
         let changed = resident.changed;
         self.residents.remove(name);
         if !self.owner.is_settled(changed) {
-            self.parked.insert(name.into(), (changed, Vec::new()));
+            self.parked.entry(name.into()).or_default().0 = changed;
         }
     }
 }

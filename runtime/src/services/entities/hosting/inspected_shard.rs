@@ -12,12 +12,14 @@ use bytes::Bytes;
 use synod_protocols::LogTime;
 
 use crate::services::entities::admin::inspection::PAGE_MAX;
+use crate::services::entities::collections::inspection::stored_collections;
 use crate::services::entities::entity::{id_of, kind_of};
 use crate::services::entities::hosting::region::{HostContext, Region, RegionHandler};
 use crate::services::entities::persistence::far_reminders::FarReminder;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::rows::scan::RowView;
 use crate::services::entities::persistence::side_records::{FAR_REMINDERS, split_owner};
 use crate::services::entities::persistence::table::lookup::RecordLookup;
 use crate::services::entities::persistence::table::view::TableView;
@@ -97,13 +99,16 @@ impl RegionHandler<AskEntity> for Region {
         let (host, journal) = (self.host.clone(), self.journal.clone());
         Box::pin(async move {
             is_current.await.then_some(())?;
-            let (record, mut list, far) = read_entity(&journal, &name);
+            let (record, mut list, far, rows) = read_entity(&journal, &name);
             let messages = host.kinds.find(kind_of(&name)).map(|kind| kind.messages().to_vec());
             let messages = messages.unwrap_or_default().into_iter().map(str::to_owned).collect();
             let (node, pages) = (host.system.name().to_string(), host.pages.clone());
             // Reading blocks, and replaying events may take long.
             let read = move || {
                 let listed = far.map_or(Ok(()), |table| list.add_far(&table, &name));
+                let mut collections = Vec::new();
+                let listed =
+                    listed.and_then(|()| stored_collections(&rows, &name)).map(|all| collections = all);
                 let (is_stored, state) = match listed.and_then(|()| record.read(&name)) {
                     Ok(record) => (record.is_some(), state_of(&host, &name, record.as_ref())),
                     Err(error) => {
@@ -111,7 +116,16 @@ impl RegionHandler<AskEntity> for Region {
                     }
                 };
                 let ReminderList { first: reminders, count: reminder_count, .. } = list;
-                StoredEntity { host: node, is_stored, is_awake, state, messages, reminders, reminder_count }
+                StoredEntity {
+                    host: node,
+                    is_stored,
+                    is_awake,
+                    state,
+                    messages,
+                    reminders,
+                    reminder_count,
+                    collections,
+                }
             };
             pages.on_reader(read).await
         })
@@ -249,12 +263,20 @@ impl ReminderList {
     }
 }
 
-/// An entity's record, its reminders in memory, and the table if that may have more.
-fn read_entity(journal: &Replicated<Journal>, name: &str) -> (RecordLookup, ReminderList, Option<TableView>) {
+/// An entity's record, its reminders in memory, the table if that may have more, and the rows.
+fn read_entity(
+    journal: &Replicated<Journal>,
+    name: &str,
+) -> (RecordLookup, ReminderList, Option<TableView>, RowView) {
     journal.inspect(|journal| {
         let mut list = ReminderList { now: journal.time(), first: Vec::new(), count: 0 };
         journal.outbox().reminders_of(name).take(SEARCHED_MAX).for_each(|reminder| list.add(reminder));
-        (journal.records().lookup(name), list, journal.far_marked().map(|_| journal.records().clone()))
+        (
+            journal.records().lookup(name),
+            list,
+            journal.far_marked().map(|_| journal.records().clone()),
+            journal.row_view().clone(),
+        )
     })
 }
 

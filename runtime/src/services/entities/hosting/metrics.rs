@@ -12,6 +12,7 @@ use crate::services::entities::kinds::Kinds;
 use crate::services::entities::persistence::outbox::Outbox;
 use crate::services::entities::persistence::table::counts::SideCounts;
 use crate::services::entities::pool::PoolName;
+use crate::services::entities::turn_rows::ROWS_UNREAD;
 use crate::telemetry::{
     BatchedHistogram, BatchedHistograms, Counter, CounterFamily, DurationCounts, Gauge, GaugeFamily, Labels,
 };
@@ -44,6 +45,7 @@ struct EntityMetricFamilies {
     workflows: GaugeFamily,
     keys: GaugeFamily,
     erasures: CounterFamily,
+    reruns: CounterFamily,
     step_failures: CounterFamily,
 }
 
@@ -57,6 +59,7 @@ pub(crate) struct HostMetrics {
     late_reminders: Gauge,
     pub(crate) hostless_shards: Gauge,
     pub(crate) erasures: Counter,
+    pub(crate) reruns: Counter,
     workflows: Arc<WorkflowGauges>,
     pub(crate) step_failures: CounterFamily,
 }
@@ -110,6 +113,10 @@ impl EntityMetricFamilies {
             workflows: metrics
                 .gauges("synod_workflows", "Workflows in the shards that this node owns, by state"),
             erasures: metrics.counters("synod_entity_erasures", "Erasures of entities on this host"),
+            reruns: metrics.counters(
+                "synod_entity_reruns",
+                "Handlers that stopped for rows from the disk, to run again",
+            ),
             step_failures: metrics
                 .counters("synod_workflow_step_failures", "Failed attempts of the steps of workflows"),
             keys: metrics.gauges(
@@ -142,6 +149,7 @@ impl HostMetrics {
             late_reminders: families.late_reminders.get_or_create_owned(&labels),
             hostless_shards: families.hostless_shards.get_or_create_owned(&labels),
             erasures: families.erasures.get_or_create_owned(&labels),
+            reruns: families.reruns.get_or_create_owned(&labels),
             workflows: WorkflowGauges::new(node, pool, &families.workflows, &families.keys),
             step_failures: families.step_failures.clone(),
         })
@@ -165,6 +173,9 @@ impl RegionMetrics {
     }
 
     pub(crate) fn count_message(&mut self, kind: &str, time: Duration, failure: Option<Cause>) {
+        if failure == Some(ROWS_UNREAD) {
+            return;
+        }
         let position = self.host.position(kind);
         self.seconds[position].observe(time);
         if let Some(cause) = failure {

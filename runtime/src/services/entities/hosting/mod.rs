@@ -20,6 +20,7 @@ pub(crate) mod reminders;
 pub(crate) mod reply_batch;
 pub(crate) mod resident_entities;
 pub(crate) mod rounds;
+mod row_waits;
 pub(crate) mod saving;
 pub(crate) mod side_messages;
 mod surveys;

@@ -6,7 +6,8 @@ use tokio::task::yield_now;
 use tokio::time::sleep;
 
 use crate::services::entities::entity::EntityName;
-use crate::services::entities::hosting::region::{HeldReply, HostContext, PAUSE, Region};
+use crate::services::entities::hosting::region::{HELD_BYTES_MAX, HeldReply, HostContext, PAUSE, Region};
+use crate::services::entities::hosting::row_waits::RowWaits;
 use crate::services::entities::persistence::change::{ShardCommand, ShardCommandResult};
 use crate::services::entities::persistence::packed_changes::pack_changes;
 use crate::services::entities::routing::outbox_sender::OutboxSender;
@@ -24,6 +25,7 @@ impl Region {
             self.residents.clear();
             (self.backlog, self.unrecorded, self.redated, self.arrived) = Default::default();
             self.parked.clear();
+            self.rows = RowWaits::new(self.journal.clone());
             // Senders that still wait are told to ask the next owner.
             self.counter = InFlightMessages::default();
             let HostContext { sends, placements, .. } = &*self.host;
@@ -35,16 +37,23 @@ impl Region {
             }
             tracing::debug!(node = %self.host.system.name(), shard = self.shard, tenure = ?self.tenure, "a tenure has begun or ended");
         }
+        self.rows.owned.settle(|round| self.owner.is_settled(round));
         let settled = |(round, _): &(u64, Vec<_>)| self.owner.is_settled(*round);
-        let ready: Vec<EntityName> =
-            self.parked.iter().filter(|(_, it)| settled(it)).map(|(name, _)| name.clone()).collect();
+        let ready: Vec<EntityName> = self
+            .parked
+            .iter()
+            .filter(|(name, it)| settled(it) && !self.rows.reading.contains(*name))
+            .map(|(name, _)| name.clone())
+            .collect();
         for name in ready {
             let (_, waiting) = self.parked.remove(&name).expect("it was there");
             for (letter, call) in waiting {
-                if self.is_full() {
+                let answered = *self.rows.answered.entry(letter.id.sender, || 0);
+                if self.is_full() || answered > HELD_BYTES_MAX {
                     self.answer(letter.id, None, &CallResult::Elsewhere);
                 } else {
-                    self.handle_call(letter, None, call);
+                    let bytes = self.handle_call(letter, None, call);
+                    self.rows.answered.insert(letter.id.sender, answered + bytes);
                 }
             }
         }

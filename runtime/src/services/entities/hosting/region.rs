@@ -24,6 +24,7 @@ use crate::services::entities::hosting::metrics::{HostMetrics, RegionMetrics};
 use crate::services::entities::hosting::reminder_scan::ReminderScans;
 use crate::services::entities::hosting::reply_batch::Ticket;
 use crate::services::entities::hosting::resident_entities::Residents;
+use crate::services::entities::hosting::row_waits::RowWaits;
 use crate::services::entities::hosting::unrecorded_replies::Unrecorded;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::kinds::Kinds;
@@ -123,6 +124,7 @@ pub(crate) struct Region {
     pub(super) parked: BTreeMap<EntityName, (u64, Vec<(CallOrigin, EntityCall)>)>,
     /// Records that were read from the disk for the bundle that is being handled.
     pub(super) fetched: BTreeMap<EntityName, FetchedRecord>,
+    pub(super) rows: RowWaits,
     /// Entities to which a message of that bundle was sent back.
     pub(super) sent_back: BTreeSet<EntityName>,
     /// `None` while they are being called.
@@ -184,6 +186,7 @@ impl Region {
             shard,
             settings,
             woken: Timestamp::ZERO,
+            rows: RowWaits::new(journal.clone()),
             journal,
             owner: Owner::new(names.next_u64()),
             names,
@@ -266,6 +269,7 @@ impl Region {
         }
         self.with_keys(|keys, turn| keys.tick(turn));
         self.evict_idle();
+        self.rows.tick();
         self.tick_feeds();
         self.scan_reminders();
         self.publish_metrics();

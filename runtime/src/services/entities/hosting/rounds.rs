@@ -26,6 +26,7 @@ impl Region {
             }
         };
         (*bytes, *last) = (*bytes + size, round);
+        self.rows.owned.stage(changes.as_ref(), round);
         self.owner.change(changes.into_iter().map(|change| self.feeds.place(with_delay(change), round)));
         for trimmed in self.feeds.trim() {
             self.gather([trimmed]);

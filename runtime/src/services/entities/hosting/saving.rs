@@ -33,6 +33,8 @@ pub(crate) struct Saving {
     unmeasured: usize,
     /// A stored field or variant that this version does not know.
     unknown: Option<Box<str>>,
+    /// Whether a state is saved.
+    has_state: bool,
 }
 
 /// What a message does to the saved state.
@@ -52,7 +54,16 @@ impl Saving {
             (0, _) => record.and_then(|record| record.read().0).map_or(0, <[u8]>::len),
             _ => entity.size(),
         };
-        Self { saved, unsaved, due: INTERVAL, size, unmeasured: 0, unknown: entity.unknown().map(Box::from) }
+        let has_state = record.is_some_and(|record| record.read().0.is_some());
+        Self {
+            has_state,
+            saved,
+            unsaved,
+            due: INTERVAL,
+            size,
+            unmeasured: 0,
+            unknown: entity.unknown().map(Box::from),
+        }
     }
 
     pub(crate) const fn saved(&self) -> u64 {
@@ -147,13 +158,30 @@ impl Saving {
         Ok(Save::Skipped(reason))
     }
 
+    /// Whether the entity has a record.
+    pub(crate) const fn is_stored(&self) -> bool {
+        self.has_state || self.unsaved.0 > 0
+    }
+
+    /// The state to save, if the entity has no record. One with rows needs that to be listed and counted.
+    pub(crate) fn first_state(&mut self, entity: &dyn ErasedEntity) -> Result<Option<Bytes>, Failed> {
+        if self.is_stored() {
+            return Ok(None);
+        }
+        let state = entity
+            .state()
+            .map_err(|cause| Failed::at_limit(cause, "its default state cannot be saved".to_owned()))?;
+        self.replace_events(state.len());
+        Ok(Some(state))
+    }
+
     /// A state of this size is saved in place of all events.
     pub(crate) fn replace_events(&mut self, size: usize) {
-        *self = Self::new_after(self.event_number(), size);
+        *self = Self { has_state: true, ..Self::new_after(self.event_number(), size) };
     }
 
     const fn new_after(saved: u64, size: usize) -> Self {
-        Self { saved, unsaved: (0, 0), due: INTERVAL, size, unmeasured: 0, unknown: None }
+        Self { saved, unsaved: (0, 0), due: INTERVAL, size, unmeasured: 0, unknown: None, has_state: false }
     }
 }
 

@@ -47,7 +47,7 @@ impl Region {
         Some(match if is_named { handle(self, message) } else { Err(Cause::TooLarge.into()) } {
             Ok(bytes) => bytes,
             Err(Unhandled::Paged) => {
-                self.send_back(letter.id, name);
+                self.defer(letter, name, call);
                 0
             }
             Err(Unhandled::Refused(cause)) => {

@@ -13,12 +13,12 @@ use crate::services::entities::hosting::resident_entities::Resident;
 use crate::services::entities::hosting::saving::Save;
 use crate::services::entities::kinds::{Failed, IncomingMessage};
 use crate::services::entities::persistence::annotations::{changes_of, set_count, trace_of_sends};
-use crate::services::entities::persistence::change::EntityAction;
+use crate::services::entities::persistence::change::{EntityAction, RowChange, ShardChange};
 use crate::services::entities::persistence::erasure::erasure_of;
 use crate::services::entities::shard_turn::{Changed, check_size};
 use crate::telemetry::TraceContext;
 
-/// Maximum size of the events, sends and reminders of one message.
+/// Maximum size of the events, rows, sends and reminders of one message.
 const DEEDS_BYTES_MAX: usize = 3 << 20;
 /// Bytes that the name, twice, and the count take beside a saved state, at most.
 const STATE_HEAD_BYTES: usize = 2_400;
@@ -34,8 +34,11 @@ pub(crate) fn run_turn(
     saving.prepare(&**entity);
     turn.event_number = saving.event_number();
     let (answer, mut changed) = (entity.receive(call, &mut turn)?, Changed::default());
-    let EntityTurn { name, actions, now, settings, is_erasure, .. } = turn;
-    check_size(actions.iter().map(EntityAction::size).sum(), DEEDS_BYTES_MAX)?;
+    let EntityTurn { name, actions, rows, now, settings, is_erasure, .. } = turn;
+    check_size(
+        actions.iter().map(EntityAction::size).chain(rows.changes.iter().map(RowChange::size)).sum(),
+        DEEDS_BYTES_MAX,
+    )?;
     if is_erasure {
         changed.actions.push(erasure_of(&name, millis(now.duration_since(UNIX_EPOCH).unwrap_or_default())));
     }
@@ -57,5 +60,11 @@ pub(crate) fn run_turn(
     changed.actions.extend(actions.into_iter().flat_map(|action| changes_of(&name, action)));
     changed.actions.extend(trace);
     changed.actions.extend(has_count.then(|| set_count(&name, 0)));
+    if rows.changes.iter().any(|change| matches!(change, RowChange::Put { .. }))
+        && let Some(state) = saving.first_state(&**entity)?
+    {
+        changed.actions.extend(changes_of(&name, EntityAction::State(state)));
+    }
+    changed.actions.extend(rows.changes.into_iter().map(ShardChange::Row));
     Ok((answer, changed))
 }

@@ -12,10 +12,13 @@ use crate::services::entities::hosting::region::Region;
 use crate::services::entities::kinds::EntityWork;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::rows::layer::RowLayer;
+use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
+use crate::services::entities::persistence::rows::table::UnreadRows;
 use crate::services::entities::routing::packing::CallResult;
 use crate::services::entities::shard_turn::{
-    AnswerWrapper, Changed, EntityReadiness, ShardContext, ShardTurn, SideMessage, SideTurn, Unhandled,
-    WorkCheck,
+    AnswerWrapper, Changed, EntityReadiness, ROWS_UNREAD, ShardContext, ShardTurn, SideMessage, SideTurn,
+    Unhandled, WorkCheck, WorkFailure,
 };
 use crate::services::replicated::{LeaderRequest, Proof};
 
@@ -48,6 +51,19 @@ impl ShardTurn for Region {
         self.known_record(name).ok_or(Unhandled::Paged)
     }
 
+    fn scan_rows(&self, scan: &RowScan) -> Result<ScannedRows, UnreadRows> {
+        self.rows.owned.scan_below(&RowLayer::default(), scan)
+    }
+
+    fn want_rows(&mut self, entity: &str, unread: UnreadRows) -> Unhandled {
+        self.rows.want(entity, None, unread);
+        Unhandled::Paged
+    }
+
+    fn assume_rows(&mut self, earlier: &[ShardChange]) {
+        self.rows.assume(earlier);
+    }
+
     fn is_settled(&self, round: u64) -> bool {
         self.owner.is_settled(round)
     }
@@ -77,7 +93,7 @@ impl ShardTurn for Region {
         entity: &str,
         work: EntityWork<'_>,
         check: WorkCheck<'_>,
-    ) -> Result<(Bytes, Changed), String> {
+    ) -> Result<(Bytes, Changed), WorkFailure> {
         let ran = self.run_entity(entity, work).and_then(|(result, changed)| {
             check(&result, &changed)?;
             self.admit(0, &changed.actions)?;
@@ -85,8 +101,11 @@ impl ShardTurn for Region {
         });
         ran.map_err(|mut failed| {
             let reason = failed.reason.take().unwrap_or_else(|| failed.cause.to_string());
-            self.undo(entity, failed);
-            reason
+            if self.undo(entity, failed) == ROWS_UNREAD {
+                WorkFailure::Paged
+            } else {
+                WorkFailure::Failed(reason)
+            }
         })
     }
 

@@ -59,6 +59,20 @@ pub(crate) enum ShardChange {
     },
     /// A message that an entity has sent was answered.
     Arrived(u64),
+    /// Sorted rows change. It needs format level 2.
+    Row(RowChange),
+}
+
+/// What can happen to the sorted rows of a shard.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum RowChange {
+    Put {
+        key: Bytes,
+        value: Bytes,
+    },
+    Remove(Bytes),
+    /// Removes all rows with this prefix, which includes the key space.
+    Clear(Bytes),
 }
 
 /// What can happen to an entity.
@@ -108,6 +122,22 @@ impl EntityAction {
     }
 }
 
+impl RowChange {
+    /// How many bytes it takes in the log, at most.
+    pub(crate) const fn size(&self) -> usize {
+        match self {
+            Self::Put { key, value } => 24 + key.len() + value.len(),
+            Self::Remove(key) | Self::Clear(key) => 24 + key.len(),
+        }
+    }
+}
+
+impl From<RowChange> for ShardChange {
+    fn from(change: RowChange) -> Self {
+        Self::Row(change)
+    }
+}
+
 impl ShardChange {
     /// How many bytes it takes in the log, at most.
     pub(crate) fn size(&self) -> usize {
@@ -118,6 +148,7 @@ impl ShardChange {
             Self::Entity { name, deed: action } => 52 + name.len() + action.size(),
             Self::Answered { answer, .. } => 44 + answer.len(),
             Self::Arrived(_) => 18,
+            Self::Row(change) => change.size(),
         }
     }
 }
@@ -145,8 +176,12 @@ mod tests {
             EntityAction::Forget("r".repeat(70_000)),
         ];
         let letter = MessageId { sender: most, number: most };
-        let others =
-            [ShardChange::Answered { letter, first: most, answer: bytes }, ShardChange::Arrived(most)];
+        let others = [
+            RowChange::Put { key: bytes.clone(), value: bytes.clone() }.into(),
+            RowChange::Remove(bytes.clone()).into(),
+            ShardChange::Answered { letter, first: most, answer: bytes },
+            ShardChange::Arrived(most),
+        ];
         let changes = actions.map(|action| ShardChange::Entity { name: name.clone(), deed: action });
         for (number, change) in changes.iter().chain(&others).enumerate() {
             assert!(encode_body(change).len() <= change.size(), "change {number}");

@@ -17,6 +17,8 @@ use crate::services::entities::persistence::far_reminders::{
 use crate::services::entities::persistence::outbox::{Outbox, OutboxMessage, later};
 use crate::services::entities::persistence::packed_changes::read_command;
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::rows::scan::RowView;
+use crate::services::entities::persistence::rows::table::RowTable;
 use crate::services::entities::persistence::side_records::{
     FAR_REMINDERS, SideRecord, expiry_after, split_owner,
 };
@@ -24,6 +26,7 @@ use crate::services::entities::persistence::snapshot::{
     FrozenJournal, JournalHead, read_notes, read_start, skip_start,
 };
 use crate::services::entities::persistence::table::record_table::RecordTable;
+use crate::services::entities::persistence::table::slot::SlotUsage;
 use crate::services::entities::persistence::table::table_file::TableFile;
 use crate::services::entities::persistence::table::view::TableView;
 use crate::services::file_backing::{FileBacking, ReadMerged};
@@ -38,6 +41,7 @@ pub(crate) struct Journal {
     /// How many shards there are; zero before the first claim.
     shards: u32,
     table: RecordTable,
+    rows: RowTable,
     receipts: Receipts,
     outbox: Outbox,
     /// The time of the last entry on this replica.
@@ -56,6 +60,7 @@ impl Default for Journal {
             succession: OwnershipHistory::default(),
             shards: 0,
             table: RecordTable::default(),
+            rows: RowTable::default(),
             receipts: Receipts::default(),
             outbox: Outbox::default(),
             time: LogTime::default(),
@@ -84,6 +89,31 @@ impl Journal {
     /// The records, for paging and caching. That changes where they are, and never what they say.
     pub(crate) const fn table(&mut self) -> &mut RecordTable {
         &mut self.table
+    }
+
+    pub(crate) fn row_view(&self) -> &RowView {
+        &self.rows
+    }
+
+    /// The sorted rows, for scans through their cache.
+    pub(crate) const fn rows(&mut self) -> &mut RowTable {
+        &mut self.rows
+    }
+
+    /// The memory of records and rows.
+    pub(crate) fn usage(&self) -> SlotUsage {
+        let (mut usage, [changes, cached, pinned]) = (self.table.usage(), self.rows.usage());
+        usage.changes += changes;
+        usage.cached += cached;
+        usage.pinned += pinned;
+        usage
+    }
+
+    /// Keeps this share of the cached records and rows.
+    pub(crate) fn shrink_caches(&mut self, share: f64) {
+        let [_, rows, _] = self.rows.usage();
+        self.rows.shrink_cache((rows as f64 * share) as usize);
+        self.table.shrink_cache((self.table.usage().cached as f64 * share) as usize);
     }
 
     /// How many entities have something that is kept.
@@ -118,7 +148,7 @@ impl Journal {
     /// A copy that shares the records and the reminders until they change.
     pub(crate) fn freeze(&self) -> FrozenJournal {
         let head = (self.succession.clone(), self.receipts.clone(), self.outbox.clone());
-        FrozenJournal::new(self.shards, head, self.table.freeze(), self.note_copy())
+        FrozenJournal::new(self.shards, head, self.table.freeze(), self.row_view().clone(), self.note_copy())
     }
 
     /// Hold the result for as long as a copy of records.
@@ -139,6 +169,7 @@ impl Journal {
         match change {
             ShardChange::Entity { name, deed: action } => self.happen(at, &name, action),
             ShardChange::Arrived(number) => self.outbox.answered(number),
+            ShardChange::Row(change) => self.rows.apply(change),
             ShardChange::Answered { letter, first, answer } => {
                 self.receipts.keep(at.time, letter, first, answer)
             }
@@ -165,6 +196,9 @@ impl Journal {
                 if self.stores_far(entity) {
                     self.table.remove_far_reminders(entity);
                 }
+                if !is_counter(entity) {
+                    self.rows.remove_collections(entity);
+                }
             }
             EntityAction::Send(posted) => self.outbox.send(posted),
             EntityAction::Remind { name, after_ms, posted, .. } => {
@@ -174,6 +208,7 @@ impl Journal {
                 let (entity, erased_ms) = (&entity[TOMBSTONES.len()..], time.parse().unwrap_or_default());
                 erase_records(&mut self.table, &mut self.outbox, entity, erased_ms, at.index);
                 erase_answers(&mut self.receipts, entity, at.time);
+                self.rows.remove_collections(entity);
             }
             EntityAction::Forget(name) => match date_in(entity, &name) {
                 Some((entity, name, date_ms)) => match self.far_record(entity, name) {
@@ -226,27 +261,36 @@ impl Journal {
     /// Completes a journal whose snapshot was read up to the end of its records.
     fn assemble(
         (shards, (succession, receipts, outbox)): (u32, JournalHead),
+        rows: RowTable,
         table: RecordTable,
         rest: &mut dyn BufRead,
     ) -> io::Result<Self> {
         let outbox = outbox.restored(read_notes(rest)?);
         let far_marked = table.pinned(FAR_MARK).map(|mark| LogTime(count_in(mark)));
-        Ok(Self { succession, shards, table, far_marked, receipts, outbox, ..Self::default() })
+        Ok(Self { succession, shards, table, rows, far_marked, receipts, outbox, ..Self::default() })
     }
 
     fn open(content: &mut SnapshotContent) -> io::Result<Self> {
-        let (start, file) = (read_start(content)?, TableFile::open(content)?);
+        let (section, start) = read_start(content)?;
+        let file = TableFile::open(content, section)?;
         let rest = file.read_rest()?;
-        Self::assemble(start, RecordTable::open(file)?, &mut &rest[..])
+        Self::assemble(start, RowTable::open(file.rows.clone())?, RecordTable::open(file)?, &mut &rest[..])
     }
 
     fn merge(&mut self) -> (Frozen, ReadMerged<Self>) {
         let merge = self.table.begin_merge();
+        let recent = self.rows.begin_merge();
         let read_merged: ReadMerged<Self> = Box::new(move |content| {
-            skip_start(content)?;
-            let file = TableFile::open(content)?;
+            let section = skip_start(content)?;
+            let file = TableFile::open(content, section)?;
+            let mut blocks =
+                file.rows.as_ref().map(|rows| recent.read(rows)).transpose()?.unwrap_or_default();
             Ok(Box::new(move |journal| {
-                let replaced = journal.table.file();
+                if !journal.table.is_last_merge(&merge) {
+                    return Box::new(file);
+                }
+                let replaced = (journal.table.file(), journal.rows.end_merge(file.rows.clone()));
+                journal.rows.note_read(&mut blocks);
                 journal.table.end_merge(merge, file);
                 Box::new(replaced)
             }))
@@ -306,7 +350,8 @@ impl StateMachine for Journal {
 
     fn restore(reader: &mut dyn Read) -> io::Result<Self> {
         let reader = &mut BufReader::new(reader);
-        Self::assemble(read_start(reader)?, RecordTable::load(reader)?, reader)
+        let (section, start) = read_start(reader)?;
+        Self::assemble(start, RowTable::load(section, reader)?, RecordTable::load(reader)?, reader)
     }
 
     fn adopt(&mut self, previous: &mut Self) {

@@ -12,6 +12,7 @@ pub(crate) mod packed_changes;
 pub(crate) mod pages;
 pub(crate) mod paging;
 pub(crate) mod record;
+pub(crate) mod rows;
 mod shared_map;
 pub(crate) mod side_records;
 mod snapshot;

@@ -6,7 +6,9 @@
 use bytes::{Buf, Bytes};
 use synod_protocols::shard::MessageId;
 
-use crate::services::entities::persistence::change::{EntityAction, ShardChange, ShardCommand, size_of_all};
+use crate::services::entities::persistence::change::{
+    EntityAction, RowChange, ShardChange, ShardCommand, size_of_all,
+};
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::state_machine::decode_command;
 
@@ -20,6 +22,9 @@ const SEND: u64 = 6;
 const REMIND: u64 = 7;
 const FORGET: u64 = 8;
 const KEEP: u64 = 9;
+const PUT_ROW: u64 = 10;
+const REMOVE_ROW: u64 = 11;
+const CLEAR_ROWS: u64 = 12;
 
 pub(crate) fn pack_changes(changes: &[ShardChange]) -> Bytes {
     let (mut out, mut last) = (Vec::with_capacity(size_of_all(changes)), "");
@@ -35,6 +40,9 @@ pub(crate) fn pack_changes(changes: &[ShardChange]) -> Bytes {
                 put(&mut out, &[ANSWERED, letter.sender, letter.number, *first], &[answer]);
             }
             ShardChange::Arrived(number) => put(&mut out, &[ARRIVED, *number], &[]),
+            ShardChange::Row(RowChange::Put { key, value }) => put(&mut out, &[PUT_ROW], &[key, value]),
+            ShardChange::Row(RowChange::Remove(key)) => put(&mut out, &[REMOVE_ROW], &[key]),
+            ShardChange::Row(RowChange::Clear(prefix)) => put(&mut out, &[CLEAR_ROWS], &[prefix]),
         }
     }
     debug_assert!(out.len() <= size_of_all(changes), "a round fits into an entry");
@@ -52,7 +60,7 @@ pub(crate) fn read_command(command: &[u8]) -> Option<ShardCommand> {
 }
 
 /// Events and states share the memory of `packed`, because the table copies them.
-fn unpack_changes(packed: &Bytes) -> Option<Vec<ShardChange>> {
+pub(crate) fn unpack_changes(packed: &Bytes) -> Option<Vec<ShardChange>> {
     let (rest, mut changes, mut name) =
         (&mut &packed[..], Vec::with_capacity(packed.len().min(8 << 10) / 32), "");
     while !rest.is_empty() {
@@ -61,9 +69,12 @@ fn unpack_changes(packed: &Bytes) -> Option<Vec<ShardChange>> {
             ANSWERED => changes.push(ShardChange::Answered {
                 letter: MessageId { sender: take_number(rest)?, number: take_number(rest)? },
                 first: take_number(rest)?,
-                answer: Bytes::copy_from_slice(take_bytes(rest)?),
+                answer: take_copy(rest)?,
             }),
             ARRIVED => changes.push(ShardChange::Arrived(take_number(rest)?)),
+            PUT_ROW => changes.push(RowChange::Put { key: take_copy(rest)?, value: take_copy(rest)? }.into()),
+            REMOVE_ROW => changes.push(RowChange::Remove(take_copy(rest)?).into()),
+            CLEAR_ROWS => changes.push(RowChange::Clear(take_copy(rest)?).into()),
             tag => changes
                 .push(ShardChange::Entity { name: name.to_owned(), deed: take_action(tag, rest, packed)? }),
         }
@@ -91,7 +102,7 @@ fn put_action(out: &mut Vec<u8>, action: &EntityAction) {
     }
 }
 
-fn put(out: &mut Vec<u8>, numbers: &[u64], parts: &[&[u8]]) {
+pub(super) fn put(out: &mut Vec<u8>, numbers: &[u64], parts: &[&[u8]]) {
     numbers.iter().for_each(|number| put_number(out, *number));
     for part in parts {
         put_number(out, part.len() as u64);
@@ -127,19 +138,23 @@ fn take_action(tag: u64, rest: &mut &[u8], packed: &Bytes) -> Option<EntityActio
 
 fn take_message(rest: &mut &[u8]) -> Option<OutboxMessage> {
     let (message, to) = (take_number(rest)?.try_into().ok()?, take_text(rest)?.to_owned());
-    Some(OutboxMessage { to, message, body: Bytes::copy_from_slice(take_bytes(rest)?) })
+    Some(OutboxMessage { to, message, body: take_copy(rest)? })
+}
+
+fn take_copy(rest: &mut &[u8]) -> Option<Bytes> {
+    take_bytes(rest).map(Bytes::copy_from_slice)
 }
 
 fn take_text<'a>(rest: &mut &'a [u8]) -> Option<&'a str> {
     std::str::from_utf8(take_bytes(rest)?).ok()
 }
 
-fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
+pub(super) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = usize::try_from(take_number(rest)?).ok()?;
     rest.split_off(..length)
 }
 
-fn take_number(rest: &mut &[u8]) -> Option<u64> {
+pub(super) fn take_number(rest: &mut &[u8]) -> Option<u64> {
     let mut number = 0;
     for shift in (0..u64::BITS).step_by(7) {
         let byte = rest.try_get_u8().ok()?;

@@ -3,6 +3,7 @@
 //! A copy costs one pointer for each chunk. The first write to a chunk afterwards copies that chunk.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use serde::ser::{SerializeMap, SerializeSeq};
@@ -44,6 +45,30 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         first.into_iter().flatten().chain(chunks.flat_map(|chunk| chunk.iter()))
     }
 
+    /// The entries from `start` up to `end`, without `end`.
+    pub(super) fn range<'a>(
+        &'a self,
+        start: &'a K,
+        end: &'a K,
+    ) -> impl DoubleEndedIterator<Item = (&'a K, &'a V)> {
+        self.chunks[self.chunks_of(start, end)].iter().flat_map(move |chunk| chunk.range(start..end))
+    }
+
+    pub(super) fn last_up_to(&self, key: &K) -> Option<(&K, &V)> {
+        self.chunks.get(self.chunk_of(key))?.range(..=key).next_back()
+    }
+
+    /// Removes the entries of [`SharedMap::range`].
+    pub(super) fn remove_range(&mut self, start: &K, end: &K) {
+        let chunks = self.chunks_of(start, end);
+        if chunks.len() > 2 {
+            self.chunks.drain(chunks.start + 1..chunks.end - 1);
+        }
+        for key in Vec::from_iter(self.range(start, end).map(|(key, _)| key.clone())) {
+            self.remove(&key);
+        }
+    }
+
     pub(super) fn insert(&mut self, key: K, value: V) {
         if self.chunks.is_empty() {
             self.chunks.push(Arc::new([(key, value)].into()));
@@ -67,6 +92,14 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         let at = self.chunk_of(key);
         self.chunks.get(at).filter(|chunk| chunk.contains_key(key))?;
         self.take(at, |chunk| chunk.remove_entry(key))
+    }
+
+    fn chunks_of(&self, start: &K, end: &K) -> Range<usize> {
+        if start >= end || self.chunks.is_empty() {
+            0..0
+        } else {
+            self.chunk_of(start)..self.chunk_of(end) + 1
+        }
     }
 
     /// The only chunk that can have the key. Zero if there are none.

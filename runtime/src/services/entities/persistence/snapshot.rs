@@ -1,4 +1,4 @@
-//! The snapshot of a journal: magic, number of shards, head, number of records, the records, and notes on reminders.
+//! The snapshot of a journal: magic, number of shards, head, sorted rows if it has any, number of records, the records, and notes on reminders.
 
 use std::io::{self, BufRead, Read};
 use std::ops::ControlFlow;
@@ -12,6 +12,10 @@ use crate::services::Frozen;
 use crate::services::entities::persistence::erasure::without_erased;
 use crate::services::entities::persistence::feed_segments::split_segment;
 use crate::services::entities::persistence::outbox::{Outbox, ReminderNotes};
+use crate::services::entities::persistence::rows::block::write_blocks;
+use crate::services::entities::persistence::rows::file::RowSection;
+use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
+use crate::services::entities::persistence::rows::scan::{RowScan, RowView};
 use crate::services::entities::persistence::table::format::{
     TableRow, invalid, read_number, read_part, write_part,
 };
@@ -19,6 +23,8 @@ use crate::services::entities::persistence::table::view::TableView;
 use crate::wire::{Form, decode, encode, encode_body};
 
 const MAGIC: &[u8; 8] = b"synoden1";
+/// That of a snapshot with rows, which earlier versions refuse.
+const MAGIC_WITH_ROWS: &[u8; 8] = b"synoden2";
 /// A piece of a snapshot ends after the record that takes it beyond this size.
 const PIECE_BYTES: usize = 128 << 10;
 /// The same for one step of counting the records.
@@ -30,6 +36,8 @@ pub(super) type JournalHead = (OwnershipHistory, Receipts, Outbox);
 pub(crate) struct FrozenJournal {
     shards: u32,
     table: TableView,
+    /// With the keys that are left. `None` once they are written.
+    rows: Option<(RowView, RowSpan)>,
     /// `None` once it is written. Until then the records are counted.
     head: Option<JournalHead>,
     count: u64,
@@ -41,9 +49,16 @@ pub(crate) struct FrozenJournal {
 }
 
 impl FrozenJournal {
-    pub(super) fn new(shards: u32, mut head: JournalHead, table: TableView, copy: Arc<()>) -> Self {
+    pub(super) fn new(
+        shards: u32,
+        mut head: JournalHead,
+        table: TableView,
+        rows: RowView,
+        copy: Arc<()>,
+    ) -> Self {
         let notes = Some(head.2.take_notes());
-        Self { shards, table, head: Some(head), count: 0, notes, last: None, copy: Some(copy) }
+        let rows = Some((rows, RowSpan::of_prefix(&[])));
+        Self { shards, table, rows, head: Some(head), count: 0, notes, last: None, copy: Some(copy) }
     }
 
     /// `None` after the last. The first ones may be empty. Blocks if records are on the disk.
@@ -52,15 +67,10 @@ impl FrozenJournal {
         if self.head.is_some() && self.count_some()?.is_continue() {
             return Ok(Some(piece));
         }
-        let Some(notes) = &self.notes else { return Ok(None) };
-        if let Some(head) = self.head.take() {
-            let mut encoded = BytesMut::new();
-            encode(&head, Form::Compact, &mut encoded).map_err(io::Error::other)?;
-            piece.extend_from_slice(MAGIC);
-            piece.extend_from_slice(&self.shards.to_le_bytes());
-            write_part(&mut piece, &[&encoded])?;
-            piece.extend_from_slice(&u32::try_from(self.count).map_err(io::Error::other)?.to_le_bytes());
+        if self.write_start(&mut piece)?.is_continue() {
+            return Ok(Some(piece));
         }
+        let Some(notes) = &self.notes else { return Ok(None) };
         self.last = self.table.scan("", self.last.as_deref(), &mut |found| {
             let (name, expiry) = (found.name, found.expiry);
             if let Some(at) = split_segment(name) {
@@ -95,6 +105,31 @@ impl FrozenJournal {
         })
     }
 
+    /// Writes the next part of all that precedes the records.
+    fn write_start(&mut self, piece: &mut Vec<u8>) -> io::Result<ControlFlow<()>> {
+        let Some((view, rest)) = &mut self.rows else { return Ok(ControlFlow::Break(())) };
+        let found = view.read(&[], &RowScan { bytes_max: 2 * PIECE_BYTES, ..RowScan::all(rest.clone()) })?;
+        let has_rows = self.head.is_none() || !found.rows.is_empty();
+        if let Some(head) = self.head.take() {
+            let mut encoded = BytesMut::new();
+            encode(&head, Form::Compact, &mut encoded).map_err(io::Error::other)?;
+            piece.extend_from_slice(if has_rows { MAGIC_WITH_ROWS } else { MAGIC });
+            piece.extend_from_slice(&self.shards.to_le_bytes());
+            write_part(piece, &[&encoded])?;
+        }
+        write_blocks(&found.rows, piece)?;
+        if let Some((last, _)) = found.rows.last().filter(|_| found.is_full) {
+            *rest = rest.clone().after(last, RowOrder::Ascending);
+            return Ok(ControlFlow::Continue(()));
+        }
+        if has_rows {
+            write_part(piece, &[])?;
+        }
+        piece.extend_from_slice(&u32::try_from(self.count).map_err(io::Error::other)?.to_le_bytes());
+        self.rows = None;
+        Ok(ControlFlow::Break(()))
+    }
+
     fn count_some(&mut self) -> io::Result<ControlFlow<()>> {
         let mut bytes = 0;
         self.last = self.table.scan("", self.last.as_deref(), &mut |found| {
@@ -105,16 +140,16 @@ impl FrozenJournal {
     }
 }
 
-/// Reads all that precedes the number of records.
-pub(super) fn read_start(reader: &mut dyn Read) -> io::Result<(u32, JournalHead)> {
-    Ok((read_shards(reader)?, read_value(reader)?))
+/// Reads all that precedes the rows.
+pub(super) fn read_start(reader: &mut dyn Read) -> io::Result<(RowSection, (u32, JournalHead))> {
+    Ok((read_magic(reader)?, (read_number(reader)?, read_value(reader)?)))
 }
 
 /// The same without decoding the head.
-pub(super) fn skip_start(reader: &mut dyn Read) -> io::Result<()> {
-    read_shards(reader)?;
+pub(super) fn skip_start(reader: &mut dyn Read) -> io::Result<RowSection> {
+    let (section, _shards) = (read_magic(reader)?, read_number(reader)?);
     let length = read_number(reader)?;
-    io::copy(&mut reader.take(length.into()), &mut io::sink()).map(drop)
+    io::copy(&mut reader.take(length.into()), &mut io::sink()).map(|_| section)
 }
 
 /// Release dea9174 writes no notes, and stops reading before them.
@@ -122,13 +157,14 @@ pub(super) fn read_notes(reader: &mut dyn BufRead) -> io::Result<ReminderNotes> 
     if reader.fill_buf()?.is_empty() { Ok(ReminderNotes::default()) } else { read_value(reader) }
 }
 
-fn read_shards(reader: &mut dyn Read) -> io::Result<u32> {
+fn read_magic(reader: &mut dyn Read) -> io::Result<RowSection> {
     let mut magic = [0; MAGIC.len()];
     reader.read_exact(&mut magic)?;
-    if magic != *MAGIC {
-        return Err(invalid("this is no snapshot of entities, or one of a later version"));
+    match &magic {
+        MAGIC => Ok(RowSection::Absent),
+        MAGIC_WITH_ROWS => Ok(RowSection::Present),
+        _ => Err(invalid("this is no snapshot of entities, or one of a later version")),
     }
-    read_number(reader)
 }
 
 fn read_value<T: DeserializeOwned>(reader: &mut dyn Read) -> io::Result<T> {

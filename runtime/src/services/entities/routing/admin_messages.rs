@@ -62,6 +62,18 @@ pub(crate) struct StoredEntity {
     /// The first ones by name.
     pub(crate) reminders: Vec<StoredReminder>,
     pub(crate) reminder_count: u64,
+    #[serde(default)]
+    pub(crate) collections: Vec<StoredCollection>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) struct StoredCollection {
+    pub(crate) name: String,
+    pub(crate) count: u64,
+    /// Whether the count has stopped at its limit.
+    pub(crate) has_more: bool,
+    /// The first keys, each with its value unless that is long.
+    pub(crate) rows: Vec<(Bytes, Option<Bytes>)>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]

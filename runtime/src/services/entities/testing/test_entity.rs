@@ -7,10 +7,13 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use synod_protocols::{LogIndex, LogTime, Timestamp};
 
 use crate::actor::{Accepts, ActorRef, Invocation, Limits, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
+use crate::services::entities::collections::collection::Collection;
 use crate::services::entities::entity::{Entity, EntityName, EntityTurn, Receive, checked_name, kind_of};
 use crate::services::entities::hosting::resident_entities::Resident;
 use crate::services::entities::hosting::saving::Saving;
@@ -20,8 +23,10 @@ use crate::services::entities::persistence::annotations::{count_in, counter_of, 
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, ShardCommand};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::persistence::rows::layer::RowLayer;
 use crate::services::entities::state_version::untagged;
 use crate::services::entities::testing::sent_message::SentMessage;
+use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::typed::{EntityKind, HostedEntity};
 use crate::services::entities::unique_ids::UniqueIds;
 use crate::services::{Applied, StateMachine};
@@ -163,6 +168,25 @@ impl<E: Entity> TestEntity<E> {
         self.resident.entity.as_any().downcast_ref().expect("the one kind has this type")
     }
 
+    /// All rows of a collection, in ascending order.
+    ///
+    /// # Errors
+    /// This version cannot read one of them.
+    pub fn rows<K, V>(&self, collection: Collection<K, V>) -> Result<Vec<(K, V)>, StoredStateError>
+    where
+        K: Serialize + DeserializeOwned,
+        V: Serialize + DeserializeOwned,
+    {
+        let (mut rows, mut cursor) = (Vec::new(), None);
+        loop {
+            let page = collection.range(..).after(cursor).read_page(&self.turn(), usize::MAX, E::REMOVED);
+            let page = page.map_err(|(_, reason)| StoredStateError(reason.unwrap_or_default()))?;
+            rows.extend(page.rows);
+            let Some(next) = page.next else { return Ok(rows) };
+            cursor = Some(next);
+        }
+    }
+
     /// The events since the last call of this method, as they read back from their bytes.
     pub fn take_events(&mut self) -> Vec<E::Event> {
         std::mem::take(&mut self.events)
@@ -242,7 +266,7 @@ impl<E: Entity> TestEntity<E> {
         self.restore(&self.stored())
     }
 
-    /// The stored state, events and reminders, with the time. Keep them to test that a later version of the entity reads them.
+    /// The stored state, events, rows and reminders, with the time. Keep them to test that a later version of the entity reads them.
     #[must_use]
     pub fn stored(&self) -> Vec<u8> {
         let (mut journal, mut bytes) = (Vec::new(), BytesMut::new());
@@ -276,8 +300,7 @@ impl<E: Entity> TestEntity<E> {
     }
 
     pub(super) fn run(&mut self, work: EntityWork<'_>) -> Result<Bytes, AskError> {
-        let mut turn = EntityTurn::new(self.name.clone(), self.now(), self.kinds.settings.clone());
-        turn.token = self.tenure;
+        let turn = self.turn();
         // References in messages belong to no node.
         let (decoder, limit) = (&mut Decoder::new(Arc::new(())), Limits::default().message_bytes_max);
         let call = IncomingMessage { work, decoder, limit };
@@ -299,6 +322,12 @@ impl<E: Entity> TestEntity<E> {
         self.write([changed.actions, changed.state].concat());
         self.drain_outbox();
         Ok(answer)
+    }
+
+    fn turn(&self) -> EntityTurn {
+        let rows = TurnRows::new(Arc::new(self.journal.row_view().clone()), RowLayer::default());
+        let turn = EntityTurn::new(self.name.clone(), self.now(), self.kinds.settings.clone());
+        EntityTurn { token: self.tenure, rows, ..turn }
     }
 
     /// The reminders that are due, and neither handled nor cancelled.

@@ -327,7 +327,10 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
                         decode(&body, usize::MAX).expect("it is an ask");
                     self.asks.insert(step, SentMessage(OutboxMessage { to, message, body }));
                 }
-                ShardChange::Entity { .. } | ShardChange::Answered { .. } | ShardChange::Arrived(_) => {}
+                ShardChange::Entity { .. }
+                | ShardChange::Answered { .. }
+                | ShardChange::Arrived(_)
+                | ShardChange::Row(_) => {}
             }
         }
         self.execution.written(0);

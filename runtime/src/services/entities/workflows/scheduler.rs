@@ -1,5 +1,7 @@
 //! Advances the workflows of a shard: loads them, stores their changes in its rounds, and runs their steps on its entities.
 
+use std::ops::ControlFlow;
+
 use bytes::Bytes;
 use synod_protocols::Outcome;
 use synod_protocols::shard::OwnerEpoch;
@@ -10,7 +12,9 @@ use crate::services::entities::persistence::change::size_of_all;
 use crate::services::entities::persistence::erasure::erases;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::quarantine::work::{PAUSE_REASON, UserWork};
-use crate::services::entities::shard_turn::{Changed, EntityReadiness, ShardTurn, Unhandled, check_size};
+use crate::services::entities::shard_turn::{
+    Changed, EntityReadiness, ShardTurn, Unhandled, WorkFailure, check_size,
+};
 use crate::services::entities::workflows::error::CallError;
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, VALUE_BYTES_MAX};
 use crate::services::entities::workflows::executions::{Executions, WorkflowHost};
@@ -142,7 +146,11 @@ impl Executions {
             match need {
                 ExecutionNeed::Write => self.write_execution(turn, execution),
                 ExecutionNeed::Change(step) => match self.prepare_entity(turn, &execution.name) {
-                    Ok(true) => self.change_entity(turn, execution, step, &env),
+                    Ok(true) => {
+                        if self.change_entity(turn, execution, step, &env).is_break() {
+                            return self.unread.push(execution.name.clone());
+                        }
+                    }
                     Ok(false) => return execution.postpone(step),
                     Err(Cause::Quarantined) => return self.set_aside(turn, execution),
                     Err(cause) => {
@@ -189,15 +197,15 @@ impl Executions {
         Ok(false)
     }
 
-    /// Runs a step's closure. What it does to the entity and its result go into one round.
+    /// Runs a step's closure. What it does to the entity and its result go into one round. Breaks if it needs rows from the disk.
     fn change_entity(
         &mut self,
         turn: &mut dyn ShardTurn,
         execution: &mut Execution,
         step: String,
         env: &ExecutionEnv<'_>,
-    ) {
-        let Some(change) = execution.take_change(&step) else { return };
+    ) -> ControlFlow<()> {
+        let Some(change) = execution.take_change(&step) else { return ControlFlow::Continue(()) };
         let span = execution.step_span(&step);
         let _entered = span.as_ref().map(TraceSpan::enter);
         let name = execution.name.clone();
@@ -218,8 +226,15 @@ impl Executions {
                 let round = turn.stage_work(name.entity(), changed);
                 self.written(execution, round);
             }
-            Err(reason) => execution.fail(step, CallError::retry(reason), Outcome::NotExecuted, env),
+            Err(WorkFailure::Paged) => {
+                execution.postpone(step);
+                return ControlFlow::Break(());
+            }
+            Err(WorkFailure::Failed(reason)) => {
+                execution.fail(step, CallError::retry(reason), Outcome::NotExecuted, env)
+            }
         }
+        ControlFlow::Continue(())
     }
 
     /// The next workflows that wait for a record on the disk. `None` while a batch is being read.

@@ -8,6 +8,6 @@ pub(crate) mod format;
 pub(crate) mod lookup;
 mod owned_records;
 pub(crate) mod record_table;
-mod slot;
+pub(crate) mod slot;
 pub(crate) mod table_file;
 pub(crate) mod view;

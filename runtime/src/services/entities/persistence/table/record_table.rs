@@ -149,11 +149,12 @@ impl RecordTable {
         TableMerge { frozen: self.freeze(), id: self.merge.clone() }
     }
 
-    /// `file` has the records as they were when the merge began.
-    pub(crate) fn end_merge(&mut self, TableMerge { frozen, id }: TableMerge, file: TableFile) {
-        if !Arc::ptr_eq(&id, &self.merge) {
-            return;
-        }
+    pub(crate) fn is_last_merge(&self, merge: &TableMerge) -> bool {
+        Arc::ptr_eq(&merge.id, &self.merge)
+    }
+
+    /// `file` has the records as they were when the last merge began.
+    pub(crate) fn end_merge(&mut self, TableMerge { frozen, .. }: TableMerge, file: TableFile) {
         let (merged, now) = (self.ended, self.now);
         for (bucket, frozen) in self.view.buckets.iter_mut().zip(frozen.buckets) {
             let frozen = Some(frozen).filter(|frozen| !Arc::ptr_eq(bucket, frozen));

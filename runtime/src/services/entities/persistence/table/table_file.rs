@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::services::entities::persistence::pages::RecordPage;
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::rows::file::{RowBlockPlace, RowFile, RowSection};
 use crate::services::entities::persistence::table::counts::RecordCounts;
 use crate::services::entities::persistence::table::filter::NameFilter;
 use crate::services::entities::persistence::table::format::{
@@ -27,6 +28,7 @@ const BLOCK_ROWS: usize = 96;
 pub(crate) struct TableFile {
     pub(super) file: Arc<SnapshotFile>,
     index: TableIndex,
+    pub(crate) rows: Option<Arc<RowFile>>,
     pub(super) memory_bytes: usize,
     pub(super) disk_bytes: u64,
 }
@@ -43,6 +45,8 @@ struct TableIndex {
     segments: Vec<(Box<str>, u64, usize)>,
     /// The position behind the last record.
     end: u64,
+    /// Empty once the [`RowFile`] has them.
+    rows: Vec<RowBlockPlace>,
 }
 
 /// Adjacent records of one bucket.
@@ -55,19 +59,21 @@ struct TableBlock {
 }
 
 impl TableFile {
-    /// Takes the stored index. Without one, it reads the count and the records. Blocks.
-    pub(crate) fn open(content: &mut SnapshotContent) -> io::Result<Self> {
+    /// Takes the stored index. Without one, it reads the rows, the count and the records. Blocks.
+    pub(crate) fn open(content: &mut SnapshotContent, section: RowSection) -> io::Result<Self> {
         let mut index = match content.take_stored_index() {
             Some(stored) => decode(&stored, usize::MAX).map_err(io::Error::other)?,
-            None => TableIndex::build(content).inspect(|index| content.store_index(encode_body(index)))?,
+            None => TableIndex::build(content, section)
+                .inspect(|index| content.store_index(encode_body(index)))?,
         };
         index.blocks.shrink_to_fit();
+        let rows = RowFile::new(content.file(), std::mem::take(&mut index.rows));
         let (file, TableIndex { blocks, filter, segments, .. }) = (content.file(), &index);
         let names = blocks.iter().map(|block| &block.first).chain(segments.iter().map(|(name, ..)| name));
         let entries: usize = names.map(|name| size_of::<TableBlock>() + name.len() + 16).sum();
         let memory_bytes = filter.bytes() + file.memory_bytes() + entries;
         let disk_bytes = blocks.iter().map(|block| u64::from(block.length)).sum();
-        Ok(Self { file, index, memory_bytes, disk_bytes })
+        Ok(Self { file, index, rows, memory_bytes, disk_bytes })
     }
 
     /// The bytes that follow the records. Blocks.
@@ -148,11 +154,11 @@ impl TableFile {
 }
 
 impl TableIndex {
-    fn build(content: &mut SnapshotContent) -> io::Result<Self> {
-        let count = read_number(content)?;
+    fn build(content: &mut SnapshotContent, section: RowSection) -> io::Result<Self> {
+        let (rows, count) = (section.index(content)?, read_number(content)?);
         let (filter, end) = (NameFilter::with_capacity(count as usize), content.position());
         let (blocks, counts, pinned, segments) = Default::default();
-        let mut index = Self { blocks, filter, counts, pinned, segments, end };
+        let mut index = Self { blocks, filter, counts, pinned, segments, end, rows };
         let (mut last, mut rows) = ((None, String::new()), 0);
         TableRow::read_each(content, count, &mut |row, length| {
             let (hash, position) = (NameHash::of(row.name), index.end);

@@ -1,0 +1,151 @@
+//! [`Collection`]: the name and the types of sorted rows that each entity of a kind has.
+
+use std::marker::PhantomData;
+use std::ops::RangeBounds;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::services::entities::collections::range::{RowRange, RowSelection};
+use crate::services::entities::collections::stored_form::{
+    KEY_BYTES_MAX, StoredForm, abandon, checked_key, row_key,
+};
+use crate::services::entities::entity::{Entity, EntityTurn, Live};
+use crate::services::entities::keys::encoding::encode_key;
+use crate::services::entities::keys::parts::{KeyError, text_prefix};
+use crate::services::entities::keys::typed::{KeyLike, KeyTuple};
+use crate::services::entities::persistence::change::RowChange;
+use crate::services::entities::persistence::rows::block::SortedRow;
+use crate::services::entities::persistence::rows::scan::RowScan;
+use crate::services::entities::turn_rows::RowFault;
+
+/// Rows of one entity, sorted by their keys. They change together with the events of a message, or not at all.
+///
+/// Rows stay on the disk until a message reads them. Its handler is then stopped at that read, undone and run again.
+/// One message may read 1,000 times and 16 MiB. Beyond a limit, or at a row that this version cannot read, it fails and changes nothing.
+///
+/// ```
+/// use synod::prelude::*;
+/// use synod::services::entities::{Collection, TestEntity};
+///
+/// const SCORES: Collection<String, u64> = Collection::new("scores");
+///
+/// #[derive(Default, Serialize, Deserialize)]
+/// struct Game;
+///
+/// #[entity("game")]
+/// impl Game {
+///     fn apply(&mut self, (): ()) {}
+///
+///     pub fn score(game: &mut Live<Self>, player: String) -> u64 {
+///         let score = SCORES.get(game, &player).unwrap_or(0) + 1;
+///         SCORES.put(game, player, score);
+///         score
+///     }
+/// }
+///
+/// let mut game = TestEntity::<Game>::new("final");
+/// assert_eq!(game.call(|it| it.score("ann")).unwrap(), 1);
+/// assert_eq!(game.rows(SCORES).unwrap(), [("ann".to_owned(), 1)]);
+/// ```
+pub struct Collection<K, V> {
+    form: StoredForm<V>,
+    key: PhantomData<fn() -> K>,
+}
+
+impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collection<K, V> {
+    /// The collection with this stored name.
+    ///
+    /// # Panics
+    /// Unless the name has 1 to 63 letters, digits, dots, hyphens and underscores. For a constant, the compiler checks that.
+    #[must_use]
+    pub const fn new(name: &'static str) -> Self {
+        Self { form: StoredForm::new(name), key: PhantomData }
+    }
+
+    /// Declares that the values once had the type `P`. Such rows are converted when they are read.
+    ///
+    /// Name all earlier types, the oldest first, and never remove one. A program with fewer of them refuses the rows that this one writes.
+    ///
+    /// # Panics
+    /// Beyond 15 earlier types.
+    #[must_use]
+    pub const fn with_earlier<P: Serialize + DeserializeOwned + Into<V>>(self) -> Self {
+        Self { form: self.form.with_earlier::<P>(), key: PhantomData }
+    }
+
+    /// The value with this key.
+    #[must_use]
+    pub fn get<E: Entity>(&self, entity: &Live<'_, E>, key: impl KeyLike<K>) -> Option<V> {
+        let turn = &*entity.turn;
+        let row = find_row(turn, self.form.name, encode_key(&key)).transpose()?;
+        row.and_then(|row| self.form.value(turn, &row, E::REMOVED)).map_err(|fault| abandon(turn, fault)).ok()
+    }
+
+    /// Adds or replaces a row, without reading any. Maximum 1,024 bytes for the key, and 1 MiB for the value.
+    pub fn put<E: Entity>(&self, entity: &mut Live<'_, E>, key: K, value: V) {
+        match self.form.row(entity.turn, &key, &value) {
+            Ok((key, value)) => entity.turn.rows.write(RowChange::Put { key, value }),
+            Err(fault) => entity.turn.rows.fail(fault),
+        }
+    }
+
+    /// Removes the row with this key, if there is one. It reads none.
+    pub fn remove<E: Entity>(&self, entity: &mut Live<'_, E>, key: impl KeyLike<K>) {
+        remove_row(entity.turn, self.form.name, encode_key(&key));
+    }
+
+    /// Removes all rows. It reads none, and takes a few bytes of the log.
+    pub fn clear<E: Entity>(&self, entity: &mut Live<'_, E>) {
+        entity.turn.rows.write(RowChange::Clear(row_key(&entity.turn.name, self.form.name, &[])));
+    }
+
+    /// The rows with keys in a range, in ascending order. `..` selects all.
+    pub fn range(&self, keys: impl RangeBounds<K>) -> RowRange<K, V> {
+        RowRange::new(
+            self.form,
+            RowSelection::between(keys.start_bound().map(encode_key), keys.end_bound().map(encode_key)),
+        )
+    }
+
+    /// The rows whose keys are tuples with this first element, in ascending order.
+    pub fn prefix(&self, first: impl KeyLike<K::First>) -> RowRange<K, V>
+    where
+        K: KeyTuple,
+    {
+        RowRange::new(self.form, encode_key(&first).map(RowSelection::with_prefix))
+    }
+}
+
+impl<V: Serialize + DeserializeOwned> Collection<String, V> {
+    /// The rows whose keys start with this text, in ascending order.
+    pub fn starts_with(&self, text: &str) -> RowRange<String, V> {
+        RowRange::new(self.form, Ok(RowSelection::with_prefix(text_prefix(text))))
+    }
+}
+
+impl<K, V> Clone for Collection<K, V> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<K, V> Copy for Collection<K, V> {}
+
+fn find_row(
+    turn: &EntityTurn,
+    collection: &str,
+    key: Result<Vec<u8>, KeyError>,
+) -> Result<Option<SortedRow>, RowFault> {
+    let key = row_key(&turn.name, collection, &checked_key(collection, key)?);
+    Ok(turn.rows.read(&RowScan::of_key(&key))?.rows.pop())
+}
+
+fn remove_row(turn: &mut EntityTurn, collection: &str, key: Result<Vec<u8>, KeyError>) {
+    match checked_key(collection, key) {
+        // No row has such a key.
+        Ok(key) if key.len() > KEY_BYTES_MAX => {}
+        Ok(key) => turn.rows.write(RowChange::Remove(row_key(&turn.name, collection, &key))),
+        Err(fault) => turn.rows.fail(fault),
+    }
+}

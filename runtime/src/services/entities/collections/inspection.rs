@@ -1,0 +1,43 @@
+//! Reads the first rows of an entity's collections for an operator. It needs no code of the program.
+
+use std::io;
+
+use bytes::Bytes;
+
+use crate::services::entities::collections::stored_form::{row_key, split_row_key};
+use crate::services::entities::persistence::rows::block::SortedRow;
+use crate::services::entities::persistence::rows::keys::RowSpan;
+use crate::services::entities::persistence::rows::scan::{RowScan, RowView};
+use crate::services::entities::routing::admin_messages::StoredCollection;
+use crate::services::entities::state_version::untagged;
+
+const COLLECTIONS_MAX: usize = 20;
+/// Maximum number of rows of a collection that are counted, and of their bytes.
+const COUNTED_MAX: (usize, usize) = (10_000, 4 << 20);
+/// Maximum number of rows that are shown, and of the bytes of each value.
+const SHOWN_MAX: (usize, usize) = (10, 4 << 10);
+
+/// The first collections by name. Blocks.
+pub(crate) fn stored_collections(view: &RowView, entity: &str) -> io::Result<Vec<StoredCollection>> {
+    let (mut rest, mut all) = (RowSpan::of_collections(entity), Vec::new());
+    while all.len() < COLLECTIONS_MAX {
+        let first = view.read(&[], &RowScan { rows_max: 1, ..RowScan::all(rest.clone()) })?.rows;
+        let Some((name, _)) = first.first().and_then(|(key, _)| split_row_key(key)) else { break };
+        let span = RowSpan::of_prefix(&row_key(entity, name, &[]));
+        rest.start = span.end.clone();
+        let (rows_max, bytes_max) = COUNTED_MAX;
+        let found = view.read(&[], &RowScan { rows_max, bytes_max, ..RowScan::all(span) })?;
+        all.push(StoredCollection {
+            name: name.to_owned(),
+            count: found.rows.len() as u64,
+            has_more: found.is_full,
+            rows: found.rows.iter().take(SHOWN_MAX.0).map(excerpt_of).collect(),
+        });
+    }
+    Ok(all)
+}
+
+fn excerpt_of((key, value): &SortedRow) -> (Bytes, Option<Bytes>) {
+    let shown = (value.len() <= SHOWN_MAX.1).then(|| Bytes::copy_from_slice(untagged(value).1));
+    (Bytes::copy_from_slice(split_row_key(key).unwrap_or_default().1), shown)
+}

@@ -1,0 +1,86 @@
+//! A page of a collection, and the cursor for the next one. Both can travel in messages and as JSON.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use synod_macros::Wire;
+
+use crate::services::entities::collections::stored_form::KEY_BYTES_MAX;
+
+/// Adjacent rows of a collection.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+#[non_exhaustive]
+pub struct RowPage<K, V> {
+    /// The keys with their values.
+    pub rows: Vec<(K, V)>,
+    /// The cursor for the next page. `None` if no row follows.
+    pub next: Option<RowCursor>,
+}
+
+/// A place in a collection, as a text that is safe in a URL. It never expires, and its row need not exist any more.
+///
+/// It shows the key of that row. A forged one cannot lead out of the range that the handler reads.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct RowCursor {
+    /// The encoded key of the last row so far.
+    pub(super) last: Option<Vec<u8>>,
+}
+
+/// A text is no [`RowCursor`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this is no cursor of a collection: pass the `next` of a page")]
+#[non_exhaustive]
+pub struct ParseRowCursorError;
+
+impl<K, V> Default for RowPage<K, V> {
+    fn default() -> Self {
+        Self { rows: Vec::new(), next: None }
+    }
+}
+
+impl RowCursor {
+    pub(super) const START: Self = Self { last: None };
+}
+
+impl fmt::Display for RowCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The letter keeps a query string from taking it for a number.
+        f.write_str(if self.last.is_some() { "r" } else { "start" })?;
+        self.last.iter().flatten().try_for_each(|byte| write!(f, "{byte:02x}"))
+    }
+}
+
+impl FromStr for RowCursor {
+    type Err = ParseRowCursorError;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if text == "start" {
+            return Ok(Self::START);
+        }
+        let digits =
+            text.strip_prefix('r').filter(|it| it.len() <= 2 * KEY_BYTES_MAX).ok_or(ParseRowCursorError)?;
+        let digit = |byte: &u8| char::from(*byte).to_digit(16);
+        let byte = |pair: &[u8]| Some((digit(&pair[0])? << 4 | digit(pair.get(1)?)?) as u8);
+        let key: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(byte).collect();
+        Ok(Self { last: Some(key.ok_or(ParseRowCursorError)?) })
+    }
+}
+
+impl Serialize for RowCursor {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.to_string())
+    }
+}
+
+impl<'de> Deserialize<'de> for RowCursor {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+    }
+}
+
+impl crate::wire::Wire for RowCursor {
+    fn describe(schema: &mut crate::wire::Schema) {
+        <String as crate::wire::Wire>::describe(schema);
+    }
+}

@@ -1,0 +1,163 @@
+//! [`RowRange`]: a part of a collection, which a handler reads in pages or one by one.
+
+use std::marker::PhantomData;
+use std::ops::Bound;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::services::entities::collections::page::{RowCursor, RowPage};
+use crate::services::entities::collections::stored_form::{
+    StoredForm, abandon, checked_key, row_key, split_row_key, unreadable,
+};
+use crate::services::entities::entity::{Entity, EntityTurn, Live};
+use crate::services::entities::keys::decoding::decode_key;
+use crate::services::entities::keys::parts::KeyError;
+use crate::services::entities::persistence::rows::block::SortedRow;
+use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
+use crate::services::entities::persistence::rows::scan::RowScan;
+use crate::services::entities::turn_rows::RowFault;
+
+/// A page ends with the row that takes it to this size.
+const PAGE_BYTES: usize = 256 << 10;
+
+/// Some rows of a [`Collection`](super::collection::Collection), and their order.
+#[must_use = "it reads nothing until you call `page`, `iter` or `first`"]
+pub struct RowRange<K, V> {
+    form: StoredForm<V>,
+    rows: RawRowRange,
+    key: PhantomData<fn() -> K>,
+}
+
+/// The bounds of encoded keys. Each stands for all keys with that prefix.
+pub(super) struct RowSelection([Bound<Vec<u8>>; 2]);
+
+/// A range without its types.
+struct RawRowRange {
+    collection: &'static str,
+    selection: Result<RowSelection, KeyError>,
+    order: RowOrder,
+    /// `None` at the end.
+    next: Option<RowCursor>,
+}
+
+impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> RowRange<K, V> {
+    /// From the largest key to the smallest.
+    pub const fn descending(mut self) -> Self {
+        self.rows.order = RowOrder::Descending;
+        self
+    }
+
+    /// Continues after the page that gave this cursor. `None` begins with the first row.
+    pub fn after(mut self, cursor: impl Into<Option<RowCursor>>) -> Self {
+        self.rows.next = Some(cursor.into().unwrap_or(RowCursor::START));
+        self
+    }
+
+    /// Up to `limit` rows. A page also ends with the row that takes it to 256 KiB, so only [`RowPage::next`] tells whether it is the last.
+    #[must_use]
+    pub fn page<E: Entity>(self, entity: &Live<'_, E>, limit: usize) -> RowPage<K, V> {
+        let page = self.read_page(entity.turn, limit, E::REMOVED);
+        page.map_err(|fault| abandon(entity.turn, fault)).unwrap_or_default()
+    }
+
+    /// The rows one by one. It reads ahead in pages that grow.
+    pub fn iter<E: Entity>(mut self, entity: &Live<'_, E>) -> impl Iterator<Item = (K, V)> {
+        let (turn, mut page, mut limit) = (&*entity.turn, Vec::new().into_iter(), 1_usize);
+        std::iter::from_fn(move || {
+            if page.as_slice().is_empty() {
+                page =
+                    self.rows.next_page(turn, limit).map_err(|fault| abandon(turn, fault)).ok()?.into_iter();
+                limit = limit.saturating_mul(8);
+            }
+            self.decode(turn, &page.next()?, E::REMOVED).map_err(|fault| abandon(turn, fault)).ok()
+        })
+    }
+
+    /// The first row in its order.
+    #[must_use]
+    pub fn first<E: Entity>(self, entity: &Live<'_, E>) -> Option<(K, V)> {
+        self.page(entity, 1).rows.pop()
+    }
+
+    pub(super) fn new(form: StoredForm<V>, selection: Result<RowSelection, KeyError>) -> Self {
+        let (order, next) = (RowOrder::Ascending, Some(RowCursor::START));
+        Self { form, rows: RawRowRange { collection: form.name, selection, order, next }, key: PhantomData }
+    }
+
+    pub(crate) fn read_page(
+        mut self,
+        turn: &EntityTurn,
+        limit: usize,
+        removed: &[&str],
+    ) -> Result<RowPage<K, V>, RowFault> {
+        let mut rows = Vec::new();
+        for row in self.rows.next_page(turn, limit)? {
+            rows.push(self.decode(turn, &row, removed)?);
+        }
+        Ok(RowPage { rows, next: self.rows.next })
+    }
+
+    fn decode(&self, turn: &EntityTurn, row: &SortedRow, removed: &[&str]) -> Result<(K, V), RowFault> {
+        let key = decode_key(key_in(row)).map_err(|error| unreadable(self.form.name, &error.0))?;
+        Ok((key, self.form.value(turn, row, removed)?))
+    }
+}
+
+impl RowSelection {
+    pub(super) fn between(
+        start: Bound<Result<Vec<u8>, KeyError>>,
+        end: Bound<Result<Vec<u8>, KeyError>>,
+    ) -> Result<Self, KeyError> {
+        let [start, end] = [start, end].map(|bound| match bound {
+            Bound::Included(key) => key.map(Bound::Included),
+            Bound::Excluded(key) => key.map(Bound::Excluded),
+            Bound::Unbounded => Ok(Bound::Unbounded),
+        });
+        Ok(Self([start?, end?]))
+    }
+
+    pub(super) fn with_prefix(prefix: Vec<u8>) -> Self {
+        Self([Bound::Included(prefix.clone()), Bound::Included(prefix)])
+    }
+
+    fn span(&self, entity: &str, collection: &str) -> RowSpan {
+        let span_of = |prefix: &[u8]| RowSpan::of_prefix(&row_key(entity, collection, prefix));
+        let start = match &self.0[0] {
+            Bound::Included(key) => span_of(key).start,
+            Bound::Excluded(key) => span_of(key).end,
+            Bound::Unbounded => span_of(&[]).start,
+        };
+        let end = match &self.0[1] {
+            Bound::Included(key) => span_of(key).end,
+            Bound::Excluded(key) => span_of(key).start,
+            Bound::Unbounded => span_of(&[]).end,
+        };
+        RowSpan { start, end }
+    }
+}
+
+impl RawRowRange {
+    fn next_page(&mut self, turn: &EntityTurn, limit: usize) -> Result<Vec<SortedRow>, RowFault> {
+        let Some(cursor) = self.next.take() else { return Ok(Vec::new()) };
+        let mut span = match &self.selection {
+            Ok(selection) => selection.span(&turn.name, self.collection),
+            Err(error) => return checked_key(self.collection, Err(error.clone())).map(|_| Vec::new()),
+        };
+        if let Some(key) = &cursor.last {
+            span = span.after(&row_key(&turn.name, self.collection, key), self.order);
+        }
+        // One more row shows whether another page follows.
+        let scan =
+            RowScan { span, order: self.order, rows_max: limit.saturating_add(1), bytes_max: PAGE_BYTES };
+        let mut found = turn.rows.read(&scan)?;
+        found.rows.truncate(limit);
+        let after = |row| RowCursor { last: Some(key_in(row).to_vec()) };
+        self.next = found.is_full.then(|| found.rows.last().map_or(cursor, after));
+        Ok(found.rows)
+    }
+}
+
+fn key_in((key, _): &SortedRow) -> &[u8] {
+    split_row_key(key).unwrap_or_default().1
+}

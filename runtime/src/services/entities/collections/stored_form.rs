@@ -1,0 +1,139 @@
+//! The stored keys and values of a collection.
+//!
+//! A key is the entity, the collection's name, a zero byte and the encoded key. A value is stored as a state is.
+
+use std::panic::resume_unwind;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::error::Cause;
+use crate::scope::DecodeGuard;
+use crate::services::entities::entity::{EntityTurn, stored_record};
+use crate::services::entities::keys::decoding::decode_key;
+use crate::services::entities::keys::encoding::encode_key;
+use crate::services::entities::keys::parts::KeyError;
+use crate::services::entities::persistence::rows::block::SortedRow;
+use crate::services::entities::persistence::rows::keys::RowSpace;
+use crate::services::entities::rebuild::read;
+use crate::services::entities::state_version::{Rebuilt, StateVersion, untagged};
+use crate::services::entities::turn_rows::RowFault;
+
+/// Maximum size of an encoded key.
+pub(super) const KEY_BYTES_MAX: usize = 1_024;
+const EARLIER_VERSIONS_MAX: usize = 15;
+
+/// Reads a stored value that has this version, and may have these removed fields.
+type ReadVersion<V> = fn(&[u8], u8, &[&str]) -> Rebuilt<V>;
+
+pub(super) struct StoredForm<V> {
+    pub(super) name: &'static str,
+    version: u8,
+    /// From version 1 on.
+    earlier: [Option<ReadVersion<V>>; EARLIER_VERSIONS_MAX],
+}
+
+impl<V> Clone for StoredForm<V> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<V> Copy for StoredForm<V> {}
+
+impl<V: Serialize + DeserializeOwned> StoredForm<V> {
+    pub(super) const fn new(name: &'static str) -> Self {
+        assert!(
+            is_name(name.as_bytes()),
+            "a collection's name has 1 to 63 letters, digits, dots, hyphens and underscores"
+        );
+        Self { name, version: 1, earlier: [None; EARLIER_VERSIONS_MAX] }
+    }
+
+    pub(super) const fn with_earlier<P: Serialize + DeserializeOwned + Into<V>>(mut self) -> Self {
+        assert!(
+            self.version as usize <= EARLIER_VERSIONS_MAX,
+            "a collection has at most 15 earlier versions"
+        );
+        self.earlier[self.version as usize - 1] = Some(|stored, version, removed| {
+            read::<P>(stored, version, removed).map(|(value, unknown)| (value.into(), unknown))
+        });
+        self.version += 1;
+        self
+    }
+
+    /// Checks that both read back.
+    pub(super) fn row<K: Serialize + DeserializeOwned>(
+        &self,
+        turn: &mut EntityTurn,
+        key: &K,
+        value: &V,
+    ) -> Result<SortedRow, RowFault> {
+        let key = checked_key(self.name, encode_key(key).and_then(|key| decode_key::<K>(&key).map(|_| key)))?;
+        if key.len() > KEY_BYTES_MAX {
+            return Err(fault(self.name, Cause::TooLarge, "a key has more than 1,024 bytes"));
+        }
+        let _bound = DecodeGuard::enter(&mut turn.node, None);
+        let (value, _) = stored_record(value)
+            .map_err(|cause| fault(self.name, cause, "a value has more than 1 MiB, or does not read back"))?;
+        let version = StateVersion::<()> { number: self.version, previous: None };
+        Ok((row_key(&turn.name, self.name, &key), version.tagged(value)))
+    }
+
+    /// `removed` are the fields that this version drops on purpose.
+    pub(super) fn value(
+        &self,
+        turn: &EntityTurn,
+        (key, stored): &SortedRow,
+        removed: &[&str],
+    ) -> Result<V, RowFault> {
+        let (version, mut node) = (untagged(stored).0, turn.node.clone());
+        let _bound = DecodeGuard::enter(&mut node, None);
+        let decoded = match self.earlier.get(usize::from(version).wrapping_sub(1)) {
+            Some(Some(convert)) => convert(stored, version, removed),
+            Some(None) | None => read(stored, self.version, removed),
+        };
+        let (value, unknown) = decoded.map_err(|reason| unreadable(self.name, &reason))?;
+        unknown.into_iter().for_each(|name| turn.rows.note_unknown(key.clone(), name));
+        Ok(value)
+    }
+}
+
+pub(super) fn row_key(entity: &str, collection: &str, key: &[u8]) -> Bytes {
+    RowSpace::Collections.key_of(entity, &[collection.as_bytes(), &[0], key])
+}
+
+/// The collection and the encoded key.
+pub(super) fn split_row_key(row: &[u8]) -> Option<(&str, &[u8])> {
+    let mut parts = RowSpace::Collections.split(row)?.1.splitn(2, |byte| *byte == 0);
+    Some((std::str::from_utf8(parts.next()?).ok()?, parts.next()?))
+}
+
+pub(super) fn checked_key(collection: &str, key: Result<Vec<u8>, KeyError>) -> Result<Vec<u8>, RowFault> {
+    key.map_err(|error| fault(collection, Cause::Encode, &format!("a key cannot be stored: {error}")))
+}
+
+pub(super) fn unreadable(collection: &str, reason: &str) -> RowFault {
+    fault(collection, Cause::Decode, &format!("a row cannot be read: {reason}"))
+}
+
+/// Fails the turn, and leaves its handler without a panic message. It returns only to a destructor that runs while the handler is being left.
+pub(super) fn abandon(turn: &EntityTurn, fault: RowFault) {
+    turn.rows.fail(fault);
+    if !std::thread::panicking() {
+        resume_unwind(Box::new("a collection was not read"));
+    }
+}
+
+fn fault(collection: &str, cause: Cause, reason: &str) -> RowFault {
+    (cause, Some(format!("the collection {collection:?}: {reason}")))
+}
+
+const fn is_name(mut name: &[u8]) -> bool {
+    let has_length = matches!(name.len(), 1..=63);
+    while let [b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'.' | b'-' | b'_', rest @ ..] = name {
+        name = rest;
+    }
+    has_length && name.is_empty()
+}

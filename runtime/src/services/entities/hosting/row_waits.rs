@@ -1,0 +1,179 @@
+//! The turns of a region that wait for rows from the disk.
+//!
+//! A turn's blocks stay in the cache until it has taken effect, however small the cache is. So each run gets further than the one before.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use synod_protocols::vec_map::VecMap;
+
+use crate::error::Cause;
+use crate::services::entities::entity::EntityName;
+use crate::services::entities::kinds::Failed;
+use crate::services::entities::persistence::change::ShardChange;
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::rows::layer::RowLayer;
+use crate::services::entities::persistence::rows::scan::RowScan;
+use crate::services::entities::persistence::rows::table::{FetchedBlocks, UnreadRows};
+use crate::services::entities::quarantine::work::WorkSort;
+use crate::services::entities::row_access::{OwnerRows, add_changes};
+use crate::services::entities::turn_rows::{ROWS_UNREAD, TURN_SCANS_MAX, TurnRows};
+use crate::services::replicated::Replicated;
+
+/// Beyond so many pinned bytes, the turns that began to wait last give up their blocks.
+const PINNED_BYTES_MAX: usize = 32 << 20;
+/// Limits for one turn. Only a handler that reads other keys in each run reaches them.
+const TURN_MAX: (usize, usize) = (2 * TURN_SCANS_MAX, 256 << 20);
+/// After so many ticks without a run, a turn is taken for abandoned.
+const IDLE_TICKS_MAX: u32 = 5;
+
+/// Those of one tenure.
+pub(crate) struct RowWaits {
+    pub(super) owned: Arc<OwnerRows>,
+    /// Changes that only the next turn sees.
+    assumed: RowLayer,
+    /// The oldest first.
+    waits: Vec<RowWait>,
+    /// The entities whose parked messages wait for a read.
+    pub(super) reading: BTreeSet<EntityName>,
+    /// For each sender, the size of the answers to the parked messages of its last bundle.
+    pub(super) answered: VecMap<u64, usize>,
+}
+
+/// An entity and its work. A feature's own scans have no work.
+type WaitingTurn = (EntityName, Option<WorkSort>);
+
+#[derive(Default)]
+struct RowWait {
+    turn: WaitingTurn,
+    wanted: Option<UnreadRows>,
+    /// The scans that have needed the disk. After a merge, one read fetches the blocks of all of them.
+    scans: Vec<RowScan>,
+    pinned: FetchedBlocks,
+    bytes: usize,
+    has_run: bool,
+    has_failed_read: bool,
+    idle_ticks: u32,
+}
+
+/// A scan to complete, and earlier ones of its turn.
+pub(super) type RowRead = (WaitingTurn, UnreadRows, Vec<RowScan>);
+pub(super) type RowReadResult = (WaitingTurn, io::Result<FetchedBlocks>);
+
+impl RowWaits {
+    pub(super) fn new(journal: Replicated<Journal>) -> Self {
+        let (assumed, waits, reading, answered) = Default::default();
+        Self { owned: Arc::new(OwnerRows::new(journal)), assumed, waits, reading, answered }
+    }
+
+    /// Lets the next turn see changes that are not gathered yet.
+    pub(super) fn assume(&mut self, changes: &[ShardChange]) {
+        self.assumed = RowLayer::default();
+        add_changes(&mut self.assumed, changes);
+    }
+
+    pub(super) fn begin_turn(&mut self) -> TurnRows {
+        TurnRows::new(self.owned.clone(), std::mem::take(&mut self.assumed))
+    }
+
+    /// Notes the rows that a failed turn needs. If it has needed too many, it fails for good.
+    pub(super) fn end_turn(&mut self, entity: &str, work: WorkSort, failed: Option<&mut Failed>) {
+        let missed = self.owned.take_missed();
+        let Some(failed) = failed.filter(|failed| failed.cause == ROWS_UNREAD) else {
+            let own = self.waits.iter_mut().filter(|it| it.turn.1 == Some(work) && *it.turn.0 == *entity);
+            return own.for_each(|wait| (wait.has_run, wait.idle_ticks) = (true, 0));
+        };
+        let Some(unread) = missed else { return };
+        let at = self.want(entity, Some(work), unread);
+        if self.waits[at].scans.len() > TURN_MAX.0 || self.waits[at].bytes > TURN_MAX.1 {
+            self.waits.remove(at);
+            let reason = "it reads other rows from the disk each time it runs: take the keys from its message or its state";
+            (failed.cause, failed.reason) = (Cause::TooLarge, Some(reason.to_owned()));
+        }
+    }
+
+    /// The next read fetches these rows. Gives the turn's position.
+    pub(super) fn want(&mut self, entity: &str, work: Option<WorkSort>, unread: UnreadRows) -> usize {
+        let turn = (EntityName::from(entity), work);
+        let at = self.waits.iter().position(|wait| wait.turn == turn).unwrap_or_else(|| {
+            self.waits.push(RowWait { turn, ..RowWait::default() });
+            self.waits.len() - 1
+        });
+        let wait = &mut self.waits[at];
+        if !wait.scans.contains(unread.scan()) {
+            wait.scans.push(unread.scan().clone());
+        }
+        (wait.wanted, wait.has_run, wait.idle_ticks) = (Some(unread), work.is_none(), 0);
+        at
+    }
+
+    /// Whether some turn waits for a read to begin.
+    pub(super) fn needs_read(&self) -> bool {
+        self.waits.iter().any(|wait| wait.wanted.is_some())
+    }
+
+    /// Whether the disk has just failed for some turn.
+    pub(super) fn has_failed_read(&self) -> bool {
+        self.waits.iter().any(|wait| wait.wanted.is_some() && wait.has_failed_read)
+    }
+
+    pub(super) fn begin_reads(&mut self) -> Vec<RowRead> {
+        let begin = |wait: &mut RowWait| {
+            let unread = wait.wanted.take()?;
+            let is_pinned = wait.scans.len() == 1 || unread.shares_file(&wait.pinned);
+            Some((wait.turn.clone(), unread, if is_pinned { Vec::new() } else { wait.scans.clone() }))
+        };
+        self.waits.iter_mut().filter_map(begin).collect()
+    }
+
+    pub(super) fn end_reads(&mut self, journal: &Replicated<Journal>, results: Vec<RowReadResult>) {
+        for (turn, mut result) in results {
+            if let Ok(blocks) = &mut result {
+                journal.inspect(|journal| journal.rows().note_read(blocks));
+            }
+            let Some(wait) = self.waits.iter_mut().find(|wait| wait.turn == turn) else { continue };
+            (wait.has_failed_read, wait.idle_ticks) = (result.is_err(), 0);
+            if let Ok(blocks) = result {
+                wait.pinned.add(blocks);
+                wait.bytes = wait.pinned.memory_bytes();
+            }
+        }
+        let mut before = 0;
+        for wait in &mut self.waits {
+            if before > PINNED_BYTES_MAX {
+                (wait.pinned, wait.bytes) = Default::default();
+            }
+            before += wait.bytes;
+        }
+    }
+
+    /// A turn of this entity has taken effect. A transaction may repeat one that has only run.
+    pub(super) fn release(&mut self, entity: &[u8]) {
+        self.waits.retain(|wait| !wait.has_run || wait.wanted.is_some() || wait.turn.0.as_bytes() != entity);
+    }
+
+    pub(super) fn tick(&mut self) {
+        if self.waits.is_empty() {
+            self.answered = VecMap::default();
+        }
+        self.waits.retain_mut(|wait| {
+            wait.idle_ticks += u32::from(!self.reading.contains(&wait.turn.0));
+            wait.idle_ticks <= IDLE_TICKS_MAX
+        });
+    }
+}
+
+/// Leaves out the last turns if the first ones need much. Those ask again. Blocks.
+pub(super) fn read_blocks(reads: Vec<RowRead>) -> Vec<RowReadResult> {
+    let (mut results, mut bytes) = (Vec::new(), 0);
+    for (turn, unread, earlier) in reads {
+        if bytes > PINNED_BYTES_MAX {
+            break;
+        }
+        let result = unread.read(&earlier).map(|(_, blocks)| blocks);
+        bytes += result.as_ref().map_or(0, FetchedBlocks::memory_bytes);
+        results.push((turn, result));
+    }
+    results
+}

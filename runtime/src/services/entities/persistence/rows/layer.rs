@@ -1,0 +1,111 @@
+//! Changes to rows, which hide the rows of older layers and of the file.
+//!
+//! Tombstones are ranges, and are kept apart from the rows. So a scan never steps through them.
+
+use bytes::Bytes;
+
+use crate::services::entities::persistence::change::RowChange;
+use crate::services::entities::persistence::rows::keys::RowSpan;
+use crate::services::entities::persistence::shared_map::SharedMap;
+
+/// About how much memory a row or a tombstone takes beside its bytes.
+const ENTRY_BYTES: usize = 192;
+
+/// A clone shares its memory until one of them changes.
+#[derive(Clone, Default)]
+pub(crate) struct RowLayer {
+    /// They are newer than the tombstones.
+    rows: SharedMap<Bytes, Bytes>,
+    /// The starts and ends of ranges that do not overlap.
+    tombstones: SharedMap<Bytes, Bytes>,
+    bytes: usize,
+}
+
+impl RowLayer {
+    pub(crate) fn apply(&mut self, change: &RowChange) {
+        match change {
+            RowChange::Put { key, value } => self.put(key.clone(), value.clone()),
+            RowChange::Remove(key) => self.remove(RowSpan::of_key(key)),
+            RowChange::Clear(prefix) => self.remove(RowSpan::of_prefix(prefix)),
+        }
+    }
+
+    pub(super) fn put(&mut self, key: Bytes, value: Bytes) {
+        self.bytes += size_of_entry((&key, &value));
+        self.bytes -= self.rows.get(&key).map_or(0, |old| size_of_entry((&key, old)));
+        self.rows.insert(key, value);
+    }
+
+    /// Removes its own rows, and hides older ones.
+    pub(crate) fn remove(&mut self, mut span: RowSpan) {
+        if span.is_empty() {
+            return;
+        }
+        self.drop_rows(&span);
+        span.start = self.tombstone_at(&span.start).map_or(&span.start, |(start, _)| start).clone();
+        let last = self.tombstones.range(&span.start, &span.end).next_back();
+        span.end = last.map_or(&span.end, |(_, end)| end.max(&span.end)).clone();
+        self.bytes -= remove_entries(&mut self.tombstones, &span);
+        self.bytes += size_of_entry((&span.start, &span.end));
+        self.tombstones.insert(span.start, span.end);
+    }
+
+    /// Removes its own rows without a tombstone.
+    pub(super) fn drop_rows(&mut self, span: &RowSpan) {
+        self.bytes -= remove_entries(&mut self.rows, span);
+    }
+
+    pub(super) fn absorb(&mut self, newer: &Self) {
+        for (start, end) in newer.tombstones.iter() {
+            self.remove(RowSpan { start: start.clone(), end: end.clone() });
+        }
+        newer.rows.iter().for_each(|(key, value)| self.put(key.clone(), value.clone()));
+    }
+
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.bytes == 0
+    }
+
+    pub(super) fn rows<'a>(
+        &'a self,
+        span: &'a RowSpan,
+    ) -> impl DoubleEndedIterator<Item = (&'a Bytes, &'a Bytes)> {
+        self.rows.range(&span.start, &span.end)
+    }
+
+    /// Whether it replaces or removes an older row with this key.
+    pub(super) fn hides(&self, key: &Bytes) -> bool {
+        self.rows.get(key).is_some() || self.tombstone_at(key).is_some()
+    }
+
+    /// Whether one tombstone hides all of these keys.
+    pub(super) fn covers(&self, span: &RowSpan) -> bool {
+        self.tombstone_at(&span.start).is_some_and(|(_, end)| *end >= span.end)
+    }
+
+    /// Whether it hides any of these keys.
+    pub(super) fn touches(&self, span: &RowSpan) -> bool {
+        self.rows(span).next().is_some()
+            || self.tombstone_at(&span.start).is_some()
+            || self.tombstones.range(&span.start, &span.end).next().is_some()
+    }
+
+    fn tombstone_at(&self, key: &Bytes) -> Option<(&Bytes, &Bytes)> {
+        self.tombstones.last_up_to(key).filter(|(_, end)| key < *end)
+    }
+}
+
+/// Gives the memory that they took.
+fn remove_entries(entries: &mut SharedMap<Bytes, Bytes>, span: &RowSpan) -> usize {
+    let bytes = entries.range(&span.start, &span.end).map(size_of_entry).sum();
+    entries.remove_range(&span.start, &span.end);
+    bytes
+}
+
+const fn size_of_entry((key, value): (&Bytes, &Bytes)) -> usize {
+    ENTRY_BYTES + key.len() + value.len()
+}

@@ -1,0 +1,10 @@
+//! The sorted rows of a shard, for collections, indexes and transactions: a section of its snapshot, and layers of changes above it.
+//!
+//! Unlike records, rows are in the order of their keys. Applying a change never reads the disk.
+
+pub(crate) mod block;
+pub(crate) mod file;
+pub(crate) mod keys;
+pub(crate) mod layer;
+pub(crate) mod scan;
+pub(crate) mod table;

@@ -1,0 +1,110 @@
+//! The rows of a shard as its owner reads them: the committed ones, below those of its unsettled rounds.
+
+use std::collections::VecDeque;
+use std::io;
+
+use parking_lot::Mutex;
+
+use crate::services::entities::persistence::annotations::is_counter;
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::erasure::TOMBSTONES;
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::pages::Pages;
+use crate::services::entities::persistence::rows::keys::RowSpan;
+use crate::services::entities::persistence::rows::layer::RowLayer;
+use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
+use crate::services::entities::persistence::rows::table::UnreadRows;
+use crate::services::entities::turn_rows::RowSource;
+use crate::services::replicated::Replicated;
+
+/// Why a node may not write rows.
+pub(crate) const UPGRADE_UNFINISHED: &str =
+    "collections, indexes and transactions need a finished upgrade: run `synod upgrade finish`";
+
+/// One for each tenure. The region shares it with the turn that runs.
+pub(crate) struct OwnerRows {
+    journal: Replicated<Journal>,
+    /// By round, the newest first. The journal may have some of them already.
+    staged: Mutex<VecDeque<(u64, RowLayer)>>,
+    /// The scans of the running turn that need the disk.
+    missed: Mutex<Option<UnreadRows>>,
+}
+
+impl OwnerRows {
+    pub(crate) fn new(journal: Replicated<Journal>) -> Self {
+        Self { journal, staged: Mutex::default(), missed: Mutex::default() }
+    }
+
+    pub(crate) fn stage(&self, changes: &[ShardChange], round: u64) {
+        let has_rows = || !self.staged.lock().is_empty() || self.journal.inspect(|it| it.rows().is_used());
+        if !writes_rows(changes) && !(changes.iter().any(|it| deleted_by(it).is_some()) && has_rows()) {
+            return;
+        }
+        let mut staged = self.staged.lock();
+        if staged.front().is_none_or(|(newest, _)| *newest != round) {
+            staged.push_front((round, RowLayer::default()));
+        }
+        add_changes(&mut staged[0].1, changes);
+    }
+
+    /// Drops the rounds that the journal has.
+    pub(crate) fn settle(&self, is_settled: impl Fn(u64) -> bool) {
+        self.staged.lock().retain(|(round, _)| !is_settled(*round));
+    }
+
+    pub(crate) fn scan_below(&self, own: &RowLayer, scan: &RowScan) -> Result<ScannedRows, UnreadRows> {
+        let staged = self.staged.lock();
+        let newer = Vec::from_iter([own].into_iter().chain(staged.iter().map(|(_, layer)| layer)));
+        self.journal.inspect(|journal| journal.rows().scan_below(&newer, scan))
+    }
+
+    pub(crate) fn take_missed(&self) -> Option<UnreadRows> {
+        self.missed.lock().take()
+    }
+}
+
+impl RowSource for OwnerRows {
+    fn scan(&self, own: &RowLayer, scan: &RowScan) -> Option<ScannedRows> {
+        let note = |mut unread: UnreadRows| {
+            self.take_missed().into_iter().for_each(|earlier| unread.include(earlier));
+            *self.missed.lock() = Some(unread);
+        };
+        self.scan_below(own, scan).map_err(note).ok()
+    }
+}
+
+/// Completes a scan with the rows of its moment, and caches its blocks.
+pub(crate) async fn read_rows(
+    journal: &Replicated<Journal>,
+    pages: &Pages,
+    unread: UnreadRows,
+) -> io::Result<ScannedRows> {
+    let read = pages.on_reader(move || unread.read(&[])).await;
+    let (rows, mut blocks) = read.ok_or_else(|| io::Error::other("the node shuts down"))??;
+    journal.inspect(|journal| journal.rows().note_read(&mut blocks));
+    Ok(rows)
+}
+
+pub(crate) fn writes_rows(changes: &[ShardChange]) -> bool {
+    changes.iter().any(|change| matches!(change, ShardChange::Row(_)))
+}
+
+/// Does to a layer what a journal does to its rows.
+pub(crate) fn add_changes(layer: &mut RowLayer, changes: &[ShardChange]) {
+    for change in changes {
+        if let ShardChange::Row(change) = change {
+            layer.apply(change);
+        } else if let Some(entity) = deleted_by(change) {
+            layer.remove(RowSpan::of_collections(entity));
+        }
+    }
+}
+
+/// The entity that a change deletes or erases.
+fn deleted_by(change: &ShardChange) -> Option<&str> {
+    match change {
+        ShardChange::Entity { name, deed: EntityAction::Delete } if !is_counter(name) => Some(name),
+        ShardChange::Entity { name, deed: EntityAction::Forget(_) } => name.strip_prefix(TOMBSTONES),
+        _ => None,
+    }
+}

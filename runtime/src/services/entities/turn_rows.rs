@@ -1,0 +1,123 @@
+//! The rows that one turn of an entity reads and writes, without their types.
+//!
+//! A handler cannot wait. So a read that needs the disk fails the turn, and the host runs it again when memory has the rows.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use crate::error::Cause;
+use crate::services::entities::persistence::change::RowChange;
+use crate::services::entities::persistence::rows::keys::{RowSpace, RowSpan};
+use crate::services::entities::persistence::rows::layer::RowLayer;
+use crate::services::entities::persistence::rows::scan::{RowScan, RowView, ScannedRows};
+
+/// The cause of a turn that needs rows from the disk. No turn fails with it otherwise.
+pub(crate) const ROWS_UNREAD: Cause = Cause::Timeout;
+/// Maximum number of scans in a turn, and of the bytes that they give. Cached rows count too, so that tests meet the limits.
+pub(crate) const TURN_SCANS_MAX: usize = 1_000;
+const TURN_BYTES_MAX: usize = 16 << 20;
+
+/// The rows before a turn.
+pub(crate) trait RowSource: Send + Sync {
+    /// Scans them below the turn's own changes. `None` if that needs the disk.
+    fn scan(&self, own: &RowLayer, scan: &RowScan) -> Option<ScannedRows>;
+}
+
+/// The default has no rows before the turn.
+#[derive(Default)]
+pub(crate) struct TurnRows {
+    source: Option<Arc<dyn RowSource>>,
+    own: RowLayer,
+    /// They follow the turn's actions.
+    pub(crate) changes: Vec<RowChange>,
+    is_deleted: bool,
+    reads: Mutex<TurnReads>,
+}
+
+/// Why a turn fails, and the reason that its host logs.
+pub(crate) type RowFault = (Cause, Option<String>);
+
+#[derive(Default)]
+struct TurnReads {
+    scans: usize,
+    bytes: usize,
+    /// The keys of rows with a field or variant that this version does not know, each with that name.
+    partly_read: Vec<(Bytes, String)>,
+    fault: Option<RowFault>,
+}
+
+impl RowSource for RowView {
+    fn scan(&self, own: &RowLayer, scan: &RowScan) -> Option<ScannedRows> {
+        self.read(&[own], scan).ok()
+    }
+}
+
+impl TurnRows {
+    /// `assumed` are earlier changes that `source` lacks.
+    pub(crate) fn new(source: Arc<dyn RowSource>, assumed: RowLayer) -> Self {
+        Self { source: Some(source), own: assumed, ..Self::default() }
+    }
+
+    /// Sees the turn's own changes.
+    pub(crate) fn scan(&self, scan: &RowScan) -> Result<ScannedRows, Cause> {
+        let is_cleared = self.is_deleted && RowSpace::Collections.strip(&scan.span.start).is_some();
+        match self.source.as_ref().filter(|_| !is_cleared) {
+            Some(source) => source.scan(&self.own, scan).ok_or(ROWS_UNREAD),
+            None => Ok(scan.in_layers(&[&self.own])),
+        }
+    }
+
+    /// The same for a handler, within its limits.
+    pub(crate) fn read(&self, scan: &RowScan) -> Result<ScannedRows, RowFault> {
+        let mut reads = self.reads.lock();
+        reads.fault.clone().map_or(Ok(()), Err)?;
+        let found = self.scan(scan).map_err(|cause| (cause, None))?;
+        reads.scans += 1;
+        reads.bytes += found.rows.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
+        if reads.scans > TURN_SCANS_MAX || reads.bytes > TURN_BYTES_MAX {
+            let reason = format!(
+                "it reads collections more than {TURN_SCANS_MAX} times, or more than {TURN_BYTES_MAX} bytes of them: read a page in each message"
+            );
+            return Err((Cause::TooLarge, Some(reason)));
+        }
+        Ok(found)
+    }
+
+    pub(crate) fn write(&mut self, change: RowChange) {
+        if let RowChange::Put { key, .. } = &change
+            && let Some((_, name)) = self.reads.get_mut().partly_read.iter().find(|(read, _)| read == key)
+        {
+            let reason = format!(
+                "a row would lose the stored field or variant {name:?}: run the version that wrote it, or list it in Entity::REMOVED"
+            );
+            return self.fail((Cause::Decode, Some(reason)));
+        }
+        self.own.apply(&change);
+        self.changes.push(change);
+    }
+
+    /// The turn has read a row without the field or variant of this name, and must not write it back.
+    pub(crate) fn note_unknown(&self, key: Bytes, name: String) {
+        self.reads.lock().partly_read.push((key, name));
+    }
+
+    /// The entity is deleted. That action removes its rows.
+    pub(crate) fn delete(&mut self, entity: &str) {
+        self.is_deleted = true;
+        self.changes.clear();
+        if !self.own.is_empty() {
+            self.own.remove(RowSpan::of_collections(entity));
+        }
+    }
+
+    /// The turn fails with its first fault, whatever its handler does afterwards.
+    pub(crate) fn fail(&self, fault: RowFault) {
+        self.reads.lock().fault.get_or_insert(fault);
+    }
+
+    pub(crate) fn take_fault(&mut self) -> Option<RowFault> {
+        self.reads.get_mut().fault.take()
+    }
+}
