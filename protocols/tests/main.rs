@@ -18,6 +18,7 @@ mod shards;
 mod simulation;
 #[cfg(feature = "store")]
 mod store;
+mod transactions;
 
 // What the tests share.
 mod seeds;

@@ -6,6 +6,8 @@ mod owner;
 mod ownership_history;
 mod placement;
 mod rebalancing;
+#[doc(hidden)]
+pub mod transaction;
 
 pub use crate::ring::{Ring, RingError, RingNode};
 pub use deduplication::{Arrival, InFlightMessages, MessageId, RECEIPTS_KEPT, Receipts};

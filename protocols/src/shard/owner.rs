@@ -175,6 +175,17 @@ impl<C, T> Owner<C, T> {
         })
     }
 
+    /// The changes of this tenure that a replica with this succession has not applied, in order.
+    #[doc(hidden)]
+    pub fn unapplied(&self, now: &OwnershipHistory) -> impl Iterator<Item = &C> {
+        self.tenure.iter().flat_map(move |tenure| {
+            let writing = tenure.writing.iter().map(|it| &*it.round);
+            let open = writing.filter(move |it| now.fate(it.tenure, it.number) != CommitStatus::Accepted);
+            let rounds = open.chain(tenure.closed.iter().map(|(round, _)| round));
+            rounds.flat_map(|round| &round.changes).chain(&tenure.gathering)
+        })
+    }
+
     /// What was wanted has ended. `now` is the succession as this node's replica has it by then, with everything that was committed before the want
     /// if there is a proof.
     pub fn ended(&mut self, what: Ended, now: &OwnershipHistory) -> Vec<Verdict<T>> {
