@@ -168,6 +168,9 @@ fn state(name: &str, report: &EntityReport) -> String {
         (true, true) => "is awake",
     };
     let mut text = format!("{name} {condition}, in shard {} on {}.\n", report.shard, report.host);
+    if let Some(id) = &report.locked_by {
+        text += &format!("Transaction {} locks it. Its changes are not shown.\n", printable(id));
+    }
     if report.error.is_none() {
         // JSON leaves some control characters as they are.
         text.extend(format!("{:#}", report.state).lines().map(|line| printable(line) + "\n"));

@@ -1,6 +1,6 @@
 //! [`Entities`]: one pool of shards, with this node's queues to them.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::node::Service;
@@ -12,6 +12,8 @@ use crate::services::entities::routing::pool_sender::PoolSender;
 pub struct Entities {
     system: ActorSystem,
     sender: PoolSender,
+    /// For transactions across shards. Their answers take several commits, and must not delay other messages.
+    chains: OnceLock<PoolSender>,
     placements: Arc<PlacementStore>,
     owners: KnownOwners,
 }
@@ -26,8 +28,14 @@ impl Entities {
     }
 
     pub(crate) fn new(system: &ActorSystem, placements: Arc<PlacementStore>) -> Arc<Self> {
-        let sender = PoolSender::new(system, &placements);
-        Arc::new(Self { system: system.clone(), sender, placements, owners: KnownOwners::default() })
+        let sender = PoolSender::new(system, &placements, 0);
+        Arc::new(Self {
+            system: system.clone(),
+            sender,
+            chains: OnceLock::new(),
+            placements,
+            owners: KnownOwners::default(),
+        })
     }
 
     pub(crate) const fn placements(&self) -> &Arc<PlacementStore> {
@@ -40,6 +48,11 @@ impl Entities {
 
     pub(crate) const fn system(&self) -> &ActorSystem {
         &self.system
+    }
+
+    /// As [`Entities::enqueue`], for a transaction across shards.
+    pub(crate) fn enqueue_chain(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
+        self.chains.get_or_init(|| PoolSender::new(&self.system, &self.placements, 1)).enqueue(envelope)
     }
 
     /// Queues an envelope for a shard of this pool, or gives it back because too many wait.

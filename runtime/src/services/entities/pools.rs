@@ -148,6 +148,11 @@ impl Pools {
         routes.pools.get(pool).cloned()
     }
 
+    /// Whether the directory has a kind. `None` until it was read.
+    pub(crate) fn is_listed(&self, kind: &str) -> Option<bool> {
+        Some(self.routes.read().listed.as_ref()?.contains_key(kind))
+    }
+
     pub(crate) fn is_declared(&self, pool: &PoolName) -> bool {
         self.routes.read().declared.contains(pool)
     }

@@ -60,6 +60,9 @@ pub(crate) trait ShardTurn {
     /// Stages changes that take effect together and fit into one round. Gives that round.
     fn stage(&mut self, changes: Vec<ShardChange>) -> u64;
 
+    /// Whether an undecided transaction holds the entity. Its state in memory is tentative then.
+    fn is_locked(&self, entity: &str) -> bool;
+
     /// Wakes an entity for [`ShardTurn::run_work`].
     fn prepare_entity(&mut self, entity: &str) -> Result<EntityReadiness, Cause>;
 
@@ -127,6 +130,8 @@ pub(crate) enum EntityReadiness {
     Awake,
     /// It can wake once this round is settled.
     After(u64),
+    /// A transaction holds it.
+    Locked,
     /// Its record is on the disk.
     Paged,
 }

@@ -20,6 +20,8 @@ use crate::services::error::ServiceError;
 pub trait EntityKind: 'static {
     /// The name of the kind, under which its entities are stored.
     const KIND: &'static str;
+    /// Whether transactions visit this kind after all others. The option `transact_last` of `#[entity]` sets it for the interface.
+    const IS_LAST_IN_TRANSACTIONS: bool = false;
     /// The interface.
     type Api: Interface;
     /// The client.

@@ -11,6 +11,10 @@
             it travel as a named map"
 )]
 pub trait Wire {
+    /// Whether the type is a `Result`, whose `Err` aborts a transaction.
+    #[doc(hidden)]
+    const IS_STD_RESULT: bool = false;
+
     /// Tells `schema` the structure, member by member.
     fn describe(schema: &mut Schema);
 }

@@ -66,6 +66,8 @@ around!("list": Vec<T>, VecDeque<T>, BTreeSet<T>, [T]);
 macro_rules! transparent {
     ($($type:ty),+) => {
         $(impl<T: Wire + ?Sized> Wire for $type {
+            const IS_STD_RESULT: bool = T::IS_STD_RESULT;
+
             fn describe(schema: &mut Schema) {
                 schema.member::<T>();
             }
@@ -104,6 +106,8 @@ impl<K: Wire, V: Wire, S> Wire for HashMap<K, V, S> {
 }
 
 impl<T: Wire, E: Wire> Wire for Result<T, E> {
+    const IS_STD_RESULT: bool = true;
+
     fn describe(schema: &mut Schema) {
         schema.word("result");
         schema.member::<T>();

@@ -60,6 +60,7 @@ impl Entities {
     ///
     /// # Errors
     /// `Timeout` if the shard has no host within `limit`, or the send has not failed. `Unsupported` if the host runs an earlier release.
+    /// `Denied` if it passes a transaction or its decision on.
     #[boxed]
     pub async fn drop_send(&self, shard: u32, number: u64, limit: Duration) -> Result<bool, AskError> {
         if shard >= self.placements().shards {
@@ -76,6 +77,7 @@ impl Entities {
                     Err(AskError { cause, .. }) if !cause.is_passing() => {
                         return Err(AskError { cause, outcome });
                     }
+                    Ok(SendState::OfTransaction) => return Err(AskError::not_executed(Cause::Denied)),
                     Ok(SendState::Undecided) | Err(_) => {}
                 }
             }

@@ -147,6 +147,7 @@ impl Entities {
             host: entity.host,
             stored: entity.is_stored,
             awake: entity.is_awake,
+            locked_by: entity.locked_by,
             state,
             error,
             collections: entity.collections.into_iter().map(collection_report).collect(),

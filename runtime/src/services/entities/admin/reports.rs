@@ -38,6 +38,9 @@ pub struct EntityReport {
     pub stored: bool,
     /// Whether it is in memory.
     pub awake: bool,
+    /// The id of the undecided transaction that locks it. The report lacks that transaction's changes.
+    #[serde(default)]
+    pub locked_by: Option<String>,
     /// Its state after all acknowledged events. Null if there is an `error`.
     pub state: Value,
     /// Why it cannot wake, or its state cannot be shown.

@@ -18,6 +18,7 @@ use crate::services::entities::handle::Entities;
 use crate::services::entities::pools::Pools;
 use crate::services::entities::routing::locator::status_on;
 use crate::services::entities::routing::messages::ShardStatus;
+use crate::services::entities::routing::transaction_messages::TRANSACT;
 use crate::telemetry::TraceContext;
 
 /// How many shards are asked at a time.
@@ -65,7 +66,8 @@ impl Entities {
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, AskError> {
-        if !is_kind(kind) {
+        // The caller may have a right to this one entity, and a transaction names others.
+        if !is_kind(kind) || number_of(message) == TRANSACT {
             return Err(AskError::not_executed(Cause::Denied));
         }
         let until = Instant::now() + limit;

@@ -168,6 +168,11 @@ impl Region {
                 bytes += self.receive(letter, ticket, call);
             }
         }
+        if self.locks.has_changed {
+            self.resume_waiting()
+        } else {
+            self.watch_waiting()
+        }
         self.sent_back.clear();
         self.advance_workflows();
         let awake_bytes = self.residents.bytes();

@@ -59,6 +59,7 @@ impl Region {
             self.feeds.start(&host.system);
         }
         self.keys = IdempotencyKeys::default();
+        self.renew_transactions();
         self.with_workflows(|workflows, turn| workflows.renew(turn, tenure));
     }
 

@@ -19,11 +19,12 @@ use crate::services::entities::kinds::{EntityWork, Failed, IncomingMessage};
 use crate::services::entities::persistence::annotations::{count_in, counter_of};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::erases;
+use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, is_send_by_key};
 use crate::services::entities::quarantine::work::{UserWork, WorkSort};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, take_answer};
 use crate::services::entities::row_access::{UPGRADE_UNFINISHED, writes_rows};
-use crate::services::entities::shard_turn::{CallOrigin, Changed, ROWS_UNREAD, check_size};
+use crate::services::entities::shard_turn::{CallOrigin, Changed, ROWS_UNREAD, SideMessage, check_size};
 use crate::telemetry::{TraceContext, TraceSpan};
 
 /// Size of a shard's undelivered messages above which a message that sends fails. Messages between entities may go on to four times as much,
@@ -83,6 +84,10 @@ impl Region {
         if self.sent_back.contains(name) {
             self.send_back(letter.id, name);
             return 0;
+        }
+        if let Some(bytes) = self.handle_with_locks(SideMessage { origin: letter, entity: name, call: &call })
+        {
+            return bytes;
         }
         if let Some((_, waiting)) = self.parked.get_mut(name) {
             waiting.push((letter, call));
@@ -315,13 +320,11 @@ impl Region {
 
     /// Makes an entity from what is kept of it. Says whether it did: its record may be on the disk.
     pub(crate) fn wake(&mut self, name: &str) -> Result<bool, Cause> {
-        let host = self.host.clone();
-        let (node, kind) = (host.system.name(), host.kinds.find(kind_of(name)));
-        let Some(kind) = kind else {
+        if self.host.kinds.find(kind_of(name)).is_none() {
             let reason = "this host has no such kind: check its spelling, or add it to the host's Kinds";
             self.complain(name, "a message to an entity fails", reason);
             return Err(Cause::Unsupported);
-        };
+        }
         if id_of(name).len() > ID_BYTES_MAX {
             return Err(Cause::TooLarge);
         }
@@ -331,19 +334,31 @@ impl Region {
         let Some(counter) = counter.map_or(Some(None), |name| self.known_record(&name)) else {
             return Ok(false);
         };
+        self.wake_from(name, record, counter.as_ref()).map(|()| true)
+    }
+
+    /// Makes an entity from its record and its count, in place of one that is awake.
+    pub(super) fn wake_from(
+        &mut self,
+        name: &str,
+        record: Option<&EntityRecord>,
+        counter: Option<&EntityRecord>,
+    ) -> Result<(), Cause> {
+        let host = self.host.clone();
+        let (node, kind) = (host.system.name(), host.kinds.find(kind_of(name)).ok_or(Cause::Unsupported)?);
         let _running = host.quarantine.admit(name, UserWork::WAKE).map_err(|_| Cause::Quarantined)?;
         let entity = kind.wake(record).map_err(|reason| {
             tracing::error!(%node, entity = name, reason, "an entity cannot wake up with this version of the program");
             host.metrics.count_wake_failure(kind_of(name));
             Cause::Decode
         })?;
-        let saving = Saving::new(&*entity, record, counter.as_ref().map_or(0, count_in));
+        let saving = Saving::new(&*entity, record, counter.map_or(0, count_in));
         self.residents.add(name.into(), entity, saving, self.host.system.core.now());
-        Ok(true)
+        Ok(())
     }
 
     /// Forgets an entity in memory that may differ from what is kept of it, once that is complete.
-    fn renew(&mut self, name: &str) {
+    pub(super) fn renew(&mut self, name: &str) {
         let Some(resident) = self.residents.find(name, self.host.system.core.now()) else { return };
         let changed = resident.changed;
         self.residents.remove(name);

@@ -10,6 +10,7 @@ use std::time::Duration;
 use actix::{MessageResult, ResponseFuture};
 use bytes::Bytes;
 use synod_protocols::LogTime;
+use synod_protocols::shard::transaction::OutboxTraffic;
 
 use crate::services::entities::admin::inspection::PAGE_MAX;
 use crate::services::entities::collections::inspection::stored_collections;
@@ -29,7 +30,9 @@ use crate::services::entities::routing::admin_messages::{
     ShardSends, StoredEntity, StoredReminder, StoredSend,
 };
 use crate::services::entities::routing::messages::{AskFailedSends, DropSend, SendState};
+use crate::services::entities::routing::transaction_messages::traffic_of;
 use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::transactions::inspection::holder_of;
 use crate::services::replicated::Replicated;
 
 /// Maximum number of sends or reminders that one answer looks at.
@@ -99,6 +102,7 @@ impl RegionHandler<AskEntity> for Region {
         let (host, journal) = (self.host.clone(), self.journal.clone());
         Box::pin(async move {
             is_current.await.then_some(())?;
+            let locked_by = journal.inspect(|journal| holder_of(journal, &name));
             let (record, mut list, far, rows) = read_entity(&journal, &name);
             let messages = host.kinds.find(kind_of(&name)).map(|kind| kind.messages().to_vec());
             let messages = messages.unwrap_or_default().into_iter().map(str::to_owned).collect();
@@ -125,6 +129,7 @@ impl RegionHandler<AskEntity> for Region {
                     reminders,
                     reminder_count,
                     collections,
+                    locked_by,
                 }
             };
             pages.on_reader(read).await
@@ -204,6 +209,10 @@ impl RegionHandler<DropSend> for Region {
         }
         if !self.journal.inspect(|journal| journal.outbox().contains(number)) {
             return MessageResult(SendState::Absent);
+        }
+        let traffic = |it: &mut Journal| Some(traffic_of(it.outbox().after(number - 1).next()?.1.message));
+        if self.journal.inspect(traffic).is_some_and(|traffic| traffic != OutboxTraffic::Send) {
+            return MessageResult(SendState::OfTransaction);
         }
         let Some(envelope) = self.outbox_sender.queues().find_map(|queue| queue.take_retrying(number)) else {
             return MessageResult(SendState::Undecided);

@@ -44,6 +44,8 @@ struct EntityMetricFamilies {
     hostless_shards: GaugeFamily,
     workflows: GaugeFamily,
     keys: GaugeFamily,
+    transactions: CounterFamily,
+    locks: GaugeFamily,
     erasures: CounterFamily,
     reruns: CounterFamily,
     step_failures: CounterFamily,
@@ -61,6 +63,9 @@ pub(crate) struct HostMetrics {
     pub(crate) erasures: Counter,
     pub(crate) reruns: Counter,
     workflows: Arc<WorkflowGauges>,
+    /// Committed and aborted.
+    transactions: [Counter; 2],
+    locks: Gauge,
     pub(crate) step_failures: CounterFamily,
 }
 
@@ -80,6 +85,7 @@ pub(crate) struct RegionMetrics {
     /// What this region has added to the gauges.
     failing_sends: i64,
     late_reminders: i64,
+    locks: i64,
     side: SideCounts,
     /// The number of the outbox's last message at each of the last ticks, the oldest first.
     last_numbers: [u64; LATE_TICKS],
@@ -119,6 +125,9 @@ impl EntityMetricFamilies {
             ),
             step_failures: metrics
                 .counters("synod_workflow_step_failures", "Failed attempts of the steps of workflows"),
+            transactions: metrics
+                .counters("synod_entity_transactions", "Transactions that shards of this node have decided"),
+            locks: metrics.gauges("synod_entity_locks", "Entities that undecided transactions hold"),
             keys: metrics.gauges(
                 "synod_entity_idempotency_keys",
                 "Idempotency keys in the shards that this node owns",
@@ -150,6 +159,12 @@ impl HostMetrics {
             hostless_shards: families.hostless_shards.get_or_create_owned(&labels),
             erasures: families.erasures.get_or_create_owned(&labels),
             reruns: families.reruns.get_or_create_owned(&labels),
+            transactions: ["committed", "aborted"].map(|result| {
+                families
+                    .transactions
+                    .get_or_create_owned(&vec![("pool", pool.to_string()), ("result", result.to_owned())])
+            }),
+            locks: families.locks.get_or_create_owned(&labels),
             workflows: WorkflowGauges::new(node, pool, &families.workflows, &families.keys),
             step_failures: families.step_failures.clone(),
         })
@@ -169,7 +184,15 @@ impl RegionMetrics {
     pub(crate) fn new(host: Arc<HostMetrics>) -> Self {
         let seconds = vec![DurationCounts::default(); host.kinds.len()];
         let side = SideCounts::default();
-        Self { host, seconds, failing_sends: 0, late_reminders: 0, side, last_numbers: [0; LATE_TICKS] }
+        Self {
+            host,
+            seconds,
+            failing_sends: 0,
+            late_reminders: 0,
+            locks: 0,
+            side,
+            last_numbers: [0; LATE_TICKS],
+        }
     }
 
     pub(crate) fn count_message(&mut self, kind: &str, time: Duration, failure: Option<Cause>) {
@@ -182,6 +205,12 @@ impl RegionMetrics {
             let cause = CAUSES.iter().position(|it| *it == cause).unwrap_or(CAUSES.len() - 1);
             self.host.kinds[position].failures[cause].inc();
         }
+    }
+
+    pub(crate) fn publish_transactions(&mut self, (committed, aborted): (u64, u64), locks: usize) {
+        self.host.transactions[0].inc_by(committed);
+        self.host.transactions[1].inc_by(aborted);
+        self.host.locks.inc_by(locks as i64 - std::mem::replace(&mut self.locks, locks as i64));
     }
 
     /// `counts` is `None` unless the region owns its shard.
@@ -208,6 +237,7 @@ impl RegionMetrics {
 impl Drop for RegionMetrics {
     fn drop(&mut self) {
         self.publish(None, 0);
+        self.publish_transactions((0, 0), 0);
         self.publish_workflows(None);
     }
 }

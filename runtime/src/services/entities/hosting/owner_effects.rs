@@ -50,13 +50,14 @@ impl Region {
             for (letter, call) in waiting {
                 let answered = *self.rows.answered.entry(letter.id.sender, || 0);
                 if self.is_full() || answered > HELD_BYTES_MAX {
-                    self.answer(letter.id, None, &CallResult::Elsewhere);
+                    self.send_back(letter.id, &name);
                 } else {
                     let bytes = self.handle_call(letter, None, call);
                     self.rows.answered.insert(letter.id.sender, answered + bytes);
                 }
             }
         }
+        self.resume_waiting();
         self.sent_back.clear();
         self.advance_workflows();
         self.feeds.announce(|round| self.owner.is_settled(round));

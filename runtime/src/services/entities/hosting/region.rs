@@ -21,6 +21,7 @@ use crate::services::entities::hosting::arrived_sends::ArrivedSends;
 use crate::services::entities::hosting::backlog::{Backlog, ROUND_HEAD_BYTES};
 use crate::services::entities::hosting::guarded_cell::GuardedCell;
 use crate::services::entities::hosting::metrics::{HostMetrics, RegionMetrics};
+use crate::services::entities::hosting::region_locks::RegionLocks;
 use crate::services::entities::hosting::reminder_scan::ReminderScans;
 use crate::services::entities::hosting::reply_batch::Ticket;
 use crate::services::entities::hosting::resident_entities::Residents;
@@ -42,6 +43,7 @@ use crate::services::entities::routing::packing::{CallResult, EntityCall};
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shared_sender::SharedSender;
 use crate::services::entities::shard_turn::CallOrigin;
+use crate::services::entities::transactions::handling::Transactions;
 use crate::services::entities::workflows::executions::{Executions, WorkflowHost};
 use crate::services::replicated::Replicated;
 use crate::wire::Decoder;
@@ -130,6 +132,8 @@ pub(crate) struct Region {
     /// `None` while they are being called.
     pub(super) workflows: Option<Box<Executions>>,
     pub(super) keys: IdempotencyKeys,
+    pub(super) transactions: Transactions,
+    pub(super) locks: RegionLocks,
     /// Erasures that the workflows have not seen yet, each with its round.
     pub(super) erased: Vec<(EntityName, u64)>,
     /// Who waits for which answer.
@@ -198,6 +202,8 @@ impl Region {
             sent_back: BTreeSet::new(),
             workflows: Some(Box::new(Executions::new(host.workflows.clone()))),
             keys: IdempotencyKeys::default(),
+            transactions: Transactions::default(),
+            locks: RegionLocks::default(),
             erased: Vec::new(),
             counter: InFlightMessages::default(),
             outbox_sender: OutboxSender::new(host.sends.clone(), shard, host.placements.clone()),
@@ -284,6 +290,8 @@ impl Region {
     }
 
     fn publish_metrics(&mut self) {
+        self.metrics
+            .publish_transactions(std::mem::take(&mut self.transactions.decided), self.locks.table.locked());
         let Self { metrics, journal, owner, outbox_sender, .. } = self;
         let failing = outbox_sender.queues().map(|queue| queue.retrying_count()).sum();
         journal.inspect(|journal| metrics.publish(owner.tenure().map(|_| journal.outbox()), failing));

@@ -94,10 +94,13 @@ impl Residents {
         saving: Saving,
         now: Timestamp,
     ) {
-        self.count += 1;
-        let number = self.count;
-        self.queue.push_back(IdleQueueEntry { name: name.clone(), seen: now, number });
-        let mut resident = Resident { number, ..Resident::new(name.clone(), entity, saving, now) };
+        // One that replaces another keeps its place in the queue.
+        let (number, bytes) = self.by_name.get(&name).map(|it| (it.number, it.bytes)).unwrap_or_else(|| {
+            self.count += 1;
+            self.queue.push_back(IdleQueueEntry { name: name.clone(), seen: now, number: self.count });
+            (self.count, 0)
+        });
+        let mut resident = Resident { number, bytes, ..Resident::new(name.clone(), entity, saving, now) };
         resident.measure(&mut self.bytes);
         self.by_name.insert(name, resident);
     }

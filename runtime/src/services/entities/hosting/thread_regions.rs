@@ -39,6 +39,8 @@ struct OpenBundles {
     /// The sender of the first one. Nobody else may collect them.
     sender: u64,
     finished: Rc<FinishedBundles>,
+    /// Whether one may wait for a lock. The others must not wait for it: the decision may be next in one of their queues.
+    meets_lock: bool,
 }
 
 impl ThreadRegions {
@@ -66,7 +68,7 @@ impl ThreadRegions {
         let thread = self.clone();
         Response::fut(async move {
             open.finished.ready().await;
-            if !open.finished.is_complete() {
+            if !open.finished.is_complete() && !open.meets_lock {
                 let _ = timeout(STRAGGLER_WAIT, open.finished.complete()).await;
             }
             thread.answer(open)
@@ -84,7 +86,7 @@ impl ThreadRegions {
     }
 
     fn deliver(&self, mut bundles: Bytes, source: CallSource) -> OpenBundles {
-        let (finished, mut first_sender) = (Rc::<FinishedBundles>::default(), None);
+        let (finished, mut first_sender, mut meets_lock) = (Rc::<FinishedBundles>::default(), None, false);
         let mut seen = vec![false; self.regions.borrow().len()];
         for (position, bundle) in (0..BUNDLES_MAX).zip(std::iter::from_fn(|| take_bundle(&mut bundles))) {
             let ShardBundle { shard, sender, first, mut calls } = bundle;
@@ -96,12 +98,17 @@ impl ThreadRegions {
                 .is_some_and(|seen| !std::mem::replace(seen, source == CallSource::Client));
             let region = is_new.then(|| self.regions.borrow()[shard as usize].upgrade()).flatten();
             match region.filter(|region| region.with(|region| region.accepts_calls()) == Some(true)) {
-                Some(region) => _ = region.with(|region| region.deliver(source, sender, first, calls, batch)),
+                Some(region) => {
+                    _ = region.with(|region| {
+                        region.deliver(source, sender, first, calls, batch);
+                        meets_lock |= region.locks.table.holds_back(source.name_of(sender));
+                    })
+                }
                 None => std::iter::from_fn(|| take_call(&mut calls))
                     .for_each(|_| batch.ticket().answer(CallResult::Elsewhere)),
             }
         }
-        OpenBundles { sender: first_sender.unwrap_or_default(), finished }
+        OpenBundles { sender: first_sender.unwrap_or_default(), finished, meets_lock }
     }
 
     fn take(&self, ticket: u64, sender: u64) -> Option<OpenBundles> {

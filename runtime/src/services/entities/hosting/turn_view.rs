@@ -80,7 +80,14 @@ impl ShardTurn for Region {
         self.gather(changes)
     }
 
+    fn is_locked(&self, entity: &str) -> bool {
+        self.locks.table.is_locked(entity)
+    }
+
     fn prepare_entity(&mut self, entity: &str) -> Result<EntityReadiness, Cause> {
+        if self.is_locked(entity) {
+            return Ok(EntityReadiness::Locked);
+        }
         if let Some((round, _)) = self.parked.get(entity).filter(|(round, _)| !self.is_settled(*round)) {
             return Ok(EntityReadiness::After(*round));
         }

@@ -72,6 +72,11 @@ impl IdempotencyKeys {
         Ok(bytes)
     }
 
+    /// This round stores the answer to a key.
+    pub(crate) fn note_staged(&mut self, record: String, round: u64, kept: KeptAnswer) {
+        self.staged.insert(record, (round, kept));
+    }
+
     /// Forgets the answers that the journal has by now.
     pub(crate) fn tick(&mut self, turn: &dyn ShardTurn) {
         self.staged.retain(|_, (round, _)| !turn.is_settled(*round));
@@ -83,7 +88,7 @@ impl IdempotencyKeys {
     }
 
     /// The answer to a key, and the round that stores it. That is zero once it is settled.
-    fn kept_answer(
+    pub(crate) fn kept_answer(
         &self,
         turn: &dyn ShardTurn,
         record: &str,

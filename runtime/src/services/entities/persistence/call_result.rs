@@ -2,12 +2,14 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::error::{AskError, Cause, outcome_code, outcome_of};
+use crate::error::{AskError, Cause, Outcome, outcome_code, outcome_of};
 
 const TAG_SUCCESS: u8 = 0;
 const TAG_FAILURE: u8 = 1;
 const TAG_ELSEWHERE: u8 = 2;
 const TAG_UNKNOWN: u8 = 3;
+const TAG_LOCKED: u8 = 4;
+const TAG_UNDECIDED: u8 = 5;
 
 /// What became of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +22,10 @@ pub(crate) enum CallResult {
     Elsewhere,
     /// Its owner does not know whether it took effect. The next one will.
     Unknown,
+    /// It had no effect, because a transaction holds its entity. Its sender repeats it soon.
+    Locked,
+    /// It has begun a transaction, which is not decided. Its sender asks again soon.
+    Undecided,
 }
 
 pub(crate) fn put_answer(out: &mut BytesMut, answered: &CallResult) {
@@ -35,6 +41,11 @@ pub(crate) fn put_answer(out: &mut BytesMut, answered: &CallResult) {
         }
         CallResult::Elsewhere => out.put_u8(TAG_ELSEWHERE),
         CallResult::Unknown => out.put_u8(TAG_UNKNOWN),
+        // A client of an earlier release reads a failure.
+        CallResult::Locked => {
+            out.put_slice(&[TAG_LOCKED, Cause::Timeout.code(), outcome_code(Outcome::Unknown)])
+        }
+        CallResult::Undecided => out.put_u8(TAG_UNDECIDED),
     }
 }
 
@@ -47,6 +58,8 @@ pub(crate) fn take_answer(answers: &mut Bytes) -> Option<CallResult> {
         }
         TAG_ELSEWHERE => Some(CallResult::Elsewhere),
         TAG_UNKNOWN => Some(CallResult::Unknown),
+        TAG_LOCKED => answers.try_get_u16().ok().map(|_| CallResult::Locked),
+        TAG_UNDECIDED => Some(CallResult::Undecided),
         _ => {
             let cause = Cause::from_code(answers.try_get_u8().ok()?);
             Some(CallResult::Failure(AskError { cause, outcome: outcome_of(answers.try_get_u8().ok()?) }))

@@ -119,7 +119,12 @@ pub(crate) fn packed_for(entity: &[u8], answered: &CallResult) -> Bytes {
 pub(crate) const fn data_in(answered: &CallResult) -> Option<&Bytes> {
     match answered {
         CallResult::Success(answer) if answer.len() > 1 => Some(answer),
-        CallResult::Success(_) | CallResult::Failure(_) | CallResult::Elsewhere | CallResult::Unknown => None,
+        CallResult::Success(_)
+        | CallResult::Failure(_)
+        | CallResult::Elsewhere
+        | CallResult::Unknown
+        | CallResult::Locked
+        | CallResult::Undecided => None,
     }
 }
 

@@ -64,6 +64,8 @@ pub(crate) struct StoredEntity {
     pub(crate) reminder_count: u64,
     #[serde(default)]
     pub(crate) collections: Vec<StoredCollection>,
+    #[serde(default)]
+    pub(crate) locked_by: Option<String>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]

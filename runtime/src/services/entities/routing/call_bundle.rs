@@ -3,7 +3,8 @@
 use bytes::BytesMut;
 use tokio::time::Instant;
 
-use crate::actor::EntityEnvelope;
+use crate::actor::{ActorSystem, EntityEnvelope};
+use crate::error::{AskError, Cause, Outcome};
 use crate::services::entities::routing::messages::Retrying;
 use crate::services::entities::routing::packing::{CallFlags, call_bytes, put_call, put_traces};
 
@@ -14,6 +15,8 @@ pub(crate) struct Queued {
     pub(crate) is_again: bool,
     /// Whether it may have taken effect.
     pub(crate) is_doubtful: bool,
+    /// Whether it has waited for a lock, so that later ones have passed it.
+    pub(crate) is_deferred: bool,
     /// How often it could not be handled.
     pub(crate) failures: u32,
 }
@@ -28,7 +31,12 @@ pub(crate) struct CallBundle {
 
 impl Queued {
     pub(crate) const fn new(envelope: EntityEnvelope, number: u64) -> Self {
-        Self { envelope, number, is_again: false, is_doubtful: false, failures: 0 }
+        Self { envelope, number, is_again: false, is_doubtful: false, is_deferred: false, failures: 0 }
+    }
+
+    pub(crate) fn time_out(self, system: &ActorSystem) {
+        let outcome = if self.is_doubtful { Outcome::Unknown } else { Outcome::NotExecuted };
+        system.finish_envelope(self.envelope, Err(AskError { cause: Cause::Timeout, outcome }));
     }
 
     pub(crate) fn size(&self) -> usize {

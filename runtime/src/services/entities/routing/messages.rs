@@ -10,6 +10,7 @@ use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, RetrySend,
 };
 use crate::services::entities::routing::erasure_messages::{AskErasureStamp, AskErasures, PurgeDisk};
+use crate::services::entities::routing::transaction_messages::AskIntents;
 use crate::services::entities::routing::workflow_messages::{AskHistory, AskWorkflow, AskWorkflows};
 use crate::services::entities::workflows::messages::{AwaitForClient, AwaitWorkflow};
 
@@ -166,6 +167,8 @@ pub(crate) enum SendState {
     Dropping,
     /// Ask again: it is on its way, or the node is not the host.
     Undecided,
+    /// It belongs to a transaction, which would lose a part without it.
+    OfTransaction,
 }
 
 /// Asks the owner of a shard for its next step in the cut `id`. The answer is `false` if it is not the owner, or the cut is void.
@@ -303,7 +306,7 @@ interface!(
     #[in_quarantine]
     pub(crate) ShardApi = "synod.entities" {
         Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica,
-        AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed,
+        AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed, AskIntents,
         AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory, VerifySnapshot
     }
 );

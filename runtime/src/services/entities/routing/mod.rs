@@ -2,6 +2,7 @@
 
 pub(crate) mod admin_messages;
 pub(crate) mod call_bundle;
+mod deferred_calls;
 pub(crate) mod directory;
 pub(crate) mod erasure_messages;
 pub(crate) mod locator;
@@ -16,4 +17,5 @@ pub(crate) mod routes;
 pub(crate) mod shard_queue;
 pub(crate) mod shard_task;
 pub(crate) mod shared_sender;
+pub(crate) mod transaction_messages;
 pub(crate) mod workflow_messages;

@@ -26,6 +26,7 @@ use crate::services::entities::pools::Pools;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shard_queue::ShardQueue;
 use crate::services::entities::routing::shared_sender::{RoutedQueue, SharedSender};
+use crate::services::entities::routing::transaction_messages::traffic_of;
 use crate::telemetry::TraceContext;
 
 /// Longer than any cluster waits.
@@ -43,8 +44,8 @@ pub(crate) struct OutboxSender {
     last: u64,
     /// The other pool of each kind that was sent to, as it was known at the first message.
     pools: VecMap<String, Option<Arc<PlacementStore>>>,
-    /// By the receiver's shard, and for other pools by its kind.
-    queues: VecMap<(u32, Option<String>), Arc<RoutedQueue>>,
+    /// By the receiver's shard, the lane, and for other pools the kind.
+    queues: VecMap<(u32, u8, Option<String>), Arc<RoutedQueue>>,
 }
 
 impl OutboxSender {
@@ -93,13 +94,14 @@ impl OutboxSender {
         let other = self.pools.lookup(kind).and_then(Option::as_ref);
         let (placements, kind) = (other.unwrap_or(&self.placements), other.map(|_| kind.to_owned()));
         let to = shard_of(envelope.entity.as_bytes(), placements.shards);
-        let routed = self.queues.entry((to, kind.clone()), || {
+        let lane = traffic_of(envelope.message).lane();
+        let routed = self.queues.entry((to, lane, kind.clone()), || {
             let (own, from) = (&self.placements.pool, self.shard);
             let sender = kind.map_or_else(
                 || sender_of(from, to),
                 |kind| keeping(&format!("{own}/{from} to {}/{to} for {kind}", placements.pool)),
             );
-            RoutedQueue::new(ShardQueue::durable(), sender, placements.clone(), to)
+            RoutedQueue::new(ShardQueue::durable(), sender ^ u64::from(lane), placements.clone(), to)
         });
         if routed.queue.push_numbered(envelope, number) {
             self.sender.schedule(routed, now);

@@ -19,11 +19,12 @@ pub(crate) struct PoolSender {
 }
 
 impl PoolSender {
-    pub(crate) fn new(system: &ActorSystem, placements: &Arc<PlacementStore>) -> Self {
+    /// Each set of queues of a node to one pool has its own `lane`.
+    pub(crate) fn new(system: &ActorSystem, placements: &Arc<PlacementStore>, lane: u64) -> Self {
         let seed = system.env().seed ^ node_id(system.name()).0;
         let queue = |shard: u32| {
             // The other names are for clients, and for senders whose receipts never expire.
-            let name = Prng::fork(seed, u64::from(shard)).next_u64() % MessageId::CLIENT;
+            let name = Prng::fork(seed, lane << 32 | u64::from(shard)).next_u64() % MessageId::CLIENT;
             RoutedQueue::new(ShardQueue::default(), name, placements.clone(), shard)
         };
         Self { sender: SharedSender::new(system), shards: (0..placements.shards).map(queue).collect() }

@@ -9,11 +9,12 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use synod_protocols::Outcome;
 use tokio::sync::Notify;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::error::{AskError, Cause};
 use crate::services::entities::routing::call_bundle::{CallBundle, Queued};
+use crate::services::entities::routing::deferred_calls::{DEFERRAL, DeferredCalls};
 use crate::services::entities::routing::messages::{FailedSend, Retrying};
 use crate::services::entities::routing::packing::{CallResult, TRACED_MAX, take_answer};
 
@@ -50,6 +51,9 @@ struct State {
     /// How many of them have a sender who waits for the answer.
     asks: usize,
     retrying: Vec<RetryEntry>,
+    deferred: DeferredCalls,
+    /// Whether a deferred message may stand behind later ones.
+    is_reordered: bool,
     bytes: usize,
     /// The number of the last message.
     last: u64,
@@ -91,7 +95,10 @@ impl ShardQueue {
     /// Takes a message; says whether the caller has to start the sending.
     pub(crate) fn push(&self, envelope: EntityEnvelope) -> Result<bool, EntityEnvelope> {
         let state = self.state.lock();
-        if state.waiting.len() >= WAITING_MAX.0 || state.bytes >= WAITING_MAX.1 {
+        // A locked entity leaves half of the room to others.
+        let (deferred, weight) = (&state.deferred, 1 + usize::from(state.deferred.has(&envelope.entity)));
+        let (count, bytes) = (state.waiting.len() + deferred.calls.len(), state.bytes + deferred.bytes);
+        if weight * count >= WAITING_MAX.0 || weight * bytes >= WAITING_MAX.1 {
             return Err(envelope);
         }
         let number = state.last + 1;
@@ -129,8 +136,9 @@ impl ShardQueue {
         let mut state = self.state.lock();
         state.is_closed = true;
         let envelopes = (std::mem::take(&mut state.waiting), std::mem::take(&mut state.retrying));
+        let deferred = std::mem::take(&mut state.deferred);
         drop(state);
-        drop(envelopes);
+        drop((envelopes, deferred));
         self.more.notify_one();
     }
 
@@ -173,9 +181,10 @@ impl ShardQueue {
 
     /// Waits for a message. Returns `false` if the task has to end, because none came for `idle` or the queue is closed.
     pub(crate) async fn wait_for_more(&self, idle: Duration) -> bool {
-        let more = timeout(idle, self.more.notified()).await;
+        let due = self.state.lock().deferred.due();
+        let more = timeout_at(due.unwrap_or_else(|| Instant::now() + idle), self.more.notified()).await;
         let mut state = self.state.lock();
-        let is_idle = more.is_err() && state.waiting.is_empty() && state.retrying.is_empty();
+        let is_idle = more.is_err() && state.waiting.is_empty() && !state.has_postponed();
         if is_idle || state.is_closed {
             state.sending = Sending::Idle;
         }
@@ -192,14 +201,14 @@ impl ShardQueue {
     /// Whether the next bundle is small enough to share a request with those of other queues. Only a task repeats failed messages.
     pub(crate) fn may_share(&self) -> bool {
         let state = self.state.lock();
-        state.waiting.len() < SHARED_MAX.0 && state.bytes < SHARED_MAX.1 && state.retrying.is_empty()
+        state.waiting.len() < SHARED_MAX.0 && state.bytes < SHARED_MAX.1 && !state.has_postponed()
     }
 
     /// The last bundle is answered, and the queue has no task. The caller sends the next one if this returns [`Sending::Shared`].
     pub(crate) fn rest(&self) -> Sending {
         let mut state = self.state.lock();
         state.sending = match state.waiting.len() {
-            0 if state.retrying.is_empty() => Sending::Idle,
+            0 if !state.has_postponed() => Sending::Idle,
             _ if state.may_linger() => Sending::Lingering,
             _ => Sending::Shared,
         };
@@ -219,10 +228,7 @@ impl ShardQueue {
     /// The next bundle, which may be empty. Fails the messages that are too late for it.
     pub(crate) fn next(&self, system: &ActorSystem, now: Instant) -> CallBundle {
         let (bundle, late) = self.take_bundle(now);
-        for queued in late {
-            let outcome = if queued.is_doubtful { Outcome::Unknown } else { Outcome::NotExecuted };
-            system.finish_envelope(queued.envelope, Err(AskError { cause: Cause::Timeout, outcome }));
-        }
+        late.into_iter().for_each(|queued| queued.time_out(system));
         bundle
     }
 
@@ -234,6 +240,13 @@ impl ShardQueue {
             let due = state.retrying.remove(at).queued;
             state.enter(due, VecDeque::push_front);
         }
+        if state.deferred.due().is_some_and(|due| due <= now) {
+            let State { deferred, waiting, last, .. } = &mut *state;
+            let all =
+                std::mem::take(deferred).release(std::mem::take(waiting), (!self.is_durable).then_some(last));
+            (state.bytes, state.asks, state.is_reordered) = (0, 0, true);
+            all.into_iter().for_each(|queued| state.enter(queued, VecDeque::push_back));
+        }
         while let Some(next) = state.waiting.front() {
             let size = next.size();
             if !envelopes.is_empty() && (envelopes.len() == BUNDLE_MAX.0 || bytes + size > BUNDLE_MAX.1) {
@@ -244,17 +257,20 @@ impl ShardQueue {
             state.asks -= usize::from(next.envelope.answer.is_some());
             if next.envelope.until <= now {
                 late.push(next);
+            } else if state.deferred.has(&next.envelope.entity) {
+                state.deferred.add(next);
             } else {
                 bytes += size;
                 envelopes.push(next);
             }
         }
         let mut retrying = None;
-        let first = if self.is_durable {
+        let first = if self.is_durable || state.is_reordered || state.has_postponed() {
+            state.is_reordered &= !envelopes.is_empty();
             // Retried messages may stand behind later ones.
             let others = state.waiting.iter().chain(state.retrying.iter().map(|it| &it.queued));
-            let unanswered = envelopes.iter().chain(others);
-            retrying = retrying_among(unanswered.clone());
+            let unanswered = envelopes.iter().chain(others).chain(&state.deferred.calls);
+            retrying = self.is_durable.then(|| retrying_among(unanswered.clone())).flatten();
             unanswered.map(|queued| queued.number).min()
         } else {
             envelopes.first().map(|queued| queued.number)
@@ -307,6 +323,8 @@ impl ShardQueue {
                 Some(CallResult::Success(answer)) => system.finish_envelope(queued.envelope, Ok(answer)),
                 Some(CallResult::Failure(error)) => self.fail(system, queued, error),
                 Some(CallResult::Elsewhere) => back.push(queued),
+                Some(CallResult::Locked) => self.defer(system, queued),
+                Some(CallResult::Undecided) => self.defer(system, Queued { is_doubtful: true, ..queued }),
                 Some(CallResult::Unknown) | None => {
                     queued.is_doubtful = true;
                     back.push(queued);
@@ -314,6 +332,17 @@ impl ShardQueue {
             }
         }
         back
+    }
+
+    /// Gives up shortly before the deadline, while the caller can still learn that the message had no effect.
+    fn defer(&self, system: &ActorSystem, queued: Queued) {
+        if !queued.is_doubtful && queued.envelope.until <= Instant::now() + 2 * DEFERRAL {
+            return queued.time_out(system);
+        }
+        let mut state = self.state.lock();
+        if !state.is_closed {
+            state.deferred.add(queued);
+        }
     }
 
     /// A message could not be handled. One that has to arrive is sent again later.
@@ -342,12 +371,17 @@ impl ShardQueue {
 
 /// The messages that have failed, if others stand behind them.
 fn retrying_among<'a>(unanswered: impl Iterator<Item = &'a Queued> + Clone) -> Option<Retrying> {
-    let next = unanswered.clone().filter(|it| it.failures == 0).map(|it| it.number).min()?;
+    let next =
+        unanswered.clone().filter(|it| it.failures == 0 && !it.is_deferred).map(|it| it.number).min()?;
     let numbers: Vec<u64> = unanswered.map(|it| it.number).filter(|number| *number < next).collect();
     (1..=RETRYING_MAX).contains(&numbers.len()).then_some(Retrying { numbers, next })
 }
 
 impl State {
+    fn has_postponed(&self) -> bool {
+        !self.retrying.is_empty() || !self.deferred.calls.is_empty()
+    }
+
     /// Whether all messages are such that nobody waits for an answer, and they are few.
     fn may_linger(&self) -> bool {
         self.asks == 0 && (1..LINGER_CALLS_MAX).contains(&self.waiting.len())

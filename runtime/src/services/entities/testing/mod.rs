@@ -2,4 +2,5 @@
 
 pub(crate) mod sent_message;
 pub(crate) mod test_entity;
+pub(crate) mod test_transaction;
 pub(crate) mod test_workflow;

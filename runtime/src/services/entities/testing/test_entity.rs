@@ -76,8 +76,8 @@ pub struct TestEntity<E: Entity> {
     /// The last round of this tenure.
     round: u64,
     elapsed: Duration,
-    events: Vec<E::Event>,
-    sent: Vec<SentMessage>,
+    pub(super) events: Vec<E::Event>,
+    pub(super) sent: Vec<SentMessage>,
 }
 
 /// The stored bytes of an entity cannot be read, or its state cannot be stored.

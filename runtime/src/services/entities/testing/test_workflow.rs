@@ -17,6 +17,7 @@ use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::side_records::SideRecord;
+use crate::services::entities::routing::transaction_messages::TRANSACT_STEP;
 use crate::services::entities::testing::sent_message::SentMessage;
 use crate::services::entities::testing::test_entity::TestEntity;
 use crate::services::entities::typed::HostedEntity;
@@ -322,7 +323,7 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
                 ShardChange::Entity { deed: EntityAction::Event(entry), .. } => self.record.push(&entry),
                 ShardChange::Entity {
                     deed: EntityAction::Send(OutboxMessage { to, message, body }), ..
-                } if message == number_of(StepAsk::ID) => {
+                } if message == number_of(StepAsk::ID) || message == TRANSACT_STEP => {
                     let StepAsk { message, body, step, .. } =
                         decode(&body, usize::MAX).expect("it is an ask");
                     self.asks.insert(step, SentMessage(OutboxMessage { to, message, body }));

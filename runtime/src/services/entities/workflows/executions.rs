@@ -53,6 +53,8 @@ pub(crate) struct Executions {
     pub(super) unsettled: BTreeSet<(u64, WorkflowName)>,
     /// Those that wait for a record on the disk.
     pub(super) unread: Vec<WorkflowName>,
+    /// Those whose next change waits for a transaction that holds their entity.
+    pub(super) locked: BTreeSet<WorkflowName>,
     /// Erased entities whose workflows the journal still has, each with the round of the erasure.
     erased: Vec<(String, u64)>,
     pub(super) is_reading: bool,
@@ -61,8 +63,18 @@ pub(crate) struct Executions {
 
 impl Executions {
     pub(crate) fn new(host: Arc<WorkflowHost>) -> Self {
-        let (by_name, ready, unsettled, unread, waiters) = Default::default();
-        Self { host, by_name, ready, unsettled, unread, erased: Vec::new(), is_reading: false, waiters }
+        let (by_name, ready, unsettled, unread, locked, waiters) = Default::default();
+        Self {
+            host,
+            by_name,
+            ready,
+            unsettled,
+            unread,
+            locked,
+            erased: Vec::new(),
+            is_reading: false,
+            waiters,
+        }
     }
 
     /// Wakes this task when the future of a workflow can go on.

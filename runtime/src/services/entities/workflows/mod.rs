@@ -27,6 +27,7 @@ mod signals;
 pub(crate) mod step_record;
 pub(crate) mod stepping;
 pub(crate) mod task;
+mod transaction_step;
 pub(crate) mod typed;
 mod waiting;
 mod wakers;

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
 use tokio::sync::{AcquireError, OwnedSemaphorePermit};
 
+use crate::actor::ActorSystem;
 use crate::error::Cause;
 use crate::scope::AnyNode;
 use crate::services::entities::entity::EntityTurn;
@@ -186,6 +187,11 @@ pub(crate) enum StepPhase {
 }
 
 impl TaskScope {
+    /// `None` in the test kit.
+    pub(super) fn system(&self) -> Option<ActorSystem> {
+        self.node.clone().downcast().ok().map(ActorSystem::around)
+    }
+
     /// Opens the span of a sampled step at its first attempt.
     pub(crate) fn begin_span(&self, step: &str) {
         let mut steps = self.steps.borrow_mut();

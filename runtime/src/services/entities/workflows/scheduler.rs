@@ -1,5 +1,6 @@
 //! Advances the workflows of a shard: loads them, stores their changes in its rounds, and runs their steps on its entities.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
@@ -58,6 +59,14 @@ impl Executions {
             advanced += 1;
         }
         advanced
+    }
+
+    /// Has the workflows advanced whose entities are no longer locked.
+    pub(crate) fn queue_unlocked(&mut self, turn: &dyn ShardTurn) {
+        let (locked, free): (BTreeSet<_>, _) =
+            std::mem::take(&mut self.locked).into_iter().partition(|name| turn.is_locked(name.entity()));
+        self.locked = locked;
+        free.into_iter().for_each(|name| self.queue(name));
     }
 
     /// Drops the functions that only wait. Says whether it looked at any.
@@ -192,6 +201,7 @@ impl Executions {
             EntityReadiness::After(round) => {
                 self.unsettled.insert((round, name.clone()));
             }
+            EntityReadiness::Locked => _ = self.locked.insert(name.clone()),
             EntityReadiness::Paged => self.unread.push(name.clone()),
         }
         Ok(false)

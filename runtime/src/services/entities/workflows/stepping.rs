@@ -11,6 +11,7 @@ use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, placement_key};
+use crate::services::entities::routing::transaction_messages::{TRANSACT_STEP, TransactionReply};
 use crate::services::entities::workflows::decision::{StepDecision, StepStart, cancel_for, decide};
 use crate::services::entities::workflows::error::{CallError, StepError};
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, PROGRAM_CHANGED};
@@ -250,7 +251,7 @@ impl Execution {
             // The host may postpone a change, and would then keep the notes that are due.
             StepDecision::Begin(StepStart::Change) if !self.changes.is_empty() => self.postpone(name),
             StepDecision::Begin(StepStart::Change) => return Some(ExecutionNeed::Change(name)),
-            StepDecision::Begin(StepStart::Ask(message)) => self.ask(name, message),
+            StepDecision::Begin(StepStart::Ask(message)) => self.ask(name, message, env),
             StepDecision::Begin(StepStart::Call) => self.allow_call(name)?,
             StepDecision::Begin(StepStart::Timer(timer)) => self.set_timer(name, timer, env),
             StepDecision::Begin(StepStart::Child(start)) => self.start_child(name, start),
@@ -334,14 +335,21 @@ impl Execution {
         }
     }
 
-    fn ask(&mut self, step: String, OutboxMessage { to, message, body }: OutboxMessage) {
+    fn ask(
+        &mut self,
+        step: String,
+        OutboxMessage { to, message, body }: OutboxMessage,
+        env: &ExecutionEnv<'_>,
+    ) {
+        let system = || self.task.as_ref().and_then(|task| task.scope.system());
+        if message == TRANSACT_STEP && system().is_some_and(|system| !system.may_write_rows()) {
+            return self.store(step, Ok(encode_body(&TransactionReply::Unavailable)), env);
+        }
         let (entity, id, nonce) =
             (self.name.entity().to_owned(), self.name.id().to_owned(), self.history.nonce);
         let body = encode_body(&StepAsk { message, body, entity, id, nonce, step: step.clone() });
-        self.change(
-            SideRecord::Open,
-            EntityAction::Send(OutboxMessage { to, message: number_of(StepAsk::ID), body }),
-        );
+        let message = if message == TRANSACT_STEP { message } else { number_of(StepAsk::ID) };
+        self.change(SideRecord::Open, EntityAction::Send(OutboxMessage { to, message, body }));
         let trace = self.step_span(&step).and_then(|span| trace_of_sends(1, span.context()));
         self.changes.extend(trace);
         self.record(HistoryEntry::Step(step, StepChange::Asked));

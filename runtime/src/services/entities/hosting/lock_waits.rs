@@ -1,0 +1,127 @@
+//! Passes a region's messages to its transactions, and keeps those that wait for a lock.
+//!
+//! Nothing of a waiting message is stored here: its sender has it until it is answered.
+
+use std::time::Duration;
+
+use actix::ResponseFuture;
+use synod_protocols::shard::transaction::{ChainRank, LockClaim};
+use tokio::time::sleep;
+
+use crate::services::entities::hosting::handling::refused;
+use crate::services::entities::hosting::region::{HELD_BYTES_MAX, Region, RegionHandler};
+use crate::services::entities::routing::packing::CallResult;
+use crate::services::entities::routing::transaction_messages::{
+    AskIntents, DECIDE, PREPARE, PREPARE_LAST, ShardIntents, TRANSACT, TRANSACT_STEP,
+};
+use crate::services::entities::shard_turn::{Changed, SideMessage};
+use crate::services::entities::transactions::handling::{LinkContext, Transactions};
+use crate::services::entities::transactions::inspection::list_intents;
+use crate::services::entities::transactions::link_turn::{EntityLocks, LinkTurn};
+use crate::telemetry::TraceSpan;
+
+/// How often waiting messages are looked at.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+impl Region {
+    /// Handles a message of a transaction, or lets another one wait for a lock. `None` if neither applies.
+    pub(super) fn handle_with_locks(&mut self, message: SideMessage<'_>) -> Option<usize> {
+        let SideMessage { origin, entity, call } = message;
+        if !matches!(call.message, TRANSACT | TRANSACT_STEP | PREPARE | PREPARE_LAST | DECIDE) {
+            self.locks.table.blocks_message(origin.id, entity).then_some(())?;
+            let entities = vec![entity.to_owned()];
+            self.wait(
+                message,
+                LockClaim { message: origin.id, entities, rank: ChainRank::Usual, takes_locks: false },
+            );
+            return Some(0);
+        }
+        let sender = call.trace.map(TraceSpan::passing);
+        let _entered = sender.as_ref().map(TraceSpan::enter);
+        let (mut transactions, mut keys) =
+            (std::mem::take(&mut self.transactions), std::mem::take(&mut self.keys));
+        let handled = transactions.handle(LinkContext { turn: self, keys: &mut keys, message });
+        (self.transactions, self.keys) = (transactions, keys);
+        if call.message == DECIDE {
+            self.locks.has_changed = true;
+            self.with_workflows(|workflows, turn| workflows.queue_unlocked(turn));
+        }
+        Some(
+            handled.unwrap_or_else(|cause| {
+                self.hold(origin, &call.entity, refused(cause), Changed::default(), 0)
+            }),
+        )
+    }
+
+    pub(super) fn renew_transactions(&mut self) {
+        self.locks.table = EntityLocks::default();
+        self.transactions =
+            if self.tenure.is_some() { Transactions::open(self) } else { Transactions::default() };
+    }
+
+    /// Handles the waiting messages that can go on, and returns those to their senders that have waited too long.
+    pub(super) fn resume_waiting(&mut self) {
+        self.locks.has_changed = false;
+        if self.locks.table.has_waiting() {
+            // Otherwise a change would never find a hot entity unlocked.
+            self.advance_workflows();
+            self.handle_waiting();
+            for overdue in self.locks.table.take_overdue(self.host.system.core.now()) {
+                self.answer(overdue.claim.message, None, &CallResult::Locked);
+            }
+            self.read_for_waiting();
+        }
+        self.watch_waiting();
+    }
+
+    /// Has the timer run while a message or a caller waits.
+    pub(super) fn watch_waiting(&mut self) {
+        if self.locks.has_timer || !(self.locks.table.has_waiting() || self.transactions.needs_tick()) {
+            return;
+        }
+        self.locks.has_timer = true;
+        self.spawn(sleep(POLL_INTERVAL), |region, ()| {
+            region.locks.has_timer = false;
+            let mut transactions = std::mem::take(&mut region.transactions);
+            transactions.tick(region);
+            region.transactions = transactions;
+            region.go_on(Vec::new());
+        });
+    }
+
+    fn handle_waiting(&mut self) {
+        let mut bytes = 0;
+        self.locks.wanted.clear();
+        for waiter in self.locks.table.take_waiting() {
+            let (claim, addressed) = (&waiter.claim, waiter.claim.entities[0].as_str());
+            if self.sent_back.contains(addressed) || bytes > HELD_BYTES_MAX {
+                self.send_back(claim.message, addressed);
+            } else if self.is_full() || self.locks.table.blocks(claim) || !self.fetch(&claim.entities, None) {
+                self.locks.table.wait(waiter);
+            } else {
+                self.locks.resumed_since = Some(waiter.since);
+                bytes += self.handle_call(waiter.content.0, None, waiter.content.1);
+            }
+        }
+        self.locks.resumed_since = None;
+    }
+
+    fn read_for_waiting(&mut self) {
+        if self.locks.is_reading || (self.locks.wanted.is_empty() && !self.rows.needs_read()) {
+            return;
+        }
+        self.locks.is_reading = true;
+        self.read_then(self.unread(self.locks.wanted.iter()), |region| {
+            region.locks.is_reading = false;
+            region.go_on(Vec::new());
+        });
+    }
+}
+
+impl RegionHandler<AskIntents> for Region {
+    type Result = ResponseFuture<Option<ShardIntents>>;
+
+    fn handle(&mut self, ask: AskIntents) -> Self::Result {
+        list_intents(self, ask)
+    }
+}

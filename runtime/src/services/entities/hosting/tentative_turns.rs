@@ -1,0 +1,173 @@
+//! The region's side of [`LinkTurn`]: runs the turns of a transaction, and then stages or undoes them.
+
+use bytes::Bytes;
+use synod_protocols::shard::MessageId;
+use synod_protocols::shard::transaction::{LockClaim, LockWaiter};
+
+use crate::error::Cause;
+use crate::services::entities::entity::kind_of;
+use crate::services::entities::hosting::region::{HeldReply, Region};
+use crate::services::entities::kinds::{EntityWork, Failed};
+use crate::services::entities::persistence::annotations::counter_of;
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::erasure::erases;
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::persistence::table::lookup::RecordLookup;
+use crate::services::entities::routing::packing::CallResult;
+use crate::services::entities::routing::transaction_messages::TransactionCall;
+use crate::services::entities::shard_turn::{CallOrigin, Changed, ROWS_UNREAD, SideMessage, Unhandled};
+use crate::services::entities::transactions::link_turn::{EntityLocks, LinkTurn, TentativeTurn};
+
+impl LinkTurn for Region {
+    fn pool(&self) -> &str {
+        self.host.placements.pool.as_str()
+    }
+
+    fn locks(&mut self) -> &mut EntityLocks {
+        &mut self.locks.table
+    }
+
+    fn wait(&mut self, message: SideMessage<'_>, claim: LockClaim<String>) {
+        let since = self.locks.resumed_since.unwrap_or_else(|| self.host.system.core.now());
+        self.locks.table.wait(LockWaiter { claim, since, content: (message.origin, message.call.clone()) });
+        self.locks.has_changed = true;
+    }
+
+    fn fetch(&mut self, entities: &[String], record: Option<&str>) -> bool {
+        if entities.iter().any(|entity| self.parked.contains_key(entity.as_str())) {
+            return false;
+        }
+        let names = || record.into_iter().chain(entities.iter().map(String::as_str));
+        let unread = self.unread(names());
+        if unread.iter().any(|(name, _)| self.known_record(name).is_none()) {
+            self.locks.wanted.extend(names().map(str::to_owned));
+        }
+        // If the records are too large for one read, each attempt wakes some of the entities.
+        !self.needs_read(&unread)
+    }
+
+    fn run_call(
+        &mut self,
+        call: &TransactionCall,
+        earlier: &mut Vec<TentativeTurn>,
+    ) -> Result<Bytes, Unhandled> {
+        let (name, began) = (call.entity.as_str(), self.host.system.core.now());
+        if !self.residents.contains(name) && !self.wake(name)? {
+            return Err(Unhandled::Paged);
+        }
+        let mut assumed = Vec::new();
+        for TentativeTurn { changed, .. } in earlier.iter_mut().filter(|turn| turn.entity == name) {
+            // A state that was staged afterwards would replace the events of this turn too.
+            changed.actions.append(&mut changed.state);
+            assumed.extend_from_slice(&changed.actions);
+        }
+        self.rows.assume(&assumed);
+        let event_number = self.residents.find(name, began).map_or(0, |it| it.saving.event_number());
+        let (answer, changed) = match self.run_entity(name, EntityWork::Message(call.message, &call.body)) {
+            Ok((answer, changed)) => (Ok(answer), Some(changed).filter(|it| !it.actions.is_empty())),
+            Err(failed) => {
+                let torn = failed.is_torn.then(Changed::default);
+                (Err(self.undo(name, Failed { is_torn: false, ..failed })), torn)
+            }
+        };
+        earlier.extend(changed.map(|changed| TentativeTurn {
+            entity: name.to_owned(),
+            event_number,
+            changed,
+        }));
+        if answer != Err(ROWS_UNREAD) {
+            let time = self.host.system.core.now().since(began);
+            self.metrics.count_message(kind_of(name), time, answer.as_ref().err().copied());
+        }
+        Ok(answer?)
+    }
+
+    fn discard(&mut self, mut turns: Vec<TentativeTurn>) {
+        turns.dedup_by(|one, other| one.entity == other.entity);
+        turns.iter().for_each(|turn| self.roll_back(&turn.entity));
+    }
+
+    fn admit_sends(&self, sender: u64, changes: &[ShardChange]) -> Result<(), Cause> {
+        self.admit(sender, changes).map_err(|failed| failed.cause)
+    }
+
+    fn stage_turns(&mut self, mut turns: Vec<TentativeTurn>, further: Vec<ShardChange>) -> u64 {
+        let erased = turns.iter().filter(|turn| erases(&turn.changed.actions));
+        let erased: Vec<String> = erased.map(|turn| turn.entity.clone()).collect();
+        let actions = turns.iter_mut().flat_map(|turn| std::mem::take(&mut turn.changed.actions));
+        let mut round = self.gather(actions.chain(further).collect::<Vec<_>>());
+        for TentativeTurn { entity, changed, .. } in turns {
+            if !changed.state.is_empty() {
+                round = self.gather(changed.state);
+            }
+            self.rows.release(entity.as_bytes());
+            self.residents.note_change(&entity, round, self.host.system.env().clock.lately());
+            // It has slept since its turn, and must not wake from a record that lacks it.
+            if !self.residents.contains(&entity) {
+                self.parked.entry(entity.into()).or_default().0 = round;
+            }
+        }
+        erased.iter().for_each(|entity| self.note_erasure(entity, round));
+        self.gather_arrived();
+        round
+    }
+
+    fn record_reads(&mut self, origin: CallOrigin, entities: &[String]) {
+        entities.iter().for_each(|entity| self.record_earlier(origin, entity.as_bytes()));
+    }
+
+    fn receipt_for(&self, origin: CallOrigin, entity: &str, answer: Bytes) -> ShardChange {
+        self.receipt(origin, entity.as_bytes(), &CallResult::Success(answer))
+    }
+
+    fn answer_after(&mut self, letter: MessageId, answer: Bytes, round: u64) {
+        self.owner.handled(HeldReply { letter, answer: CallResult::Success(answer) }, None, round);
+    }
+
+    fn answer_now(&mut self, message: MessageId, answer: &CallResult) {
+        self.answer(message, None, answer);
+    }
+}
+
+impl Region {
+    /// Makes an entity anew from its record and its staged changes, so that the next message need not wait for their round.
+    fn roll_back(&mut self, name: &str) {
+        let now = self.host.system.core.now();
+        let Some(changed) = self.residents.find(name, now).map(|it| it.changed) else { return };
+        let records = self.journal.inspect(|journal| {
+            let record = self.staged_record(journal, name)?;
+            let has_count = record.as_ref().is_some_and(|it| it.read().0.is_some());
+            Some((record, if has_count { self.staged_record(journal, &counter_of(name))? } else { None }))
+        });
+        match records.map(|(record, counter)| self.wake_from(name, record.as_ref(), counter.as_ref())) {
+            Some(Ok(())) => self.residents.note_change(name, changed, now),
+            Some(Err(_)) | None => self.renew(name),
+        }
+    }
+
+    /// A record after all rounds so far. `None` if that needs the disk.
+    fn staged_record(&self, journal: &Journal, name: &str) -> Option<Option<EntityRecord>> {
+        let mut record = match journal.records().lookup(name) {
+            RecordLookup::Known(record) => Some(record),
+            RecordLookup::Unread(unread) => {
+                self.fetched.get(name).filter(|read| read.answers(&unread)).map(|read| read.record.clone())
+            }
+        };
+        for change in self.owner.unapplied(journal.succession()) {
+            match change {
+                ShardChange::Entity { name: changed, .. } if changed != name => {}
+                ShardChange::Entity { deed: EntityAction::Event(event), .. } => {
+                    record.iter_mut().for_each(|record| record.get_or_insert_default().push(event));
+                }
+                ShardChange::Entity { deed: EntityAction::State(state), .. } => {
+                    record = Some(Some(EntityRecord::of_state(state)));
+                }
+                ShardChange::Entity { deed: EntityAction::Delete, .. } => record = Some(None),
+                // No other change touches the record of an entity that is awake.
+                _ => {}
+            }
+        }
+        record
+    }
+}

@@ -1,0 +1,63 @@
+//! The messages of a queue whose entities stay locked. They wait aside in their order, while messages to other entities go on.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::services::entities::entity::EntityName;
+use crate::services::entities::routing::call_bundle::Queued;
+
+/// The delay before they are sent again.
+pub(super) const DEFERRAL: Duration = Duration::from_millis(50);
+/// What each message adds to it, and the maximum of that.
+const ADDED: (Duration, Duration) = (Duration::from_micros(50), Duration::from_secs(1));
+
+#[derive(Default)]
+pub(super) struct DeferredCalls {
+    pub(super) calls: Vec<Queued>,
+    pub(super) bytes: usize,
+    entities: BTreeSet<EntityName>,
+    since: Option<Instant>,
+}
+
+impl DeferredCalls {
+    pub(super) fn has(&self, entity: &str) -> bool {
+        self.entities.contains(entity)
+    }
+
+    pub(super) fn add(&mut self, queued: Queued) {
+        self.since.get_or_insert_with(Instant::now);
+        self.entities.insert(queued.envelope.entity.clone());
+        self.bytes += queued.size();
+        self.calls.push(Queued { is_again: true, is_deferred: true, ..queued });
+    }
+
+    /// `None` if there is no message.
+    pub(super) fn due(&self) -> Option<Instant> {
+        Some(self.since? + DEFERRAL + (ADDED.0 * self.calls.len() as u32).min(ADDED.1))
+    }
+
+    /// Gives the new order of a queue: messages to other entities, and then these.
+    ///
+    /// A shard keeps all receipts from a sender's oldest unanswered number on. So with `last`, the queue's last number, a message gets a new one,
+    /// unless a copy of it or of a later one to its entity may be under way.
+    pub(super) fn release(mut self, waiting: VecDeque<Queued>, last: Option<&mut u64>) -> Vec<Queued> {
+        let (behind, mut all): (Vec<_>, Vec<_>) =
+            waiting.into_iter().partition(|it| self.has(&it.envelope.entity));
+        behind.into_iter().for_each(|queued| self.add(queued));
+        self.calls.sort_unstable_by_key(|queued| queued.number);
+        if let Some(last) = last {
+            *last += self.calls.len() as u64;
+            for (queued, number) in self.calls.iter_mut().rev().zip((0..=*last).rev()) {
+                if queued.is_doubtful {
+                    self.entities.remove(&queued.envelope.entity);
+                } else if self.entities.contains(&queued.envelope.entity) {
+                    queued.number = number;
+                }
+            }
+        }
+        all.append(&mut self.calls);
+        all
+    }
+}

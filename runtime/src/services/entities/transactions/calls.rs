@@ -1,0 +1,189 @@
+//! [`Transaction`]: the caller's side. It sends one request to the first shard of the chain, which answers with the decision.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::actor::{ActorSystem, Core, EntityEnvelope};
+use crate::error::{AskError, Cause};
+use crate::node::Node;
+use crate::scope::AnyNode;
+use crate::services::entities::entity::{kind_of, millis};
+use crate::services::entities::handle::Entities;
+use crate::services::entities::persistence::side_records::is_label;
+use crate::services::entities::placement_key::shard_of;
+use crate::services::entities::pools::Pools;
+use crate::services::entities::routing::transaction_messages::{
+    LIMIT_MAX_MS, REQUEST_MARK, TRANSACT, TransactionCall, TransactionReply,
+};
+use crate::services::entities::transactions::error::TransactionError;
+use crate::services::entities::transactions::typed::{Transactable, TransactionAnswers, TransactionCalls};
+use crate::telemetry::TraceContext;
+use crate::wire::decode;
+
+/// How long a caller waits before it looks for room in a queue again, and for the list of pools.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(50));
+
+/// Messages to entities that take effect together or not at all. Await it for their answers.
+///
+/// ```
+/// use synod::prelude::*;
+/// use synod::services::entities::TransactionError;
+///
+/// #[entity("account")]
+/// trait Account {
+///     fn withdraw(account: &mut Live<Self>, cents: u64) -> Result<(), String>;
+///     fn deposit(account: &mut Live<Self>, cents: u64);
+/// }
+///
+/// async fn pay(node: &Node, from: AccountRef, to: AccountRef) -> Result<(), TransactionError> {
+///     node.transact((from.withdraw(5), to.deposit(5))).idempotent("invoice 17").await.map(drop)
+/// }
+/// ```
+#[must_use = "nothing is sent until you await it"]
+pub struct Transaction<T> {
+    messages: T,
+    options: TransactionOptions,
+}
+
+#[derive(Default)]
+struct TransactionOptions {
+    core: Option<Arc<Core>>,
+    deadline: Option<Duration>,
+    key: Option<String>,
+}
+
+impl Node {
+    /// Lets up to 64 messages take effect together. An `Err` or a panic of one handler aborts all.
+    pub fn transact<T: Transactable>(&self, messages: T) -> Transaction<T> {
+        let core = Some(self.system().core.clone());
+        Transaction { messages, options: TransactionOptions { core, ..TransactionOptions::default() } }
+    }
+
+    /// Whether this member knows that the cluster runs transactions. It does not during an upgrade from a release without them.
+    #[must_use]
+    pub fn has_transactions(&self) -> bool {
+        self.system().may_write_rows()
+    }
+}
+
+impl<T: Transactable> Transaction<T> {
+    /// As [`Node::transact`], from the node to which the references belong.
+    pub fn new(messages: T) -> Self {
+        Self { messages, options: TransactionOptions::default() }
+    }
+
+    /// Waits at most this long. Maximum 60 s, default as for an ask.
+    pub fn deadline(mut self, deadline: Duration) -> Self {
+        self.options.deadline = Some(deadline);
+        self
+    }
+
+    /// Runs once for this key, and gives each repetition the first answers or refusal. The entity of the first message keeps the key.
+    pub fn idempotent(mut self, key: &str) -> Self {
+        self.options.key = Some(key.to_owned());
+        self
+    }
+}
+
+impl<T: Transactable + Send + 'static> IntoFuture for Transaction<T> {
+    type Output = Result<T::Answers, TransactionError>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        let Self { messages, options } = self;
+        let running = TransactionCalls::of(&messages).map(|list| options.run(list));
+        Box::pin(async move {
+            let (answers, node) = running?.await?;
+            TransactionAnswers::decode(&messages, answers, node)
+                .ok_or(AskError::unknown(Cause::Decode).into())
+        })
+    }
+}
+
+impl TransactionOptions {
+    fn run(
+        self,
+        list: TransactionCalls,
+    ) -> BoxFuture<'static, Result<(Vec<Bytes>, AnyNode), TransactionError>> {
+        Box::pin(async move {
+            if self.key.as_ref().is_some_and(|key| !is_label(key)) {
+                return Err(TransactionError::Key);
+            }
+            if list.calls.is_empty() {
+                return Ok((Vec::new(), Arc::new(()) as AnyNode));
+            }
+            let core =
+                self.core.or_else(|| list.core.clone()).ok_or(AskError::not_executed(Cause::Unbound))?;
+            let limit = self.deadline.unwrap_or(core.settings.limits.ask_timeout);
+            let system = ActorSystem::around(core);
+            let reply = send(&system, list, self.key, limit.min(Duration::from_millis(LIMIT_MAX_MS))).await?;
+            Ok((reply.into_answers()?, system.core as AnyNode))
+        })
+    }
+}
+
+async fn send(
+    system: &ActorSystem,
+    list: TransactionCalls,
+    key: Option<String>,
+    limit: Duration,
+) -> Result<TransactionReply, TransactionError> {
+    let (until, is_foreign) = (Instant::now() + limit, list.is_foreign);
+    let pools = timeout_at(until, pools_of(system, &list.calls)).await;
+    let pools = pools.map_err(|_late| AskError::not_executed(Cause::Timeout))??;
+    let pool_of = |call: &TransactionCall| &pools[usize::from(call.position)];
+    let place = |call: &TransactionCall| {
+        (pool_of(call).name(), shard_of(call.entity.as_bytes(), pool_of(call).placements().shards))
+    };
+    let is_chain = list.calls.iter().any(|call| place(call) != place(&list.calls[0]));
+    let first = list.calls.iter().min_by_key(|call| (call.rank(), pool_of(call).name()));
+    let pool = pool_of(first.expect("an empty transaction is not sent"));
+    // The rest of the time lets an abort reach the caller.
+    let (entity, body) =
+        list.into_request(&|call| Some(pool_of(call).name().to_owned()), key, millis(limit) / 5 * 4)?;
+    let ((answered, answer), trace) = (oneshot::channel(), TraceContext::current().map(Box::new));
+    let (entity, message, body) = (entity.into(), TRANSACT, [REQUEST_MARK, &body[..]].concat().into());
+    let mut envelope =
+        EntityEnvelope { entity, message, id: "", body, until, is_foreign, answer: Some(answered), trace };
+    while let Err(refused) = if is_chain { pool.enqueue_chain(envelope) } else { pool.enqueue(envelope) } {
+        if Instant::now() >= until {
+            return Err(AskError::not_executed(Cause::MailboxFull).into());
+        }
+        envelope = refused;
+        sleep(PAUSES.0).await;
+    }
+    let answer = timeout_at(until, answer).await.map_err(|_late| AskError::unknown(Cause::Timeout))?;
+    match answer.unwrap_or(Err(AskError::unknown(Cause::Cancelled))) {
+        Ok(reply) => Ok(decode(&reply, usize::MAX).map_err(|_| AskError::unknown(Cause::Decode))?),
+        // The host runs an earlier release.
+        Err(error) if error == AskError::not_executed(Cause::Unsupported) => {
+            Err(TransactionError::Unavailable)
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// The pool of each call.
+async fn pools_of(
+    system: &ActorSystem,
+    calls: &[TransactionCall],
+) -> Result<Vec<Arc<Entities>>, TransactionError> {
+    let pools = Pools::of(system).ok_or(AskError::not_executed(Cause::Unreachable))?;
+    let mut found = Vec::with_capacity(calls.len());
+    while let Some(call) = calls.get(found.len()) {
+        let kind = kind_of(&call.entity);
+        match pools.route(kind).await {
+            _ if !pools.has_listing() && pools.known_of_kind(kind).is_none() => sleep(PAUSES.1).await,
+            Some(pool) => found.push(pool),
+            None => {
+                return Err(TransactionError::Failed { position: found.len(), cause: Cause::Unsupported });
+            }
+        }
+    }
+    Ok(found)
+}

@@ -1,0 +1,135 @@
+//! Why a transaction has no answers.
+
+use std::fmt;
+
+use bytes::Bytes;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use synod_protocols::Outcome;
+
+use crate::error::{AskError, Cause};
+use crate::services::entities::admin::json::json_of;
+use crate::services::entities::persistence::side_records::LABEL_RULE;
+use crate::services::entities::routing::transaction_messages::TransactionReply;
+use crate::wire::{decode, encode_body};
+
+/// Why a transaction has no answers. No entity has changed, unless [`TransactionError::outcome`] is unknown.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum TransactionError {
+    /// A handler returned an `Err`. [`TransactionError::refusal`] gives it.
+    #[error("the transaction is aborted: {0}")]
+    Refused(RefusedMessage),
+    /// A message could not be handled, as after a panic. `Timeout` means that its entity stayed locked.
+    #[error("the transaction is aborted: message {position} failed: {cause}")]
+    Failed {
+        /// The place of the message, from 0 on.
+        position: usize,
+        /// Why.
+        cause: Cause,
+    },
+    /// The transaction was not delivered or not answered. Repeating it with the same idempotency key is safe.
+    #[error("{0}")]
+    Ask(#[from] AskError),
+    /// The cluster may still have members of a release without transactions.
+    #[error("transactions are not available yet: upgrade all members, and run `synod upgrade finish`")]
+    Unavailable,
+    /// Nothing was sent.
+    #[error("a transaction has at most 64 messages, with 256 KiB in all")]
+    TooLarge,
+    /// The idempotency key breaks its rule. Nothing was sent.
+    #[error("an idempotency key has {LABEL_RULE}")]
+    Key,
+    /// The entity of the first message has the idempotency key from another request.
+    #[error("the idempotency key belongs to another request: choose a new key")]
+    Conflict,
+    /// An operator has committed the transaction after the loss of a shard.
+    #[error("an operator has committed the transaction, and its answers are lost")]
+    Resolved,
+}
+
+/// The message whose handler returned an `Err`.
+#[derive(Clone, PartialEq, Eq)]
+pub struct RefusedMessage {
+    position: usize,
+    answer: Bytes,
+}
+
+impl TransactionError {
+    /// Whether the transaction may have taken effect. It never takes effect in part.
+    #[must_use]
+    pub const fn outcome(&self) -> Outcome {
+        match self {
+            Self::Ask(error) => error.outcome,
+            Self::Resolved => Outcome::Unknown,
+            Self::Refused(_)
+            | Self::Failed { .. }
+            | Self::Unavailable
+            | Self::TooLarge
+            | Self::Key
+            | Self::Conflict => Outcome::NotExecuted,
+        }
+    }
+
+    /// The message that aborted it. Messages count from 0 as they are written, through all tuples and lists.
+    #[must_use]
+    pub const fn position(&self) -> Option<usize> {
+        match self {
+            Self::Refused(RefusedMessage { position, .. }) | Self::Failed { position, .. } => Some(*position),
+            Self::Ask(_)
+            | Self::Unavailable
+            | Self::TooLarge
+            | Self::Key
+            | Self::Conflict
+            | Self::Resolved => None,
+        }
+    }
+
+    /// The error that a handler returned. `None` if there is none that reads as `E`.
+    #[must_use]
+    pub fn refusal<E: DeserializeOwned>(&self) -> Option<E> {
+        let Self::Refused(refused) = self else { return None };
+        decode::<Result<IgnoredAny, E>>(&refused.answer, usize::MAX).ok()?.err()
+    }
+}
+
+impl TransactionReply {
+    pub(crate) fn into_answers(self) -> Result<Vec<Bytes>, TransactionError> {
+        Err(match self {
+            Self::Done(answers) => return Ok(answers),
+            Self::Refused(position, answer) => {
+                TransactionError::Refused(RefusedMessage { position: position.into(), answer })
+            }
+            Self::Failed(position, code) => {
+                TransactionError::Failed { position: position.into(), cause: Cause::from_code(code) }
+            }
+            Self::Conflict => TransactionError::Conflict,
+            Self::Unavailable => TransactionError::Unavailable,
+            Self::Resolved => TransactionError::Resolved,
+        })
+    }
+
+    /// As the answer to a workflow's step. A failure is left to the step's retry policy.
+    pub(crate) fn for_step(&self) -> Result<Bytes, String> {
+        match self.clone().into_answers() {
+            Err(error @ TransactionError::Failed { .. }) => Err(error.to_string()),
+            Ok(_) | Err(_) => Ok(encode_body(self)),
+        }
+    }
+}
+
+impl fmt::Display for RefusedMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "message {} was refused with {}",
+            self.position,
+            json_of(&self.answer).unwrap_or_default()["Err"]
+        )
+    }
+}
+
+impl fmt::Debug for RefusedMessage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}

@@ -1,0 +1,329 @@
+//! A shard's part in transactions: begins them, carries out the step of each link, and applies decisions to its intents.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use synod_protocols::Timestamp;
+use synod_protocols::shard::MessageId;
+use synod_protocols::shard::transaction::{LOCK_WAIT, LinkStep, LinkVote};
+
+use crate::error::Cause;
+use crate::services::entities::idempotency::handling::IdempotencyKeys;
+use crate::services::entities::persistence::annotations::trace_of_sends;
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::persistence::side_records::is_label;
+use crate::services::entities::routing::packing::CallResult;
+use crate::services::entities::routing::transaction_messages::{
+    ANSWERS_BYTES_MAX, DECIDE, IntentDecision, LIMIT_MAX_MS, MESSAGES_MAX, PREPARE, PREPARE_LAST,
+    REQUEST_BYTES_MAX, REQUEST_MARK, TRANSACT, TRANSACT_STEP, TransactionChain, TransactionKey,
+    TransactionReply, TransactionRequest,
+};
+use crate::services::entities::shard_turn::{CallOrigin, SideMessage, SideTurn, side_body};
+use crate::services::entities::transactions::checks::{check_pool, is_chain};
+use crate::services::entities::transactions::intent::{Intent, IntentId, TransactionCaller, redate};
+use crate::services::entities::transactions::kept_reply::stage_with_key;
+use crate::services::entities::transactions::link::{ChainLink, LinkObstacle, now_ms};
+use crate::services::entities::transactions::link_turn::{LinkTurn, TentativeTurn};
+use crate::services::entities::workflows::execution::request_to;
+use crate::services::entities::workflows::messages::{StepAsk, WorkflowOperation};
+use crate::telemetry::TraceContext;
+use crate::wire::{decode, encode_body};
+
+/// About how much memory an intent and its message take beside their content.
+const INTENT_BYTES: usize = 512;
+
+/// The transactions of a shard during one tenure.
+#[derive(Default)]
+pub(crate) struct Transactions {
+    /// Staged or committed.
+    intents: BTreeMap<IntentId, HeldIntent>,
+    bytes: usize,
+    /// The requests that began a chain here, until the journal has their receipts. A further copy must not begin another.
+    requests: BTreeMap<MessageId, ChainProgress>,
+    /// How many this shard has committed and aborted since the metrics took the numbers.
+    pub(crate) decided: (u64, u64),
+}
+
+struct HeldIntent {
+    stored: Intent,
+    turns: Vec<TentativeTurn>,
+    bytes: usize,
+}
+
+enum ChainProgress {
+    /// Its caller's queue has waited for the decision since then.
+    Awaited(Timestamp),
+    /// Its caller asks again from time to time.
+    Polled,
+    /// The reply, and the round with its receipt.
+    Decided(Bytes, u64),
+}
+
+/// A message of a transaction, and the shard that handles it.
+pub(crate) struct LinkContext<'a> {
+    pub(crate) turn: &'a mut dyn LinkTurn,
+    pub(crate) keys: &'a mut IdempotencyKeys,
+    pub(crate) message: SideMessage<'a>,
+}
+
+impl Transactions {
+    /// Takes the intents over at the start of a tenure, and locks their entities.
+    pub(crate) fn open(turn: &mut dyn LinkTurn) -> Self {
+        let mut transactions = Self::default();
+        for found in turn.shard().journal.inspect(|journal| Intent::all_in(journal)) {
+            match found.and_then(|(id, stored)| Some((id, stored.unpack_turns(turn.shard().kinds)?, stored)))
+            {
+                Some((id, turns, stored)) => {
+                    let bytes = INTENT_BYTES + stored.store(id).size();
+                    transactions.hold(turn, id, HeldIntent { stored, turns, bytes });
+                }
+                None => turn.warn("", "the intent of a transaction cannot be read", "upgrade this node"),
+            }
+        }
+        transactions
+    }
+
+    /// Gives the size of the answer. The sender of a prepare repeats it after an error, so all that can fail for good is a vote.
+    pub(crate) fn handle(&mut self, context: LinkContext<'_>) -> Result<usize, Cause> {
+        let SideMessage { origin, entity, call } = context.message;
+        if call.message == TRANSACT {
+            let request = call.body.strip_prefix(REQUEST_MARK).ok_or(Cause::Denied)?;
+            let answer = match self.requests.get(&origin.id) {
+                None => {
+                    return self.begin(context, request, TransactionCaller::Ask(origin.id, origin.first));
+                }
+                Some(ChainProgress::Awaited(_)) => return Ok(0),
+                Some(ChainProgress::Polled) => CallResult::Undecided,
+                Some(ChainProgress::Decided(reply, _)) => CallResult::Success(reply.clone()),
+            };
+            context.turn.answer_now(origin.id, &answer);
+            return Ok(0);
+        }
+        if call.flags.is_foreign {
+            return Err(Cause::Denied);
+        }
+        if call.message == DECIDE {
+            return self.apply_decision(context, side_body(call)?);
+        }
+        check_pool(context.turn, entity)?;
+        if call.message == TRANSACT_STEP {
+            let StepAsk { body, entity, id, nonce, step, .. } = side_body(call)?;
+            return self.begin(context, &body, TransactionCaller::Step { entity, id, nonce, step });
+        }
+        self.run_link(context, side_body(call)?, None)
+    }
+
+    /// Whether [`Transactions::tick`] has something to do.
+    pub(crate) fn needs_tick(&self) -> bool {
+        self.requests.values().any(|progress| !matches!(progress, ChainProgress::Polled))
+    }
+
+    /// Lets the queues of callers go on whose decision is late, and forgets the replies that the journal has.
+    pub(crate) fn tick(&mut self, turn: &mut dyn LinkTurn) {
+        let now = turn.shard().system.core.now();
+        self.requests.retain(|message, progress| {
+            if matches!(progress, ChainProgress::Awaited(since) if now.since(*since) >= LOCK_WAIT) {
+                *progress = ChainProgress::Polled;
+                turn.answer_now(*message, &CallResult::Undecided);
+            }
+            !matches!(progress, ChainProgress::Decided(_, round) if turn.is_settled(*round))
+        });
+    }
+
+    fn begin(
+        &mut self,
+        context: LinkContext<'_>,
+        request: &[u8],
+        caller: TransactionCaller,
+    ) -> Result<usize, Cause> {
+        let shard = context.turn.shard();
+        if !shard.system.may_write_rows() {
+            return Ok(context.reject(&caller, &TransactionReply::Unavailable));
+        }
+        if request.len() > REQUEST_BYTES_MAX.min(shard.round_bytes_max / 8) {
+            return Ok(context.reject(&caller, &TransactionReply::Failed(0, Cause::TooLarge.code())));
+        }
+        let TransactionRequest { calls, key, limit_ms } =
+            decode(request, usize::MAX).map_err(|_| Cause::Decode)?;
+        let mut chain = TransactionChain {
+            // A restored cluster may repeat its random numbers, but not a tenure.
+            id: context.turn.draw() ^ context.turn.tenure().map_or(0, |tenure| tenure.0),
+            calls,
+            deadline_ms: now_ms(context.turn).saturating_add(limit_ms.min(LIMIT_MAX_MS)),
+            is_foreign: context.message.call.flags.is_foreign,
+            ..TransactionChain::default()
+        };
+        if let Some(key) = key {
+            chain.key =
+                Some(TransactionKey::new(&key, &chain).filter(|_| is_label(&key)).ok_or(Cause::Decode)?);
+        }
+        self.run_link(context, chain, Some(caller))
+    }
+
+    fn run_link(
+        &mut self,
+        context: LinkContext<'_>,
+        chain: TransactionChain,
+        caller: Option<TransactionCaller>,
+    ) -> Result<usize, Cause> {
+        if !is_chain(&chain.calls, context.message.entity) || chain.holders.len() >= MESSAGES_MAX {
+            return Err(Cause::Decode);
+        }
+        let mut link = ChainLink::take(context.turn, context.message.origin.id, chain);
+        let vote = match link.run(context.turn, context.keys, self.bytes) {
+            Ok(()) => LinkVote::Accepted,
+            Err(LinkObstacle::Vote(vote, reply)) => {
+                link.chain.refusal = Some(reply);
+                vote
+            }
+            Err(LinkObstacle::Wait) => {
+                context.turn.wait(context.message, link.claim);
+                return Ok(0);
+            }
+        };
+        Ok(match link.place().step(vote) {
+            LinkStep::Prepare => self.prepare(context, link, caller),
+            LinkStep::PassRefusal => {
+                link.chain.calls.retain(|call| call.position == 0);
+                self.prepare(context, link, caller)
+            }
+            LinkStep::Commit => {
+                self.decided.0 += 1;
+                context.decide(link, LinkStep::Commit, caller)
+            }
+            LinkStep::Abort => {
+                self.decided.1 += 1;
+                context.decide(link, LinkStep::Abort, caller)
+            }
+        })
+    }
+
+    /// Stores the intent and passes the transaction on, in one round. Gives the room that its answer may take.
+    fn prepare(
+        &mut self,
+        context: LinkContext<'_>,
+        link: ChainLink,
+        caller: Option<TransactionCaller>,
+    ) -> usize {
+        let LinkContext { turn, message: SideMessage { origin, entity, .. }, .. } = context;
+        let ChainLink { mut chain, claim, key, turns, .. } = link;
+        let id = (chain.id, chain.holders.len() as u8);
+        chain.holders.push((entity.to_owned(), caller.is_some() || key.is_some()));
+        let (next, later) = chain.calls.split_first().expect("the last link decides");
+        let is_acknowledged = !matches!(caller, Some(TransactionCaller::Ask(..)));
+        let stored = Intent {
+            turns: Intent::pack_turns(&claim.entities, &turns),
+            entities: claim.entities,
+            caller,
+            key,
+            later: (next.entity.clone(), later.last().map(|last| last.entity.clone())),
+            prepared_ms: now_ms(turn),
+        };
+        let message = if next.ranks_last { PREPARE_LAST } else { PREPARE };
+        let passed =
+            send(entity, OutboxMessage { to: next.entity.clone(), message, body: encode_body(&chain) });
+        let mut changes = vec![stored.store(id), passed];
+        let states = turns.iter().flat_map(|it| &it.changed.state);
+        let bytes = INTENT_BYTES + changes.iter().chain(states).map(ShardChange::size).sum::<usize>();
+        changes.extend(TraceContext::current().and_then(|parent| trace_of_sends(1, parent)));
+        changes.extend(is_acknowledged.then(|| turn.receipt_for(origin, entity, Bytes::new())));
+        turn.record_reads(origin, &stored.entities);
+        let round = turn.stage_turns(Vec::new(), changes);
+        self.hold(turn, id, HeldIntent { stored, turns, bytes });
+        if is_acknowledged {
+            turn.answer_after(origin.id, Bytes::new(), round);
+        }
+        if is_acknowledged { 0 } else { ANSWERS_BYTES_MAX }
+    }
+
+    fn hold(&mut self, turn: &mut dyn LinkTurn, id: IntentId, intent: HeldIntent) {
+        let now = turn.shard().system.core.now();
+        turn.locks().lock(&intent.stored.entities, now);
+        if let Some(TransactionCaller::Ask(message, _)) = intent.stored.caller {
+            self.requests.insert(message, ChainProgress::Awaited(now));
+        }
+        self.bytes += intent.bytes;
+        self.intents.insert(id, intent);
+    }
+
+    /// It runs no handler and reads no disk, so it neither fails nor waits. A copy finds no intent, so it needs no receipt.
+    fn apply_decision(&mut self, context: LinkContext<'_>, decision: IntentDecision) -> Result<usize, Cause> {
+        let (LinkContext { turn, keys, message }, id) = (context, (decision.id, decision.link));
+        let Some(HeldIntent { stored, mut turns, bytes }) = self.intents.remove(&id) else {
+            check_pool(turn, message.entity)?;
+            turn.answer_after(message.origin.id, encode_body(&false), turn.last_round());
+            return Ok(0);
+        };
+        self.bytes -= bytes;
+        if !decision.is_commit {
+            turn.discard(std::mem::take(&mut turns));
+        }
+        turns.iter_mut().for_each(|it| redate(&mut it.changed.actions, now_ms(turn)));
+        let reply = decision.reply.unwrap_or(TransactionReply::Resolved);
+        let (answer, mut changes) = reply_to(stored.caller.as_ref(), message.entity, &reply);
+        changes.push(Intent::remove(id));
+        if let Some(TransactionCaller::Ask(id, first)) = stored.caller {
+            changes.push(turn.receipt_for(CallOrigin { id, first }, message.entity, answer.clone()));
+        }
+        let round = stage_with_key(turn, keys, (turns, changes), stored.key.and_then(|key| key.keep(&reply)));
+        turn.locks().unlock(&stored.entities);
+        turn.answer_after(message.origin.id, encode_body(&true), round);
+        if let Some(TransactionCaller::Ask(request, _)) = stored.caller {
+            // The deciding shard has committed this, and each other entity stays locked until it has the decision.
+            turn.answer_now(request, &CallResult::Success(answer.clone()));
+            self.requests.insert(request, ChainProgress::Decided(answer, round));
+        }
+        Ok(0)
+    }
+}
+
+impl LinkContext<'_> {
+    /// Ends the chain. Gives the size of the answer.
+    fn decide(self, link: ChainLink, step: LinkStep, caller: Option<TransactionCaller>) -> usize {
+        let (Self { turn, keys, message }, ChainLink { chain, claim, key, turns, .. }) = (self, link);
+        let reply = chain.refusal.unwrap_or_else(|| TransactionReply::done(chain.answers));
+        let (answer, mut changes) = reply_to(caller.as_ref(), message.entity, &reply);
+        for (link, (to, needs_reply)) in (0..).zip(chain.holders) {
+            let (is_commit, reply) = (step == LinkStep::Commit, needs_reply.then(|| reply.clone()));
+            let body = encode_body(&IntentDecision { id: chain.id, link, is_commit, reply });
+            changes.push(send(message.entity, OutboxMessage { to, message: DECIDE, body }));
+        }
+        let (kept, bytes) = (key.and_then(|key| key.keep(&reply)), answer.len());
+        if turns.is_empty() && changes.is_empty() && kept.is_none() {
+            return turn.reply(message, SideTurn { answer, changes, after: turn.last_round() });
+        }
+        changes.push(turn.receipt_for(message.origin, message.entity, answer.clone()));
+        turn.record_reads(message.origin, &claim.entities);
+        let round = stage_with_key(turn, keys, (turns, changes), kept);
+        turn.answer_after(message.origin.id, answer, round);
+        bytes
+    }
+
+    /// Answers a request that begins no chain.
+    fn reject(self, caller: &TransactionCaller, reply: &TransactionReply) -> usize {
+        let (answer, changes) = reply_to(Some(caller), self.message.entity, reply);
+        self.turn.reply(self.message, SideTurn { answer, changes, after: 0 })
+    }
+}
+
+/// The answer to a request, or the send to a workflow.
+fn reply_to(
+    caller: Option<&TransactionCaller>,
+    from: &str,
+    reply: &TransactionReply,
+) -> (Bytes, Vec<ShardChange>) {
+    match caller {
+        None => (Bytes::new(), Vec::new()),
+        Some(TransactionCaller::Ask(..)) => (encode_body(reply), Vec::new()),
+        Some(TransactionCaller::Step { entity, id, nonce, step }) => {
+            let operation =
+                WorkflowOperation::Reply { nonce: *nonce, step: step.clone(), answer: reply.for_step() };
+            (Bytes::new(), vec![send(from, request_to(entity, id, operation))])
+        }
+    }
+}
+
+fn send(from: &str, message: OutboxMessage) -> ShardChange {
+    ShardChange::Entity { name: from.to_owned(), deed: EntityAction::Send(message) }
+}

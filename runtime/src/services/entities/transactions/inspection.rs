@@ -1,0 +1,164 @@
+//! Lets an operator list undecided transactions, and resolve one whose chain was lost with a shard.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use actix::ResponseFuture;
+use futures_util::future::try_join_all;
+use synod_macros::boxed;
+use synod_protocols::shard::transaction::OutboxTraffic;
+
+use crate::actor::EntityTarget;
+use crate::error::{AskError, Cause};
+use crate::services::entities::admin::reports::InspectError;
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::pools::Pools;
+use crate::services::entities::routing::transaction_messages::{
+    AskIntents, IntentDecision, OpenTransaction, ShardIntents, TransactionChain, TransactionReply, traffic_of,
+};
+use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::transactions::intent::Intent;
+use crate::services::entities::transactions::link::now_ms;
+use crate::wire::decode;
+
+/// Maximum number of intents that one shard lists.
+const LISTED_MAX: usize = 100;
+/// How long a shard may take to answer.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What an operator decides about a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Resolution {
+    /// The entities that it locks get its changes.
+    Commit,
+    /// They stay as they were.
+    Abort,
+}
+
+/// Why a transaction was not resolved.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ResolveError {
+    /// Not every shard has answered. Nothing changed.
+    #[error("{0}")]
+    Inspect(#[from] InspectError),
+    /// Nothing changed.
+    #[error("a message of the transaction is under way, so its shards decide it: wait, and list it again")]
+    UnderWay,
+    /// Some of its shards may have the resolution.
+    #[error("a shard has not confirmed the resolution ({0}): repeat it with the same choice")]
+    Ask(#[from] AskError),
+}
+
+impl Pools {
+    /// The undecided transactions, once for each shard in which they hold locks. Each shard lists its oldest 100.
+    ///
+    /// # Errors
+    /// [`InspectError`] if a shard does not answer within 5 s.
+    #[boxed]
+    pub async fn open_transactions(&self) -> Result<Vec<OpenTransaction>, InspectError> {
+        Ok(self.intents(AskIntents(None)).await?.open)
+    }
+
+    /// Ends a transaction that no shard will decide, as after the recovery of a lost shard. Gives the number of intents that this ended.
+    ///
+    /// # Errors
+    /// [`ResolveError`].
+    #[boxed]
+    pub async fn resolve_transaction(&self, id: &str, resolution: Resolution) -> Result<usize, ResolveError> {
+        let invalid =
+            |_| InspectError::Invalid("the id of a transaction has 16 hexadecimal digits".to_owned());
+        let id = u64::from_str_radix(id, 16).map_err(invalid)?;
+        // A message can pass between two shards unseen while they are asked. The second search finds its effect.
+        let (before, found) =
+            (self.intents(AskIntents(Some(id))).await?, self.intents(AskIntents(Some(id))).await?);
+        let links = |intents: &ShardIntents| Vec::from_iter(intents.open.iter().map(|it| it.link));
+        if before.is_sending || found.is_sending || links(&before) != links(&found) {
+            return Err(ResolveError::UnderWay);
+        }
+        let (is_commit, reply) = match resolution {
+            Resolution::Commit => (true, TransactionReply::Resolved),
+            Resolution::Abort => (false, TransactionReply::Failed(0, Cause::Cancelled.code())),
+        };
+        let mut ended = 0;
+        for OpenTransaction { id: transaction, link, locked, .. } in found.open {
+            let Some(entity) = locked.into_iter().next() else { continue };
+            tracing::warn!(node = %self.system.name(), transaction, entity, ?resolution, "an operator resolves a transaction");
+            let holder = EntityTarget::new(entity.into(), Some(self.system.core.clone()));
+            let decision = IntentDecision { id, link, is_commit, reply: Some(reply.clone()) };
+            ended += usize::from(holder.ask(decision, TIMEOUT).await?);
+        }
+        Ok(ended)
+    }
+
+    async fn intents(&self, ask: AskIntents) -> Result<ShardIntents, InspectError> {
+        let mut all = ShardIntents::default();
+        for pool in self.all().await {
+            let until = pool.deadline_of_member(TIMEOUT)?;
+            let asks: Vec<_> =
+                (0..pool.placements().shards).map(|shard| pool.ask_host(shard, ask, until)).collect();
+            for ShardIntents { open, is_sending } in try_join_all(asks).await? {
+                all.open.extend(open);
+                all.is_sending |= is_sending;
+            }
+        }
+        Ok(all)
+    }
+}
+
+pub(crate) fn list_intents(
+    turn: &dyn ShardTurn,
+    AskIntents(only): AskIntents,
+) -> ResponseFuture<Option<ShardIntents>> {
+    let (is_current, journal, now_ms) = (turn.is_current(), turn.shard().journal.clone(), now_ms(turn));
+    Box::pin(async move {
+        is_current.await.then_some(())?;
+        Some(journal.inspect(|journal| ShardIntents {
+            open: listed(journal, now_ms, only),
+            is_sending: only.is_some_and(|id| sent_by(journal).contains(&id)),
+        }))
+    })
+}
+
+/// The oldest intents of a shard, the oldest first.
+pub(crate) fn open_in(journal: &Journal, now_ms: u64) -> Vec<OpenTransaction> {
+    listed(journal, now_ms, None)
+}
+
+/// The id of the transaction that locks an entity.
+pub(crate) fn holder_of(journal: &Journal, entity: &str) -> Option<String> {
+    let mut intents = Intent::all_in(journal).flatten();
+    let ((id, _), _) = intents.find(|(_, intent)| intent.entities.iter().any(|it| it == entity))?;
+    Some(format!("{id:016x}"))
+}
+
+fn listed(journal: &Journal, now_ms: u64, only: Option<u64>) -> Vec<OpenTransaction> {
+    let mut intents: Vec<_> =
+        Intent::all_in(journal).flatten().filter(|((id, _), _)| only.is_none_or(|it| it == *id)).collect();
+    if intents.is_empty() {
+        return Vec::new();
+    }
+    intents.sort_unstable_by_key(|(id, intent)| (intent.prepared_ms, *id));
+    let sent = sent_by(journal);
+    let oldest = intents.into_iter().take(LISTED_MAX).map(|((id, link), intent)| OpenTransaction {
+        id: format!("{id:016x}"),
+        link,
+        locked: intent.entities,
+        decided_by: intent.later.1.unwrap_or_else(|| intent.later.0.clone()),
+        waits_for: intent.later.0,
+        age_ms: now_ms.saturating_sub(intent.prepared_ms),
+        is_passed_on: !sent.contains(&id),
+    });
+    oldest.collect()
+}
+
+/// The transactions with a message in the outbox.
+fn sent_by(journal: &Journal) -> BTreeSet<u64> {
+    let ids = journal.outbox().after(0).filter_map(|(_, sent)| match traffic_of(sent.message) {
+        OutboxTraffic::Send => None,
+        OutboxTraffic::Prepare(_) => Some(decode::<TransactionChain>(&sent.body, usize::MAX).ok()?.id),
+        OutboxTraffic::Decision => Some(decode::<IntentDecision>(&sent.body, usize::MAX).ok()?.id),
+    });
+    ids.collect()
+}

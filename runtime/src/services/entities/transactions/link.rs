@@ -1,0 +1,150 @@
+//! One link of a chain: runs the handlers of its entities, and checks all limits, so that its commit cannot fail.
+
+use synod_protocols::shard::MessageId;
+use synod_protocols::shard::transaction::{LinkPlace, LinkVote, LockClaim, is_expired, link_length};
+
+use crate::error::Cause;
+use crate::services::entities::entity::{kind_of, millis};
+use crate::services::entities::idempotency::handling::IdempotencyKeys;
+use crate::services::entities::persistence::change::size_of_all;
+use crate::services::entities::placement_key::shard_of;
+use crate::services::entities::routing::transaction_messages::{
+    ANSWERS_BYTES_MAX, TransactionCall, TransactionChain, TransactionKey, TransactionReply,
+};
+use crate::services::entities::shard_turn::{ShardTurn, Unhandled};
+use crate::services::entities::transactions::checks::check_known;
+use crate::services::entities::transactions::link_turn::{LinkTurn, TentativeTurn};
+
+/// Maximum size of the intents of a shard, beside the last one.
+const INTENTS_BYTES_MAX: usize = 32 << 20;
+
+/// The part of a transaction that one shard handles in one commit.
+pub(super) struct ChainLink {
+    /// What goes on to the next link.
+    pub(super) chain: TransactionChain,
+    /// By position. There is at least one.
+    calls: Vec<TransactionCall>,
+    pub(super) claim: LockClaim<String>,
+    /// If this link has to keep the reply under it.
+    pub(super) key: Option<TransactionKey>,
+    pub(super) turns: Vec<TentativeTurn>,
+}
+
+/// Why a link does not accept its transaction.
+pub(super) enum LinkObstacle {
+    /// It needs a lock, or something that is being read.
+    Wait,
+    Vote(LinkVote, TransactionReply),
+}
+
+impl ChainLink {
+    /// Takes the calls of this shard from a chain that has some.
+    pub(super) fn take(turn: &dyn ShardTurn, message: MessageId, mut chain: TransactionChain) -> Self {
+        let shard = turn.shard();
+        let length = link_length(&chain.calls, chain.holders.len(), |call| {
+            let is_here = shard.kinds.find(kind_of(&call.entity)).is_some()
+                && shard_of(call.entity.as_bytes(), shard.shards) == shard.number;
+            is_here.then(|| call.rank())
+        });
+        let later = chain.calls.split_off(length);
+        let mut calls = std::mem::replace(&mut chain.calls, later);
+        let mut entities: Vec<String> = calls.iter().map(|call| call.entity.clone()).collect();
+        entities.dedup();
+        let claim =
+            LockClaim { message, entities, rank: calls[0].rank(), takes_locks: !chain.calls.is_empty() };
+        calls.sort_unstable_by_key(|call| call.position);
+        let key = chain.key.take_if(|_| calls[0].position == 0);
+        Self { chain, calls, claim, key, turns: Vec::new() }
+    }
+
+    pub(super) fn place(&self) -> LinkPlace {
+        match &self.chain.calls[..] {
+            [] => LinkPlace::Last,
+            later if self.chain.key.is_some() && later.iter().any(|it| it.position == 0) => {
+                LinkPlace::BeforeKey
+            }
+            _ => LinkPlace::Inner,
+        }
+    }
+
+    /// Runs the handlers. After an obstacle all entities are as before. `intents_bytes` is the size of the shard's intents.
+    pub(super) fn run(
+        &mut self,
+        turn: &mut dyn LinkTurn,
+        keys: &IdempotencyKeys,
+        intents_bytes: usize,
+    ) -> Result<(), LinkObstacle> {
+        self.admit(turn, intents_bytes)?;
+        if let Some(key) = &self.key
+            && let Some(reply) =
+                key.find(turn, keys).map_err(|it| obstacle(LinkVote::Stopped, &self.calls[0], it))?
+        {
+            self.key = None;
+            return Err(LinkObstacle::Vote(LinkVote::Stopped, reply));
+        }
+        if let Some(refusal) = self.chain.refusal.take() {
+            return Err(LinkObstacle::Vote(LinkVote::Refused, refusal));
+        }
+        self.run_calls(turn).inspect_err(|_| turn.discard(std::mem::take(&mut self.turns)))
+    }
+
+    fn admit(&self, turn: &mut dyn LinkTurn, intents_bytes: usize) -> Result<(), LinkObstacle> {
+        let Self { chain, calls, claim, .. } = self;
+        let stop =
+            |call: &TransactionCall, cause| Err(LinkObstacle::Vote(LinkVote::Stopped, call.failure(cause)));
+        let is_closed =
+            |call: &&TransactionCall| chain.is_foreign && !turn.shard().kinds.is_open(kind_of(&call.entity));
+        if let Some(call) = calls.iter().find(is_closed) {
+            return stop(call, Cause::Denied);
+        }
+        for call in chain.calls.iter().filter(|_| chain.holders.is_empty()) {
+            check_known(turn, &call.entity).map_err(|it| obstacle(LinkVote::Stopped, call, it))?;
+        }
+        let is_blocked = turn.locks().blocks(claim);
+        if !chain.holders.is_empty() && is_expired(chain.deadline_ms, now_ms(turn), || is_blocked) {
+            let locked = calls.iter().find(|call| turn.locks().is_locked(&call.entity));
+            return stop(locked.unwrap_or(&calls[0]), Cause::Timeout);
+        }
+        if claim.takes_locks && intents_bytes > INTENTS_BYTES_MAX {
+            return stop(&calls[0], Cause::MailboxFull);
+        }
+        let is_ready =
+            !is_blocked && turn.fetch(&claim.entities, self.key.as_ref().map(|key| key.record.as_str()));
+        if is_ready { Ok(()) } else { Err(LinkObstacle::Wait) }
+    }
+
+    /// A round has room for twice the changes, since a feed may repeat them, and for the request and four copies of the answers.
+    fn run_calls(&mut self, turn: &mut dyn LinkTurn) -> Result<(), LinkObstacle> {
+        let round_bytes = turn.shard().round_bytes_max;
+        for call in &self.calls {
+            let refused = |reply| LinkObstacle::Vote(LinkVote::Refused, reply);
+            let answer =
+                turn.run_call(call, &mut self.turns).map_err(|it| obstacle(LinkVote::Refused, call, it))?;
+            call.accept(answer, &mut self.chain.answers, ANSWERS_BYTES_MAX.min(round_bytes / 16))
+                .map_err(refused)?;
+            let bytes: usize = self.turns.iter().map(|it| size_of_all(&it.changed.actions)).sum();
+            if bytes > round_bytes / 4 {
+                let reason =
+                    format!("it changes {bytes} bytes in one shard, and the maximum is {}", round_bytes / 4);
+                turn.warn(&call.entity, "a transaction fails", &reason);
+                return Err(refused(call.failure(Cause::TooLarge)));
+            }
+            if let Some(last) = self.turns.last() {
+                let admitted = turn.admit_sends(self.claim.message.sender, &last.changed.actions);
+                admitted.map_err(|cause| refused(call.failure(cause)))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn now_ms(turn: &dyn ShardTurn) -> u64 {
+    millis(turn.shard().system.env().clock.wall())
+}
+
+fn obstacle(vote: LinkVote, call: &TransactionCall, unhandled: Unhandled) -> LinkObstacle {
+    match unhandled {
+        Unhandled::Paged => LinkObstacle::Wait,
+        Unhandled::Refused(cause) => LinkObstacle::Vote(vote, call.failure(cause)),
+    }
+}

@@ -1,0 +1,61 @@
+//! What transactions need of a shard beyond [`ShardTurn`]: locks, and turns that can be undone.
+
+use bytes::Bytes;
+use synod_protocols::shard::MessageId;
+use synod_protocols::shard::transaction::{LockClaim, LockTable};
+
+use crate::error::Cause;
+use crate::services::entities::persistence::change::ShardChange;
+use crate::services::entities::routing::packing::{CallResult, EntityCall};
+use crate::services::entities::routing::transaction_messages::TransactionCall;
+use crate::services::entities::shard_turn::{CallOrigin, Changed, ShardTurn, SideMessage, Unhandled};
+
+pub(crate) type EntityLocks = LockTable<String, (CallOrigin, EntityCall)>;
+
+/// A turn that has changed its entity in memory, and is not staged.
+pub(crate) struct TentativeTurn {
+    pub(crate) entity: String,
+    /// The number of the entity's last event before it.
+    pub(crate) event_number: u64,
+    pub(crate) changed: Changed,
+}
+
+pub(crate) trait LinkTurn: ShardTurn {
+    /// The name of the shard's pool.
+    fn pool(&self) -> &str;
+
+    fn locks(&mut self) -> &mut EntityLocks;
+
+    /// Has the message handled again once its claim is free and its records are read, or returns it to its sender.
+    fn wait(&mut self, message: SideMessage<'_>, claim: LockClaim<String>);
+
+    /// Whether these unlocked entities can run now, and the side record can be read. Otherwise it has them read.
+    fn fetch(&mut self, entities: &[String], record: Option<&str>) -> bool;
+
+    /// Runs a handler after the `earlier` turns of its link, and adds its turn if that changes something. After a failure, discard them all.
+    fn run_call(
+        &mut self,
+        call: &TransactionCall,
+        earlier: &mut Vec<TentativeTurn>,
+    ) -> Result<Bytes, Unhandled>;
+
+    /// Undoes turns.
+    fn discard(&mut self, turns: Vec<TentativeTurn>);
+
+    /// Whether the outbox has room for the sends among these changes.
+    fn admit_sends(&self, sender: u64, changes: &[ShardChange]) -> Result<(), Cause>;
+
+    /// Stages turns and further changes in one round. Gives the last round with any of it.
+    fn stage_turns(&mut self, turns: Vec<TentativeTurn>, further: Vec<ShardChange>) -> u64;
+
+    /// Call it before a message changes or locks these entities, so that its sender's earlier messages to them are not handled again.
+    fn record_reads(&mut self, origin: CallOrigin, entities: &[String]);
+
+    fn receipt_for(&self, origin: CallOrigin, entity: &str, answer: Bytes) -> ShardChange;
+
+    /// Answers a message once a round is committed.
+    fn answer_after(&mut self, message: MessageId, answer: Bytes, round: u64);
+
+    /// Answers with what is true whoever owns the shard.
+    fn answer_now(&mut self, message: MessageId, answer: &CallResult);
+}

@@ -1,0 +1,66 @@
+//! A transaction as a step. It is an ask to the first entity of its chain, so it is replayed and cancelled as one.
+
+use synod_protocols::Outcome;
+
+use crate::services::entities::entity::{Entity, kind_of, millis};
+use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::pools::Pools;
+use crate::services::entities::routing::transaction_messages::{
+    TRANSACT_STEP, TransactionCall, TransactionReply,
+};
+use crate::services::entities::transactions::error::TransactionError;
+use crate::services::entities::transactions::typed::{Transactable, TransactionAnswers, TransactionCalls};
+use crate::services::entities::workflows::awaited::pause;
+use crate::services::entities::workflows::context::Workflow;
+use crate::services::entities::workflows::error::StepError;
+use crate::services::entities::workflows::pending::{StepAction, StepPolicy, TaskScope};
+
+impl<E: Entity> Workflow<E> {
+    /// Lets messages take effect together, exactly once. After the inner error none has: a handler refused, or transactions are unavailable.
+    ///
+    /// # Errors
+    /// The workflow was cancelled, or the retry policy gave up on a message that fails. The outcome is unknown only after an operator's commit.
+    pub async fn transact<T: Transactable>(
+        &self,
+        name: impl Into<String>,
+        messages: T,
+    ) -> Result<Result<T::Answers, TransactionError>, StepError> {
+        let name = name.into();
+        let reply =
+            match TransactionCalls::of(&messages).and_then(|list| request(&self.scope, self.policy, list)) {
+                Ok(Some(request)) => self.enter(name.clone(), StepAction::Ask(request)).value().await?,
+                Ok(None) => TransactionReply::Done(Vec::new()),
+                // An error would hide a stored commit from a changed program.
+                Err(error) => pause(&self.scope, &name, &error.to_string()).await,
+            };
+        match reply
+            .into_answers()
+            .map(|it| TransactionAnswers::decode(&messages, it, self.scope.node.clone()))
+        {
+            Ok(Some(answers)) => Ok(Ok(answers)),
+            Ok(None) => pause(&self.scope, &name, "its stored answers do not fit its messages").await,
+            Err(error) if error.outcome() == Outcome::Unknown => {
+                Err(StepError::failed(&name, error, Outcome::Unknown))
+            }
+            Err(error) => Ok(Err(error)),
+        }
+    }
+}
+
+/// `None` without calls.
+fn request(
+    scope: &TaskScope,
+    policy: StepPolicy,
+    list: TransactionCalls,
+) -> Result<Option<OutboxMessage>, TransactionError> {
+    if list.calls.is_empty() {
+        return Ok(None);
+    }
+    // A pool that this node does not know yet may give another order. The deadline ends a deadlock that follows from it.
+    let pools = scope.system().and_then(|system| Pools::of(&system));
+    let pool_of = |call: &TransactionCall| {
+        Some(pools.as_ref()?.known_of_kind(kind_of(&call.entity))?.name().to_owned())
+    };
+    let (to, body) = list.into_request(&pool_of, None, millis(policy.retry.timeout))?;
+    Ok(Some(OutboxMessage { to, message: TRANSACT_STEP, body }))
+}
