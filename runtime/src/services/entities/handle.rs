@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::node::Service;
-use crate::services::entities::routing::locator::KnownOwners;
+use crate::services::entities::routing::locator::{KnownOwners, OwningThreads};
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::pool_sender::PoolSender;
 
@@ -16,6 +16,7 @@ pub struct Entities {
     chains: OnceLock<PoolSender>,
     placements: Arc<PlacementStore>,
     owners: KnownOwners,
+    threads: OwningThreads,
 }
 
 impl Service for Entities {}
@@ -35,6 +36,7 @@ impl Entities {
             chains: OnceLock::new(),
             placements,
             owners: KnownOwners::default(),
+            threads: OwningThreads::default(),
         })
     }
 
@@ -44,6 +46,10 @@ impl Entities {
 
     pub(crate) const fn owners(&self) -> &KnownOwners {
         &self.owners
+    }
+
+    pub(crate) const fn owning_threads(&self) -> &OwningThreads {
+        &self.threads
     }
 
     pub(crate) const fn system(&self) -> &ActorSystem {

@@ -14,6 +14,7 @@ use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{
     Entity, EntityTurn, KIND_RULE, Live, Receive, is_kind, stored_record,
 };
+use crate::services::entities::indexes::definition::{INDEXES_MAX, IndexDefinition};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::rebuild::rebuilt;
 use crate::services::entities::settings::{EntitySettings, LiveSettings};
@@ -82,6 +83,7 @@ pub struct Kinds {
     open: BTreeSet<String>,
     pub(crate) settings: EntitySettings,
     workflows: VecMap<String, KindWorkflows>,
+    indexes: VecMap<String, Vec<IndexDefinition>>,
     keys_kept: Option<Duration>,
     /// Names that are none, or are given twice.
     pub(crate) mistake: Option<String>,
@@ -165,6 +167,18 @@ impl Kinds {
 
     pub(crate) fn workflows(&self, kind: &str) -> &KindWorkflows {
         self.workflows.lookup(kind).unwrap_or(KindWorkflows::NONE)
+    }
+
+    pub(crate) fn with_indexes(mut self, kind: &str, definitions: Vec<IndexDefinition>) -> Self {
+        if definitions.len() > INDEXES_MAX {
+            self.mistake.get_or_insert(format!("the kind {kind:?} has more than {INDEXES_MAX} indexes"));
+        }
+        self.indexes.extend((!definitions.is_empty()).then(|| (kind.to_owned(), definitions)));
+        self
+    }
+
+    pub(crate) fn indexes(&self, kind: &str) -> &[IndexDefinition] {
+        self.indexes.lookup(kind).map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn keys_kept(&self) -> Duration {

@@ -20,6 +20,7 @@ mod feeds;
 mod handle;
 mod hosting;
 mod idempotency;
+mod indexes;
 mod keys;
 mod kinds;
 mod memory_budget;
@@ -72,6 +73,14 @@ pub use feeds::offset::{FeedOffset, ParseOffsetError, ResetReason};
 pub use feeds::projection::Projection;
 pub use handle::Entities;
 pub use idempotency::calls::IdempotencyError;
+pub use indexes::definition::EntityIndex;
+#[doc(hidden)]
+pub use indexes::definition::IndexDefinition;
+pub use indexes::error::IndexError;
+pub use indexes::page::{IndexCursor, IndexEntry, IndexPage};
+pub use indexes::query::IndexQuery;
+#[doc(hidden)]
+pub use indexes::raw_query::RawIndexQuery;
 pub use keys::typed::{KeyLike, KeyTuple};
 #[doc(hidden)]
 pub use kinds::Receiver;

@@ -28,6 +28,7 @@ use crate::services::entities::feeds::registry::Projections;
 use crate::services::entities::handle::Entities;
 use crate::services::entities::hosting::metrics::HostMetrics;
 use crate::services::entities::hosting::region::HostContext;
+use crate::services::entities::indexes::host::IndexHost;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::memory_budget::MemoryBudget;
 use crate::services::entities::options::EntityOptions;
@@ -252,6 +253,7 @@ impl Node {
         let workflows = WorkflowHost::new(self, kinds.clone(), &metrics.step_failures);
         HostContext {
             system: self.system().clone(),
+            indexes: IndexHost::new(self, &kinds),
             kinds,
             options,
             placements,

@@ -2,6 +2,7 @@
 //!
 //! A feature owns its state, and reaches the shard only through this view. It imports nothing from `hosting`.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use actix::ResponseFuture;
@@ -96,6 +97,8 @@ pub(crate) trait ShardTurn {
     fn warn(&mut self, entity: &str, what: &str, reason: &str);
 }
 
+/// Lets a task of a feature work on the shard. It does nothing once the tenure has ended.
+pub(crate) type TurnAccess = Rc<dyn Fn(&mut dyn FnMut(&mut dyn ShardTurn))>;
 /// Accepts or refuses the result and the changes of some work.
 pub(crate) type WorkCheck<'a> = &'a dyn Fn(&Bytes, &Changed) -> Result<(), Failed>;
 /// Turns an entity's answer into that of the wrapping message, and into further changes.

@@ -8,6 +8,7 @@ use crate::actor::{Accepts, ActorRef, ActorSystem, Interface, Invocation, Remote
 use crate::error::Cause;
 use crate::node::Node;
 use crate::services::entities::entity::{Entity, Live, Receive, id_of, kind_of};
+use crate::services::entities::indexes::definition::IndexDefinition;
 use crate::services::entities::kinds::{Kinds, Reaches};
 use crate::services::entities::workflows::definition::WorkflowDefinition;
 use crate::services::error::ServiceError;
@@ -48,6 +49,12 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
     fn workflows() -> Vec<WorkflowDefinition> {
         Vec::new()
     }
+
+    #[doc(hidden)]
+    #[must_use]
+    fn declared_indexes() -> Vec<IndexDefinition> {
+        Vec::new()
+    }
 }
 
 /// The entities of one kind, as a node reaches them.
@@ -67,7 +74,7 @@ pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
 /// }
 /// ```
 pub struct EntitiesOf<K> {
-    system: ActorSystem,
+    pub(super) system: ActorSystem,
     kind: PhantomData<fn() -> K>,
 }
 
@@ -101,6 +108,7 @@ impl Kinds {
     #[must_use]
     pub fn entity<E: HostedEntity>(self) -> Self {
         let kinds = self.with::<E, E::Api>(E::KIND).with_workflows(E::KIND, <E as HostedEntity>::workflows());
+        let kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
         if E::IS_OPEN { kinds.open_to_clients(E::KIND) } else { kinds }
     }
 }

@@ -142,6 +142,9 @@ impl Entities {
             date_ms,
             message: content_of(message, &entity.messages),
         };
+        let indexes = entity.index_keys.chunk_by(|one, next| one.0 == next.0).map(|keys| {
+            (keys[0].0.clone(), keys.iter().map(|(_, key)| key_to_json(key).unwrap_or_default()).collect())
+        });
         let mut report = EntityReport {
             shard,
             host: entity.host,
@@ -152,6 +155,7 @@ impl Entities {
             error,
             collections: entity.collections.into_iter().map(collection_report).collect(),
             reminders: entity.reminders.into_iter().map(scheduled).collect(),
+            indexes: indexes.collect(),
             reminder_count: entity.reminder_count,
             pending: Vec::new(),
             pending_count: 0,

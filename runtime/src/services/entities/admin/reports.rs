@@ -48,6 +48,9 @@ pub struct EntityReport {
     /// Its collections that have rows. Maximum 20, the first by name.
     #[serde(default)]
     pub collections: Vec<CollectionReport>,
+    /// An array of its stored keys for each index in which it has some.
+    #[serde(default)]
+    pub indexes: serde_json::Map<String, Value>,
     /// The reminders that are not due yet. Maximum 100, the first by name.
     pub reminders: Vec<ScheduledReminder>,
     /// How many such reminders there are, counted up to 100,000.

@@ -8,11 +8,15 @@ use crate::error::Cause;
 use crate::services::entities::entity::{id_of, kind_of, millis};
 use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
-use crate::services::entities::persistence::change::EntityAction;
+use crate::services::entities::indexes::upkeep::index_removal;
+use crate::services::entities::persistence::change::{EntityAction, size_of_all};
 use crate::services::entities::persistence::erasure::{ErasureTombstone, TOMBSTONES, erasure_of};
 use crate::services::entities::routing::erasure_messages::{AskErasures, EraseEntity, EraseReply, Erasure};
 use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
 use crate::wire::encode_body;
+
+/// Room for the receipt of an erasure, beside the name of its entity.
+const RECEIPT_BYTES: usize = 256;
 
 /// Maximum number of erasures in a page.
 pub(super) const PAGE_MAX: usize = 500;
@@ -37,6 +41,11 @@ pub(crate) fn handle_erase(turn: &mut dyn ShardTurn, message: SideMessage<'_>) -
         changes.push(erasure_of(entity, erased_ms.unwrap_or_else(|| millis(now))));
         if has_feed(&shard.kinds.settings, entity) {
             changes.extend(entry_for(entity, UNIX_EPOCH + now, 0, &[EntityAction::Delete]));
+        }
+        changes.extend(index_removal(turn, entity)?);
+        if size_of_all(&changes) + entity.len() + RECEIPT_BYTES > turn.shard().round_bytes_max {
+            turn.warn(entity, "an erasure fails", "its index entries exceed raft.max_uncommitted_bytes");
+            return Err(Cause::TooLarge.into());
         }
         EraseReply::Erased
     };

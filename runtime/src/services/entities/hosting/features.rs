@@ -58,6 +58,8 @@ impl Region {
             }
             self.feeds.start(&host.system);
         }
+        self.indexes = None;
+        self.open_indexes();
         self.keys = IdempotencyKeys::default();
         self.renew_transactions();
         self.with_workflows(|workflows, turn| workflows.renew(turn, tenure));

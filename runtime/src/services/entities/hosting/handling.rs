@@ -189,7 +189,8 @@ impl Region {
         };
         let limit = system.core.settings.limits.message_bytes_max;
         let received = IncomingMessage { work, decoder: &mut self.decoder, limit };
-        let mut ran = run_turn(resident, received, turn, self.round_bytes_max);
+        let indexes = if self.indexes.is_some() { kinds.indexes(kind_of(name)) } else { &[] };
+        let mut ran = run_turn(resident, received, turn, indexes, self.round_bytes_max);
         self.rows.end_turn(name, sort, ran.as_mut().err());
         if matches!(ran, Err(Failed { cause: ROWS_UNREAD, .. })) {
             self.host.metrics.reruns.inc();

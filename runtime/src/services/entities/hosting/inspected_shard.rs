@@ -16,6 +16,7 @@ use crate::services::entities::admin::inspection::PAGE_MAX;
 use crate::services::entities::collections::inspection::stored_collections;
 use crate::services::entities::entity::{id_of, kind_of};
 use crate::services::entities::hosting::region::{HostContext, Region, RegionHandler};
+use crate::services::entities::indexes::layout::stored_index_keys;
 use crate::services::entities::persistence::far_reminders::FarReminder;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::outbox::OutboxMessage;
@@ -110,7 +111,11 @@ impl RegionHandler<AskEntity> for Region {
             // Reading blocks, and replaying events may take long.
             let read = move || {
                 let listed = far.map_or(Ok(()), |table| list.add_far(&table, &name));
-                let mut collections = Vec::new();
+                let (mut collections, mut index_keys) = (Vec::new(), Vec::new());
+                let indexes = host.kinds.indexes(kind_of(&name));
+                let listed = listed
+                    .and_then(|()| stored_index_keys(indexes, &rows, &name))
+                    .map(|all| index_keys = all);
                 let listed =
                     listed.and_then(|()| stored_collections(&rows, &name)).map(|all| collections = all);
                 let (is_stored, state) = match listed.and_then(|()| record.read(&name)) {
@@ -130,6 +135,7 @@ impl RegionHandler<AskEntity> for Region {
                     reminder_count,
                     collections,
                     locked_by,
+                    index_keys,
                 }
             };
             pages.on_reader(read).await

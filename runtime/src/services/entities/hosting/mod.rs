@@ -8,6 +8,7 @@ mod features;
 mod fetching;
 pub(crate) mod guarded_cell;
 pub(crate) mod handling;
+mod index_queries;
 mod inspected_shard;
 mod lock_waits;
 pub(crate) mod metrics;

@@ -145,18 +145,23 @@ impl Region {
         }
     }
 
-    fn has_lease(&self) -> bool {
+    pub(super) fn has_lease(&self) -> bool {
         self.journal.replica().shared.is_current(&*self.host.system.env().clock)
     }
 
-    /// Ends a proof without a message to the driver.
-    fn prove_by_lease(&mut self, number: u64) {
+    /// Call it with each read under the lease.
+    pub(super) fn keep_awake(&mut self) {
         let now = self.host.system.env().clock.lately();
         if now.since(self.woken) > self.settings.awake_for / 2 {
             // The group sees none of these reads, and would give up its lease to sleep.
             self.woken = now;
             self.journal.replica().wake();
         }
+    }
+
+    /// Ends a proof without a message to the driver.
+    fn prove_by_lease(&mut self, number: u64) {
+        self.keep_awake();
         let Self { owner, journal, .. } = self;
         let verdicts =
             journal.inspect(|journal| owner.ended(Ended::Prove(number, true), journal.succession()));

@@ -28,6 +28,8 @@ use crate::services::entities::hosting::resident_entities::Residents;
 use crate::services::entities::hosting::row_waits::RowWaits;
 use crate::services::entities::hosting::unrecorded_replies::Unrecorded;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
+use crate::services::entities::indexes::host::IndexHost;
+use crate::services::entities::indexes::owned::OwnedIndexes;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::memory_budget::{AwakeBytes, MemoryBudget};
 use crate::services::entities::options::EntityOptions;
@@ -67,6 +69,7 @@ pub(crate) struct HostContext {
     pub(crate) budget: Arc<MemoryBudget>,
     pub(crate) metrics: Arc<HostMetrics>,
     pub(crate) workflows: Arc<WorkflowHost>,
+    pub(crate) indexes: Arc<IndexHost>,
     pub(crate) quarantine: Arc<WorkQuarantine>,
     /// Carries the messages of all outboxes.
     pub(crate) sends: Arc<SharedSender>,
@@ -149,6 +152,8 @@ pub(crate) struct Region {
     /// How often a round was given to the log.
     pub(super) writes: u64,
     pub(super) feeds: OwnedFeeds,
+    /// `None` without a tenure, and until the upgrade is finished.
+    pub(super) indexes: Option<OwnedIndexes>,
     /// Maximum size of the changes in one round.
     pub(super) round_bytes_max: usize,
     pub(super) unrecorded: Unrecorded,
@@ -213,6 +218,7 @@ impl Region {
             is_work_due: false,
             writes: 0,
             feeds: OwnedFeeds::default(),
+            indexes: None,
             round_bytes_max: settings.entry_bytes_max.saturating_sub(ROUND_HEAD_BYTES),
             unrecorded: Unrecorded::default(),
             own_sender: sender_of(shard, shard),
@@ -277,6 +283,7 @@ impl Region {
         self.evict_idle();
         self.rows.tick();
         self.tick_feeds();
+        self.open_indexes();
         self.scan_reminders();
         self.publish_metrics();
         self.unrecorded.sweep(|sender| self.counter.is_waiting(sender));

@@ -9,13 +9,16 @@ use std::time::Duration;
 
 use actix::dev::MessageResponse;
 use actix::fut::WrapFuture;
-use actix::{Actor, ActorFuture, ActorFutureExt, AsyncContext, Context, Handler, Message, Response};
+use actix::{
+    Actor, ActorFuture, ActorFutureExt, AsyncContext, Context, Handler, Message, Response, ResponseFuture,
+};
 
 use crate::actor::{Backoff, Restarts};
 use crate::services::entities::hosting::delivery::CallSource;
 use crate::services::entities::hosting::guarded_cell::GuardedCell;
 use crate::services::entities::hosting::region::{HostContext, Region, RegionHandler, RegionSettings};
 use crate::services::entities::hosting::thread_regions::ThreadRegions;
+use crate::services::entities::indexes::messages::{AskIndex, AskIndexForClient, IndexReply};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::paging::page_out;
 use crate::services::entities::routing::messages::{
@@ -118,6 +121,24 @@ where
 
     fn handle(&mut self, message: M, _: &mut Context<Self>) -> Self::Result {
         self.with(|region| region.handle(message))
+    }
+}
+
+impl Handler<AskIndex> for RegionActor {
+    type Result = ResponseFuture<IndexReply>;
+
+    fn handle(&mut self, ask: AskIndex, _: &mut Context<Self>) -> Self::Result {
+        let shards = self.thread.queried(&ask.shards);
+        self.with(|region| region.query_index(ask, shards, CallSource::Member))
+    }
+}
+
+impl Handler<AskIndexForClient> for RegionActor {
+    type Result = ResponseFuture<IndexReply>;
+
+    fn handle(&mut self, AskIndexForClient(ask): AskIndexForClient, _: &mut Context<Self>) -> Self::Result {
+        let shards = self.thread.queried(&ask.shards);
+        self.with(|region| region.query_index(ask, shards, CallSource::Client))
     }
 }
 

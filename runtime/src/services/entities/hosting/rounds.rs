@@ -11,6 +11,7 @@ impl Region {
         changes: impl AsRef<[ShardChange]> + IntoIterator<Item = ShardChange>,
     ) -> u64 {
         self.reminder_scans.note(changes.as_ref());
+        self.indexes.iter().for_each(|indexes| indexes.note(changes.as_ref()));
         let size = size_of_all(changes.as_ref());
         let Backlog { rounds, bytes, last } = &mut self.backlog;
         // The backlog's last round is the open one, because rounds go to the log in order.

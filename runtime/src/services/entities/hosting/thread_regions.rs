@@ -13,6 +13,7 @@ use crate::services::entities::hosting::delivery::CallSource;
 use crate::services::entities::hosting::guarded_cell::GuardedCell;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::hosting::reply_batch::{FinishedBundles, ReplyBatch};
+use crate::services::entities::indexes::reading::QueriedShard;
 use crate::services::entities::routing::messages::{BundleAnswers, BundleRequest};
 use crate::services::entities::routing::packing::{
     BUNDLES_MAX, CallResult, ShardBundle, put_bundle_answers, take_bundle, take_call,
@@ -73,6 +74,17 @@ impl ThreadRegions {
             }
             thread.answer(open)
         })
+    }
+
+    /// Those of these shards that regions of this thread own, each once.
+    pub(crate) fn queried(&self, shards: &[u32]) -> Vec<QueriedShard> {
+        let regions = self.regions.borrow();
+        let mut seen = vec![false; regions.len()];
+        let queried = |shard: &u32| {
+            let is_repeated = std::mem::replace(seen.get_mut(*shard as usize)?, true);
+            regions[*shard as usize].upgrade().filter(|_| !is_repeated)?.with(Region::queried)?
+        };
+        shards.iter().filter_map(queried).collect()
     }
 
     pub(crate) fn forget_uncollected(&self) {

@@ -11,6 +11,8 @@ use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
 use crate::services::entities::hosting::resident_entities::Resident;
 use crate::services::entities::hosting::saving::Save;
+use crate::services::entities::indexes::definition::IndexDefinition;
+use crate::services::entities::indexes::upkeep::index_turn;
 use crate::services::entities::kinds::{Failed, IncomingMessage};
 use crate::services::entities::persistence::annotations::{changes_of, set_count, trace_of_sends};
 use crate::services::entities::persistence::change::{EntityAction, RowChange, ShardChange};
@@ -28,9 +30,11 @@ pub(crate) fn run_turn(
     resident: &mut Resident,
     call: IncomingMessage<'_>,
     mut turn: EntityTurn,
+    indexes: &[IndexDefinition],
     round_bytes_max: usize,
 ) -> Result<(Bytes, Changed), Failed> {
     let Resident { entity, saving, .. } = resident;
+    let was_stored = saving.is_stored();
     saving.prepare(&**entity);
     turn.event_number = saving.event_number();
     let (answer, mut changed) = (entity.receive(call, &mut turn)?, Changed::default());
@@ -65,6 +69,7 @@ pub(crate) fn run_turn(
     {
         changed.actions.extend(changes_of(&name, EntityAction::State(state)));
     }
+    index_turn(indexes, &name, entity.as_any(), was_stored.then_some(&rows), &mut changed.actions)?;
     changed.actions.extend(rows.changes.into_iter().map(ShardChange::Row));
     Ok((answer, changed))
 }

@@ -3,11 +3,17 @@
 //! Tuples and structs are their members in order, so a tuple's first members are a prefix of it. A variant is its name, so a later
 //! version can add and reorder variants. An integer has the same bytes in every width.
 
+use std::any::type_name;
+
 use serde::ser::{self, Impossible, Serialize, Serializer};
 
 use crate::services::entities::keys::parts::{KeyError, KeyPart, NONE, write_text};
 
 pub(crate) fn encode_key<K: Serialize + ?Sized>(key: &K) -> Result<Vec<u8>, KeyError> {
+    // serde hides the wrapper, so such keys would sort the wrong way.
+    if type_name::<K>().contains("cmp::Reverse<") {
+        return Err(KeyError("a key cannot have a `Reverse`: read in descending order instead".to_owned()));
+    }
     let mut writer = KeyWriter(Vec::new());
     key.serialize(&mut writer)?;
     Ok(writer.0)

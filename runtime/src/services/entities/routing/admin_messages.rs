@@ -66,6 +66,9 @@ pub(crate) struct StoredEntity {
     pub(crate) collections: Vec<StoredCollection>,
     #[serde(default)]
     pub(crate) locked_by: Option<String>,
+    /// Each with the name of its index.
+    #[serde(default)]
+    pub(crate) index_keys: Vec<(String, Bytes)>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]

@@ -38,6 +38,18 @@ pub(crate) struct ShardLocator {
 /// The node that last answered for each shard, and its region. For callers that have no queue with a locator.
 pub(crate) type KnownOwners = Mutex<VecMap<u32, (String, RegionRef)>>;
 
+/// The same by thread, for callers that ask all shards.
+pub(crate) type OwningThreads = Mutex<Vec<OwningThread>>;
+
+/// A thread of a node, one of its regions, and the shards for which it last answered.
+#[derive(Clone)]
+pub(crate) struct OwningThread {
+    pub(crate) node: String,
+    pub(crate) thread: u32,
+    pub(crate) region: RegionRef,
+    pub(crate) shards: Vec<u32>,
+}
+
 /// A region, by the interface that this node may call.
 #[derive(Clone)]
 pub(crate) enum RegionRef {

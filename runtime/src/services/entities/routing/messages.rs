@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use synod_macros::{Wire, interface};
 
 use crate::services::entities::feeds::messages::AskFeed;
+use crate::services::entities::indexes::messages::{AskIndex, AskIndexForClient};
 use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, RetrySend,
 };
@@ -297,7 +298,7 @@ interface!(
 interface!(
     #[in_quarantine]
     pub(crate) ClientShardApi = "synod.entities.clients" {
-        DeliverForClient, AskStatus, AwaitForClient, BundleRequestOfClient
+        DeliverForClient, AskStatus, AwaitForClient, BundleRequestOfClient, AskIndexForClient
     }
 );
 
@@ -307,6 +308,7 @@ interface!(
     pub(crate) ShardApi = "synod.entities" {
         Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica,
         AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed, AskIntents,
+        AskIndex, AskIndexForClient,
         AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory, VerifySnapshot
     }
 );

@@ -18,6 +18,8 @@ use crate::services::entities::entity::{Entity, EntityName, EntityTurn, Receive,
 use crate::services::entities::hosting::resident_entities::Resident;
 use crate::services::entities::hosting::saving::Saving;
 use crate::services::entities::hosting::turn::run_turn;
+use crate::services::entities::indexes::definition::EntityIndex;
+use crate::services::entities::keys::decoding::decode_key;
 use crate::services::entities::kinds::{EntityWork, IncomingMessage, Kinds, Reaches};
 use crate::services::entities::persistence::annotations::{count_in, counter_of, set_count};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, ShardCommand};
@@ -92,7 +94,22 @@ impl<E: HostedEntity> TestEntity<E> {
     /// If the id is longer than 1,024 bytes.
     #[must_use]
     pub fn new(id: &str) -> Self {
-        Self::with_interface::<E::Api>(E::KIND, id)
+        let entity = Self::with_interface::<E::Api>(E::KIND, id);
+        Self { kinds: entity.kinds.with_indexes(E::KIND, E::declared_indexes()), ..entity }
+    }
+
+    /// The keys by which an index finds the entity, in ascending order.
+    ///
+    /// # Panics
+    /// If the index's method fails for a restored state, which would stop its build.
+    #[must_use]
+    pub fn index_keys<X: EntityIndex<Api = E::Api>>(&self, _index: X) -> Vec<X::Key> {
+        let index = E::declared_indexes()
+            .into_iter()
+            .find(|it| it.name == X::NAME && self.resident.saving.is_stored());
+        let keys = index.map_or(Ok(Vec::new()), |index| index.keys_of(self.state()));
+        let keys = keys.unwrap_or_else(|(_, reason)| panic!("{}: {reason}", self.name));
+        keys.iter().map(|key| decode_key(key).expect("the index has read it back")).collect()
     }
 }
 
@@ -304,7 +321,8 @@ impl<E: Entity> TestEntity<E> {
         // References in messages belong to no node.
         let (decoder, limit) = (&mut Decoder::new(Arc::new(())), Limits::default().message_bytes_max);
         let call = IncomingMessage { work, decoder, limit };
-        let (answer, changed) = match run_turn(&mut self.resident, call, turn, usize::MAX) {
+        let indexes = self.kinds.indexes(kind_of(&self.name));
+        let (answer, changed) = match run_turn(&mut self.resident, call, turn, indexes, usize::MAX) {
             Ok(ran) => ran,
             Err(failed) => {
                 if failed.is_torn {

@@ -123,7 +123,7 @@ pub(crate) fn rank_of(name: String) -> (usize, String) {
     (bucket_of(&name), name)
 }
 
-pub(super) fn bucket_of(name: &str) -> usize {
+pub(crate) fn bucket_of(name: &str) -> usize {
     NameHash::of(name).bucket()
 }
 

@@ -108,12 +108,22 @@ impl TableView {
         visit: ScanVisitor<'_>,
         on_fault: &mut dyn FnMut(io::Error) -> io::Result<()>,
     ) -> io::Result<Option<String>> {
-        for (bucket, last) in buckets_after(last) {
+        for (bucket, last) in buckets_after(last).take_while(|(bucket, _)| *bucket < self.buckets.len()) {
             if let Some(name) = self.scan_bucket(bucket, prefix, last, visit, on_fault)? {
                 return Ok(Some(name));
             }
         }
         Ok(None)
+    }
+
+    /// A view only for a scan after `last`, which ends after about one in `parts` of all records. Writes to the rest copy nothing.
+    /// Also gives whether that scan reaches the table's end.
+    pub(crate) fn part_after(mut self, last: Option<&str>, parts: usize) -> (Self, bool) {
+        let first = last.map_or(0, bucket_of);
+        let end = first + 2 + BUCKETS / parts.max(1);
+        self.buckets.truncate(end);
+        self.buckets[..first].fill(Arc::default());
+        (self, end >= BUCKETS)
     }
 
     /// The file, whether it is needed or not.

@@ -1,0 +1,65 @@
+//! Opens the indexes of a region, and passes them the queries for the regions of a thread.
+
+use std::future::ready;
+use std::rc::Rc;
+
+use actix::ResponseFuture;
+
+use crate::services::entities::hosting::delivery::CallSource;
+use crate::services::entities::hosting::region::Region;
+use crate::services::entities::indexes::error::IndexError;
+use crate::services::entities::indexes::messages::{AskIndex, IndexReply};
+use crate::services::entities::indexes::owned::OwnedIndexes;
+use crate::services::entities::indexes::reading::{IndexRead, QueriedShard};
+use crate::services::entities::shard_turn::{ShardTurn, TurnAccess};
+
+impl Region {
+    /// Opens the indexes for this tenure, unless they are open. Their tasks send what this stages to the log.
+    pub(super) fn open_indexes(&mut self) {
+        let Some(tenure) = self.tenure.filter(|_| self.indexes.is_none()) else { return };
+        let (cell, host) = (self.cell.clone(), self.host.indexes.clone());
+        let access: TurnAccess = Rc::new(move |work| {
+            let Some(cell) = cell.upgrade() else { return };
+            cell.with(|region| {
+                if region.tenure == Some(tenure) {
+                    work(region);
+                    region.work();
+                }
+            });
+        });
+        self.indexes = OwnedIndexes::open(self, tenure, &host, access);
+    }
+
+    /// Begins the proof of tenure. `None` unless this node owns the shard.
+    pub(super) fn queried(&mut self) -> Option<QueriedShard> {
+        let tenure = self.owner.tenure()?;
+        self.open_indexes();
+        self.keep_awake();
+        let proof = (!self.has_lease()).then(|| self.is_current());
+        Some(QueriedShard { number: self.shard, tenure, journal: self.journal.clone(), proof })
+    }
+
+    /// Only an owner refuses a query, because other nodes may run another program.
+    pub(super) fn query_index(
+        &self,
+        ask: AskIndex,
+        shards: Vec<QueriedShard>,
+        source: CallSource,
+    ) -> ResponseFuture<IndexReply> {
+        let host = shards.is_empty().then(|| self.host_elsewhere()).flatten();
+        let mut reply = IndexReply { thread: self.settings.thread, host, ..IndexReply::default() };
+        let read = if source == CallSource::Client && !self.host.kinds.is_open(&ask.selection.kind) {
+            Err(IndexError::Denied)
+        } else {
+            IndexRead::new(&self.host.indexes, self.shard(), ask)
+        };
+        match read {
+            Ok(read) => return Box::pin(read.answer(shards, reply)),
+            Err(_) if shards.is_empty() => {}
+            Err(error) => {
+                (reply.answered, reply.found) = (shards.iter().map(|it| it.number).collect(), error.into())
+            }
+        }
+        Box::pin(ready(reply))
+    }
+}

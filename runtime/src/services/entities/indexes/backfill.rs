@@ -1,0 +1,217 @@
+//! Brings the rows of an index in line with the stored entities of a shard, in steps, while the entities go on.
+//!
+//! A step reads all changes before its start. It skips the entities that change later, because their turns write their rows.
+//! The head records each step, so the next owner resumes. A step waits for the round before it, and so for the memory budget.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use synod_protocols::shard::{CommitStatus, OwnerEpoch};
+use tokio::time::sleep;
+
+use crate::services::entities::entity::kind_of;
+use crate::services::entities::indexes::comparison::{ComparedStep, KeyComparison};
+use crate::services::entities::indexes::host::{BackfillProgress, HostedIndex, IndexHost};
+use crate::services::entities::indexes::layout::{IndexHead, IndexPhase, IndexRows, touches};
+use crate::services::entities::indexes::upkeep::state_change;
+use crate::services::entities::persistence::change::ShardChange;
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::rows::keys::RowSpan;
+use crate::services::entities::shard_turn::{ShardContext, ShardTurn, TurnAccess};
+use crate::services::entities::transactions::intent::{has_intent, intents_where};
+use crate::services::replicated::Replicated;
+
+/// The first pause between two looks at the journal, and the longest.
+const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(50));
+/// The pause of a host between two steps of checks, for which no query waits.
+const CHECK_PAUSE: Duration = Duration::from_millis(10);
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// A shard, as a task reaches it. Its methods give `None` once the tenure has ended.
+#[derive(Clone)]
+pub(super) struct IndexedShard {
+    pub(super) number: u32,
+    pub(super) tenure: OwnerEpoch,
+    pub(super) journal: Replicated<Journal>,
+    pub(super) access: TurnAccess,
+}
+
+pub(super) struct Backfill {
+    shard: IndexedShard,
+    host: Arc<IndexHost>,
+    index: Arc<HostedIndex>,
+    comparison: Arc<KeyComparison>,
+    /// During a step, the entities that have changed since its start.
+    changed: RefCell<Option<BTreeSet<String>>>,
+}
+
+/// Why a step ended before its last entity.
+enum BackfillObstacle {
+    Locked,
+    /// The entity, and why it has no keys.
+    Failed(String),
+}
+
+impl Backfill {
+    pub(super) fn new(
+        shard: IndexedShard,
+        context: ShardContext<'_>,
+        host: Arc<IndexHost>,
+        index: Arc<HostedIndex>,
+    ) -> Rc<Self> {
+        let comparison = KeyComparison::new(context, index.clone());
+        Rc::new(Self { shard, host, index, comparison, changed: RefCell::default() })
+    }
+
+    pub(super) fn note(&self, changes: &[ShardChange]) {
+        if let Some(changed) = &mut *self.changed.borrow_mut() {
+            changed.extend(changes.iter().filter_map(|change| self.entity_of(change)).map(str::to_owned));
+        }
+    }
+
+    pub(super) async fn run(&self, mut head: IndexHead) -> Option<()> {
+        self.report(&head, None);
+        // Another program may have prepared these transactions, with other rows or none.
+        self.shard.settle().await?;
+        let mut earlier =
+            self.shard.journal.inspect(|it| intents_where(it, &|change| self.entity_of(change).is_some()));
+        while head.phase != IndexPhase::Ready {
+            // Queries wait for the first step of a check. So it runs before these transactions end, and again afterwards.
+            if head.phase == IndexPhase::Building || head.is_readable() {
+                wait_until(&self.shard.journal, &|it| !earlier.iter().any(|intent| has_intent(it, intent)))
+                    .await;
+                earlier.clear();
+            }
+            self.changed.replace(Some(BTreeSet::new()));
+            self.shard.settle().await?;
+            let step = self.read(&head).await;
+            let changed = self.changed.take().unwrap_or_default();
+            let Some(step) = step else {
+                sleep(RETRY_DELAY).await;
+                continue;
+            };
+            let obstacle = self.shard.with(|turn| {
+                let before = head.clone();
+                let obstacle = self.apply(turn, &mut head, step, &changed);
+                if !earlier.is_empty() && head.phase != IndexPhase::Building {
+                    (head.phase, head.last, head.compared) = (IndexPhase::Checking, None, 1);
+                }
+                if head != before {
+                    turn.stage(vec![self.index.rows().set_head(Some(&head))]);
+                }
+                obstacle
+            })?;
+            match obstacle {
+                None => self.report(&head, None),
+                Some(BackfillObstacle::Locked) => sleep(POLL_INTERVALS.1).await,
+                Some(BackfillObstacle::Failed(failure)) => {
+                    self.report(&head, Some(failure));
+                    sleep(RETRY_DELAY).await;
+                }
+            }
+        }
+        self.end();
+        Some(())
+    }
+
+    pub(super) fn end(&self) {
+        self.index.report(self.shard.number, None);
+    }
+
+    async fn read(&self, head: &IndexHead) -> Option<ComparedStep> {
+        if head.is_readable() {
+            let _turn = self.host.check_pace.lock().await;
+            sleep(CHECK_PAUSE).await;
+        }
+        let _reader = self.host.reader.lock().await;
+        self.comparison.step(&self.shard.journal, head.last.clone()).await
+    }
+
+    /// Stages the differences, and moves the head past the entities that are right then.
+    fn apply(
+        &self,
+        turn: &mut dyn ShardTurn,
+        head: &mut IndexHead,
+        step: ComparedStep,
+        changed: &BTreeSet<String>,
+    ) -> Option<BackfillObstacle> {
+        let is_check = head.phase == IndexPhase::Checking;
+        for (entity, difference) in step.entities {
+            match difference {
+                _ if changed.contains(&entity) => {}
+                Ok(changes) if changes.is_empty() => {}
+                Ok(_) if is_check => {
+                    tracing::warn!(
+                        node = %turn.shard().system.name(), entity, index = self.index.definition.name,
+                        "this program gives other keys than the stored ones, so the index is built anew: raise its version with such a change"
+                    );
+                    *head = IndexHead { phase: IndexPhase::Building, last: None, compared: 0, ..*head };
+                    return None;
+                }
+                // The transaction holds changes that were made for the stored keys.
+                Ok(_) if turn.is_locked(&entity) => return Some(BackfillObstacle::Locked),
+                Ok(changes) => _ = turn.stage(changes),
+                Err(reason) if is_check => {
+                    turn.warn(&entity, "an entity keeps its index keys unchecked", &reason)
+                }
+                Err(reason) => return Some(BackfillObstacle::Failed(format!("{entity:?}: {reason}"))),
+            }
+            (head.last, head.compared) = (Some(entity), head.compared + 1);
+        }
+        if step.is_last {
+            (head.phase, head.last) = (IndexPhase::Ready, None);
+        }
+        None
+    }
+
+    fn report(&self, head: &IndexHead, failure: Option<String>) {
+        let remaining = self.shard.journal.inspect(|it| head.remaining(it, &self.index.kind));
+        self.index
+            .report(self.shard.number, Some(BackfillProgress { phase: head.phase, remaining, failure }));
+    }
+
+    /// The entity of this kind whose state a change concerns.
+    fn entity_of<'a>(&self, change: &'a ShardChange) -> Option<&'a str> {
+        state_change(change).map(|(entity, _)| entity).filter(|entity| kind_of(entity) == self.index.kind)
+    }
+}
+
+impl IndexedShard {
+    /// Removes the rows that open transactions still write to a removed index, and then its head.
+    pub(super) async fn finish_removal(&self, rows: IndexRows<'_>) -> Option<()> {
+        let span = RowSpan::of_prefix(&rows.entry(&[]));
+        loop {
+            let open = self.journal.inspect(|it| intents_where(it, &|change| touches(change, &span)));
+            self.with(|turn| turn.stage(rows.reset((!open.is_empty()).then(IndexHead::default).as_ref())))?;
+            if open.is_empty() {
+                return Some(());
+            }
+            wait_until(&self.journal, &|it| !open.iter().all(|intent| has_intent(it, intent))).await;
+        }
+    }
+
+    /// Waits until the journal has all changes so far.
+    async fn settle(&self) -> Option<()> {
+        let round = self.with(|turn| turn.last_round())?;
+        wait_until(&self.journal, &|it| it.succession().fate(self.tenure, round) == CommitStatus::Accepted)
+            .await;
+        Some(())
+    }
+
+    fn with<T>(&self, work: impl FnOnce(&mut dyn ShardTurn) -> T) -> Option<T> {
+        let (mut work, mut result) = (Some(work), None);
+        (self.access)(&mut |turn| result = work.take().map(|work| work(turn)));
+        result
+    }
+}
+
+pub(super) async fn wait_until(journal: &Replicated<Journal>, holds: &dyn Fn(&mut Journal) -> bool) {
+    let mut pause = POLL_INTERVALS.0;
+    while !journal.inspect(holds) {
+        sleep(pause).await;
+        pause = POLL_INTERVALS.1.min(pause * 5 / 4);
+    }
+}

@@ -1,0 +1,135 @@
+//! Asks all shards of a pool for a page: one request for each thread of a host, and one for each shard whose owner is not known.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::StreamExt;
+use futures_util::stream::{self, FuturesUnordered};
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::error::Cause;
+use crate::services::entities::handle::Entities;
+use crate::services::entities::indexes::error::IndexError;
+use crate::services::entities::indexes::messages::{
+    AskIndex, AskIndexForClient, FoundEntries, IndexReply, IndexSelection,
+};
+use crate::services::entities::routing::locator::{OwningThread, RegionRef, ShardLocator};
+
+/// How long a host may take before the owners of its shards are looked for again.
+const TIMEOUT: Duration = Duration::from_millis(1_500);
+/// Maximum number of shards whose owners a query looks for at a time.
+const SEARCHES_MAX: usize = 64;
+/// A query waits so long for a build with at most so many entities left, as in a new cluster.
+const SHORT_BUILD: (Duration, u64) = (Duration::from_secs(2), 1_000);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+pub(super) struct FanOut<'a> {
+    pub(super) pool: &'a Entities,
+    pub(super) selection: &'a IndexSelection,
+    pub(super) is_foreign: bool,
+    pub(super) until: Instant,
+}
+
+impl FanOut<'_> {
+    /// The entries of the page, and one more if another page follows.
+    pub(super) async fn run(&self) -> Result<Vec<Bytes>, IndexError> {
+        let until = self.until.min(Instant::now() + SHORT_BUILD.0);
+        loop {
+            let found = self.ask_all().await?;
+            match found.error {
+                None => return Ok(found.entries),
+                Some(IndexError::Building { remaining, .. })
+                    if remaining <= SHORT_BUILD.1 && Instant::now() + 2 * POLL_INTERVAL < until =>
+                {
+                    sleep(POLL_INTERVAL).await
+                }
+                Some(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn ask_all(&self) -> Result<FoundEntries, IndexError> {
+        let (mut found, count) = (FoundEntries::default(), self.pool.placements().shards);
+        let (threads, mut answered) = (self.pool.owning_threads().lock().clone(), Vec::new());
+        let mut replies = FuturesUnordered::new();
+        for OwningThread { region, shards, .. } in &threads {
+            replies.push(self.ask(region, shards.clone()));
+        }
+        while let Ok(Some(reply)) = timeout_at(self.until, replies.next()).await {
+            let reply = reply.unwrap_or_default();
+            answered.extend(reply.answered);
+            found.merge(reply.found, self.selection);
+        }
+        answered.sort_unstable();
+        let missing: Vec<u32> = (0..count).filter(|shard| answered.binary_search(shard).is_err()).collect();
+        let mut searches =
+            stream::iter(missing).map(|shard| self.search(shard)).buffer_unordered(SEARCHES_MAX);
+        while let Some(more) = searches.next().await {
+            found.merge(more?, self.selection);
+        }
+        Ok(found)
+    }
+
+    /// Asks the nodes that keep a shard, until one answers as its owner.
+    async fn search(&self, shard: u32) -> Result<FoundEntries, IndexError> {
+        self.note_owner(shard, None);
+        let mut locator =
+            ShardLocator::new(self.pool.system().clone(), shard, self.pool.placements().clone());
+        let mut is_locked = false;
+        let asking = async {
+            loop {
+                let Some(region) = locator.region().await else {
+                    locator.try_next(None).await;
+                    continue;
+                };
+                let reply = match self.ask(&region, vec![shard]).await {
+                    Err(Cause::Unsupported) => return Err(IndexError::UpgradeUnfinished),
+                    Err(Cause::Denied) => return Err(IndexError::Denied),
+                    Err(cause) if !cause.is_passing() => {
+                        return Err(IndexError::Unavailable(format!("shard {shard}: {cause}")));
+                    }
+                    reply => reply.unwrap_or_default(),
+                };
+                if reply.answered == [shard] {
+                    self.note_owner(shard, locator.current().map(|(node, _)| (node, reply.thread, region)));
+                    return Ok(reply.found);
+                }
+                is_locked = reply.is_locked;
+                if !is_locked {
+                    locator.try_next(reply.host).await;
+                }
+            }
+        };
+        let found = timeout_at(self.until, asking).await;
+        let reason = if is_locked { "waits for a transaction" } else { "did not answer in time" };
+        found.map_err(|_| IndexError::Unavailable(format!("shard {shard} {reason}: see `synod status`")))?
+    }
+
+    async fn ask(&self, region: &RegionRef, shards: Vec<u32>) -> Result<IndexReply, Cause> {
+        let ask = AskIndex {
+            shards,
+            shard_count: self.pool.placements().shards,
+            selection: self.selection.clone(),
+        };
+        let reply = match region {
+            RegionRef::Member(region) if !self.is_foreign => region.ask(ask).deadline(TIMEOUT).await,
+            RegionRef::Member(region) => region.ask(AskIndexForClient(ask)).deadline(TIMEOUT).await,
+            RegionRef::Client(region) => region.ask(AskIndexForClient(ask)).deadline(TIMEOUT).await,
+        };
+        reply.map_err(|error| error.cause)
+    }
+
+    /// Keeps each shard in at most one thread, so that no entry comes twice.
+    fn note_owner(&self, shard: u32, owner: Option<(&str, u32, RegionRef)>) {
+        let mut threads = self.pool.owning_threads().lock();
+        threads.retain_mut(|thread| {
+            thread.shards.retain(|it| *it != shard);
+            !thread.shards.is_empty()
+        });
+        let Some((node, thread, region)) = owner else { return };
+        let known = threads.iter().position(|it| it.node == node && it.thread == thread);
+        let mut shards = known.map(|at| threads.remove(at).shards).unwrap_or_default();
+        shards.push(shard);
+        threads.push(OwningThread { node: node.to_owned(), thread, region, shards });
+    }
+}

@@ -1,0 +1,167 @@
+//! The rows of an index in a shard: its head, an entry for each key and entity, and the list of each entity's keys.
+//!
+//! A list and its entries always change together. So a host can remove an entity's entries without the code that made them.
+
+use std::io;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::services::entities::entity::{id_of, kind_of};
+use crate::services::entities::indexes::definition::IndexDefinition;
+use crate::services::entities::keys::parts::{END, split_key};
+use crate::services::entities::persistence::change::{RowChange, ShardChange};
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::rows::keys::{RowSpace, RowSpan};
+use crate::services::entities::persistence::rows::scan::{RowScan, RowView};
+use crate::services::entities::persistence::table::format::bucket_of;
+use crate::wire::{decode, encode_body};
+
+/// Names the rows of one index.
+#[derive(Clone, Copy)]
+pub(crate) struct IndexRows<'a> {
+    pub(crate) kind: &'a str,
+    pub(crate) name: &'a str,
+}
+
+/// How far the rows can be trusted. Each owner corrects it before its first change of an entity.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct IndexHead {
+    pub(super) phase: IndexPhase,
+    /// The hashes of the index's source and of the program that keep the rows.
+    pub(super) source: u64,
+    pub(super) program: u64,
+    /// The last entity that the backfill has compared, and how many it has.
+    pub(super) last: Option<String>,
+    pub(super) compared: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum IndexPhase {
+    /// The owner lacks the index. Open transactions may still write rows of it.
+    #[default]
+    Removed,
+    /// The rows of entities after `last` may be missing or wrong.
+    Building,
+    /// Another program with the same source has completed the rows, and none has differed so far.
+    Checking,
+    Ready,
+}
+
+impl<'a> IndexRows<'a> {
+    /// The index of a head's row.
+    pub(super) fn of_head(key: &'a [u8]) -> Option<Self> {
+        let label = str::from_utf8(RowSpace::IndexHeads.strip(key)?).ok()?;
+        label.strip_suffix('/')?.split_once('/').map(|(kind, name)| Self { kind, name })
+    }
+
+    /// The row of an entry, or the prefix of several.
+    pub(super) fn entry(self, entry: &[u8]) -> Bytes {
+        self.key(RowSpace::Indexes, entry, &[])
+    }
+
+    /// The row with an entity's keys. These rows sort like the records, so a backfill reads both in order.
+    pub(crate) fn list(self, entity: &str) -> Bytes {
+        self.key(RowSpace::IndexKeys, &[bucket_of(entity) as u8], id_of(entity).as_bytes())
+    }
+
+    /// The committed head. One that is absent or unreadable counts as removed.
+    pub(super) fn head(self, journal: &mut Journal) -> IndexHead {
+        let rows = journal.rows().pinned(&RowSpan::of_key(&self.key(RowSpace::IndexHeads, &[], &[])));
+        rows.first().and_then(|(_, head)| decode(head, usize::MAX).ok()).unwrap_or_default()
+    }
+
+    pub(super) fn set_head(self, head: Option<&IndexHead>) -> ShardChange {
+        let key = self.key(RowSpace::IndexHeads, &[], &[]);
+        match head {
+            Some(head) => RowChange::Put { key, value: encode_body(head) }.into(),
+            None => RowChange::Remove(key).into(),
+        }
+    }
+
+    /// Removes all entries and lists, and sets the head.
+    pub(super) fn reset(self, head: Option<&IndexHead>) -> Vec<ShardChange> {
+        let clear = |space| RowChange::Clear(self.key(space, &[], &[])).into();
+        vec![clear(RowSpace::Indexes), clear(RowSpace::IndexKeys), self.set_head(head)]
+    }
+
+    /// The changes that give an entity these sorted keys in place of its `stored` list. None if they are equal.
+    ///
+    /// They put the entries that stay too, because a transaction may hold the changes while the index is reset.
+    pub(super) fn replace(self, entity: &str, stored: &[u8], keys: &[Vec<u8>]) -> Vec<ShardChange> {
+        let list: Vec<u8> = keys.iter().flat_map(|key| key.iter().copied().chain([END])).collect();
+        if list == stored {
+            return Vec::new();
+        }
+        let row = |key: &[u8]| self.entry(&entry_of(key, id_of(entity)));
+        let gone = keys_in(stored).filter(|old| keys.binary_search_by(|key| key[..].cmp(old)).is_err());
+        let puts = keys.iter().map(|key| RowChange::Put { key: row(key), value: Bytes::new() });
+        let key = self.list(entity);
+        let list =
+            if keys.is_empty() { RowChange::Remove(key) } else { RowChange::Put { key, value: list.into() } };
+        gone.map(|key| RowChange::Remove(row(key))).chain(puts).chain([list]).map(Into::into).collect()
+    }
+
+    fn key(self, space: RowSpace, first: &[u8], second: &[u8]) -> Bytes {
+        space.key(&[self.kind.as_bytes(), b"/", self.name.as_bytes(), b"/", first, second])
+    }
+}
+
+impl IndexHead {
+    /// Whether queries may read the rows. A new program compares some entities first.
+    pub(super) const fn is_readable(&self) -> bool {
+        match self.phase {
+            IndexPhase::Removed | IndexPhase::Building => false,
+            IndexPhase::Checking => self.compared > 0,
+            IndexPhase::Ready => true,
+        }
+    }
+
+    /// About how many entities have to be read before queries may read the rows.
+    pub(super) fn remaining(&self, journal: &mut Journal, kind: &str) -> u64 {
+        let count = count_of(journal, kind);
+        match self.phase {
+            IndexPhase::Removed | IndexPhase::Building => (count as u64).saturating_sub(self.compared),
+            IndexPhase::Checking | IndexPhase::Ready => 0,
+        }
+    }
+}
+
+/// About how many entities of a kind the shard has.
+pub(super) fn count_of(journal: &mut Journal, kind: &str) -> usize {
+    journal.table().counts().kinds().find(|(known, _)| *known == kind).map_or(0, |it| it.1)
+}
+
+/// The stored keys of an entity, each with the name of its index. Blocks if the rows have a file.
+pub(crate) fn stored_index_keys(
+    indexes: &[IndexDefinition],
+    rows: &RowView,
+    entity: &str,
+) -> io::Result<Vec<(String, Bytes)>> {
+    let mut keys = Vec::new();
+    for index in indexes.iter().map(|index| IndexRows { kind: kind_of(entity), name: index.name }) {
+        for (_, list) in rows.read(&[], &RowScan::of_key(&index.list(entity)))?.rows {
+            keys.extend(keys_in(&list).map(|key| (index.name.to_owned(), list.slice_ref(key))));
+        }
+    }
+    Ok(keys)
+}
+
+/// An entry without the name of its index. `split_key` reads it.
+pub(super) fn entry_of(key: &[u8], id: &str) -> Vec<u8> {
+    [key, &[END], id.as_bytes()].concat()
+}
+
+/// The keys in an entity's list.
+fn keys_in(mut list: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || {
+        let (key, rest) = split_key(list)?;
+        list = rest;
+        Some(key)
+    })
+}
+
+/// Whether a change puts or removes a row in the span.
+pub(super) fn touches(change: &ShardChange, span: &RowSpan) -> bool {
+    matches!(change, ShardChange::Row(RowChange::Put { key, .. } | RowChange::Remove(key)) if span.start <= *key && *key < span.end)
+}

@@ -1,0 +1,19 @@
+//! Indexes: find the entities of a kind by keys that their states give.
+//!
+//! An index is rows in each entity's own shard, which change with its turn (`upkeep`). A query asks all shards and merges (`fan_out`).
+//! The owner of a shard compares all stored keys with the states whenever the index or the program is new (`backfill`).
+
+mod backfill;
+mod comparison;
+pub(crate) mod definition;
+pub(crate) mod error;
+mod fan_out;
+pub(crate) mod host;
+pub(crate) mod layout;
+pub(crate) mod messages;
+pub(crate) mod owned;
+pub(crate) mod page;
+pub(crate) mod query;
+pub(crate) mod raw_query;
+pub(crate) mod reading;
+pub(crate) mod upkeep;

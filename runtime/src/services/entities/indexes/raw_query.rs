@@ -1,0 +1,153 @@
+//! A query without types. The HTTP API and the API gateway make it from the same parameters.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+use serde_json::Value;
+use tokio::time::{Instant, timeout_at};
+
+use crate::actor::ActorSystem;
+use crate::services::entities::handle::Entities;
+use crate::services::entities::indexes::error::IndexError;
+use crate::services::entities::indexes::fan_out::FanOut;
+use crate::services::entities::indexes::messages::{IndexSelection, KeyBound};
+use crate::services::entities::indexes::page::{IndexCursor, IndexEntry, IndexPage};
+use crate::services::entities::keys::json::{key_from_json, key_to_json};
+use crate::services::entities::keys::parts::{KeyError, split_key};
+use crate::services::entities::pools::Pools;
+use crate::services::replicated::DEADLINE;
+
+const DEFAULT_LIMIT: u32 = 100;
+const DEADLINE_MAX: Duration = Duration::from_secs(365 * 86_400);
+
+/// A query whose keys are JSON.
+#[derive(Clone)]
+#[must_use]
+pub struct RawIndexQuery {
+    system: ActorSystem,
+    pub(super) selection: IndexSelection,
+    is_foreign: bool,
+    deadline: Duration,
+    /// The first argument that was refused.
+    mistake: Option<IndexError>,
+}
+
+impl Entities {
+    /// A query of an index in any pool.
+    #[doc(hidden)]
+    pub fn raw_index(&self, kind: &str, index: &str) -> RawIndexQuery {
+        RawIndexQuery::new(self.system(), kind, index)
+    }
+}
+
+impl RawIndexQuery {
+    /// The names that [`RawIndexQuery::parameter`] takes.
+    pub const PARAMETERS: [&str; 8] =
+        ["prefix", "starts_with", "from", "to", "below", "order", "limit", "after"];
+
+    /// Reaches only a kind that is open to clients.
+    pub fn for_outsider(self) -> Self {
+        Self { is_foreign: true, ..self }
+    }
+
+    /// How long it may take.
+    pub fn deadline(self, time: Duration) -> Self {
+        Self { deadline: time.min(DEADLINE_MAX), ..self }
+    }
+
+    /// Adds one part to the prefix. The text is never read as JSON.
+    pub fn part(mut self, text: &str) -> Self {
+        self.extend_prefix(key_from_json(&text.into()));
+        self
+    }
+
+    /// Applies a parameter of a URL. A key is the text of one part, or a JSON array of parts.
+    pub fn parameter(mut self, name: &str, text: &str) -> Self {
+        let key = || match text.starts_with('[').then(|| serde_json::from_str(text)) {
+            Some(parts) => {
+                key_from_json(&parts.map_err(|it| KeyError(format!("{name} is no JSON array: {it}")))?)
+            }
+            None => key_from_json(&text.into()),
+        };
+        match (name, text) {
+            ("prefix", _) => self.extend_prefix(key()),
+            ("starts_with", _) => self.selection.starts_with = Some(text.to_owned()),
+            ("from", _) => {
+                self.selection.start = Some(KeyBound { parts: self.checked(key()), is_included: true })
+            }
+            ("to" | "below", _) if self.selection.end.is_some() => {
+                self.refuse("give `to` or `below`, not both")
+            }
+            ("to" | "below", _) => {
+                self.selection.end = Some(KeyBound { parts: self.checked(key()), is_included: name == "to" })
+            }
+            ("order", "asc" | "desc") => self.selection.is_descending = text == "desc",
+            ("order", _) => self.refuse("the order is asc or desc"),
+            ("limit", _) => self.selection.limit = text.parse().unwrap_or_default(),
+            ("after", _) => match text.parse() {
+                Ok(IndexCursor(entry)) => self.selection.after = Some(entry.into()),
+                Err(error) => self.mistake = Some(error),
+            },
+            _ => self.refuse(&format!("the parameters are {}", Self::PARAMETERS.join(", "))),
+        }
+        self
+    }
+
+    /// Runs the query.
+    #[must_use]
+    pub fn json_page(self) -> BoxFuture<'static, Result<IndexPage<Value>, IndexError>> {
+        self.page(key_to_json)
+    }
+
+    pub(super) fn new(system: &ActorSystem, kind: &str, index: &str) -> Self {
+        let (kind, index) = (kind.to_owned(), index.to_owned());
+        let selection = IndexSelection { kind, index, limit: DEFAULT_LIMIT, ..IndexSelection::default() };
+        Self { system: system.clone(), selection, is_foreign: false, deadline: DEADLINE, mistake: None }
+    }
+
+    pub(super) fn extend_prefix(&mut self, parts: Result<Vec<u8>, KeyError>) {
+        let parts = self.checked(parts);
+        self.selection.prefix = [&self.selection.prefix[..], &parts[..]].concat().into();
+    }
+
+    /// After an error, the query fails when it runs.
+    pub(super) fn checked(&mut self, key: Result<Vec<u8>, KeyError>) -> Bytes {
+        key.inspect_err(|error| self.refuse(&error.0)).unwrap_or_default().into()
+    }
+
+    pub(super) fn page<K: 'static>(
+        self,
+        read: fn(&[u8]) -> Result<K, KeyError>,
+    ) -> BoxFuture<'static, Result<IndexPage<K>, IndexError>> {
+        let (limit, found) = (self.selection.limit as usize, self.entries());
+        let entry = move |entry: &Bytes| {
+            let (key, id) = split_key(entry)?;
+            Some(IndexEntry { key: read(key).ok()?, id: str::from_utf8(id).ok()?.to_owned() })
+        };
+        Box::pin(async move {
+            let found = found.await?;
+            let next = (found.len() > limit).then(|| IndexCursor(found[limit - 1].to_vec()));
+            let entries: Option<_> = found.iter().take(limit).map(entry).collect();
+            // The hosts read each key back, so this caller has another type for it.
+            Ok(IndexPage { entries: entries.ok_or(IndexError::MixedVersions)?, next })
+        })
+    }
+
+    fn entries(self) -> BoxFuture<'static, Result<Vec<Bytes>, IndexError>> {
+        let Self { system, selection, is_foreign, deadline, mistake } = self;
+        Box::pin(async move {
+            mistake.map_or_else(|| selection.check_limits(), Err)?;
+            let until = Instant::now() + deadline;
+            let pool = timeout_at(until, async { Pools::of(&system)?.route(&selection.kind).await }).await;
+            let unknown =
+                || IndexError::Unavailable("no pool of shards is known that hosts its kind".to_owned());
+            let pool = pool.ok().flatten().ok_or_else(unknown)?;
+            FanOut { pool: &pool, selection: &selection, is_foreign, until }.run().await
+        })
+    }
+
+    fn refuse(&mut self, reason: &str) {
+        self.mistake.get_or_insert_with(|| IndexError::invalid(reason));
+    }
+}

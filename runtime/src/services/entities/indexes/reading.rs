@@ -1,0 +1,191 @@
+//! A host's answer to a query, for the shards of one thread. It reads only committed rows.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::ResponseFuture;
+use bytes::Buf;
+use futures_util::future::join_all;
+use futures_util::{StreamExt, stream};
+use synod_protocols::shard::OwnerEpoch;
+use tokio::time::timeout;
+
+use crate::services::entities::indexes::backfill::wait_until;
+use crate::services::entities::indexes::error::IndexError;
+use crate::services::entities::indexes::host::{HostedIndex, IndexHost};
+use crate::services::entities::indexes::layout::{IndexRows, touches};
+use crate::services::entities::indexes::messages::{
+    AskIndex, FoundEntries, IndexReply, IndexSelection, KeyBound,
+};
+use crate::services::entities::keys::parts::text_prefix;
+use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::pages::Pages;
+use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
+use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
+use crate::services::entities::persistence::rows::table::UnreadRows;
+use crate::services::entities::row_access::read_rows;
+use crate::services::entities::shard_turn::ShardContext;
+use crate::services::entities::transactions::intent::{has_intent, intents_where};
+use crate::services::replicated::Replicated;
+
+/// How long a shard waits for its proof of tenure, and again for transactions. The caller then asks it again.
+const TIMEOUT: Duration = Duration::from_millis(600);
+/// Maximum number of shards that a query reads from the disk at a time.
+const READS_MAX: usize = 8;
+
+/// A shard that this node owned when the query arrived.
+pub(crate) struct QueriedShard {
+    pub(crate) number: u32,
+    pub(crate) tenure: OwnerEpoch,
+    pub(crate) journal: Replicated<Journal>,
+    /// The proof that the journal has all that was acknowledged. `None` under a lease.
+    pub(crate) proof: Option<ResponseFuture<bool>>,
+}
+
+/// A query that fits an index of this host.
+pub(crate) struct IndexRead {
+    index: Arc<HostedIndex>,
+    pages: Arc<Pages>,
+    selection: IndexSelection,
+    scan: RowScan,
+}
+
+enum ShardReadiness {
+    Current,
+    Locked,
+    Unproven,
+}
+
+impl IndexRead {
+    pub(crate) fn new(host: &IndexHost, shard: ShardContext<'_>, ask: AskIndex) -> Result<Self, IndexError> {
+        let AskIndex { shard_count, selection, .. } = ask;
+        selection.check_limits()?;
+        if shard_count != shard.shards {
+            return Err(IndexError::Invalid(format!(
+                "the pool has {} shards: correct EntityOptions::shards",
+                shard.shards
+            )));
+        }
+        let (kind, name) = (&*selection.kind, &*selection.index);
+        let Some(index) = host.find(IndexRows { kind, name }).cloned() else {
+            let (node, known) =
+                (shard.system.name(), Vec::from_iter(shard.kinds.indexes(kind).iter().map(|it| it.name)));
+            return Err(IndexError::NoIndex(format!(
+                "{node} has no index {name:?} of the kind {kind:?}: it has {known:?}"
+            )));
+        };
+        if !shard.system.may_write_rows() {
+            return Err(IndexError::UpgradeUnfinished);
+        }
+        if selection.version.is_some_and(|version| version != index.definition.version) {
+            return Err(IndexError::MixedVersions);
+        }
+        Ok(Self { scan: scan_of(&index, &selection)?, index, pages: shard.pages.clone(), selection })
+    }
+
+    pub(crate) async fn answer(mut self, mut shards: Vec<QueriedShard>, mut reply: IndexReply) -> IndexReply {
+        let readiness = join_all(shards.iter_mut().map(|shard| self.catch_up(shard))).await;
+        let mut on_disk = Vec::new();
+        for (shard, readiness) in shards.iter().zip(readiness) {
+            match readiness {
+                ShardReadiness::Current => match self.scan(shard) {
+                    Some(Ok(found)) => self.add(&mut reply, shard, found),
+                    Some(Err(unread)) => on_disk.push((shard, unread)),
+                    None => {}
+                },
+                ShardReadiness::Locked => reply.is_locked = true,
+                ShardReadiness::Unproven => {}
+            }
+        }
+        let pages = &self.pages.clone();
+        let reads = on_disk
+            .into_iter()
+            .map(|(shard, unread)| async move { (shard, read_rows(&shard.journal, pages, unread).await) });
+        let mut reads = stream::iter(reads).buffer_unordered(READS_MAX);
+        while let Some((shard, read)) = reads.next().await {
+            // After a failed read, the caller asks again.
+            if let Ok(found) = read.map(|scanned| self.entries_of(scanned)) {
+                self.add(&mut reply, shard, found);
+            }
+        }
+        reply
+    }
+
+    /// A transaction may be acknowledged while this shard has only its intent.
+    async fn catch_up(&self, shard: &mut QueriedShard) -> ShardReadiness {
+        if let Some(proof) = shard.proof.take()
+            && timeout(TIMEOUT, proof).await != Ok(true)
+        {
+            return ShardReadiness::Unproven;
+        }
+        let open = shard.journal.inspect(|it| intents_where(it, &|change| touches(change, &self.scan.span)));
+        let are_decided = |journal: &mut Journal| !open.iter().any(|intent| has_intent(journal, intent));
+        if open.is_empty() || timeout(TIMEOUT, wait_until(&shard.journal, &are_decided)).await.is_ok() {
+            ShardReadiness::Current
+        } else {
+            ShardReadiness::Locked
+        }
+    }
+
+    /// `None` if the tenure has ended.
+    fn scan(&self, shard: &QueriedShard) -> Option<Result<FoundEntries, UnreadRows>> {
+        let (index, rows) = (&self.index, self.index.rows());
+        shard.journal.inspect(|journal| {
+            (journal.succession().tenure() == shard.tenure).then_some(())?;
+            let head = rows.head(journal);
+            let is_own = (head.source, head.program) == (index.definition.source, index.program);
+            Some(if is_own && head.is_readable() {
+                journal.rows().scan(&self.scan).map(|scanned| self.entries_of(scanned))
+            } else if index.is_stuck(shard.number) {
+                Ok(IndexError::Stuck.into())
+            } else {
+                Ok(IndexError::Building { shards: 1, remaining: head.remaining(journal, rows.kind) }.into())
+            })
+        })
+    }
+
+    fn entries_of(&self, scanned: ScannedRows) -> FoundEntries {
+        let name_bytes = self.index.rows().entry(&[]).len();
+        let entries = scanned.rows.into_iter().map(|(mut row, _)| {
+            row.advance(name_bytes);
+            row
+        });
+        FoundEntries { entries: entries.collect(), source: Some(self.index.definition.source), error: None }
+    }
+
+    fn add(&mut self, reply: &mut IndexReply, shard: &QueriedShard, found: FoundEntries) {
+        reply.answered.push(shard.number);
+        reply.found.merge(found, &self.selection);
+        // Further shards need only the entries before the last one of a full page.
+        if let Some(last) = reply.found.entries.get(self.selection.limit as usize) {
+            let RowSpan { start, end } = &mut self.scan.span;
+            *if self.selection.is_descending { start } else { end } = self.index.rows().entry(last);
+        }
+    }
+}
+
+/// Each condition only narrows the span, so no bound or cursor leads out of the prefix.
+fn scan_of(index: &HostedIndex, selection: &IndexSelection) -> Result<RowScan, IndexError> {
+    let span_of = |parts: &[u8], tail: &[u8]| {
+        let key = index.definition.converted(&[&selection.prefix[..], parts].concat());
+        let key =
+            key.map_err(|error| IndexError::Invalid(format!("a key does not fit the index: {error}")))?;
+        Ok::<_, IndexError>(RowSpan::of_prefix(&index.rows().entry(&[&key[..], tail].concat())))
+    };
+    let RowSpan { mut start, mut end } =
+        span_of(&[], &selection.starts_with.as_deref().map(text_prefix).unwrap_or_default())?;
+    if let Some(KeyBound { parts, is_included }) = &selection.start {
+        let equal = span_of(parts, &[])?;
+        start = start.max(if *is_included { equal.start } else { equal.end });
+    }
+    if let Some(KeyBound { parts, is_included }) = &selection.end {
+        let equal = span_of(parts, &[])?;
+        end = end.min(if *is_included { equal.end } else { equal.start });
+    }
+    let order = if selection.is_descending { RowOrder::Descending } else { RowOrder::Ascending };
+    let span = selection
+        .after
+        .iter()
+        .fold(RowSpan { start, end }, |span, last| span.after(&index.rows().entry(last), order));
+    Ok(RowScan { order, rows_max: selection.limit as usize + 1, ..RowScan::all(span) })
+}

@@ -1,0 +1,70 @@
+//! Adds the rows of an entity's indexes to the changes of its turn.
+//!
+//! The old keys come from the stored list, never from the old state. So a turn leaves the right rows whichever program wrote before.
+
+use std::any::Any;
+
+use crate::services::entities::entity::kind_of;
+use crate::services::entities::indexes::definition::IndexDefinition;
+use crate::services::entities::indexes::layout::IndexRows;
+use crate::services::entities::kinds::Failed;
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::erasure::TOMBSTONES;
+use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
+use crate::services::entities::shard_turn::{ShardTurn, Unhandled};
+use crate::services::entities::turn_rows::TurnRows;
+
+/// `state` is that after the turn. `rows` is `None` if the entity had no record before it, and so no keys.
+pub(crate) fn index_turn(
+    indexes: &[IndexDefinition],
+    entity: &str,
+    state: &dyn Any,
+    rows: Option<&TurnRows>,
+    changes: &mut Vec<ShardChange>,
+) -> Result<(), Failed> {
+    if indexes.is_empty() {
+        return Ok(());
+    }
+    let Some((_, exists)) = changes.iter().filter_map(state_change).rfind(|(name, _)| *name == entity) else {
+        return Ok(());
+    };
+    let mut result = Ok(());
+    for index in indexes {
+        let keys = if exists { index.keys_of(state) } else { Ok(Vec::new()) };
+        let keys = keys.map_err(|(cause, reason)| Failed::at_limit(cause, reason))?;
+        let index = IndexRows { kind: kind_of(entity), name: index.name };
+        match rows.map(|rows| rows.scan(&RowScan::of_key(&index.list(entity)))).transpose() {
+            Ok(stored) => changes.extend(index.replace(entity, list_in(&stored.unwrap_or_default()), &keys)),
+            // The further scans let one read fetch the lists of all indexes.
+            Err(cause) => result = Err(Failed { cause, is_torn: true, reason: None }),
+        }
+    }
+    result
+}
+
+/// The changes that take an entity out of all indexes. It runs no code of the program.
+pub(crate) fn index_removal(turn: &mut dyn ShardTurn, entity: &str) -> Result<Vec<ShardChange>, Unhandled> {
+    let (kind, mut changes) = (kind_of(entity), Vec::new());
+    for name in Vec::from_iter(turn.shard().kinds.indexes(kind).iter().map(|index| index.name)) {
+        let index = IndexRows { kind, name };
+        let stored = turn.scan_rows(&RowScan::of_key(&index.list(entity)));
+        let stored = stored.map_err(|unread| turn.want_rows(entity, unread))?;
+        changes.extend(index.replace(entity, list_in(&stored), &[]));
+    }
+    Ok(changes)
+}
+
+/// The record whose state a change concerns, and whether it exists afterwards.
+pub(super) fn state_change(change: &ShardChange) -> Option<(&str, bool)> {
+    let ShardChange::Entity { name, deed } = change else { return None };
+    match deed {
+        EntityAction::Event(_) | EntityAction::State(_) => Some((name, true)),
+        EntityAction::Delete => Some((name, false)),
+        EntityAction::Forget(_) => Some((name.strip_prefix(TOMBSTONES)?, false)),
+        EntityAction::Send(_) | EntityAction::Remind { .. } | EntityAction::Keep { .. } => None,
+    }
+}
+
+fn list_in(scanned: &ScannedRows) -> &[u8] {
+    scanned.rows.first().map_or(&[], |(_, list)| list)
+}
