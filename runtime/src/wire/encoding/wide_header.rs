@@ -2,11 +2,11 @@
 
 use bytes::BytesMut;
 
-/// Does nothing to other values, or from 65,536 entries on.
+/// Does nothing to other values, or from 65,536 entries on. An empty array stays too: readers take only its short form for a unit struct.
 pub(crate) fn widen_header(value: &mut BytesMut) {
     let start = match value.first() {
         Some(short @ 0x80..=0x8F) => [0xDE, 0, short & 0x0F],
-        Some(short @ 0x90..=0x9F) => [0xDC, 0, short & 0x0F],
+        Some(short @ 0x91..=0x9F) => [0xDC, 0, short & 0x0F],
         Some(medium @ (0xDC | 0xDE)) => [medium + 1, 0, 0],
         _ => return,
     };
