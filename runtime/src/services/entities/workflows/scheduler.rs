@@ -237,6 +237,7 @@ impl Executions {
                 self.written(execution, round);
             }
             Err(WorkFailure::Paged) => {
+                execution.task.iter_mut().for_each(|task| task.unread_change = Some(step.clone()));
                 execution.postpone(step);
                 return ControlFlow::Break(());
             }

@@ -151,6 +151,8 @@ impl Execution {
             self.finish(result, env);
         } else if let Some(step) = task.next_step(self.committed) {
             return self.consider(step, OtherSteps::MayRun, env);
+        } else if !task.held.is_empty() {
+            return (!task.release_held()).then_some(ExecutionNeed::Nothing);
         } else if task.offer_early(&self.history) {
             return None;
         } else if let Some(step) = task.last_step(&self.history) {
@@ -248,6 +250,7 @@ impl Execution {
             StepDecision::DropSignal(reason) => {
                 self.record(HistoryEntry::Step(name, StepChange::SignalDropped(reason)))
             }
+            StepDecision::Begin(StepStart::Change | StepStart::Call) if self.task.as_mut()?.hold(&name) => {}
             // The host may postpone a change, and would then keep the notes that are due.
             StepDecision::Begin(StepStart::Change) if !self.changes.is_empty() => self.postpone(name),
             StepDecision::Begin(StepStart::Change) => return Some(ExecutionNeed::Change(name)),

@@ -45,6 +45,10 @@ pub(crate) struct WorkflowTask {
     pub(super) last: BTreeSet<(u64, String)>,
     /// Calls that wait for a commit.
     pub(super) uncommitted: BTreeSet<(u64, String)>,
+    /// A change that needed rows from the disk. Only a replay makes its closure again, and that would interrupt running calls.
+    pub(super) unread_change: Option<String>,
+    /// That change, and later changes and calls, while they wait for those calls.
+    pub(super) held: Vec<String>,
     cached: Option<OwnedSemaphorePermit>,
 }
 
@@ -77,9 +81,22 @@ impl Drop for WorkflowTask {
 
 impl WorkflowTask {
     pub(super) fn new(scope: SharedScope, future: WorkflowFuture, history: &WorkflowHistory) -> Self {
-        let (returned, agenda, early, last, uncommitted, cached) = Default::default();
+        let (returned, agenda, early, last, uncommitted, unread_change, held, cached) = Default::default();
         let (replay, spawned_at) = (Replay::of(history), history.length);
-        Self { scope, future, returned, replay, spawned_at, agenda, early, last, uncommitted, cached }
+        Self {
+            scope,
+            future,
+            returned,
+            replay,
+            spawned_at,
+            agenda,
+            early,
+            last,
+            uncommitted,
+            unread_change,
+            held,
+            cached,
+        }
     }
 
     /// Runs the function, with all recorded results that it takes. This has no effect on the history.
@@ -141,6 +158,21 @@ impl WorkflowTask {
         let steps = self.scope.steps.borrow();
         let is_busy = steps.by_name.iter().any(|(name, step)| step.is_running(history.state_of(name)));
         if is_busy { None } else { self.last.pop_first().map(|(_, name)| name) }
+    }
+
+    /// Says whether this step has to wait for running calls.
+    pub(super) fn hold(&mut self, step: &str) -> bool {
+        let waits = !self.held.is_empty() || self.delays_replay();
+        self.held.extend(waits.then(|| step.to_owned()));
+        waits
+    }
+
+    /// Says whether the held steps may go on now.
+    pub(super) fn release_held(&mut self) -> bool {
+        if !self.delays_replay() {
+            self.scope.steps.borrow_mut().changed.append(&mut self.held);
+        }
+        self.held.is_empty()
     }
 
     /// The steps that the function awaits again, and that the history still has as dropped.
@@ -212,6 +244,7 @@ impl WorkflowTask {
         let phases = || steps.by_name.values().map(|step| &step.phase);
         !self.scope.wake_flag.is_queued.load(Ordering::SeqCst)
             && !is_undecided
+            && self.held.is_empty()
             && phases().any(|phase| *phase == StepPhase::Idle)
             && phases().all(|phase| matches!(phase, StepPhase::Idle | StepPhase::Offered(_)))
     }
@@ -228,6 +261,15 @@ impl WorkflowTask {
             self.cached = self.scope.resources.cache.clone().try_acquire_many_owned(bytes).ok();
         }
         self.cached.is_some()
+    }
+
+    fn delays_replay(&self) -> bool {
+        let steps = &self.scope.steps.borrow().by_name;
+        self.unread_change.as_ref().is_some_and(|change| steps.contains_key(change))
+            && steps.values().any(|step| {
+                matches!(step.phase, StepPhase::Running | StepPhase::Attempted(_))
+                    && step.polling != PollState::Stalled
+            })
     }
 
     fn poll(&mut self) -> TaskPoll {
