@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::services::entities::persistence::rows::block::{RowBlock, SortedRow};
+use crate::services::entities::persistence::rows::emptied_blocks::EmptiedBlocks;
 use crate::services::entities::persistence::rows::file::RowFile;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
 use crate::services::entities::persistence::rows::layer::RowLayer;
@@ -37,6 +38,8 @@ pub(crate) struct RowView {
     /// The changes before that, until a merge has succeeded.
     pub(super) merging: Arc<RowLayer>,
     pub(super) file: Option<Arc<RowFile>>,
+    /// Those that scans have found.
+    pub(super) emptied: Arc<EmptiedBlocks>,
 }
 
 /// Gives the block with a number.
@@ -129,7 +132,7 @@ impl RowView {
         let found = scan.in_layers(&layers);
         let (span, mut run) = (scan.open_span(&found), ScanRun::default());
         let Some((file, layers)) = self.file.as_ref().zip(touching(&layers, &span)) else { return Ok(found) };
-        for number in scan.order.arrange(file.blocks_in(&span)) {
+        for number in self.emptied.skip(file.blocks_in(&span), scan.order) {
             let Some(newer) = touching(&layers, &file.span_of(number).within(&span)) else { continue };
             let block = source(file, number)?;
             let rows = block.rows_in(&span).iter().map(|(key, value)| (key, value));

@@ -123,6 +123,9 @@ impl RowTable {
             blocks.push((number, block.clone()));
             Ok(block.clone())
         });
+        for (number, _) in blocks.iter().filter(|(_, block)| block.rows.is_empty()) {
+            Arc::make_mut(&mut view.emptied).insert(*number);
+        }
         scanned.map_err(|_| {
             let newer = newer.iter().copied().cloned().collect();
             UnreadRows(Box::new(PendingScan {
@@ -187,7 +190,7 @@ impl RowTable {
 
     /// `file` has the rows as they were when the last merge began. Gives the old table, which takes long to drop.
     pub(crate) fn end_merge(&mut self, file: Option<Arc<RowFile>>) -> Self {
-        let view = RowView { file, merging: Arc::default(), ..self.view.clone() };
+        let view = RowView { file, merging: Arc::default(), emptied: Arc::default(), ..self.view.clone() };
         std::mem::replace(self, Self { view, ..Self::default() })
     }
 
@@ -198,8 +201,13 @@ impl RowTable {
     }
 
     fn remove(&mut self, span: RowSpan) {
-        let has_older = self.merging.rows(&span).next().is_some()
-            || self.file.as_ref().is_some_and(|file| !file.blocks_in(&span).is_empty());
+        let is_merging = self.merging.rows(&span).next().is_some();
+        if is_merging {
+            // Scans would step through them. The merge has its own copy.
+            Arc::make_mut(&mut self.view.merging).drop_rows(&span);
+        }
+        let has_older =
+            is_merging || self.file.as_ref().is_some_and(|file| !file.blocks_in(&span).is_empty());
         let layer = self.layer_of(&span.start);
         if has_older { layer.remove(span) } else { layer.drop_rows(&span) }
     }
