@@ -2,6 +2,7 @@
 //!
 //! A handler cannot wait. So a read that needs the disk fails the turn, and the host runs it again when memory has the rows.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -44,7 +45,7 @@ struct TurnReads {
     scans: usize,
     bytes: usize,
     /// The keys of rows with a field or variant that this version does not know, each with that name.
-    partly_read: Vec<(Bytes, String)>,
+    partly_read: BTreeMap<Bytes, Bytes>,
     fault: Option<RowFault>,
 }
 
@@ -87,8 +88,9 @@ impl TurnRows {
 
     pub(crate) fn write(&mut self, change: RowChange) {
         if let RowChange::Put { key, .. } = &change
-            && let Some((_, name)) = self.reads.get_mut().partly_read.iter().find(|(read, _)| read == key)
+            && let Some(name) = self.reads.get_mut().partly_read.get(key)
         {
+            let name = String::from_utf8_lossy(name);
             let reason = format!(
                 "a row would lose the stored field or variant {name:?}: run the version that wrote it, or list it in Entity::REMOVED"
             );
@@ -100,7 +102,7 @@ impl TurnRows {
 
     /// The turn has read a row without the field or variant of this name, and must not write it back.
     pub(crate) fn note_unknown(&self, key: Bytes, name: String) {
-        self.reads.lock().partly_read.push((key, name));
+        self.reads.lock().partly_read.insert(key, name.into());
     }
 
     /// The entity is deleted. That action removes its rows.

@@ -14,7 +14,7 @@ use crate::services::entities::collections::stored_form::KEY_BYTES_MAX;
 pub struct RowPage<K, V> {
     /// The keys with their values.
     pub rows: Vec<(K, V)>,
-    /// The cursor for the next page. `None` if no row follows.
+    /// The cursor for the next page. `None` on the last page, which may be empty.
     pub next: Option<RowCursor>,
 }
 

@@ -281,7 +281,7 @@ impl Region {
         }
         self.with_keys(|keys, turn| keys.tick(turn));
         self.evict_idle();
-        self.rows.tick();
+        self.rows.tick(self.parked.values().flat_map(|(_, calls)| calls).map(|(origin, _)| origin.id.sender));
         self.tick_feeds();
         self.open_indexes();
         self.scan_reminders();

@@ -153,10 +153,10 @@ impl RowWaits {
         self.waits.retain(|wait| !wait.has_run || wait.wanted.is_some() || wait.turn.0.as_bytes() != entity);
     }
 
-    pub(super) fn tick(&mut self) {
-        if self.waits.is_empty() {
-            self.answered = VecMap::default();
-        }
+    /// `senders` are those of the parked messages.
+    pub(super) fn tick(&mut self, senders: impl Iterator<Item = u64>) {
+        let senders = BTreeSet::from_iter(senders);
+        self.answered.retain(|sender, _| senders.contains(sender));
         self.waits.retain_mut(|wait| {
             wait.idle_ticks += u32::from(!self.reading.contains(&wait.turn.0));
             wait.idle_ticks <= IDLE_TICKS_MAX
