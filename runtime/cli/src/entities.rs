@@ -3,7 +3,9 @@
 use std::num::NonZeroUsize;
 
 use clap::{Args, Subcommand};
-use synod::services::entities::{EntityReport, IdPage, KindList, MessageContent, RetryOutcome};
+use synod::services::entities::{
+    CollectionReport, EntityReport, IdPage, KindList, MessageContent, RetryOutcome,
+};
 use ureq::http::Method;
 
 use crate::client::{Client, Connection, Path, Request, TimeLimit};
@@ -152,7 +154,10 @@ fn show(connection: &Connection, kind: &str, id: &str, form: Form) -> Result<(),
         read(&Client::new(connection)?.call(&Request::read(path), TimeLimit::of(connection))?)?;
     let name = printable(&format!("{kind}/{id}"));
     match form {
-        Form::People => print([state(&name, &report), reminders(&report), pending(&report)].concat())?,
+        Form::People => print(
+            [state(&name, &report), collections(&report.collections), reminders(&report), pending(&report)]
+                .concat(),
+        )?,
         Form::Programs => print_json(&report)?,
     }
     if let Some(error) = &report.error {
@@ -174,6 +179,20 @@ fn state(name: &str, report: &EntityReport) -> String {
     if report.error.is_none() {
         // JSON leaves some control characters as they are.
         text.extend(format!("{:#}", report.state).lines().map(|line| printable(line) + "\n"));
+    }
+    text
+}
+
+fn collections(all: &[CollectionReport]) -> String {
+    let mut text = String::new();
+    for collection in all {
+        let mut table = columns(&["key", "value"], &[]);
+        for (key, value) in &collection.rows {
+            table.row([key, value].map(|cell| shortened(&cell.to_string(), BODY_CHARS_MAX)).into());
+        }
+        let least = if collection.more { ", at least" } else { "" };
+        let title = format!("Rows of {}{least}", printable(&collection.name));
+        text += &section(&title, collection.rows.len(), collection.count, &table.render());
     }
     text
 }
@@ -240,6 +259,20 @@ fn check_complete(consequence: &str, reasons: &[String]) -> Result<(), Failure> 
         [only] => Err(Failure::new(format!("{consequence}: {only}"))),
         [first, others @ ..] => {
             Err(Failure::new(format!("{consequence}: {first} (and {} more shards)", others.len())))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn collections_are_shown_with_their_first_rows() {
+        let bids = r#"[{"name": "bids", "count": 10000, "more": true, "rows": [[[7, "a"], "ann"]]}]"#;
+        let text = collections(&serde_json::from_str::<Vec<_>>(bids).unwrap());
+        for part in ["Rows of bids, at least: 10000, of which 1 are listed", r#"[7,"a"]"#, r#""ann""#] {
+            assert!(text.contains(part), "{text}");
         }
     }
 }

@@ -195,6 +195,7 @@ export interface Entity {
   awake: boolean;
   state: unknown;
   error: string | null;
+  collections: unknown[];
   reminders: unknown[];
   reminder_count: number;
   pending: unknown[];

@@ -98,6 +98,7 @@ function state(name, found) {
       ? verdict("critical", `${name} cannot wake: ${found.error}`, ...details)
       : verdict("info", found.stored ? `${name} has a stored state.` : `${name} has stored nothing.`, ...details),
     found.state !== null && part("State", found.state),
+    found.collections.length > 0 && part("Collections", found.collections),
     found.reminder_count > 0 && part(`Reminders (${count(found.reminder_count)})`, found.reminders),
     found.pending_count > 0 && part(`Pending messages (${count(found.pending_count)})`, found.pending),
   ];
