@@ -46,9 +46,6 @@ pub(crate) trait ShardTurn {
     /// The region's next read fetches these rows. They stay in memory until a turn of the entity takes effect.
     fn want_rows(&mut self, entity: &str, unread: UnreadRows) -> Unhandled;
 
-    /// Lets the next turn of an entity see changes that are not staged yet.
-    fn assume_rows(&mut self, earlier: &[ShardChange]);
-
     /// Whether a round is committed, and the journal has it.
     fn is_settled(&self, round: u64) -> bool;
 

@@ -60,10 +60,6 @@ impl ShardTurn for Region {
         Unhandled::Paged
     }
 
-    fn assume_rows(&mut self, earlier: &[ShardChange]) {
-        self.rows.assume(earlier);
-    }
-
     fn is_settled(&self, round: u64) -> bool {
         self.owner.is_settled(round)
     }
