@@ -3,6 +3,7 @@
 mod backup;
 mod backup_advice;
 mod beyond_memory;
+mod collections;
 mod damaged_snapshots;
 mod duplicates;
 mod erasure;

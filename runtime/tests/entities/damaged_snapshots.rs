@@ -10,7 +10,7 @@ use crate::entities::workflows::job::seconds;
 use crate::entities::world::{NAMES, World, id_in, run_cluster, run_on};
 
 /// Bytes in a record, in the head of a journal, and in the prologue of a file.
-const RECORD: &[u8] = b"1000 coins";
+pub(super) const RECORD: &[u8] = b"1000 coins";
 const HEAD: &[u8] = b"synoden1";
 const PROLOGUE: &[u8] = b"synodsnp";
 
@@ -27,7 +27,7 @@ async fn fill(world: &World) -> Model {
 }
 
 /// The files among a node's snapshots with this extension, and their bytes.
-fn files(world: &World, node: &str, extension: &str) -> Vec<(PathBuf, Vec<u8>)> {
+pub(super) fn files(world: &World, node: &str, extension: &str) -> Vec<(PathBuf, Vec<u8>)> {
     let (disk, folder) = (world.disk(node).inner.clone(), Path::new("snapshots"));
     let read = |name| {
         let path = folder.join(name);
@@ -53,7 +53,7 @@ fn write(world: &World, node: &str, path: &Path, at: usize, bytes: &[u8]) {
 }
 
 /// Changes a byte in the snapshot of shard 0.
-fn damage(world: &World, node: &str, place: &[u8]) {
+pub(super) fn damage(world: &World, node: &str, place: &[u8]) {
     let find = |bytes: &[u8], part: &[u8]| bytes.windows(part.len()).position(|it| it == part);
     let (path, bytes) =
         files(world, node, "snapshot").into_iter().find(|(_, it)| find(it, RECORD).is_some()).unwrap();

@@ -17,7 +17,7 @@ use crate::entities::ledger::{Add, Ledger, Ledgers, Note};
 use crate::entities::workflows::job::seconds;
 use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in, run_cluster};
 
-const SECRET: &str = "zq7xk2vw9@example.org";
+pub(super) const SECRET: &str = "zq7xk2vw9@example.org";
 const DAY: Duration = Duration::from_secs(86_400);
 
 #[derive(Default, Serialize, Deserialize)]
@@ -94,7 +94,7 @@ async fn fill(world: &World, id: &str, text: &str) {
 }
 
 /// The files with the secret, each as `NODE/FOLDER`.
-fn traces(world: &World) -> Vec<String> {
+pub(super) fn traces(world: &World) -> Vec<String> {
     fn has_secret(disk: &dyn Disk, path: &Path) -> bool {
         let Ok(file) = disk.open(path, false) else {
             return disk.list(path).unwrap().iter().any(|name| has_secret(disk, &path.join(name)));

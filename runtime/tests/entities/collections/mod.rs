@@ -1,0 +1,7 @@
+//! Collections: the sorted rows of one entity.
+
+mod on_disk;
+mod reruns;
+mod shelf;
+mod sweep;
+mod typed;
