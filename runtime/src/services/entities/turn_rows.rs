@@ -9,7 +9,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use crate::error::Cause;
-use crate::services::entities::persistence::change::RowChange;
+use crate::services::entities::persistence::change::RowUpdate;
 use crate::services::entities::persistence::rows::keys::{RowSpace, RowSpan};
 use crate::services::entities::persistence::rows::layer::RowLayer;
 use crate::services::entities::persistence::rows::scan::{RowScan, RowView, ScannedRows};
@@ -32,7 +32,7 @@ pub(crate) struct TurnRows {
     source: Option<Arc<dyn RowSource>>,
     own: RowLayer,
     /// They follow the turn's actions.
-    pub(crate) changes: Vec<RowChange>,
+    pub(crate) changes: Vec<RowUpdate>,
     is_deleted: bool,
     reads: Mutex<TurnReads>,
 }
@@ -86,8 +86,8 @@ impl TurnRows {
         Ok(found)
     }
 
-    pub(crate) fn write(&mut self, change: RowChange) {
-        if let RowChange::Put { key, .. } = &change
+    pub(crate) fn write(&mut self, change: RowUpdate) {
+        if let RowUpdate::Put { key, .. } = &change
             && let Some(name) = self.reads.get_mut().partly_read.get(key)
         {
             let name = String::from_utf8_lossy(name);

@@ -14,7 +14,7 @@ use crate::services::entities::entity::{Entity, EntityTurn, Live};
 use crate::services::entities::keys::encoding::encode_key;
 use crate::services::entities::keys::parts::{KeyError, text_prefix};
 use crate::services::entities::keys::typed::{KeyLike, KeyTuple};
-use crate::services::entities::persistence::change::RowChange;
+use crate::services::entities::persistence::change::RowUpdate;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::scan::RowScan;
 use crate::services::entities::turn_rows::RowFault;
@@ -85,7 +85,7 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
     /// Adds or replaces a row, without reading any. Maximum 1,024 bytes for the key, and 1 MiB for the value.
     pub fn put<E: Entity>(&self, entity: &mut Live<'_, E>, key: K, value: V) {
         match self.form.row(entity.turn, &key, &value) {
-            Ok((key, value)) => entity.turn.rows.write(RowChange::Put { key, value }),
+            Ok((key, value)) => entity.turn.rows.write(RowUpdate::Put { key, value }),
             Err(fault) => entity.turn.rows.fail(fault),
         }
     }
@@ -97,7 +97,7 @@ impl<K: Serialize + DeserializeOwned, V: Serialize + DeserializeOwned> Collectio
 
     /// Removes all rows. It reads none, and takes a few bytes of the log.
     pub fn clear<E: Entity>(&self, entity: &mut Live<'_, E>) {
-        entity.turn.rows.write(RowChange::Clear(row_key(&entity.turn.name, self.form.name, &[])));
+        entity.turn.rows.write(RowUpdate::Clear(row_key(&entity.turn.name, self.form.name, &[])));
     }
 
     /// The rows with keys in a range, in ascending order. `..` selects all.
@@ -145,7 +145,7 @@ fn remove_row(turn: &mut EntityTurn, collection: &str, key: Result<Vec<u8>, KeyE
     match checked_key(collection, key) {
         // No row has such a key.
         Ok(key) if key.len() > KEY_BYTES_MAX => {}
-        Ok(key) => turn.rows.write(RowChange::Remove(row_key(&turn.name, collection, &key))),
+        Ok(key) => turn.rows.write(RowUpdate::Remove(row_key(&turn.name, collection, &key))),
         Err(fault) => turn.rows.fail(fault),
     }
 }

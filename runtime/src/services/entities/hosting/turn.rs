@@ -15,7 +15,7 @@ use crate::services::entities::indexes::definition::IndexDefinition;
 use crate::services::entities::indexes::upkeep::index_turn;
 use crate::services::entities::kinds::{Failed, IncomingMessage};
 use crate::services::entities::persistence::annotations::{changes_of, set_count, trace_of_sends};
-use crate::services::entities::persistence::change::{EntityAction, RowChange, ShardChange};
+use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::erasure::erasure_of;
 use crate::services::entities::shard_turn::{Changed, check_size};
 use crate::telemetry::TraceContext;
@@ -40,7 +40,7 @@ pub(crate) fn run_turn(
     let (answer, mut changed) = (entity.receive(call, &mut turn)?, Changed::default());
     let EntityTurn { name, actions, rows, now, settings, is_erasure, .. } = turn;
     check_size(
-        actions.iter().map(EntityAction::size).chain(rows.changes.iter().map(RowChange::size)).sum(),
+        actions.iter().map(EntityAction::size).chain(rows.changes.iter().map(RowUpdate::size)).sum(),
         DEEDS_BYTES_MAX,
     )?;
     if is_erasure {
@@ -64,7 +64,7 @@ pub(crate) fn run_turn(
     changed.actions.extend(actions.into_iter().flat_map(|action| changes_of(&name, action)));
     changed.actions.extend(trace);
     changed.actions.extend(has_count.then(|| set_count(&name, 0)));
-    if rows.changes.iter().any(|change| matches!(change, RowChange::Put { .. }))
+    if rows.changes.iter().any(|change| matches!(change, RowUpdate::Put { .. }))
         && let Some(state) = saving.first_state(&**entity)?
     {
         changed.actions.extend(changes_of(&name, EntityAction::State(state)));

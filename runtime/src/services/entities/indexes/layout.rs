@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::services::entities::entity::{id_of, kind_of};
 use crate::services::entities::indexes::definition::IndexDefinition;
 use crate::services::entities::keys::parts::{END, split_key};
-use crate::services::entities::persistence::change::{RowChange, ShardChange};
+use crate::services::entities::persistence::change::{RowUpdate, ShardChange};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::rows::keys::{RowSpace, RowSpan};
 use crate::services::entities::persistence::rows::scan::{RowScan, RowView};
@@ -74,14 +74,14 @@ impl<'a> IndexRows<'a> {
     pub(super) fn set_head(self, head: Option<&IndexHead>) -> ShardChange {
         let key = self.key(RowSpace::IndexHeads, &[], &[]);
         match head {
-            Some(head) => RowChange::Put { key, value: encode_body(head) }.into(),
-            None => RowChange::Remove(key).into(),
+            Some(head) => RowUpdate::Put { key, value: encode_body(head) }.into(),
+            None => RowUpdate::Remove(key).into(),
         }
     }
 
     /// Removes all entries and lists, and sets the head.
     pub(super) fn reset(self, head: Option<&IndexHead>) -> Vec<ShardChange> {
-        let clear = |space| RowChange::Clear(self.key(space, &[], &[])).into();
+        let clear = |space| RowUpdate::Clear(self.key(space, &[], &[])).into();
         vec![clear(RowSpace::Indexes), clear(RowSpace::IndexKeys), self.set_head(head)]
     }
 
@@ -95,11 +95,11 @@ impl<'a> IndexRows<'a> {
         }
         let row = |key: &[u8]| self.entry(&entry_of(key, id_of(entity)));
         let gone = keys_in(stored).filter(|old| keys.binary_search_by(|key| key[..].cmp(old)).is_err());
-        let puts = keys.iter().map(|key| RowChange::Put { key: row(key), value: Bytes::new() });
+        let puts = keys.iter().map(|key| RowUpdate::Put { key: row(key), value: Bytes::new() });
         let key = self.list(entity);
         let list =
-            if keys.is_empty() { RowChange::Remove(key) } else { RowChange::Put { key, value: list.into() } };
-        gone.map(|key| RowChange::Remove(row(key))).chain(puts).chain([list]).map(Into::into).collect()
+            if keys.is_empty() { RowUpdate::Remove(key) } else { RowUpdate::Put { key, value: list.into() } };
+        gone.map(|key| RowUpdate::Remove(row(key))).chain(puts).chain([list]).map(Into::into).collect()
     }
 
     fn key(self, space: RowSpace, first: &[u8], second: &[u8]) -> Bytes {
@@ -163,5 +163,5 @@ fn keys_in(mut list: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 /// Whether a change puts or removes a row in the span.
 pub(super) fn touches(change: &ShardChange, span: &RowSpan) -> bool {
-    matches!(change, ShardChange::Row(RowChange::Put { key, .. } | RowChange::Remove(key)) if span.start <= *key && *key < span.end)
+    matches!(change, ShardChange::Row(RowUpdate::Put { key, .. } | RowUpdate::Remove(key)) if span.start <= *key && *key < span.end)
 }

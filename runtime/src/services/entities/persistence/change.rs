@@ -60,12 +60,12 @@ pub(crate) enum ShardChange {
     /// A message that an entity has sent was answered.
     Arrived(u64),
     /// Sorted rows change. It needs format level 2.
-    Row(RowChange),
+    Row(RowUpdate),
 }
 
 /// What can happen to the sorted rows of a shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum RowChange {
+pub(crate) enum RowUpdate {
     Put {
         key: Bytes,
         value: Bytes,
@@ -122,7 +122,7 @@ impl EntityAction {
     }
 }
 
-impl RowChange {
+impl RowUpdate {
     /// How many bytes it takes in the log, at most.
     pub(crate) const fn size(&self) -> usize {
         match self {
@@ -132,8 +132,8 @@ impl RowChange {
     }
 }
 
-impl From<RowChange> for ShardChange {
-    fn from(change: RowChange) -> Self {
+impl From<RowUpdate> for ShardChange {
+    fn from(change: RowUpdate) -> Self {
         Self::Row(change)
     }
 }
@@ -177,8 +177,8 @@ mod tests {
         ];
         let letter = MessageId { sender: most, number: most };
         let others = [
-            RowChange::Put { key: bytes.clone(), value: bytes.clone() }.into(),
-            RowChange::Remove(bytes.clone()).into(),
+            RowUpdate::Put { key: bytes.clone(), value: bytes.clone() }.into(),
+            RowUpdate::Remove(bytes.clone()).into(),
             ShardChange::Answered { letter, first: most, answer: bytes },
             ShardChange::Arrived(most),
         ];

@@ -7,7 +7,7 @@ use bytes::{Buf, Bytes};
 use synod_protocols::shard::MessageId;
 
 use crate::services::entities::persistence::change::{
-    EntityAction, RowChange, ShardChange, ShardCommand, size_of_all,
+    EntityAction, RowUpdate, ShardChange, ShardCommand, size_of_all,
 };
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::state_machine::decode_command;
@@ -40,9 +40,9 @@ pub(crate) fn pack_changes(changes: &[ShardChange]) -> Bytes {
                 put(&mut out, &[ANSWERED, letter.sender, letter.number, *first], &[answer]);
             }
             ShardChange::Arrived(number) => put(&mut out, &[ARRIVED, *number], &[]),
-            ShardChange::Row(RowChange::Put { key, value }) => put(&mut out, &[PUT_ROW], &[key, value]),
-            ShardChange::Row(RowChange::Remove(key)) => put(&mut out, &[REMOVE_ROW], &[key]),
-            ShardChange::Row(RowChange::Clear(prefix)) => put(&mut out, &[CLEAR_ROWS], &[prefix]),
+            ShardChange::Row(RowUpdate::Put { key, value }) => put(&mut out, &[PUT_ROW], &[key, value]),
+            ShardChange::Row(RowUpdate::Remove(key)) => put(&mut out, &[REMOVE_ROW], &[key]),
+            ShardChange::Row(RowUpdate::Clear(prefix)) => put(&mut out, &[CLEAR_ROWS], &[prefix]),
         }
     }
     debug_assert!(out.len() <= size_of_all(changes), "a round fits into an entry");
@@ -72,9 +72,9 @@ pub(crate) fn unpack_changes(packed: &Bytes) -> Option<Vec<ShardChange>> {
                 answer: take_copy(rest)?,
             }),
             ARRIVED => changes.push(ShardChange::Arrived(take_number(rest)?)),
-            PUT_ROW => changes.push(RowChange::Put { key: take_copy(rest)?, value: take_copy(rest)? }.into()),
-            REMOVE_ROW => changes.push(RowChange::Remove(take_copy(rest)?).into()),
-            CLEAR_ROWS => changes.push(RowChange::Clear(take_copy(rest)?).into()),
+            PUT_ROW => changes.push(RowUpdate::Put { key: take_copy(rest)?, value: take_copy(rest)? }.into()),
+            REMOVE_ROW => changes.push(RowUpdate::Remove(take_copy(rest)?).into()),
+            CLEAR_ROWS => changes.push(RowUpdate::Clear(take_copy(rest)?).into()),
             tag => changes
                 .push(ShardChange::Entity { name: name.to_owned(), deed: take_action(tag, rest, packed)? }),
         }

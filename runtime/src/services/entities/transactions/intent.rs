@@ -10,7 +10,7 @@ use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
 use crate::services::entities::kinds::Kinds;
 use crate::services::entities::persistence::annotations::date_in;
-use crate::services::entities::persistence::change::{EntityAction, RowChange, ShardChange};
+use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::feed_segments::kind_of_segment;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::packed_changes::{pack_changes, unpack_changes};
@@ -86,11 +86,11 @@ impl Intent {
     }
 
     pub(super) fn store(&self, id: IntentId) -> ShardChange {
-        RowChange::Put { key: key_of(id), value: encode_body(self) }.into()
+        RowUpdate::Put { key: key_of(id), value: encode_body(self) }.into()
     }
 
     pub(super) fn remove(id: IntentId) -> ShardChange {
-        RowChange::Remove(key_of(id)).into()
+        RowUpdate::Remove(key_of(id)).into()
     }
 
     /// The committed ones. `None` stands for one that cannot be read.

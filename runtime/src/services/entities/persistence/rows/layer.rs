@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 
-use crate::services::entities::persistence::change::RowChange;
+use crate::services::entities::persistence::change::RowUpdate;
 use crate::services::entities::persistence::rows::keys::RowSpan;
 use crate::services::entities::persistence::shared_map::SharedMap;
 
@@ -22,11 +22,11 @@ pub(crate) struct RowLayer {
 }
 
 impl RowLayer {
-    pub(crate) fn apply(&mut self, change: &RowChange) {
+    pub(crate) fn apply(&mut self, change: &RowUpdate) {
         match change {
-            RowChange::Put { key, value } => self.put(key.clone(), value.clone()),
-            RowChange::Remove(key) => self.remove(RowSpan::of_key(key)),
-            RowChange::Clear(prefix) => self.remove(RowSpan::of_prefix(prefix)),
+            RowUpdate::Put { key, value } => self.put(key.clone(), value.clone()),
+            RowUpdate::Remove(key) => self.remove(RowSpan::of_key(key)),
+            RowUpdate::Clear(prefix) => self.remove(RowSpan::of_prefix(prefix)),
         }
     }
 

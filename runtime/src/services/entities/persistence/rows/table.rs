@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 
-use crate::services::entities::persistence::change::RowChange;
+use crate::services::entities::persistence::change::RowUpdate;
 use crate::services::entities::persistence::rows::block::{RowBlock, SortedRow};
 use crate::services::entities::persistence::rows::file::{RowFile, RowSection};
 use crate::services::entities::persistence::rows::keys::{RowSpan, is_pinned_key};
@@ -82,11 +82,11 @@ impl RowTable {
         Ok(table)
     }
 
-    pub(crate) fn apply(&mut self, change: RowChange) {
+    pub(crate) fn apply(&mut self, change: RowUpdate) {
         match change {
-            RowChange::Put { key, value } => self.layer_of(&key).put(key, value),
-            RowChange::Remove(key) => self.remove(RowSpan::of_key(&key)),
-            RowChange::Clear(prefix) => self.remove(RowSpan::of_prefix(&prefix)),
+            RowUpdate::Put { key, value } => self.layer_of(&key).put(key, value),
+            RowUpdate::Remove(key) => self.remove(RowSpan::of_key(&key)),
+            RowUpdate::Clear(prefix) => self.remove(RowSpan::of_prefix(&prefix)),
         }
     }
 
