@@ -10,6 +10,7 @@ mod erasure;
 mod feed_sink;
 mod feeds;
 mod idempotency;
+mod indexes;
 mod inspection;
 pub(crate) mod ledger;
 mod limits;

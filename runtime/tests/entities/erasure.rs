@@ -112,7 +112,7 @@ pub(super) fn traces(world: &World) -> Vec<String> {
     found
 }
 
-async fn purge(world: &World) {
+pub(super) async fn purge(world: &World) {
     let report = world.entities().purge_disks(None, TIMEOUT).await.unwrap();
     assert_eq!(report.purged, NAMES, "{report:?}");
 }

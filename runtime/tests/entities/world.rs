@@ -161,6 +161,11 @@ impl World {
         world
     }
 
+    /// Hosts have these kinds from their next start on.
+    pub(crate) fn deploy(&self, kinds: Kinds) {
+        self.kinds.replace(kinds);
+    }
+
     /// Kills all hosts and starts them again, with other kinds if there are some.
     pub(crate) async fn restart(&self, kinds: Option<Kinds>) {
         self.hosts.iter().for_each(|name| self.kill(name));

@@ -1,0 +1,208 @@
+//! Programs that add, change and remove an index.
+
+use std::cell::Cell;
+use std::error::Error;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_util::future::{join, join_all};
+use synod::Node;
+use synod::services::entities::{EntityOptions, IndexError, Kinds};
+use synod::services::members::Cluster;
+use synod::sim::{Boot, SimCluster};
+use tokio::time::sleep;
+
+use crate::entities::erasure::{SECRET, purge, traces};
+use crate::entities::indexes::items::{
+    Edited, Item, ItemByCount, ItemByOwner, Negated, Unindexed, assert_equal_to_scan, built, fill, items,
+    kinds, offer, pages, set, with_items,
+};
+use crate::entities::world::{NAMES, SHARDS, TIMEOUT, World, id_in};
+
+/// Fills shard 0, and gives the ids in the order in which a build reads them.
+async fn fill_one_shard(world: &World, count: i64) -> Vec<String> {
+    fill(world, (0..count).map(|it| (it, id_in("item", &it.to_string(), 0)))).await;
+    world.entities().ids("item", None, 1_000, TIMEOUT).await.unwrap().ids
+}
+
+fn remaining(world: &World, host: &str) -> u64 {
+    world.gauge(host, r#"synod_index_remaining_entities{kind="item",index="by_owner"}"#)
+}
+
+#[test]
+fn a_build_takes_in_the_writes_and_deletions_that_happen_meanwhile() {
+    with_items(2, kinds::<Unindexed>(), async |world| {
+        let ids = fill_one_shard(&world, 900).await;
+        assert!(matches!(items(&world).index(ItemByOwner).await, Err(IndexError::NoIndex(_))));
+        world.restart(Some(kinds::<Item>())).await;
+        while NAMES.iter().all(|host| remaining(&world, host) == 0) {
+            sleep(Duration::from_millis(1)).await;
+        }
+        let host = NAMES.iter().find(|host| remaining(&world, host) > 0).unwrap();
+        let (node, items) = (world.node(host), world.node(host).entities_of::<Item>().unwrap());
+        assert!(node.problems().await.iter().any(|it| it.text.contains("by_owner of item is being built")));
+        let change = async |(number, id): (u64, &String)| {
+            sleep(Duration::from_millis(number % 61)).await;
+            match number % 4 {
+                0 => items.get(id).remove().await.unwrap(),
+                1 => items.get(id).set(vec![offer("ann", 1), offer("bo", 2)]).await.unwrap(),
+                2 => {
+                    let [own, other] =
+                        [id, &id_in("item", id, 3)].map(|id| items.get(id).set(vec![offer("cy", 3)]));
+                    node.transact((own, other)).deadline(TIMEOUT).await.unwrap();
+                }
+                _ => {}
+            }
+        };
+        join_all((0..).zip(&ids).map(change)).await;
+        assert_eq!(assert_equal_to_scan(&world).await, 900);
+    });
+}
+
+#[test]
+fn a_build_names_an_entity_without_keys_and_resumes_there_after_a_failover() {
+    with_items(0, kinds::<Unindexed>(), async |world| {
+        let ids = fill_one_shard(&world, 600).await;
+        set(&world, &ids[590], &[offer("panic", 0)]).await;
+        world.restart(Some(kinds::<Item>())).await;
+        world.rest().await;
+        assert_eq!(items(&world).index(ItemByOwner).await, Err(IndexError::Stuck));
+        let host = world.entities().shards().await[0].host.clone().unwrap();
+        assert!(world.node(&host).problems().await.iter().any(|it| it.text.contains(&ids[590])));
+        world.kill(&host);
+        let left = || NAMES.iter().filter(|it| **it != host).map(|it| remaining(&world, it)).sum::<u64>();
+        while left() == 0 {
+            sleep(Duration::from_millis(1)).await;
+        }
+        assert_eq!(left(), 10);
+        world.entities().erase("item", &ids[590], TIMEOUT).await.unwrap();
+        sleep(Duration::from_secs(2)).await;
+        assert_eq!((assert_equal_to_scan(&world).await, left()), (599, 0));
+    });
+}
+
+#[test]
+fn other_keys_under_the_same_version_are_built_anew() {
+    with_items(0, kinds::<Item>(), async |world| {
+        let (ids, items) = (fill_one_shard(&world, 900).await, items(&world));
+        set(&world, &ids[899], &[offer("ann", 1), offer("bo", 2)]).await;
+        world.restart(Some(kinds::<Edited>())).await;
+        assert_eq!(built(items.index(ItemByCount).range(2..)).await, [(3, ids[899].clone())]);
+        world.restart(Some(kinds::<Negated>())).await;
+        assert_eq!(
+            built(items.index(ItemByOwner).prefix("ann")).await,
+            [(offer("ann", -1), ids[899].clone())]
+        );
+        assert_eq!(items.index(ItemByCount).await, Err(IndexError::MixedVersions));
+        world.restart(Some(kinds::<Item>())).await;
+        assert_eq!(assert_equal_to_scan(&world).await, 900);
+        world.kill("a");
+        world.deploy(kinds::<Edited>());
+        world.start("a").await;
+        world.rest().await;
+        assert_eq!(items.index(ItemByCount).await, Err(IndexError::MixedVersions));
+        assert_eq!(pages(items.index(ItemByOwner).prefix("bo")).await.unwrap().len(), 1);
+    });
+}
+
+#[test]
+fn a_new_program_compares_the_keys_of_all_entities() {
+    with_items(0, kinds::<Item>(), async |world| {
+        fill(&world, (0..300).map(|it| (0, id_in("item", &it.to_string(), 0)))).await;
+        let last = world.entities().ids("item", None, 1_000, TIMEOUT).await.unwrap().ids.pop().unwrap();
+        set(&world, &last, &[offer("ann", 1)]).await;
+        world.restart(Some(kinds::<Negated>())).await;
+        world.rest().await;
+        assert_eq!(
+            pages(items(&world).index(ItemByOwner).prefix("ann")).await,
+            Ok(vec![(offer("ann", -1), last)])
+        );
+    });
+}
+
+/// Restarts all hosts with these kinds while transactions are at each of their stages. Gives the ids that they write.
+async fn deploy_during_transactions(world: &World, kinds: Kinds, owner: &str) -> Vec<String> {
+    let (node, items) = (world.node("writer"), items(world));
+    let transact = async |number: u64| {
+        sleep(Duration::from_millis(number * 2)).await;
+        let ids = Vec::from_iter((0..SHARDS).map(|shard| id_in("item", &number.to_string(), shard)));
+        let sets = Vec::from_iter(ids.iter().map(|id| items.get(id).set(vec![offer(owner, 0)])));
+        node.transact(sets).deadline(TIMEOUT).await.unwrap();
+        ids
+    };
+    let deploy = async {
+        sleep(Duration::from_millis(40)).await;
+        world.restart(Some(kinds)).await;
+    };
+    join(join_all((0..20).map(transact)), deploy).await.0.concat()
+}
+
+#[test]
+fn transactions_of_the_program_before_enter_a_new_index_and_leave_a_removed_one() {
+    with_items(0, kinds::<Unindexed>(), async |world| {
+        let ids = deploy_during_transactions(&world, kinds::<Item>(), "ann").await;
+        assert_eq!(assert_equal_to_scan(&world).await, ids.len());
+        for id in deploy_during_transactions(&world, kinds::<Unindexed>(), SECRET).await {
+            world.entities().erase("item", &id, TIMEOUT).await.unwrap();
+        }
+        purge(&world).await;
+        assert_eq!(traces(&world), [""; 0]);
+    });
+}
+
+#[test]
+fn an_erasure_leaves_no_key_and_writes_during_a_roll_back_are_found() {
+    with_items(2, kinds::<Item>(), async |world| {
+        fill(&world, (0..20).map(|it| (it, it.to_string()))).await;
+        for program in [kinds::<Item>(), kinds::<Unindexed>()] {
+            set(&world, "secret", &[offer(SECRET, 0)]).await;
+            world.restart(Some(program)).await;
+            world.rest().await;
+            assert!(!traces(&world).is_empty());
+            world.entities().erase("item", "secret", TIMEOUT).await.unwrap();
+            purge(&world).await;
+            assert_eq!(traces(&world), [""; 0]);
+        }
+        items(&world).get("1").remove().await.unwrap();
+        set(&world, "2", &[offer("ann", 2)]).await;
+        set(&world, "new", &[offer("ann", 3)]).await;
+        world.restart(Some(kinds::<Item>())).await;
+        assert_eq!(assert_equal_to_scan(&world).await, 20);
+    });
+}
+
+#[test]
+fn an_index_fails_no_write_and_stores_nothing_until_the_upgrade_is_finished() {
+    async fn start(boot: Boot, old: &str) -> Result<Node, Box<dyn Error>> {
+        let builder = boot.builder();
+        let node =
+            if old == boot.name() { builder.announce_earlier_release() } else { builder }.start().await?;
+        Cluster::found(&node, NAMES).await?;
+        node.host_entities(NAMES, kinds::<Item>(), EntityOptions { shards: 2, ..EntityOptions::default() })
+            .await?;
+        Ok(node)
+    }
+    let old = Rc::new(Cell::new("c"));
+    let at_start = old.clone();
+    SimCluster::run(
+        1,
+        &NAMES,
+        move |boot| start(boot, at_start.get()),
+        async |cluster| {
+            let node = cluster.node("a").await;
+            let items = node.entities_of::<Item>().unwrap();
+            items.get("one").set(Vec::new()).deadline(TIMEOUT).await.unwrap();
+            old.set("");
+            cluster.restart("c");
+            cluster.sleep(Duration::from_secs(5)).await;
+            assert_eq!(pages(items.index(ItemByCount)).await, Err(IndexError::UpgradeUnfinished));
+            assert!(
+                node.entities().unwrap().inspect("item", "one", TIMEOUT).await.unwrap().indexes.is_empty()
+            );
+            node.finish_upgrade().await.unwrap();
+            items.get("two").set(Vec::new()).await.unwrap();
+            cluster.sleep(Duration::from_secs(2)).await;
+            assert_eq!(built(items.index(ItemByCount)).await, ["one", "two"].map(|id| (0, id.to_owned())));
+        },
+    );
+}

@@ -1,0 +1,6 @@
+//! Indexes: queries, builds, and a sweep under faults.
+
+mod builds;
+mod items;
+mod queries;
+mod sweep;
