@@ -98,8 +98,17 @@ const GAUGES: &[(Subject, &str, &str, (&str, &str))] = &[
 const ALL: (&str, &str) = ("", "");
 
 /// The beginnings of the operator's routes that carry data. The others serve probes, operators and the dashboard itself.
-const DATA_ROUTES: [&str; 8] =
-    ["/kv", "/txn", "/leases", "/registers/", "/entities/", "/workflows/", "/feeds/", "/stores/{store}/"];
+const DATA_ROUTES: [&str; 9] = [
+    "/kv",
+    "/txn",
+    "/leases",
+    "/registers/",
+    "/entities/",
+    "/workflows/",
+    "/feeds/",
+    "/indexes/",
+    "/stores/{store}/",
+];
 
 impl Subject {
     /// The key of the first map for which a client needs `read` to see a name. `None` if every client may see it.

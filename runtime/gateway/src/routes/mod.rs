@@ -8,6 +8,7 @@ pub(crate) mod entity_admin;
 pub(crate) mod feeds;
 pub(crate) mod groups;
 pub(crate) mod health;
+pub(crate) mod indexes;
 pub(crate) mod leader;
 pub(crate) mod map;
 pub(crate) mod members;

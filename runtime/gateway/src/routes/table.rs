@@ -5,7 +5,9 @@ use actix_web::http::Method;
 use crate::auth::clients::Need;
 use crate::request::key::KEYS;
 use crate::routes::map::{kv, leases, txn};
-use crate::routes::{backup, cluster_backup, entities, entity_admin, feeds, groups, health, recovery};
+use crate::routes::{
+    backup, cluster_backup, entities, entity_admin, feeds, groups, health, indexes, recovery,
+};
 use crate::routes::{leader, members, nodes, pools, registers, sends, set_aside, shards, snapshot};
 use crate::routes::{verdict, workflow_admin, workflows};
 use crate::routing::{Right, Route};
@@ -28,6 +30,10 @@ pub(crate) fn built_in() -> Vec<Route> {
     routes.push(Route::new(GET, "/status/may-stop", Right::client(), verdict::may_stop));
     routes.extend(of_entity_admin());
     routes.push(Route::new(GET, "/feeds/{kind}/{shard}", Right::read("entities/{kind}/"), feeds::get));
+    routes.push(
+        Route::new(GET, "/indexes/{kind}/{index}", Right::read("entities/{kind}/"), indexes::get).optional(),
+    );
+    routes.push(Route::new(GET, "/admin/entities/index", Right::INSPECT, indexes::inspect));
     routes.extend(of_workflows());
     routes
 }

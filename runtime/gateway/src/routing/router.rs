@@ -42,11 +42,12 @@ impl Router {
     ///
     /// # Errors
     /// Names the first added route that would be unreachable, or whose right could not be checked as it is stated.
-    pub(crate) fn new(built_in: Vec<Route>, added: Vec<Route>) -> Result<Self, String> {
+    pub(crate) fn new(mut built_in: Vec<Route>, added: Vec<Route>) -> Result<Self, String> {
         let first_segment = |route: &Route| route.pattern().split('/').nth(1).unwrap_or_default().to_owned();
-        let taken: Vec<String> = built_in.iter().map(first_segment).collect();
         let mut routes: Vec<Route> = Vec::new();
         let required: Vec<String> = added.iter().filter(|it| !it.is_optional).map(first_segment).collect();
+        built_in.retain(|it| !it.is_optional || !required.contains(&first_segment(it)));
+        let taken: Vec<String> = built_in.iter().map(first_segment).collect();
         for route in added.into_iter().filter(|it| !it.is_optional || !required.contains(&first_segment(it)))
         {
             let (first, is_sibling) = (first_segment(&route), |other: &Route| other.pattern() == route.path);

@@ -25,3 +25,8 @@ fn a_route_that_is_hidden_or_has_an_unclear_right_is_refused() {
         assert!(error.contains(&format!("POST {path}: ")) && error.contains(rule), "{error}");
     }
 }
+
+#[test]
+fn a_program_keeps_its_own_routes_below_indexes() {
+    assert!(Router::new(built_in(), vec![Route::post("/indexes/{name}", Right::client(), empty)]).is_ok());
+}

@@ -28,6 +28,7 @@ fn of_target(target: &TargetSyntax) -> Option<&'static str> {
     first_set(&[
         ("redirect", target.redirect.is_some()),
         ("status", target.status.is_some()),
+        ("index", target.index.is_some()),
         ("mesh", target.mesh.is_some()),
     ])
 }

@@ -251,6 +251,10 @@ fn targets(
             ),
             RouteTarget::Answer(_) => (String::new(), policy),
             RouteTarget::Actor(actor) => (actor.name.clone(), policy),
+            RouteTarget::Index(index) => {
+                let policy = if route.breaker.is_some() { policy } else { policy.without_breaker() };
+                (format!("entities/{}", index.kind), entity_policy(policy, route, Duration::ZERO))
+            }
             // One shard without a majority must not open a breaker for all entities of the kind.
             RouteTarget::Entity(entity) => {
                 let policy = if route.breaker.is_some() { policy } else { policy.without_breaker() };

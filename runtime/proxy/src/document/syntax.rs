@@ -69,6 +69,8 @@ pub(super) struct TargetSyntax {
     pub(super) interface: Key<String>,
     pub(super) arguments: Key<BTreeMap<String, Spanned<toml::Value>>>,
     pub(super) error_status: Key<u16>,
+    pub(super) index: Key<String>,
+    pub(super) prefix: Key<Vec<Text>>,
     pub(super) workflow: Key<String>,
     pub(super) run: Key<String>,
     pub(super) wait: Key<Period>,

@@ -25,6 +25,7 @@ pub(crate) enum RouteTarget {
     Http(HttpTarget),
     Actor(ActorTarget),
     Entity(EntityTarget),
+    Index(IndexTarget),
     Answer(FixedAnswer),
 }
 
@@ -54,6 +55,14 @@ pub(crate) struct EntityTarget {
     /// For a workflow, the message that starts it.
     pub(crate) message: MessageRule,
     pub(crate) workflow: Option<WorkflowRule>,
+}
+
+#[derive(Debug)]
+pub(crate) struct IndexTarget {
+    pub(crate) kind: String,
+    pub(crate) name: String,
+    /// The first parts of each key.
+    pub(crate) prefix: Vec<Template>,
 }
 
 /// How a request becomes a message, and its answer a response.
@@ -92,6 +101,10 @@ impl RouteTarget {
         }
         if syntax.entity.is_none() {
             absent(syntax.workflow.as_ref().or(syntax.id.as_ref()), "id and workflow need an entity")?;
+            absent(syntax.index.as_ref(), "index needs an entity")?;
+        }
+        if syntax.index.is_none() {
+            absent(syntax.prefix.as_ref(), "prefix needs an index")?;
         }
         if syntax.workflow.is_none() {
             absent(syntax.run.as_ref().or(syntax.signal.as_ref()), "run and signal need a workflow")?;
@@ -110,7 +123,10 @@ impl RouteTarget {
             _ if is_answer => Err(Mistake::at(target, rule)),
             (Some(_), None, None, None) | (None, Some(_), None, None) => http(syntax).map(Self::Http),
             (None, None, Some(name), None) => actor(target, name, scope).map(Self::Actor),
-            (None, None, None, Some(kind)) => entity(target, kind, scope).map(Self::Entity),
+            (None, None, None, Some(kind)) => match &syntax.index {
+                Some(name) => index(syntax, kind, name, scope).map(Self::Index),
+                None => entity(target, kind, scope).map(Self::Entity),
+            },
             _ => Err(Mistake::at(target, rule)),
         }
     }
@@ -142,6 +158,7 @@ impl fmt::Display for RouteTarget {
                     }
                 })
             }
+            Self::Index(index) => write!(f, "index {} of {}", index.name, index.kind),
             Self::Answer(answer) => answer.fmt(f),
             Self::Actor(actor) => write!(f, "actor {} ({})", actor.name, actor.message.id),
             Self::Entity(EntityTarget { kind, message, workflow: None, .. }) => {
@@ -155,13 +172,25 @@ impl fmt::Display for RouteTarget {
 }
 
 fn answer(syntax: &TargetSyntax, scope: TemplateScope<'_>) -> Checked<FixedAnswer> {
-    let reason = "this key does not apply to a redirect or a fixed answer";
+    refuse_call_keys(syntax, "this key does not apply to a redirect or a fixed answer")?;
+    FixedAnswer::read(syntax, scope)
+}
+
+fn index(syntax: &TargetSyntax, kind: &Text, name: &Text, scope: TemplateScope<'_>) -> Checked<IndexTarget> {
+    let reason = "this key does not apply to an index";
+    refuse_call_keys(syntax, reason)?;
+    absent(syntax.id.as_ref().or(syntax.workflow.as_ref()), reason)?;
+    let parts = syntax.prefix.iter().flat_map(Spanned::get_ref);
+    let prefix = parts.map(|part| read(part, |text| Template::parse(text, scope))).collect::<Checked<_>>()?;
+    Ok(IndexTarget { kind: label(kind)?, name: label(name)?, prefix })
+}
+
+fn refuse_call_keys(syntax: &TargetSyntax, reason: &str) -> Checked<()> {
     absent(syntax.message.as_ref(), reason)?;
     absent(syntax.arguments.as_ref(), reason)?;
     absent(syntax.error_status.as_ref(), reason)?;
     absent(syntax.http2.as_ref(), reason)?;
-    absent(syntax.tls.as_ref(), reason)?;
-    FixedAnswer::read(syntax, scope)
+    absent(syntax.tls.as_ref(), reason)
 }
 
 fn http(syntax: &TargetSyntax) -> Checked<HttpTarget> {

@@ -190,6 +190,17 @@ impl Template {
     }
 }
 
+impl<'a> Variables<'a> {
+    /// A parameter that the request's query may have.
+    pub(crate) fn parameter(self, name: &str) -> Result<Option<Cow<'a, str>>, ProxyError> {
+        match query_value(self.head.uri.query().unwrap_or_default(), name) {
+            Ok(value) => Ok(Some(value)),
+            Err(MISSING) => Ok(None),
+            Err(reason) => Err(ProxyError::bad_request("bad_value", format_args!("{name} {reason}"))),
+        }
+    }
+}
+
 impl Variable {
     fn parse(name: &str, scope: TemplateScope<'_>) -> Result<Self, String> {
         if name.contains(':') && !name.starts_with("claim.") {

@@ -37,7 +37,7 @@ use crate::routing::service::Routing;
 use crate::routing::trace_headers;
 use crate::server::handler::{Handler, RequestFacts};
 use crate::targets::clients::RouteCall;
-use crate::targets::{actor, entity, http};
+use crate::targets::{actor, entity, http, index};
 use crate::upstream::client::Upstream;
 
 /// The handler of one worker thread.
@@ -125,6 +125,7 @@ impl RouteHandler {
             RouteTarget::Answer(answer) => answer.response(variables),
             RouteTarget::Actor(target) => Box::pin(actor::ask(call, target, variables, body)).await,
             RouteTarget::Entity(target) => Box::pin(entity::ask(call, target, variables, body)).await,
+            RouteTarget::Index(target) => Box::pin(index::query(call, target, variables)).await,
             RouteTarget::Http(target) => {
                 rewrite(route, &mut head, identity.as_ref(), address)?;
                 let instance = routed.record.line.as_mut().map(|line| &mut line.instance);

@@ -151,7 +151,9 @@ fn target_name(target: &RouteTarget, number: usize) -> String {
     match target {
         RouteTarget::Http(http) if http.service.is_none() => format!("addresses {number}"),
         RouteTarget::Answer(_) => format!("answer {number}"),
-        RouteTarget::Http(_) | RouteTarget::Actor(_) | RouteTarget::Entity(_) => target.to_string(),
+        RouteTarget::Http(_) | RouteTarget::Actor(_) | RouteTarget::Entity(_) | RouteTarget::Index(_) => {
+            target.to_string()
+        }
     }
 }
 

@@ -39,7 +39,10 @@ impl TargetClients {
             RouteTarget::Actor(_) => {
                 ServiceClient::of_actors(node, &to.callee, to.policy.clone().scope(&to.scope))
             }
-            RouteTarget::Http(_) | RouteTarget::Entity(_) | RouteTarget::Answer(_) => {
+            RouteTarget::Http(_)
+            | RouteTarget::Entity(_)
+            | RouteTarget::Index(_)
+            | RouteTarget::Answer(_) => {
                 ServiceClient::new(node, &to.callee, to.policy.clone().scope(&to.scope))
             }
         })

@@ -51,19 +51,16 @@ pub(crate) async fn ask(
     })?;
     let until = Instant::now() + call.route.timeout;
     let request = &EntityRequest { call, target, variables, id: &id, message: message.freeze(), until };
-    let failure = |error: ProxyError| match error.status {
-        StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => Failure::unknown(error),
-        _ => Failure::answer(error),
-    };
     // In a box, because each layer of the policy holds a copy of the future.
-    let attempt = |_| Box::pin(request.send()).map_err(failure);
+    let attempt = |_| Box::pin(request.send()).map_err(failure_of);
     let result = call.single()?.call(attempt).await;
     result.map_err(|mut failed| failed.error.take().unwrap_or_else(|| errors::of_cause(&failed)))
 }
 
 impl EntityRequest<'_> {
     async fn send(&self) -> Result<Response<Body>, ProxyError> {
-        let (pool, kind) = (self.pool().await?, self.target.kind.as_str());
+        let (pool, kind) =
+            (pool_of(self.call, &self.target.kind, self.until).await?, self.target.kind.as_str());
         let (rule, body) = (&self.target.message, self.message.clone());
         if let Some(workflow) = &self.target.workflow {
             let handle = pool.workflow(kind, self.id, &workflow.run.text(self.variables)?);
@@ -114,21 +111,33 @@ impl EntityRequest<'_> {
         }
     }
 
-    /// A pool through which a call reaches the kind.
-    async fn pool(&self) -> Result<Arc<Entities>, ProxyError> {
-        let (pools, kind) = (self.call.node.reach_pools(), &self.target.kind);
-        if let Some(pool) = pools.known_of_kind(kind) {
-            return Ok(pool);
-        }
-        Box::pin(timeout_at(self.until, pools.of_kind(kind))).await.ok().flatten().ok_or_else(|| {
-            let message = format_args!("no pool of shards is known that hosts the kind {kind}");
-            ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "no_instance", message)
-        })
-    }
-
     fn left(&self) -> Duration {
         self.until.duration_since(Instant::now())
     }
+}
+
+/// How an error counts for the route's breaker.
+pub(super) fn failure_of(error: ProxyError) -> Failure<ProxyError> {
+    match error.status {
+        StatusCode::SERVICE_UNAVAILABLE | StatusCode::GATEWAY_TIMEOUT => Failure::unknown(error),
+        _ => Failure::answer(error),
+    }
+}
+
+/// A pool through which a call reaches the kind.
+pub(super) async fn pool_of(
+    call: RouteCall<'_>,
+    kind: &str,
+    until: Instant,
+) -> Result<Arc<Entities>, ProxyError> {
+    let pools = call.node.reach_pools();
+    if let Some(pool) = pools.known_of_kind(kind) {
+        return Ok(pool);
+    }
+    Box::pin(timeout_at(until, pools.of_kind(kind))).await.ok().flatten().ok_or_else(|| {
+        let message = format_args!("no pool of shards is known that hosts the kind {kind}");
+        ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "no_instance", message)
+    })
 }
 
 /// Each client has its own keys, so that none gets the answer of another.

@@ -217,11 +217,12 @@ fn the_examples_of_the_manual_have_no_mistake() {
     let pages = [
         include_str!("../../../../docs/guide/proxy.md"),
         include_str!("../../../../docs/guide/proxy-login.md"),
+        include_str!("../../../../docs/guide/indexes.md"),
         include_str!("../../../../docs/reference/proxy-routes.md"),
     ];
     let blocks = pages.iter().flat_map(|page| page.split("```toml\n").skip(1));
     let texts: Vec<_> = blocks.map(|block| block.split("```").next().unwrap()).collect();
-    assert_eq!(texts.len(), 6);
+    assert_eq!(texts.len(), 7);
     for text in texts {
         parse(&format!("{}{text}", if text.contains("[[route]]") { "" } else { ROUTE })).expect(text);
     }

@@ -25,6 +25,11 @@ impl Cart {
         Ok(cart.0.len())
     }
 
+    #[index]
+    fn by_item(&self) -> Vec<(String, u32)> {
+        self.0.clone()
+    }
+
     pub(crate) fn list(&self) -> Vec<(String, u32)> {
         self.0.clone()
     }
@@ -67,6 +72,10 @@ route = [
   { name = "post", path = "/carts/{id}", methods = ["POST"], to = { entity = "cart", id = "{id}", message = "cart.Add" } },
   { name = "list", path = "/carts/{id}", to = { entity = "cart", id = "{id}", message = "cart.List" } },
   { name = "own", path = "/own", auth = "token", to = { entity = "cart", id = "all", message = "cart.Add", arguments = { item = "{client}" } } },
+  { name = "mine", path = "/mine", auth = "token", to = { entity = "cart", index = "by_item", prefix = ["{client}"] } },
+  { name = "items", path = "/items/{item}", to = { entity = "cart", index = "by_item", prefix = ["{item}"] } },
+  { name = "no-index", path = "/no-index", to = { entity = "cart", index = "by_itme" } },
+  { name = "vaults", path = "/vaults", to = { entity = "vault", index = "any" } },
   { name = "typo", path = "/typo", to = { entity = "cart", id = "1", message = "cart.Lst" } },
   { name = "vault", path = "/vault", to = { entity = "vault", id = "1", message = "vault.Read" } },
   { name = "open", path = "/open", to = { entity = "vault", id = "1", workflow = "vault.Open", run = "1" } },
@@ -90,6 +99,7 @@ fn entities_and_workflows_of_another_node_take_json_and_parts_of_the_path() {
         messages_reach_entities(gateway).await;
         errors_name_their_cause(gateway).await;
         each_client_has_its_own_fields_and_keys(gateway).await;
+        a_query_stays_within_the_prefix_of_its_route(gateway).await;
         workflows_start_wait_and_take_signals(gateway).await;
         host.shutdown(Duration::from_secs(5)).await;
     });
@@ -115,11 +125,33 @@ async fn errors_name_their_cause(gateway: &Gateway) {
         ("/carts/a", "{", "400 bad_json not_executed"),
         ("/carts/a", &deep, "400 bad_json not_executed"),
         ("/carts/a", "{}", "400 bad_message not_executed"),
+        ("/items/tea?from=two", "", "400 bad_value not_executed"),
+        ("/items/tea?limit=1&limit=2", "", "400 bad_value not_executed"),
+        ("/no-index", "", "502 unknown_index not_executed"),
+        ("/vaults", "", "502 denied not_executed"),
         ("/typo", "", "502 unknown_message not_executed"),
         ("/vault", "", "502 denied not_executed"),
         ("/open", "", "502 denied not_executed"),
     ] {
         assert_eq!(gateway.post(path, &[], body).await.error(), error, "{path} {body}");
+    }
+}
+
+async fn a_query_stays_within_the_prefix_of_its_route(gateway: &Gateway) {
+    let get =
+        async |path: &str| gateway.send(&format!("GET {path}"), &["authorization: Bearer ann"]).await.json;
+    assert_eq!(gateway.post("/add/b/tea/10", &[], "").await.status, 200);
+    let first = get("/items/tea?order=desc&limit=1").await;
+    assert_eq!(first["entries"], json!([{ "key": ["tea", 10], "id": "b" }]));
+    let next = format!("order=desc&after={}", first["next"].as_str().unwrap());
+    assert_eq!(
+        get(&format!("/items/tea?{next}")).await["entries"],
+        json!([{ "key": ["tea", 2], "id": "a/b" }])
+    );
+    assert_eq!(get("/items/%5B%5D").await["entries"], json!([]));
+    for query in ["", "prefix=%5B%5D", "prefix=1", "from=0", &next] {
+        let own = json!({ "entries": [{ "key": ["ann", 1], "id": "all" }], "next": null });
+        assert_eq!(get(&format!("/mine?{query}")).await, own, "{query}");
     }
 }
 

@@ -3,6 +3,7 @@
 mod added_routes;
 mod entity_admin;
 mod feeds;
+mod indexes;
 mod node;
 mod owners;
 mod redis;

@@ -1,0 +1,62 @@
+//! `/indexes/{kind}/{index}`: a page of an index. Operators have a second route, which reaches closed kinds too.
+
+use actix_web::http::StatusCode;
+use actix_web::web::Data;
+use actix_web::{HttpRequest, HttpResponse, Result};
+use synod::services::entities::{IndexError, RawIndexQuery};
+
+use crate::request::key;
+use crate::request::query::Query;
+use crate::routes::entity_admin::required;
+use crate::routes::pools::for_call;
+use crate::routing::HttpError;
+use crate::state::gateway_state::GatewayState;
+
+/// `GET /indexes/{kind}/{index}`
+pub(crate) async fn get(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &[&RawIndexQuery::PARAMETERS[..], &["timeout_ms"]].concat())?;
+    let (kind, index) = (key::parameter(&request, "kind")?, key::parameter(&request, "index")?);
+    page(prepare(&request, &state, &query, &kind, &index).await?.for_outsider()).await
+}
+
+/// `GET /admin/entities/index`
+pub(crate) async fn inspect(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query =
+        Query::of(&request, &[&RawIndexQuery::PARAMETERS[..], &["kind", "index", "timeout_ms"]].concat())?;
+    let (kind, index) = (required(&query, "kind")?, required(&query, "index")?);
+    page(prepare(&request, &state, &query, &kind, &index).await?).await
+}
+
+async fn prepare(
+    request: &HttpRequest,
+    state: &GatewayState,
+    query: &Query<'_>,
+    kind: &str,
+    index: &str,
+) -> Result<RawIndexQuery> {
+    let deadline = query.deadline(request, &state.config)?;
+    let mut prepared = deadline.wait(for_call(state, kind)).await??.raw_index(kind, index);
+    for name in RawIndexQuery::PARAMETERS {
+        if let Some(text) = query.text(name)? {
+            prepared = prepared.parameter(name, &text);
+        }
+    }
+    Ok(prepared.deadline(deadline.left()))
+}
+
+async fn page(query: RawIndexQuery) -> Result<HttpResponse> {
+    Ok(HttpResponse::Ok().json(query.json_page().await.map_err(HttpError::from)?))
+}
+
+/// Status 503 where a later attempt may succeed.
+impl From<IndexError> for HttpError {
+    fn from(error: IndexError) -> Self {
+        let status = match error {
+            IndexError::Invalid(_) => StatusCode::BAD_REQUEST,
+            IndexError::Denied => StatusCode::FORBIDDEN,
+            IndexError::NoIndex(_) => StatusCode::NOT_FOUND,
+            _ => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        Self::new(status, error)
+    }
+}
