@@ -180,6 +180,8 @@ async fn pools_of(
         match pools.route(kind).await {
             _ if !pools.has_listing() && pools.known_of_kind(kind).is_none() => sleep(PAUSES.1).await,
             Some(pool) => found.push(pool),
+            // Its pool has no placement yet, as just after a restore.
+            None if pools.is_listed(kind) == Some(true) => sleep(PAUSES.1).await,
             None => {
                 return Err(TransactionError::Failed { position: found.len(), cause: Cause::Unsupported });
             }
