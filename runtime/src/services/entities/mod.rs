@@ -44,6 +44,7 @@ mod transactions;
 mod turn_rows;
 mod typed;
 mod unique_ids;
+mod unique_values;
 mod workflows;
 
 pub use admin::failed_sends::FailedSends;
@@ -106,6 +107,7 @@ pub use transactions::error::{RefusedMessage, TransactionError};
 pub use transactions::inspection::{Resolution, ResolveError};
 pub use transactions::typed::Transactable;
 pub use typed::{EntitiesOf, EntityKind, HostedEntity};
+pub use unique_values::{Unique, UniqueError};
 pub use workflows::context::Workflow;
 #[doc(hidden)]
 pub use workflows::definition::WorkflowDefinition;
