@@ -21,6 +21,7 @@ use crate::services::entities::control::host_probe::probe_hosts;
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::control::purge_schedule::PurgeSchedule;
 use crate::services::entities::control::reconfiguration::reconfigure;
+use crate::services::entities::control::stored_problems::StoredProblems;
 use crate::services::entities::control::table_upkeep::TableUpkeep;
 use crate::services::entities::entity::checked_name;
 use crate::services::entities::error::PlacementError;
@@ -132,6 +133,7 @@ impl Node {
         let host = self.host_context(&resources, kinds, options, placements.clone());
         let replicas = Arc::new(LocalReplicas::new(self.clone(), Arc::new(host)));
         resources.upkeep.add(&replicas);
+        StoredProblems::add(&replicas);
         match &claim {
             Some(claim) => self.add_service(claim.clone()),
             None => {

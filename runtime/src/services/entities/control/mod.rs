@@ -11,4 +11,5 @@ mod purge;
 pub(crate) mod purge_schedule;
 pub(crate) mod reconfiguration;
 mod replica_health;
+pub(crate) mod stored_problems;
 pub(crate) mod table_upkeep;

@@ -1,0 +1,68 @@
+//! Reports stored data that needs an operator: transactions that stay open, and entities whose kind has got another placement key.
+
+use std::sync::{Arc, Weak};
+
+use futures_util::future::{BoxFuture, ready};
+use synod_protocols::raft::Role;
+
+use crate::node::{Problem, Service};
+use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::entities::entity::kind_of;
+use crate::services::entities::placement_key::{changed_placement, shard_of};
+use crate::services::entities::pools::Pools;
+use crate::services::entities::routing::transaction_messages::OpenTransaction;
+use crate::services::entities::transactions::inspection::open_in;
+
+/// Failovers and the hold of a backup take less.
+const OPEN_MS_MAX: u64 = 15_000;
+
+/// For the shards of one pool that this host leads.
+pub(crate) struct StoredProblems(Weak<LocalReplicas>);
+
+impl StoredProblems {
+    pub(crate) fn add(replicas: &Arc<LocalReplicas>) {
+        replicas.node.add_service(Arc::new(Self(Arc::downgrade(replicas))));
+    }
+}
+
+impl Service for StoredProblems {
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        Box::pin(ready(self.0.upgrade().map(|replicas| problems_of(&replicas)).unwrap_or_default()))
+    }
+}
+
+fn problems_of(replicas: &LocalReplicas) -> Vec<Problem> {
+    let hosted: Vec<String> = replicas.host.kinds.names().map(str::to_owned).collect();
+    let now_ms = replicas.node.env().clock.wall().as_millis() as u64;
+    let (mut late, mut misplaced) = (Vec::new(), None);
+    for (_, journal) in replicas.journals() {
+        if journal.replica().shared.standing().get().role == Role::Leader {
+            journal.inspect(|journal| {
+                late.extend(open_in(journal, now_ms).into_iter().filter(|it| it.age_ms > OPEN_MS_MAX));
+                let mut stored = journal.table().counts().kinds();
+                misplaced =
+                    stored.find_map(|(kind, _)| changed_placement(kind, &hosted)).or(misplaced.take());
+            });
+        }
+    }
+    // One that was passed on waits for a later shard than its next.
+    let oldest = late.iter().max_by_key(|it| (!it.is_passed_on, it.age_ms));
+    let waiting = oldest.map(|it| Problem::new("transactions", explain(replicas, it, late.len())));
+    waiting.into_iter().chain(misplaced.map(|text| Problem::new("shards", text))).collect()
+}
+
+/// Names no entity, because reading the status needs no right to see ids.
+fn explain(replicas: &LocalReplicas, oldest: &OpenTransaction, count: usize) -> String {
+    let OpenTransaction { id, waits_for, age_ms, .. } = oldest;
+    let pool = Pools::of(replicas.node.system()).and_then(|pools| pools.known_of_kind(kind_of(waits_for)));
+    let place = pool.map_or("a pool that has not started".to_owned(), |pool| {
+        let shard = shard_of(waits_for.as_bytes(), pool.placements().shards);
+        format!("shard {shard} of the pool {}", pool.name())
+    });
+    let later = if oldest.is_passed_on { " or a later one" } else { "" };
+    format!(
+        "the transaction {id} has locked entities for {} s, and waits for {place}{later} ({count} waiting here): \
+         start the nodes of that shard. If they are lost, run `synod recover --shards`, then see `synod entities transactions`",
+        age_ms / 1000
+    )
+}
