@@ -67,7 +67,9 @@ impl Region {
             self.advance_workflows();
             self.handle_waiting();
             for overdue in self.locks.table.take_overdue(self.host.system.core.now()) {
-                self.answer(overdue.claim.message, None, &CallResult::Locked);
+                let knows_locks = overdue.content.1.flags.knows_locks;
+                let answer = if knows_locks { CallResult::Locked } else { CallResult::Elsewhere };
+                self.answer(overdue.claim.message, None, &answer);
             }
             self.read_for_waiting();
         }

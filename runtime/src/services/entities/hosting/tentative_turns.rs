@@ -2,19 +2,20 @@
 
 use bytes::Bytes;
 use synod_protocols::shard::MessageId;
-use synod_protocols::shard::transaction::{LockClaim, LockWaiter};
+use synod_protocols::shard::transaction::{LockClaim, LockWaiter, OutboxTraffic};
 
 use crate::error::Cause;
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::hosting::region::{HeldReply, Region};
 use crate::services::entities::kinds::{EntityWork, Failed};
 use crate::services::entities::persistence::annotations::counter_of;
-use crate::services::entities::persistence::change::{EntityAction, ShardChange};
+use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::erases;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::table::lookup::RecordLookup;
 use crate::services::entities::routing::packing::CallResult;
+use crate::services::entities::routing::shard_queue::ShardQueue;
 use crate::services::entities::routing::transaction_messages::TransactionCall;
 use crate::services::entities::shard_turn::{CallOrigin, Changed, ROWS_UNREAD, SideMessage, Unhandled};
 use crate::services::entities::transactions::link_turn::{EntityLocks, LinkTurn, TentativeTurn};
@@ -56,13 +57,8 @@ impl LinkTurn for Region {
         if !self.residents.contains(name) && !self.wake(name)? {
             return Err(Unhandled::Paged);
         }
-        let mut assumed = Vec::new();
-        for TentativeTurn { changed, .. } in earlier.iter_mut().filter(|turn| turn.entity == name) {
-            // A state that was staged afterwards would replace the events of this turn too.
-            changed.actions.append(&mut changed.state);
-            assumed.extend_from_slice(&changed.actions);
-        }
-        self.rows.assume(&assumed);
+        let own = earlier.iter().filter(|turn| turn.entity == name);
+        self.rows.assume(&Vec::from_iter(own.flat_map(|turn| turn.changed.actions.iter().cloned())));
         let event_number = self.residents.find(name, began).map_or(0, |it| it.saving.event_number());
         let (answer, changed) = match self.run_entity(name, EntityWork::Message(call.message, &call.body)) {
             Ok((answer, changed)) => (Ok(answer), Some(changed).filter(|it| !it.actions.is_empty())),
@@ -71,16 +67,23 @@ impl LinkTurn for Region {
                 (Err(self.undo(name, Failed { is_torn: false, ..failed })), torn)
             }
         };
-        earlier.extend(changed.map(|changed| TentativeTurn {
-            entity: name.to_owned(),
-            event_number,
-            changed,
-        }));
+        if let Some(changed) = changed {
+            let mut turn = TentativeTurn { entity: name.to_owned(), event_number, changed };
+            if let Some(before) = earlier.iter_mut().rfind(|it| it.entity == name) {
+                carry_state(std::mem::take(&mut before.changed.state), &mut turn, self.round_bytes_max);
+            }
+            earlier.push(turn);
+        }
         if answer != Err(ROWS_UNREAD) {
             let time = self.host.system.core.now().since(began);
             self.metrics.count_message(kind_of(name), time, answer.as_ref().err().copied());
         }
         Ok(answer?)
+    }
+
+    fn is_unreachable(&self, call: &TransactionCall) -> bool {
+        let queue = self.outbox_sender.queue_to(&call.entity, OutboxTraffic::Prepare(call.rank()));
+        queue.is_some_and(ShardQueue::is_unreachable)
     }
 
     fn discard(&mut self, mut turns: Vec<TentativeTurn>) {
@@ -169,5 +172,23 @@ impl Region {
             }
         }
         record
+    }
+}
+
+/// Passes the saved state of an entity's turn on to its next one. It is staged after both and replaces all events, so the later events follow it again.
+fn carry_state(mut state: Vec<ShardChange>, next: &mut TentativeTurn, round_bytes_max: usize) {
+    if state.is_empty() || !next.changed.state.is_empty() || erases(&next.changed.actions) {
+        return;
+    }
+    for change in &next.changed.actions {
+        match change {
+            ShardChange::Entity { name, .. } if *name != next.entity => {}
+            ShardChange::Entity { deed: EntityAction::Event(_), .. } => state.push(change.clone()),
+            ShardChange::Entity { deed: EntityAction::Delete, .. } => return,
+            _ => {}
+        }
+    }
+    if size_of_all(&state) <= round_bytes_max {
+        next.changed.state = state;
     }
 }

@@ -2,7 +2,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::error::{AskError, Cause, Outcome, outcome_code, outcome_of};
+use crate::error::{AskError, Cause, outcome_code, outcome_of};
 
 const TAG_SUCCESS: u8 = 0;
 const TAG_FAILURE: u8 = 1;
@@ -41,10 +41,7 @@ pub(crate) fn put_answer(out: &mut BytesMut, answered: &CallResult) {
         }
         CallResult::Elsewhere => out.put_u8(TAG_ELSEWHERE),
         CallResult::Unknown => out.put_u8(TAG_UNKNOWN),
-        // A client of an earlier release reads a failure.
-        CallResult::Locked => {
-            out.put_slice(&[TAG_LOCKED, Cause::Timeout.code(), outcome_code(Outcome::Unknown)])
-        }
+        CallResult::Locked => out.put_u8(TAG_LOCKED),
         CallResult::Undecided => out.put_u8(TAG_UNDECIDED),
     }
 }
@@ -58,7 +55,7 @@ pub(crate) fn take_answer(answers: &mut Bytes) -> Option<CallResult> {
         }
         TAG_ELSEWHERE => Some(CallResult::Elsewhere),
         TAG_UNKNOWN => Some(CallResult::Unknown),
-        TAG_LOCKED => answers.try_get_u16().ok().map(|_| CallResult::Locked),
+        TAG_LOCKED => Some(CallResult::Locked),
         TAG_UNDECIDED => Some(CallResult::Undecided),
         _ => {
             let cause = Cause::from_code(answers.try_get_u8().ok()?);

@@ -52,7 +52,7 @@ impl CallBundle {
             let is_silent = envelope.answer.is_none();
             let is_again = std::mem::replace(is_again, true);
             let (is_foreign, is_traced) = (envelope.is_foreign, envelope.trace.is_some());
-            let flags = CallFlags { is_again, is_silent, is_foreign, is_traced };
+            let flags = CallFlags { is_again, is_silent, is_foreign, is_traced, knows_locks: true };
             put_call(calls, (*number, flags), &envelope.entity, envelope.message, &envelope.body);
         }
         put_traces(calls, self.envelopes.iter().filter_map(|it| it.envelope.trace.as_deref().copied()));

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use synod_protocols::shard::MessageId;
+use synod_protocols::shard::transaction::OutboxTraffic;
 use synod_protocols::vec_map::VecMap;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -61,6 +62,13 @@ impl OutboxSender {
     /// The queues to the shards of the receivers.
     pub(crate) fn queues(&self) -> impl Iterator<Item = &ShardQueue> {
         self.queues.values().map(|routed| &routed.queue)
+    }
+
+    /// The queue that would take such a message, if it exists.
+    pub(crate) fn queue_to(&self, entity: &str, traffic: OutboxTraffic) -> Option<&ShardQueue> {
+        let other = self.pools.lookup(kind_of(entity))?.as_ref();
+        let to = shard_of(entity.as_bytes(), other.unwrap_or(&self.placements).shards);
+        Some(&self.queues.get(&(to, traffic.lane(), other.map(|_| kind_of(entity).to_owned())))?.queue)
     }
 
     /// Whether messages went to the own pool for a kind that is now known to be in another one.

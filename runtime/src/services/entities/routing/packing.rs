@@ -57,6 +57,8 @@ pub(crate) struct CallFlags {
     pub(crate) is_foreign: bool,
     /// [`put_traces`] adds its context. Release dea9174 ignores this mark.
     pub(crate) is_traced: bool,
+    /// Its sender reads [`CallResult::Locked`]. A client of release 0.2.0 does not.
+    pub(crate) knows_locks: bool,
 }
 
 /// How many bytes a call takes.
@@ -73,7 +75,7 @@ pub(crate) fn put_call(
 ) {
     out.reserve(call_bytes(entity, body));
     out.put_u64(number);
-    let flags = [flags.is_again, flags.is_silent, flags.is_foreign, flags.is_traced];
+    let flags = [flags.is_again, flags.is_silent, flags.is_foreign, flags.is_traced, flags.knows_locks];
     out.put_u8((0..).zip(flags).map(|(bit, is_set)| u8::from(is_set) << bit).sum());
     out.put_u16(u16::try_from(entity.len()).expect("the length of a name is limited"));
     out.put_slice(entity.as_bytes());
@@ -96,8 +98,9 @@ pub(crate) fn put_traces(out: &mut BytesMut, traces: impl DoubleEndedIterator<It
 /// The next call; `None` when `calls` is empty or holds none.
 pub(crate) fn take_call(calls: &mut Bytes) -> Option<EntityCall> {
     let (number, flags) = (calls.try_get_u64().ok()?, calls.try_get_u8().ok()?);
-    let [is_again, is_silent, is_foreign, is_traced] = [1, 2, 4, 8].map(|bit: u8| flags & bit != 0);
-    let flags = CallFlags { is_again, is_silent, is_foreign, is_traced };
+    let [is_again, is_silent, is_foreign, is_traced, knows_locks] =
+        [1, 2, 4, 8, 16].map(|bit: u8| flags & bit != 0);
+    let flags = CallFlags { is_again, is_silent, is_foreign, is_traced, knows_locks };
     let length = usize::from(calls.try_get_u16().ok()?);
     let entity = split(calls, length)?;
     let message = calls.try_get_u32().ok()?;
@@ -166,7 +169,7 @@ mod tests {
     #[test]
     fn what_is_packed_comes_out_again_and_less_is_nothing() {
         let mut out = BytesMut::new();
-        let flags = CallFlags { is_again: true, is_silent: false, is_foreign: true, is_traced: false };
+        let flags = CallFlags { is_again: true, is_foreign: true, knows_locks: true, ..CallFlags::default() };
         put_call(&mut out, (9, flags), "cart/ä", 7, b"body");
         let whole = out.freeze();
         let call = take_call(&mut whole.clone()).unwrap();

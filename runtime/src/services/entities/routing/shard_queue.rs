@@ -43,6 +43,8 @@ pub(crate) struct ShardQueue {
     flush: Notify,
     /// Whether its messages have to arrive, also if they cannot be handled now.
     is_durable: bool,
+    /// Since when its task has found no owner.
+    pub(super) ownerless_since: Mutex<Option<Instant>>,
 }
 
 #[derive(Default)]

@@ -17,6 +17,8 @@ pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long an owner may take for a bundle.
 const BUNDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// A shard without an owner for so long is not just in an election.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(5);
 
 /// How a bundle ended.
 enum BundleResult {
@@ -50,6 +52,7 @@ impl ShardQueue {
             match self.send(system, sender, locator, bundle, until).await {
                 BundleResult::Handled(thread) => {
                     locator.confirm();
+                    *self.ownerless_since.lock() = None;
                     // A shared request ends after one interval, so a slower owner would get each bundle twice.
                     let is_quick = began.elapsed() < PROBE_INTERVAL / 2;
                     if thread.is_some() && is_quick && self.may_share() && shares(locator) {
@@ -57,9 +60,16 @@ impl ShardQueue {
                     }
                     self.linger().await;
                 }
-                BundleResult::Back(host) => locator.try_next(host).await,
+                BundleResult::Back(host) => {
+                    self.ownerless_since.lock().get_or_insert(began);
+                    locator.try_next(host).await;
+                }
             }
         }
+    }
+
+    pub(crate) fn is_unreachable(&self) -> bool {
+        self.ownerless_since.lock().is_some_and(|since| since.elapsed() >= UNREACHABLE_AFTER)
     }
 
     /// Sends a bundle to the owner and hands out the answers.

@@ -121,8 +121,20 @@ impl TransactionOptions {
                 self.core.or_else(|| list.core.clone()).ok_or(AskError::not_executed(Cause::Unbound))?;
             let limit = self.deadline.unwrap_or(core.settings.limits.ask_timeout);
             let system = ActorSystem::around(core);
-            let reply = send(&system, list, self.key, limit.min(Duration::from_millis(LIMIT_MAX_MS))).await?;
-            Ok((reply.into_answers()?, system.core as AnyNode))
+            let is_keyed = self.key.is_some();
+            let reply = send(&system, list, self.key, limit.min(Duration::from_millis(LIMIT_MAX_MS))).await;
+            match reply.and_then(TransactionReply::into_answers) {
+                Ok(answers) => Ok((answers, system.core as AnyNode)),
+                // The key was not read. The lock in the way may be that of an earlier attempt, which goes on to commit.
+                Err(
+                    TransactionError::Failed { cause, .. } | TransactionError::Ask(AskError { cause, .. }),
+                ) if is_keyed
+                    && matches!(cause, Cause::Timeout | Cause::MailboxFull | Cause::Unreachable) =>
+                {
+                    Err(AskError::unknown(cause).into())
+                }
+                Err(error) => Err(error),
+            }
         })
     }
 }

@@ -39,6 +39,8 @@ pub(crate) struct Transactions {
     /// Staged or committed.
     intents: BTreeMap<IntentId, HeldIntent>,
     bytes: usize,
+    /// Whether the journal has further ones. Their decisions have to wait for an owner that reads them.
+    has_unreadable: bool,
     /// The requests that began a chain here, until the journal has their receipts. A further copy must not begin another.
     requests: BTreeMap<MessageId, ChainProgress>,
     /// How many this shard has committed and aborted since the metrics took the numbers.
@@ -78,7 +80,10 @@ impl Transactions {
                     let bytes = INTENT_BYTES + stored.store(id).size();
                     transactions.hold(turn, id, HeldIntent { stored, turns, bytes });
                 }
-                None => turn.warn("", "the intent of a transaction cannot be read", "upgrade this node"),
+                None => {
+                    transactions.has_unreadable = true;
+                    turn.warn("", "the intent of a transaction cannot be read", "upgrade this node");
+                }
             }
         }
         transactions
@@ -251,6 +256,9 @@ impl Transactions {
     fn apply_decision(&mut self, context: LinkContext<'_>, decision: IntentDecision) -> Result<usize, Cause> {
         let (LinkContext { turn, keys, message }, id) = (context, (decision.id, decision.link));
         let Some(HeldIntent { stored, mut turns, bytes }) = self.intents.remove(&id) else {
+            if self.has_unreadable {
+                return Err(Cause::Decode);
+            }
             check_pool(turn, message.entity)?;
             turn.answer_after(message.origin.id, encode_body(&false), turn.last_round());
             return Ok(0);

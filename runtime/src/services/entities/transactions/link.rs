@@ -97,6 +97,13 @@ impl ChainLink {
         if let Some(call) = calls.iter().find(is_closed) {
             return stop(call, Cause::Denied);
         }
+        // Its kind may be in another pool, to which the decision about an intent would go.
+        if turn.shard().kinds.find(kind_of(&calls[0].entity)).is_none() {
+            return stop(&calls[0], Cause::Unsupported);
+        }
+        if let Some(next) = chain.calls.first().filter(|next| turn.is_unreachable(next)) {
+            return stop(next, Cause::Unreachable);
+        }
         for call in chain.calls.iter().filter(|_| chain.holders.is_empty()) {
             check_known(turn, &call.entity).map_err(|it| obstacle(LinkVote::Stopped, call, it))?;
         }

@@ -39,6 +39,9 @@ pub(crate) trait LinkTurn: ShardTurn {
         earlier: &mut Vec<TentativeTurn>,
     ) -> Result<Bytes, Unhandled>;
 
+    /// Whether the shard of a call has accepted no transaction for seconds. Further ones would only lock more entities.
+    fn is_unreachable(&self, call: &TransactionCall) -> bool;
+
     /// Undoes turns.
     fn discard(&mut self, turns: Vec<TentativeTurn>);
 

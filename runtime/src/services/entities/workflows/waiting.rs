@@ -8,11 +8,14 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::actor::number_of;
+use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::side_records::{SideRecord, is_label};
 use crate::services::entities::persistence::table::lookup::RecordLookup;
 use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::transactions::intent::intents_where;
 use crate::services::entities::workflows::executions::Executions;
 use crate::services::entities::workflows::history::WorkflowHistory;
 use crate::services::entities::workflows::messages::{
@@ -84,11 +87,18 @@ fn has(journal: &Replicated<Journal>, name: &WorkflowName, record: SideRecord) -
 /// Whether an entity of this shard has sent the workflow's start, which is still on its way.
 fn is_starting(journal: &Journal, name: &WorkflowName) -> bool {
     let outbox = journal.outbox();
-    let sent = outbox.after(outbox.last_number().saturating_sub(SEARCHED_MAX)).map(|(_, sent)| sent);
-    sent.filter(|sent| sent.message == number_of(WorkflowRequest::ID) && sent.to == name.entity()).any(|sent| {
-        let request = decode(&sent.body, usize::MAX);
-        matches!(request, Ok(WorkflowRequest { id, operation: WorkflowOperation::Start { .. } }) if id == name.id())
-    })
+    let is_start = |sent: &OutboxMessage| {
+        sent.message == number_of(WorkflowRequest::ID)
+            && sent.to == name.entity()
+            && matches!(
+                decode(&sent.body, usize::MAX),
+                Ok(WorkflowRequest { id, operation: WorkflowOperation::Start { .. } }) if id == name.id()
+            )
+    };
+    // A transaction is acknowledged before its intents are applied.
+    let is_held = |change: &ShardChange| matches!(change, ShardChange::Entity { deed: EntityAction::Send(sent), .. } if is_start(sent));
+    outbox.after(outbox.last_number().saturating_sub(SEARCHED_MAX)).any(|(_, sent)| is_start(sent))
+        || !intents_where(journal, &is_held).is_empty()
 }
 
 async fn stored_state(pages: &Pages, journal: &Replicated<Journal>, name: &WorkflowName) -> AwaitReply {
