@@ -30,6 +30,7 @@ mod snapshot_disk;
 mod stored_types;
 mod sweep;
 mod tape;
+mod transactions;
 mod transfers;
 mod transient;
 mod unique_values;

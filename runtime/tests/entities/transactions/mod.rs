@@ -1,0 +1,7 @@
+//! Transactions between entities, as scenarios.
+
+mod accounts;
+mod costs;
+mod failures;
+mod isolation;
+mod steps;

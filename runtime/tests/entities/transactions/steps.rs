@@ -1,0 +1,104 @@
+//! Transactions as steps of workflows, during an upgrade, and in the test kit.
+
+use futures_util::future::join;
+use synod::prelude::*;
+use synod::services::entities::{
+    TestEntity, TestTransaction, TransactionError, WorkflowError, WorkflowStatus,
+};
+use tokio::time::sleep;
+
+use super::accounts::{Account, AccountDouble, Bank, Lacks, SECOND, Vault, id, run, run_beside};
+use crate::sim_nodes::{boxed, named};
+
+const REFUSED: &str = "the transaction is aborted: message 0 was refused with 1";
+
+#[test]
+fn a_step_takes_effect_once_and_a_cancel_waits_for_its_result() {
+    run(2, |bank| async move {
+        let ann = bank.funded("ann", 0, 20).await;
+        assert_eq!(ann.save(21).run("too much").await, Ok(Some(REFUSED.to_owned())));
+        let Err(WorkflowError::Failed(error)) = ann.save(13).run("panics").await else { panic!("it fails") };
+        assert!(
+            error.reason().ends_with("message 1 failed: panicked") && error.outcome() == Outcome::NotExecuted
+        );
+
+        bank.kill("far");
+        let doubling = ann.double().start("double").await.unwrap();
+        let clerk = bank.core().entities_of::<Account>().unwrap().get(format!("clerk of {}", id("ann", 0)));
+        let saving = clerk.save(5).start("save").await.unwrap();
+        sleep(SECOND).await;
+        saving.cancel().await.unwrap();
+        bank.restart_tellers().await;
+        sleep(4 * SECOND).await;
+        bank.start("far").await;
+        assert_eq!(join(saving.result(), doubling.result()).await, (Ok(None), Ok(())));
+        assert_eq!(bank.transact((ann.statement(), bank.vault().store(0))).await, Ok((vec![20, -5, 15], 5)));
+    });
+}
+
+#[test]
+fn a_workflow_that_a_transaction_starts_is_found_at_once() {
+    run(1, |bank| async move {
+        for (one, other) in [("a", "b"), ("a", "c"), ("b", "c")] {
+            bank.simulation.distance(&named(one), &named(other), SECOND / 100);
+        }
+        let ann = bank.funded("ann", 0, 20).await;
+        bank.transact((ann.begin_doubling(), bank.vault().store(1))).await.unwrap();
+        assert_eq!(ann.workflow::<AccountDouble>("double").result().await, Ok(()));
+        assert_eq!(ann.balance().await, Ok(40));
+    });
+}
+
+#[test]
+fn a_program_learns_that_an_upgrade_is_unfinished() {
+    let test = |bank: Bank| async move {
+        let (ann, bob) = (bank.funded("ann", 0, 20).await, bank.account("bob", 1));
+        assert!(!bank.node("a").has_transactions());
+        assert_eq!(
+            bank.transact((ann.withdraw(1), bob.deposit(1))).await,
+            Err(TransactionError::Unavailable)
+        );
+        assert_eq!(ann.save(1).run("early").await, Ok(Some(TransactionError::Unavailable.to_string())));
+        bank.kill(bank.old.take());
+        bank.start("core").await;
+        sleep(5 * SECOND).await;
+        bank.core().finish_upgrade().await.unwrap();
+        sleep(2 * SECOND).await;
+        assert!(bank.node("a").has_transactions());
+        assert_eq!(bank.account("ann", 0).save(20).run("late").await, Ok(None));
+    };
+    run_beside("core", 1, boxed(test));
+}
+
+#[test]
+fn the_test_kit_commits_all_or_nothing() {
+    let (mut ann, mut vault) = (TestEntity::<Account>::new("ann"), TestEntity::<Vault>::new("main"));
+    ann.call(|it| it.deposit(9)).unwrap();
+    let mut save = |cents| {
+        let account = Account::at("ann");
+        let messages = (
+            Vault::at("main").store(cents),
+            account.tally(),
+            account.give("bob", 1),
+            account.withdraw(cents),
+        );
+        TestTransaction::new().with(&mut ann).with(&mut vault).run(messages)
+    };
+    assert_eq!(save(10).unwrap_err().refusal(), Some(Lacks(1)));
+    assert_eq!(save(4), Ok((4, 1, (), Ok(()))));
+    assert_eq!((ann.take_events(), ann.take_sent().len(), vault.take_events()), (vec![9, -4], 1, vec![4]));
+
+    let mut flow = ann.start(|it| it.save(5));
+    flow.transact("move", TestTransaction::new().with(&mut vault));
+    flow.restart();
+    flow.advance(3 * SECOND).unwrap();
+    assert_eq!(
+        (flow.status(), flow.entity().take_events(), vault.state().cents),
+        (WorkflowStatus::Done(None), vec![-5], 9)
+    );
+
+    let mut flow = TestEntity::<Account>::new("bob").start(|it| it.save(5));
+    flow.transact_unavailable("move");
+    flow.advance(3 * SECOND).unwrap();
+    assert_eq!(flow.status(), WorkflowStatus::Done(Some(TransactionError::Unavailable.to_string())));
+}
