@@ -88,7 +88,12 @@ impl Account {
     }
 
     pub(crate) async fn double(flow: Workflow<Self>) -> Result<(), StepError> {
-        flow.sleep("wait", 2 * SECOND).await?;
+        // A timer is a message, and would wait for a lock by itself.
+        let wait = |_| async {
+            sleep(2 * SECOND).await;
+            Ok::<(), CallError>(())
+        };
+        flow.call("wait", wait).await?;
         flow.change("double", |account| account.persist(account.balance())).await
     }
 

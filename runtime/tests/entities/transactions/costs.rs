@@ -74,3 +74,27 @@ fn a_caller_waits_for_one_commit_in_each_shard() {
         }
     });
 }
+
+/// With seed 2, the accounts and their rows are on the disk.
+#[test]
+fn transfers_that_meet_locks_or_sleeping_accounts_wait_for_no_timer() {
+    for (seed, accounts) in [(1, 24), (2, 240)] {
+        run(seed, |bank| async move {
+            let account = |number: u32| bank.account(&format!("{}.", number % accounts), number % 4);
+            let open = |it| bank.transact((account(it).deposit(99), account(it).tally())).into_future();
+            assert!(join_all((0..accounts).map(open)).await.iter().all(Result::is_ok));
+            sleep(5 * SECOND).await;
+            let client = async |number: u32| {
+                for round in 0..10 {
+                    let (from, to) = (account(10 * number + round), account(7 * number + 22 * round + 1));
+                    bank.transact((from.deposit(-1), to.deposit(1), to.tally())).await.unwrap();
+                }
+            };
+            let began = Instant::now();
+            join_all((0..16).map(client)).await;
+            assert!(began.elapsed() < SECOND / 2, "{:?} of virtual time", began.elapsed());
+            let balances = join_all((0..accounts).map(|it| account(it).balance().into_future())).await;
+            assert_eq!(balances.into_iter().sum::<Result<i64, _>>(), Ok(99 * i64::from(accounts)));
+        });
+    }
+}

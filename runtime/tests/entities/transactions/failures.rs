@@ -219,3 +219,15 @@ fn a_shard_that_stays_down_locks_no_further_entities_and_a_retry_claims_no_abort
         assert_eq!((save().await, further().await), (Ok((Ok(()), 9)), Ok((1, 1, 10))));
     });
 }
+
+#[test]
+fn a_timeout_is_unknown_while_the_transaction_may_commit() {
+    run(1, |bank| async move {
+        let ann = bank.funded("ann", 1, 9).await;
+        bank.kill("far");
+        let late = bank.transact((ann.withdraw(9), bank.vault().store(9))).deadline(SECOND).await;
+        assert_eq!(late, Err(AskError::unknown(Cause::Timeout).into()));
+        bank.start("far").await;
+        assert_eq!(bank.transact((ann.balance(), bank.vault().store(0))).await, Ok((0, 9)));
+    });
+}

@@ -50,6 +50,19 @@ fn a_workflow_that_a_transaction_starts_is_found_at_once() {
 }
 
 #[test]
+fn a_change_of_a_workflow_waits_for_a_lock() {
+    run(1, |bank| async move {
+        let ann = bank.funded("ann", 0, 20).await;
+        let doubling = ann.double().start("double").await.unwrap();
+        let stalled = bank.stall(ann.withdraw(5), 13).await;
+        sleep(2 * SECOND).await;
+        bank.start("far").await;
+        assert_eq!((stalled.await.unwrap().is_ok(), doubling.result().await), (false, Ok(())));
+        assert_eq!(ann.statement().await, Ok(vec![20, 20]));
+    });
+}
+
+#[test]
 fn a_program_learns_that_an_upgrade_is_unfinished() {
     let test = |bank: Bank| async move {
         let (ann, bob) = (bank.funded("ann", 0, 20).await, bank.account("bob", 1));

@@ -1,4 +1,4 @@
-//! What a shard checks before it runs a link. A transaction that passes cannot get stuck at a kind that no pool has.
+//! The checks of a shard before it runs a link. A transaction that passes cannot get stuck at a kind that no pool has.
 
 use crate::error::Cause;
 use crate::services::entities::entity::{ID_BYTES_MAX, is_kind, kind_of};

@@ -1,4 +1,4 @@
-//! What transactions need of a shard beyond [`ShardTurn`]: locks, and turns that can be undone.
+//! Extends [`ShardTurn`] for transactions, with locks and turns that can be undone.
 
 use bytes::Bytes;
 use synod_protocols::shard::MessageId;
