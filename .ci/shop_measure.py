@@ -3,23 +3,27 @@
 
     .ci/shop_measure.py target/release/shop                      # rate, growth and overload
     .ci/shop_measure.py target/release/shop soak --minutes 30
+    .ci/shop_measure.py target/release/synod transfers
 
 rate      checkouts a second beside a stored function of PostgreSQL: 64 and 256 clients, and 10 hot items
 growth    memory of a node for each further checkout
 overload  a multiple of the best rate, from clients that ignore Retry-After
 soak      memory, disk and p99 over time, with short retention and kills; then write amplification, and a check of the money
+transfers `synod bench entities --measure transfers` beside PostgreSQL: 64 and 256 clients, random and hot accounts
 """
 
 import argparse
+import json
 import os
 import resource
 import signal
+import subprocess
 import time
 from pathlib import Path
 from statistics import linear_regression
 
 from shop_clients import Answers, p99_ms
-from shop_servers import Shop, metric, postgres_rates, process_figure, running_shop
+from shop_servers import ACCOUNTS, TABLES, TRANSFERS, Shop, metric, postgres_rates, process_figure, running_shop
 
 # Users and items in the modes that do not depend on their number.
 FEW = 1000
@@ -28,12 +32,12 @@ OVERLOAD_ONSET_SECONDS = 5
 
 
 def main() -> None:
-    modes = {"rate": measure_rate, "growth": measure_growth, "overload": measure_overload, "soak": soak}
+    modes = {"rate": measure_rate, "growth": measure_growth, "overload": measure_overload, "soak": soak, "transfers": measure_transfers}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("shop", type=lambda it: str(Path(it).resolve()), help="an optimised build")
+    parser.add_argument("shop", type=lambda it: str(Path(it).resolve()), help="an optimised build; for transfers, of synod")
     parser.add_argument("mode", nargs="?", choices=modes)
     for name, default, text in [
-        ("seconds", 8, "of each run"), ("orders", 60_000, "of rate and growth; overload has half more, a round of the soak a third"), ("items", 100_000, "and users, in rate"),
+        ("seconds", 8, "of each run"), ("orders", 200_000, "of rate and growth; overload has half more, a round of the soak a third"), ("items", 100_000, "and users, in rate; accounts in transfers"),
         ("factor", 10, "of the overload"), ("rate", 0, "of the soak; 0 is as fast as 64 clients can"),
         ("retention", 60, "of results in the soak, in seconds"), ("kill-every", 3, "rounds of the soak"), ("port", 23500, "of the first node"),
     ]:
@@ -42,7 +46,7 @@ def main() -> None:
     newest = max(Path("/usr/lib/postgresql").glob("*/bin"), default=None)
     parser.add_argument("--postgres", type=Path, default=newest, help="the folder of initdb and pgbench")
     options = parser.parse_args()
-    if options.mode in (None, "rate") and not options.postgres:
+    if options.mode in (None, "rate", "transfers") and not options.postgres:
         parser.error("PostgreSQL was not found: give --postgres")
     files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (files, files))
@@ -58,12 +62,25 @@ def measure_rate(options: argparse.Namespace) -> None:
             shop.create_orders(options.orders)
             runs = [run_clients(shop, count, options.seconds) for count in counts]
         orders = max(options.orders, 15_000 * options.seconds * len(counts))
-        peers = postgres_rates(options.postgres, counts, options.seconds, items=items, users=options.items, orders=orders)
+        peers = postgres_rates(options.postgres, TABLES, ["select checkout();"], counts, options.seconds, items=items, users=options.items, orders=orders)
         for count, run, peer in zip(counts, runs, peers):
             print(
                 f"{items:7} {count:8} {run.rate():12.0f} {p99_ms(run.paid):8.0f} {run.failed + len(run.refused):9}"
                 f" {peer:11.0f} {run.rate() / peer:6.2f}", flush=True,
             )
+
+
+def measure_transfers(options: argparse.Namespace) -> None:
+    accounts, counts = options.items, [64, 256]
+    command = [options.shop, "bench", "entities", "--json", "--measure=transfers", "--shards=12", "--runs=1"]
+    lines = subprocess.check_output([*command, f"--entities={accounts}", f"--seconds={options.seconds}"], text=True).splitlines()
+    figures = {figure["name"]: figure["median"] for figure in map(json.loads, lines)}
+    print("work          clients  transfers/s  p99, ms  PostgreSQL  ratio")
+    for name, draw in [("transfer", f"random(1, {accounts})"), ("hot_transfer", f"random_zipfian(1, {accounts}, 1.5)")]:
+        scripts = [f"\\set payer {draw}\n\\set payee {draw}\n{statement}" for statement in TRANSFERS]
+        for count, peer in zip(counts, postgres_rates(options.postgres, ACCOUNTS, scripts, counts, options.seconds, accounts=accounts)):
+            rate, p99 = figures[f"{name}_{count}"], figures[f"{name}_{count}_p99"] / 1000
+            print(f"{name:13} {count:7} {rate:12.0f} {p99:8.0f} {peer:11.0f} {rate / peer:6.2f}", flush=True)
 
 
 def run_clients(shop: Shop, count: int, seconds: float) -> Answers:

@@ -44,6 +44,25 @@ analyze;
 checkpoint;
 """
 
+ACCOUNTS = """
+create table accounts (id int primary key, balance bigint check (balance >= 0)) with (fillfactor = 80);
+insert into accounts select generate_series(1, :accounts), :plenty;
+create function transfer(payer int, payee int) returns void language plpgsql as $$
+declare
+  amount int := case when payer < payee then -1 else 1 end;
+begin
+  update accounts set balance = balance + amount where id = least(payer, payee);
+  update accounts set balance = balance - amount where id = greatest(payer, payee);
+end $$;
+analyze;
+checkpoint;
+"""
+# Both lock in the order of the ids: the second one by its scan of the index.
+TRANSFERS = [
+    "select transfer(:payer, :payee);",
+    "update accounts set balance = balance + (id = :payee)::int - (id = :payer)::int where id in (:payer, :payee);",
+]
+
 
 class Shop:
     """A cluster for development, which restarts a killed node."""
@@ -66,7 +85,7 @@ class Shop:
         self.unpaid = collections.deque(range(count))
 
     def settle(self) -> None:
-        """Waits until the projection and the snapshots leave the processor alone."""
+        """Waits until the snapshots leave the processor alone."""
         def is_quiet() -> bool:
             before = self.processor_seconds()
             time.sleep(1)
@@ -139,8 +158,8 @@ def metric(address: str, name: str) -> float:
     return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", body.decode(), re.MULTILINE)))
 
 
-def postgres_rates(programs: Path, clients: list[int], seconds: int, **sizes: int) -> list[float]:
-    """Checkouts a second by a stored function, without any HTTP server."""
+def postgres_rates(programs: Path, tables: str, scripts: list[str], clients: list[int], seconds: int, **sizes: int) -> list[float]:
+    """For each number of clients, the rate of the best script, without any HTTP server."""
     with sandbox() as box, ExitStack() as servers:
         ports = free_ports(3)
         box.folder.chmod(0o777)
@@ -148,7 +167,8 @@ def postgres_rates(programs: Path, clients: list[int], seconds: int, **sizes: in
         def run(program: str, *arguments: str, stdin: str = "") -> str:
             done = subprocess.run(
                 [programs / program, *arguments], input=stdin, capture_output=True, text=True, cwd=box.folder,
-                env={"PGHOST": HOST, "PGPORT": str(ports[0]), "PGUSER": "postgres"}, user=None if os.geteuid() else "nobody",
+                env={"PGHOST": HOST, "PGPORT": str(ports[0]), "PGUSER": "postgres", "PGOPTIONS": "-c enable_bitmapscan=off"},
+                user=None if os.geteuid() else "nobody",
             )
             assert done.returncode == 0, done
             return done.stdout
@@ -161,7 +181,11 @@ def postgres_rates(programs: Path, clients: list[int], seconds: int, **sizes: in
             settings = f"-h {HOST} -p {port} -k '' -B 512MB -N {max(clients) + 20} -c synchronous_standby_names='ANY 1 (*)'"
             run("pg_ctl", "start", f"--pgdata={port}", f"--log={port}.log", "-o", settings)
             servers.callback(run, "pg_ctl", "stop", f"--pgdata={port}", "--mode=immediate")
-        run("psql", *(f"--set={name}={value}" for name, value in dict(sizes, plenty=PLENTY, ON_ERROR_STOP=1).items()), stdin=TABLES)
-        texts = [run("pgbench", "-n", "-Mprepared", f"-c{it}", f"-T{seconds}", "-f-", stdin="select checkout();") for it in clients]
-        assert all("tps = " in it for it in texts), "pgbench needed all its time to connect: raise --seconds"
-        return [float(re.findall(r"tps = (\S+)", text)[0]) for text in texts]
+        run("psql", *(f"--set={name}={value}" for name, value in dict(sizes, plenty=PLENTY, ON_ERROR_STOP=1).items()), stdin=tables)
+
+        def rate(script: str, count: int) -> float:
+            text = run("pgbench", "-n", "-Mprepared", f"-c{count}", f"-T{seconds}", "-f-", stdin=script)
+            assert "tps = " in text, "pgbench needed all its time to connect: raise --seconds"
+            return float(re.findall(r"tps = (\S+)", text)[0])
+
+        return [max(rate(script, count) for script in scripts) for count in clients]

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use synod::actor::{Ask, Limits, RemoteMessage};
 use synod::node::{NodeBuilder, NodeConfig};
@@ -15,9 +15,11 @@ use synod::services::members::Cluster;
 use tokio::time::{Instant, sleep};
 
 use crate::bench::closed_loop;
+use crate::bench::entities::accounts::AccountLoad;
 use crate::bench::entities::events::{EVENT_CLIENTS, measure_events, measure_stored};
 use crate::bench::entities::failover::FailoverLoad;
 use crate::bench::entities::host::{Fill, Raise, TALLY, TallyApi, Touch, options_with};
+use crate::bench::entities::measurement::Measurement;
 use crate::bench::entities::memory::{HOSTS, measure_memory, resident_bytes};
 use crate::bench::entities::message_counter::HostCounters;
 use crate::bench::entities::projection::{PROJECTION_CLIENTS, ProjectionLoad};
@@ -67,7 +69,7 @@ pub(crate) struct EntitiesCommand {
     /// Numbers of steps, for `workflows`.
     #[arg(long, value_name = "N,...", value_delimiter = ',', default_value = "1,3,9", value_parser = clap::value_parser!(u32).range(..=10_000))]
     steps: Vec<u32>,
-    /// Numbers of clients. Default: 1,64,1024 for `events`, 1,256 for `workflows`, and 256,1024,4096 for `projection`.
+    /// Numbers of clients. Default: 1,64,1024 for `events`, 1,256 for `workflows`, 64,256 for `transfers`, 1 for `index`, and 256,1024,4096 for `projection`.
     #[arg(long, value_name = "N,...", value_delimiter = ',', value_parser = clap::value_parser!(u32).range(1..=16_384))]
     clients: Vec<u32>,
     /// Percentages of the highest rate at which `projection` measures the lag.
@@ -87,29 +89,6 @@ pub(crate) struct EntitiesCommand {
     dir: Option<PathBuf>,
     #[command(flatten)]
     threads: ThreadOptions,
-}
-
-/// Each one has a new cluster, so that it does not reuse the memory of another.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Measurement {
-    /// Messages and events of entities, a failover, and a new host.
-    Messages,
-    /// Workflows a second, whose steps are calls that return at once.
-    Workflows,
-    /// The memory of sleeping workflows, and the time until they go on after a host is killed.
-    Sleeping,
-    /// The memory of the kept results of workflows.
-    Results,
-    /// The memory of idempotency keys.
-    Keys,
-    /// The highest rate of events through a feed, and the lag of a projection below it.
-    Projection,
-    /// Only events a second.
-    Events,
-    /// The memory of entities with one event each.
-    Stored,
-    /// As `stored`. Then the time for a start of all hosts, and events a second for random entities and for a few.
-    Size,
 }
 
 /// The entities as the benchmark reaches them.
@@ -143,6 +122,7 @@ impl EntitiesCommand {
             command.args(["bench", "entity-host", "--hosts", &names.join(","), "--config"]);
             command.arg(place.config()).args(["--shards", &self.shards.to_string()]);
             command.args((self.measure == Measurement::Projection).then_some("--projection"));
+            command.args((self.measure == Measurement::Index).then_some("--index"));
             command.args(self.budget.map(|mib| format!("--budget={mib}")));
             self.threads.add_to(&mut command);
             command
@@ -202,7 +182,10 @@ impl EntitiesCommand {
         let (node, count, runs) = (&client.node, self.entities, Runs::within(self.seconds, self.runs));
         let clients =
             |default: &'static [u32]| if self.clients.is_empty() { default } else { &self.clients[..] };
+        let accounts = |default| AccountLoad { node, count, clients: clients(default), runs, children };
         match self.measure {
+            Measurement::Transfers => accounts(&[64, 256]).measure_transfers(figures).await,
+            Measurement::Index => accounts(&[1]).measure_index(figures).await,
             Measurement::Messages => self.measure_messages(client, children, names, figures).await,
             Measurement::Workflows => {
                 measure_rates(node, &self.steps, clients(&WORKFLOW_CLIENTS), runs, figures).await

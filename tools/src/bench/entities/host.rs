@@ -9,6 +9,7 @@ use synod::prelude::*;
 use synod::services::entities::{Entity, EntityOptions, Kinds, Live, Receive};
 use synod::services::members::Cluster;
 
+use crate::bench::entities::accounts::{BenchAccount, RankedAccount};
 use crate::bench::entities::message_counter::MessageCounter;
 use crate::bench::entities::projection::LagRecorder;
 use crate::bench::entities::threads::ThreadOptions;
@@ -37,6 +38,9 @@ pub(crate) struct EntityHostCommand {
     /// Also host a kind with a feed, and its projection.
     #[arg(long)]
     projection: bool,
+    /// Also host a kind with an index.
+    #[arg(long)]
+    index: bool,
     /// Memory budget for entities, in MiB.
     #[arg(long)]
     budget: Option<u32>,
@@ -129,6 +133,8 @@ impl EntityHostCommand {
             }
             let kinds =
                 Kinds::default().with::<Tally, TallyApi>(TALLY).entity::<Errand>().with_settings(counter);
+            let kinds = kinds.entity::<BenchAccount>();
+            let kinds = if self.index { kinds.entity::<RankedAccount>() } else { kinds };
             let kinds = if self.projection { LagRecorder::add_kind(kinds) } else { kinds };
             let kinds = self
                 .budget
