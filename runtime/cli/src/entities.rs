@@ -17,6 +17,7 @@ use crate::pools::{PoolClient, PoolTarget};
 use crate::set_aside::SetAsideAction;
 use crate::shards::{columns, drop_send, failed_sends};
 use crate::table::{printable, shortened};
+use crate::transactions::TransactionAction;
 
 /// Maximum number of ids that a node gives at a time.
 const PAGE_MAX: usize = 1000;
@@ -69,6 +70,8 @@ enum EntitiesAction {
     Drop(SendArguments),
     #[command(flatten)]
     Work(SetAsideAction),
+    #[command(flatten)]
+    Transaction(TransactionAction),
 }
 
 #[derive(Args, Debug)]
@@ -96,6 +99,7 @@ impl EntitiesCommand {
             EntitiesAction::Sends => target.for_each(form, failed_sends),
             EntitiesAction::Retry(send) => retry(&target.only(form)?, &send),
             EntitiesAction::Drop(send) => drop_send(&target.only(form)?, send.shard, send.number),
+            EntitiesAction::Transaction(action) => action.run(connection, form),
             EntitiesAction::Work(action) => action.run(connection, form),
         }
     }

@@ -31,6 +31,7 @@ mod store;
 mod token;
 mod tools;
 mod topology;
+mod transactions;
 mod upgrade;
 mod verdict;
 mod workflows;

@@ -41,6 +41,9 @@ fn an_operator_lists_shows_and_erases_entities_whose_ids_stay_text() {
     for (arguments, succeeds, words) in [
         (&["erase", "cell", "-5"][..], true, "Erased cell/-5."),
         (&["erase", "cel", "one"], false, "there is no kind of entities called \"cel\""),
+        (&["transactions"], true, "No transaction holds a lock."),
+        (&["resolve", "00ff", "abort"], false, "00ff is not open"),
+        (&["resolve", "first", "commit"], false, "16 hexadecimal digits"),
         (&["show", "cell", "-5"], true, "cell/-5 has nothing stored"),
         (&["erasures"], true, r#""id":"-5""#),
         (&["erase-again", "missing.jsonl"], false, "cannot read missing.jsonl"),

@@ -21,6 +21,7 @@ pub(crate) mod set_aside;
 pub(crate) mod shards;
 pub(crate) mod snapshot;
 pub(crate) mod table;
+pub(crate) mod transactions;
 mod verdict;
 pub(crate) mod workflow_admin;
 pub(crate) mod workflows;

@@ -9,7 +9,7 @@ use crate::routes::{
     backup, cluster_backup, entities, entity_admin, feeds, groups, health, indexes, recovery,
 };
 use crate::routes::{leader, members, nodes, pools, registers, sends, set_aside, shards, snapshot};
-use crate::routes::{verdict, workflow_admin, workflows};
+use crate::routes::{transactions, verdict, workflow_admin, workflows};
 use crate::routing::{Right, Route};
 
 const GET: Method = Method::GET;
@@ -70,9 +70,10 @@ fn of_a_map() -> [Route; 14] {
     ]
 }
 
-fn of_entity_admin() -> [Route; 11] {
+fn of_entity_admin() -> [Route; 13] {
     let erase = Right::admin("lets entities be erased");
     let (inspect, change) = (Right::INSPECT, Right::admin("lets sends be retried or dropped"));
+    let resolve = Right::admin("lets transactions be resolved");
     let decide = Right::admin("lets work be quarantined, released or skipped");
     [
         Route::new(GET, "/admin/entities", inspect, entity_admin::kinds),
@@ -86,6 +87,8 @@ fn of_entity_admin() -> [Route; 11] {
         Route::new(POST, "/admin/entities/sends/{shard}/{number}/retry", change, entity_admin::retry),
         Route::new(GET, "/admin/entities/set-aside", inspect, set_aside::list),
         Route::new(POST, "/admin/entities/set-aside/{change}", decide, set_aside::change),
+        Route::new(GET, "/admin/entities/transactions", inspect, transactions::list),
+        Route::new(POST, "/admin/entities/transactions/{decision}", resolve, transactions::resolve),
     ]
 }
 

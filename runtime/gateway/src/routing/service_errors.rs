@@ -7,10 +7,10 @@ use std::fmt::Display;
 use actix_web::http::StatusCode;
 use synod::actor::{LookupError, SpawnError};
 use synod::cache::{CacheWriteError, LoadError};
-use synod::error::Outcome;
+use synod::error::{AskError, Outcome};
 use synod::node::GroupError;
 use synod::services::caches::CacheError;
-use synod::services::entities::{ParseOffsetError, PlacementError};
+use synod::services::entities::{ParseOffsetError, PlacementError, TransactionError, UniqueError};
 use synod::services::locks::LockError;
 use synod::services::members::DepartureError;
 use synod::services::names::NameError;
@@ -21,6 +21,31 @@ use synod::services::topics::{PublishError, SubscribeError, TopicError};
 
 use crate::fault::Fault;
 use crate::routing::http_error::HttpError;
+
+/// Status 409 if a handler refused.
+impl From<TransactionError> for HttpError {
+    fn from(error: TransactionError) -> Self {
+        let (status, outcome) = match error {
+            TransactionError::Ask(error) => return error.into(),
+            TransactionError::Failed { cause, .. } => return AskError::not_executed(cause).into(),
+            TransactionError::Refused(_) => (StatusCode::CONFLICT, Outcome::NotExecuted),
+            TransactionError::TooLarge | TransactionError::Key => return Self::bad_request(error),
+            TransactionError::Conflict => (StatusCode::UNPROCESSABLE_ENTITY, Outcome::NotExecuted),
+            _ => (StatusCode::SERVICE_UNAVAILABLE, error.outcome()),
+        };
+        Self::new(status, error).with_outcome(outcome)
+    }
+}
+
+impl From<UniqueError> for HttpError {
+    fn from(error: UniqueError) -> Self {
+        match error {
+            UniqueError::Transaction(error) => error.into(),
+            UniqueError::Taken => Self::new(StatusCode::CONFLICT, error),
+            _ => unavailable(error),
+        }
+    }
+}
 
 impl From<TopicError> for HttpError {
     fn from(error: TopicError) -> Self {

@@ -123,6 +123,8 @@ async fn each_request_needs_its_rights() {
         ("GET /admin/entities/sends", "", [403, 403, 403, 403, 503, 403]),
         ("DELETE /admin/entities/sends/0/1", "", [403, 403, 403, 403, 503, 403]),
         ("POST /admin/entities/sends/0/1/retry", "", [403, 403, 403, 403, 503, 403]),
+        ("GET /admin/entities/transactions", "", [403, 403, 403, 403, 503, 403]),
+        ("POST /admin/entities/transactions/abort?id=1", "", [403, 403, 403, 403, 503, 403]),
         ("GET /admin/entities/set-aside", "", [403, 403, 403, 403, 503, 403]),
         ("POST /admin/entities/set-aside/release?kind=cart&id=1", "", [403, 403, 403, 403, 503, 403]),
         ("POST /entities/cart/1/Add", "", [403, 403, 503, 403, 403, 403]),

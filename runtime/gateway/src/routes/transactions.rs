@@ -1,0 +1,49 @@
+//! `/admin/entities/transactions`: an operator lists open transactions, and ends one whose decision was lost.
+
+use std::sync::Arc;
+
+use actix_web::http::StatusCode;
+use actix_web::web::Data;
+use actix_web::{HttpRequest, HttpResponse, Result};
+use serde_json::json;
+use synod::protocols::Outcome;
+use synod::services::entities::{Pools, Resolution, ResolveError};
+
+use crate::fault::Fault;
+use crate::request::query::Query;
+use crate::routes::entity_admin::required;
+use crate::routing::HttpError;
+use crate::state::gateway_state::GatewayState;
+
+/// `GET /admin/entities/transactions`
+pub(crate) async fn list(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
+    let open = deadline.wait(pools(&state)?.open_transactions()).await?.map_err(HttpError::from)?;
+    Ok(HttpResponse::Ok().json(json!({ "transactions": open })))
+}
+
+/// `POST /admin/entities/transactions/{decision}`
+pub(crate) async fn resolve(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
+    let query = Query::of(&request, &["id", "timeout_ms"])?;
+    let (id, deadline) = (required(&query, "id")?, query.deadline(&request, &state.config)?);
+    let resolution = match request.match_info().query("decision") {
+        "commit" => Resolution::Commit,
+        "abort" => Resolution::Abort,
+        _ => return Err(Fault::NoRoute(request.path().to_owned()).into()),
+    };
+    let resolved = deadline.finish(pools(&state)?.resolve_transaction(&id, resolution)).await?;
+    Ok(HttpResponse::Ok().json(json!({ "resolved": resolved.map_err(refusal)? })))
+}
+
+fn pools(state: &GatewayState) -> Result<Arc<Pools>, HttpError> {
+    let pools = state.first.pools();
+    pools.ok_or_else(|| HttpError::new(StatusCode::SERVICE_UNAVAILABLE, "this node reaches no entities"))
+}
+
+fn refusal(error: ResolveError) -> HttpError {
+    match error {
+        ResolveError::Inspect(error) => error.into(),
+        ResolveError::UnderWay => HttpError::new(StatusCode::CONFLICT, error),
+        _ => HttpError::new(StatusCode::SERVICE_UNAVAILABLE, error).with_outcome(Outcome::Unknown),
+    }
+}
