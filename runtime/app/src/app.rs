@@ -1,7 +1,9 @@
 //! The builder of an application. It collects what the program adds, and starts nothing.
 
+use std::cell::RefCell;
 use std::error::Error;
 use std::net::TcpListener;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use actix_web::http::Method;
@@ -137,6 +139,24 @@ impl App {
                 node.projection(name, kind, make(node.clone()).await?)?;
             }
             Ok(())
+        })
+    }
+
+    /// As [`projection`](App::projection), if `make` gives one for the node's [settings](crate::settings()). Otherwise it adds no feed.
+    pub fn optional_projection<P: Projection<Entity: EntityKind>>(
+        mut self,
+        name: &'static str,
+        make: impl FnOnce(&Node) -> Option<P> + 'static,
+    ) -> Self {
+        let (kind, made) = (<P::Entity as EntityKind>::KIND, Rc::new(RefCell::new(None)));
+        let slot = made.clone();
+        self.program.late_kinds.push(Box::new(move |node, kinds| {
+            slot.replace(make(node));
+            if slot.borrow().is_some() { kinds.with_feed(kind) } else { kinds }
+        }));
+        self.kinds(|kinds| kinds).step(format!("start the projection {name}"), async move |node| {
+            let is_host = !node.cluster()?.founders().witnesses.contains(node.name());
+            Ok(made.take().filter(|_| is_host).map_or(Ok(()), |it| node.projection(name, kind, it))?)
         })
     }
 

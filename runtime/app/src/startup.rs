@@ -29,6 +29,8 @@ use crate::settings::Settings;
 #[derive(Default)]
 pub(crate) struct Program {
     pub(crate) kinds: Option<Kinds>,
+    /// Changes of the kinds that depend on the settings.
+    pub(crate) late_kinds: Vec<KindsChange>,
     pub(crate) options: EntityOptions,
     /// `None` for the pool `default`.
     pub(crate) pool: Option<ProgramPool>,
@@ -37,6 +39,8 @@ pub(crate) struct Program {
     pub(crate) documents: Vec<FollowedDocument>,
     pub(crate) steps: Vec<Step>,
 }
+
+type KindsChange = Box<dyn FnOnce(&Node, Kinds) -> Kinds>;
 
 /// One thing that the program starts.
 pub(crate) struct Step {
@@ -123,6 +127,7 @@ impl Program {
         if let Some(kinds) = self.kinds {
             // Of two documents with one type, the first counts.
             let kinds = self.documents.iter().rfold(kinds, |kinds, it| it.add_to_kinds(node, kinds));
+            let kinds = self.late_kinds.into_iter().fold(kinds, |kinds, change| change(node, kinds));
             let founders = cluster.founders();
             let voters = founders.voters.iter().map(PeerName::as_str);
             let started = if let Some(pool) = self.pool {
