@@ -14,7 +14,7 @@ use programs::{
 type Main = fn(&[String]) -> Result<(), Box<dyn Error>>;
 
 const SAMPLES: &[(&str, Main, &str)] = &[
-    ("bank", bank::main, "entities that send each other money, with #[entity]"),
+    ("bank", bank::main, "transactions between accounts, with #[entity]"),
     ("hello", hello::main, "an actor that another process calls, with #[actor]"),
     ("scheduler", scheduler::main, "an actor on one node at a time, with #[actor]"),
     ("orders", orders::main, "a durable queue and a topic"),

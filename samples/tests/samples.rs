@@ -144,6 +144,7 @@ fn carts_stay_whole_while_nodes_come_and_go() {
 const TRADED: &str = "\
 n2 is gone
 n2 is back, and n3 is gone
+48 transfers were refused for lack of money
 after 120 transfers the accounts have 400 together, as at first";
 
 #[test]

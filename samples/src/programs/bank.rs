@@ -1,4 +1,4 @@
-//! Accounts that send each other money, of which none is lost or made, whichever node fails.
+//! Transfers between accounts as transactions. An auditor sees the same total at every moment, whichever node fails.
 //!
 //! ```sh
 //! cargo run -p synod-samples -- bank
@@ -9,6 +9,7 @@ use std::error::Error;
 use std::time::Duration;
 
 use synod::prelude::*;
+use synod::services::entities::TransactionError;
 use synod_samples::{LocalCluster, Mode, run};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
@@ -19,7 +20,7 @@ const TRANSFERS: usize = 120;
 /// Long enough for another node to take over.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-#[derive(Default, Clone, Copy, Wire, Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Account {
     received: u64,
     sent: u64,
@@ -40,27 +41,20 @@ impl Account {
         }
     }
 
-    /// Sends money to another account, if there is enough.
-    pub(crate) fn transfer(account: &mut Live<Self>, to: String, amount: u64) -> bool {
+    /// An `Err` aborts the whole transaction.
+    pub(crate) fn withdraw(account: &mut Live<Self>, amount: u64) -> Result<(), String> {
         if amount > account.balance() {
-            return false;
+            return Err(format!("{} has only {}", account.id(), account.balance()));
         }
-        // Both are kept, or neither. The message takes effect at the other account once.
         account.persist(Booked::Sent(amount));
-        Account::at(&to).credit(amount).send(account);
-        true
+        Ok(())
     }
 
-    pub(crate) fn credit(account: &mut Live<Self>, amount: u64) {
+    pub(crate) fn deposit(account: &mut Live<Self>, amount: u64) {
         account.persist(Booked::Received(amount));
     }
 
-    pub(crate) fn books(&self) -> Account {
-        *self
-    }
-
-    /// A private method is no message.
-    fn balance(self) -> u64 {
+    pub(crate) fn balance(&self) -> u64 {
         BEGINNING + self.received - self.sent
     }
 }
@@ -75,6 +69,7 @@ async fn trade(mode: Mode) -> Result<(), Box<dyn Error>> {
     for name in ["n2", "n3"] {
         host(&cluster, name).await?;
     }
+    let mut refused = 0;
     for number in 0..TRANSFERS {
         if number == TRANSFERS / 3 {
             cluster.end("n2").await?;
@@ -85,19 +80,22 @@ async fn trade(mode: Mode) -> Result<(), Box<dyn Error>> {
             cluster.end("n3").await?;
             println!("n2 is back, and n3 is gone");
         }
-        let (from, to) = (ACCOUNTS[number % 4], ACCOUNTS[(number * 7 + 1) % 4]);
-        node.entities_of::<Account>()?.get(from).transfer(to, number as u64 % 50).deadline(TIMEOUT).await?;
-        on_its_way(&node).await?;
+        let (from, to) = (Account::at(ACCOUNTS[number % 4]), Account::at(ACCOUNTS[(number * 7 + 1) % 4]));
+        let amount = number as u64 * 37 % 150;
+        // The auditor counts while the money moves.
+        let auditor = actix::spawn(total(node.clone()));
+        match node.transact((from.withdraw(amount), to.deposit(amount))).deadline(TIMEOUT).await {
+            Ok(_) => {}
+            Err(TransactionError::Refused(_)) => refused += 1,
+            Err(error) => return Err(error.into()),
+        }
+        if auditor.await?? != BEGINNING * ACCOUNTS.len() as u64 {
+            return Err("money was lost or made".into());
+        }
     }
-    while on_its_way(&node).await? > 0 {
-        actix::clock::sleep(Duration::from_millis(50)).await;
-    }
-    let mut total = 0;
-    for id in ACCOUNTS {
-        total += books(&node, id).await?.balance();
-    }
-    println!("after {TRANSFERS} transfers the accounts have {total} together, as at first");
-    if total == BEGINNING * ACCOUNTS.len() as u64 { Ok(()) } else { Err("money was lost or made".into()) }
+    println!("{refused} transfers were refused for lack of money");
+    println!("after {TRANSFERS} transfers the accounts have {} together, as at first", total(node).await?);
+    Ok(())
 }
 
 /// Starts a node that hosts accounts. Every node names the same nodes and kinds.
@@ -109,18 +107,8 @@ async fn host(cluster: &LocalCluster, name: &str) -> Result<Node, Box<dyn Error>
     Ok(node)
 }
 
-async fn books(node: &Node, id: &str) -> Result<Account, Box<dyn Error>> {
-    Ok(node.entities_of::<Account>()?.get(id).books().deadline(TIMEOUT).await?)
-}
-
-/// The money that was sent and has not arrived. There is never less than none: what has arrived is looked at first.
-async fn on_its_way(node: &Node) -> Result<u64, Box<dyn Error>> {
-    let (mut received, mut sent) = (0, 0);
-    for id in ACCOUNTS {
-        received += books(node, id).await?.received;
-    }
-    for id in ACCOUNTS {
-        sent += books(node, id).await?.sent;
-    }
-    sent.checked_sub(received).ok_or_else(|| format!("{received} has arrived of {sent}").into())
+/// A transaction that only reads sees all accounts at one moment.
+async fn total(node: Node) -> Result<u64, TransactionError> {
+    let balances = Vec::from(ACCOUNTS.map(|id| Account::at(id).balance()));
+    Ok(node.transact(balances).deadline(TIMEOUT).await?.iter().sum())
 }
