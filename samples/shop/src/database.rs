@@ -1,6 +1,7 @@
 //! The node's connections to PostgreSQL, and the tables of the shop.
 
 use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::lock::Mutex;
@@ -28,7 +29,7 @@ const SETUP: &str = r#"
 #[serde(try_from = "String")]
 pub struct Database {
     pub reader: Connection,
-    pub writer: Connection,
+    pub writer: Arc<Connection>,
 }
 
 impl TryFrom<String> for Database {
@@ -37,7 +38,7 @@ impl TryFrom<String> for Database {
     fn try_from(text: String) -> Result<Self, String> {
         let config: Config = text.parse().map_err(|error| describe(&error))?;
         let connection = || Connection { config: config.clone(), client: Mutex::new(None) };
-        Ok(Self { reader: connection(), writer: connection() })
+        Ok(Self { reader: connection(), writer: Arc::new(connection()) })
     }
 }
 

@@ -34,7 +34,7 @@ pub enum StockEvent {
     Subtracted(u64),
 }
 
-#[entity("stock")]
+#[entity("stock", transact_last)]
 impl Stock {
     fn apply(&mut self, event: StockEvent) {
         match event {
@@ -121,7 +121,7 @@ impl User {
     }
 }
 
-#[derive(Clone, Default, Wire, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Wire, Serialize, Deserialize)]
 pub struct Order {
     pub user: String,
     pub items: Vec<(String, u64)>,
@@ -183,6 +183,18 @@ impl Order {
         require((order.items.len() < 1000).then_some(()), "an order has at most 1,000 lines")?;
         let cost = n.checked_mul(price).filter(|cost| cost.checked_add(order.total_cost).is_some());
         order.persist(OrderEvent::ItemAdded { item, n, cost: require(cost, "the cost would overflow")? });
+        Ok(())
+    }
+
+    #[index]
+    pub fn by_user(&self) -> String {
+        self.user.clone()
+    }
+
+    /// Part of the transaction that takes the credit and the stock for the order as the caller has `seen` it.
+    pub fn close(order: &mut Live<Self>, seen: Order) -> Result<(), Refusal> {
+        require((order.phase == Phase::Open && **order == seen).then_some(()), "the order has changed")?;
+        order.persist(OrderEvent::Entered(Phase::Paid));
         Ok(())
     }
 

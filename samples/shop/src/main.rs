@@ -1,5 +1,7 @@
 //! A shop whose stock, users and orders are entities. In a route, `?` answers 400 to a refusal and 503 to a failed call.
 
+mod checkout;
+mod contention;
 mod database;
 mod entities;
 mod order_list;
@@ -14,15 +16,13 @@ mod tuning;
 use std::time::Duration;
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use synod_app::actix_web::rt::time::timeout;
 use synod_app::prelude::*;
 
-use crate::entities::{Order, OrderCheckout, Phase, Refusal, Stock, User, require};
-use crate::order_list::{OrderList, list_orders};
+use crate::entities::{Order, Phase, Refusal, Stock, User, require};
 use crate::settings::{Offer, Settings};
 
-/// Maximum time that a request waits for a checkout. The checkout itself goes on.
-const CHECKOUT_TIMEOUT: Duration = Duration::from_secs(20);
+/// How many calls of a `batch_init` are under way at a time.
+const BATCH_CALLS: usize = 2000;
 const BATCH_CALL_TIMEOUT: Duration = Duration::from_secs(60);
 type Reply = HttpResult<Json<serde_json::Value>>;
 
@@ -62,17 +62,16 @@ fn payment(app: App) -> App {
 }
 
 fn orders(app: App) -> App {
-    app.entity::<Order>()
+    order_list::add(app.entity::<Order>())
         .kinds(|kinds| kinds.with_workflow_options("order", settings::checkout_options()))
         .on_start(settings::connect_provider)
+        .on_start(contention::start_counting)
         .config_with("offer", Offer::default(), Offer::check)
-        .projection("orders", async |node| Ok(OrderList::of(&node)?))
         .post("/orders/create/{user}", create_order)
         .get("/orders/find/{order}", find_order)
-        .get("/orders/list/{user}", list_orders)
         .post("/orders/addItem/{order}/{item}/{n}", add_item)
         .post("/orders/checkout/{order}", async |node: Data<Node>, id: Path<String>| {
-            done(check_out(&node, &id).await?)
+            done(checkout::check_out(&node, &id).await?)
         })
         .post("/orders/batch_init/{n}/{items}/{users}/{price}", init_orders)
 }
@@ -128,17 +127,6 @@ async fn add_item(node: Data<Node>, offer: LiveConfig<Offer>, path: Path<(String
     done(node.entities_of::<Order>()?.get(&order).add_item(item, n, offer.get().price(price)).await?)
 }
 
-/// Begins a checkout or joins the one that is running, and waits for its end. After an error it is safe to call this again.
-async fn check_out(node: &Node, id: &str) -> HttpResult<Result<(), Refusal>> {
-    let order = node.entities_of::<Order>()?.get(id);
-    let Some(id) = order.begin_checkout().await?? else { return Ok(Ok(())) };
-    match timeout(CHECKOUT_TIMEOUT, order.workflow::<OrderCheckout>(&id.to_string()).result()).await {
-        Ok(Err(WorkflowError::Failed(error))) => Ok(Err(Refusal(error.reason().to_owned()))),
-        Ok(result) => result.map(Ok).map_err(HttpError::unknown),
-        Err(_late) => Err(HttpError::unknown("the checkout has not ended yet")),
-    }
-}
-
 async fn init_orders(node: Data<Node>, path: Path<(u64, u64, u64, u64)>) -> Reply {
     let ((n, items, users, price), orders) = (*path, node.entities_of::<Order>()?);
     require(price.checked_mul(2), "the cost would overflow")?;
@@ -151,7 +139,7 @@ async fn init_orders(node: Data<Node>, path: Path<(u64, u64, u64, u64)>) -> Repl
 /// Calls `create` with the ids 0 to `n - 1`, many at a time, so that each write to a log holds many of them.
 async fn batch(n: u64, create: impl AsyncFn(String) -> HttpResult<()>) -> Reply {
     require((n <= 1_000_000).then_some(()), "a batch has at most 1,000,000 entries")?;
-    let calls = stream::iter(0..n).map(|id| create(id.to_string())).buffer_unordered(tuning::BATCH_CALLS);
+    let calls = stream::iter(0..n).map(|id| create(id.to_string())).buffer_unordered(BATCH_CALLS);
     let incomplete = |error| HttpError::unknown(format!("the batch is incomplete: {error}"));
     calls.try_collect::<()>().await.map_err(incomplete)?;
     Ok(Json(json!({ "created": n })))

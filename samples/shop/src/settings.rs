@@ -1,6 +1,7 @@
 //! The section `[app]` of the node's file, and the document `offer` of the configuration centre.
 
 use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
 use synod_app::prelude::*;
@@ -15,20 +16,32 @@ use crate::provider::Provider;
 pub struct Settings {
     /// Without one, a checkout takes only the user's credit.
     pub provider: Option<Provider>,
-    /// Without one, the lists of orders are in the cluster's map.
+    /// Without one, the lists of orders come from an index.
     pub postgres: Option<Database>,
 }
 
-pub async fn connect_provider(node: Node) -> Result<(), Box<dyn Error>> {
-    let settings = synod_app::settings::<Settings>(&node).expect("the app reads its settings first");
-    Ok(settings.provider.iter().try_for_each(|provider| provider.connect(&node))?)
+impl Settings {
+    pub fn of(node: &Node) -> Arc<Self> {
+        synod_app::settings(node).expect("the app reads its settings first")
+    }
 }
 
-/// Kinds are fixed before the node reads its file, so this setting is a variable. The node refuses 0, and so also what is no number.
+pub async fn connect_provider(node: Node) -> Result<(), Box<dyn Error>> {
+    Ok(Settings::of(&node).provider.iter().try_for_each(|provider| provider.connect(&node))?)
+}
+
+/// Kinds are fixed before the node reads its file, so this setting is a variable. A bad value ends the program.
 pub fn checkout_options() -> WorkflowOptions {
     let mut options = WorkflowOptions::default();
-    if let Ok(seconds) = std::env::var("SHOP_RESULTS_KEPT_SECONDS") {
-        options.results_kept = Duration::from_secs(seconds.parse::<u32>().unwrap_or(0).into());
+    if let Some(text) = std::env::var_os("SHOP_RESULTS_KEPT_SECONDS") {
+        let Ok(seconds @ 1..) = text.to_string_lossy().parse::<u32>() else {
+            eprintln!(
+                "error: SHOP_RESULTS_KEPT_SECONDS has to be a number from 1 to {}, not {text:?}",
+                u32::MAX
+            );
+            std::process::exit(2);
+        };
+        options.results_kept = Duration::from_secs(seconds.into());
     }
     options
 }

@@ -1,6 +1,7 @@
 //! Tests of single entities without a node, and of the whole shop in simulation.
 
 mod costs;
+mod paths;
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -14,7 +15,6 @@ use synod_app::synod::sim::{SimCluster, for_each_seed};
 
 use crate::app;
 use crate::entities::{Order, OrderCheckout, OrderEvent, Phase, Refusal, Stock, User};
-use crate::order_list::OrderList;
 use crate::settings::Settings;
 
 fn refused<T>(reason: &str) -> Result<T, Refusal> {
@@ -191,17 +191,17 @@ async fn audit(node: &Node, answers: &[(u32, bool)]) {
     assert_eq!((sold as u64, stock), (PIECES, Ok((0, 1))));
 }
 
-/// Waits until the list of each user has the one order as it ended.
+/// The list of each user has the one order as it ended.
 async fn audit_lists(cluster: &SimCluster, answers: &[(u32, bool)]) {
-    let (lists, mut waited) = (OrderList::of(&cluster.any_node().await).unwrap(), Duration::ZERO);
+    let client = SimClient::of(&cluster.any_node().await);
     for (user, paid) in &answers[..USERS as usize] {
         let id = user.to_string();
-        let expected = json!([{ "order_id": id, "user_id": id, "paid": paid, "total_cost": 1 }]);
-        while !lists.page(&id, "").await.is_ok_and(|rows| json!(rows) == expected) {
-            assert!(waited < DEADLINE, "user {id}: {:?}", lists.page(&id, "").await.map(|rows| json!(rows)));
-            cluster.sleep(Duration::from_millis(100)).await;
-            waited += Duration::from_millis(100);
-        }
+        let expected =
+            json!({ "orders": [{ "order_id": id, "user_id": id, "paid": paid, "total_cost": 1 }] });
+        assert_eq!(
+            client.get(&format!("/orders/list/{id}")).await.unwrap().json::<serde_json::Value>(),
+            expected
+        );
     }
 }
 

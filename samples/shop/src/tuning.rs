@@ -2,9 +2,6 @@
 
 use synod_app::synod::node::{LinkThread, NodeBuilder};
 
-/// How many calls of a `batch_init` are under way at a time.
-pub const BATCH_CALLS: usize = 2000;
-
 /// Runs Raft on the thread of the links. That suits a program without slow state machines of its own.
 pub fn threads(node: NodeBuilder) -> NodeBuilder {
     node.link_thread(LinkThread::WithProtocols)

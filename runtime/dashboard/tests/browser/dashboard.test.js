@@ -43,6 +43,8 @@ describe("three nodes of the shop", () => {
       "stock/batch_init/1/10/3",
       "payment/batch_init/1/90000000000000000",
       "orders/batch_init/1/1/1/9007199254740993",
+      // With too many lines for a transaction, the checkout is a workflow. They have no pieces.
+      ...Array(61).fill("orders/addItem/0/0/0"),
       "orders/checkout/0",
     ]) {
       await send("POST", `${shop.app("node-1")}/${path}`);

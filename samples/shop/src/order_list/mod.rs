@@ -1,8 +1,9 @@
-//! The list of each user's orders: a projection of the orders' events into the cluster's map or into PostgreSQL.
+//! The list of each user's orders: from an index, or from a projection of the orders' events into PostgreSQL.
 
-mod map;
 mod postgres;
 mod projection;
+mod route;
 mod row;
+mod upgrade;
 
-pub use projection::{OrderList, list_orders};
+pub use route::add;

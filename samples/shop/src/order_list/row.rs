@@ -5,7 +5,7 @@ use synod_app::prelude::*;
 /// Maximum number of rows in one answer.
 pub const PAGE: u16 = 1000;
 
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Serialize)]
 pub struct Row {
     pub order_id: String,
     pub user_id: String,

@@ -1,5 +1,6 @@
 //! Checkouts with a payment provider that fails, and on nodes that are killed.
 
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -81,6 +82,15 @@ fn bad_settings_stop_the_start() {
     let site = Site::new();
     site.refuses("--config east.toml --set app.provider=bank", "has to be an http or https URL");
     site.refuses("--config east.toml --set app.postgres=port=x", "invalid connection string");
+    for seconds in ["1h", "0", ""] {
+        let mut shop = Command::new(env!("CARGO_BIN_EXE_shop"));
+        let output = shop.arg("--version").env("SHOP_RESULTS_KEPT_SECONDS", seconds).output().unwrap();
+        let said = String::from_utf8(output.stderr).unwrap();
+        assert!(
+            !output.status.success() && said.contains("SHOP_RESULTS_KEPT_SECONDS has to be a number"),
+            "{said}"
+        );
+    }
 }
 
 /// Where a checkout is when its node dies. The provider holds a call. The other steps are caught in passing.
