@@ -1,4 +1,4 @@
-//! The cost of one checkout, with its projection. The nodes count it in virtual time, so it is the same on every machine.
+//! The cost of one checkout. The nodes count it in virtual time, so it is the same on every machine.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -11,15 +11,17 @@ use crate::app;
 use crate::entities::{Order, Stock, User};
 
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
-const ITEMS: u32 = 100;
-const ORDERS: u32 = 600;
+const ITEMS: u32 = 400;
+/// The orders from this one on share ten items.
+const FIRST_HOT: u32 = 600;
+const ORDERS: u32 = 900;
 
-/// A counter of all nodes together, and its maximum for a checkout with 64 clients and with one.
-const BOUNDS: [(&str, [f64; 2]); 4] = [
-    ("synod_driver_records_total{protocol=\"raft\"}", [9.0, 40.0]),
-    ("synod_log_bytes_total", [9_000.0, 14_800.0]),
-    ("synod_log_syncs_total", [1.55, 35.0]),
-    ("synod_link_frames_sent_total", [12.5, 85.0]),
+/// A counter of all nodes together, and its maximum for a checkout with 64 clients, with one, and with 64 and hot items.
+const BOUNDS: [(&str, [f64; 3]); 4] = [
+    ("synod_driver_records_total{protocol=\"raft\"}", [8.3, 22.0, 9.0]),
+    ("synod_log_bytes_total", [4_500.0, 6_500.0, 8_100.0]),
+    ("synod_log_syncs_total", [1.5, 19.0, 1.6]),
+    ("synod_link_frames_sent_total", [11.0, 50.0, 15.0]),
 ];
 
 #[test]
@@ -28,7 +30,9 @@ fn a_checkout_costs_few_entries_bytes_syncs_and_frames() {
         fill(&cluster).await;
         // The shards find each other.
         check_out(&cluster, 0..128, 64).await;
-        for (column, (clients, orders)) in [(64, 128..576), (1, 576..ORDERS)].into_iter().enumerate() {
+        for (column, (clients, orders)) in
+            [(64, 128..576), (1, 576..FIRST_HOT), (64, FIRST_HOT..ORDERS)].into_iter().enumerate()
+        {
             cluster.sleep(Duration::from_secs(2)).await;
             let before = counted(&cluster).await;
             check_out(&cluster, orders.clone(), clients).await;
@@ -52,7 +56,8 @@ async fn fill(cluster: &SimCluster) {
             node.entities_of::<User>().unwrap().get(id(n)).create(1000).deadline(limit).await.unwrap();
         }
         let order = node.entities_of::<Order>().unwrap().get(n.to_string());
-        order.create(id(n), vec![id(7 * n), id(n / 3)], 1).deadline(limit).await.unwrap().unwrap();
+        let items = if n < FIRST_HOT { [2 * n, 14 * n + 1] } else { [n % 10, n / 3 % 10] };
+        order.create(id(n), Vec::from(items.map(id)), 1).deadline(limit).await.unwrap().unwrap();
     };
     stream::iter(0..ORDERS).for_each_concurrent(None, &create).await;
     cluster.sleep(Duration::from_secs(3)).await;
