@@ -12,6 +12,7 @@ use tokio::time::sleep;
 use crate::entities::beyond_memory::MEMORY;
 use crate::entities::tape::fail;
 use crate::entities::world::{NAMES, TIMEOUT, World, id_in, run_on, run_with};
+use crate::sim_nodes::named;
 
 struct Hold(Duration);
 
@@ -187,6 +188,48 @@ fn far_reminders_take_no_memory_and_come_in_time_unless_they_are_cancelled() {
             for rung in all(ids, Do::Look).await {
                 assert!(rung.len() == 2 && seconds.contains(&rung[1]), "{rung:?}");
             }
+        }
+    });
+}
+
+#[test]
+fn far_reminders_stay_cancelled_if_a_scan_reads_them_before_the_commit() {
+    run_on(&NAMES, LogOptions::sim(), 1, async |world| {
+        let hold = Arc::new(Hold(Duration::from_secs(30 * 60 + 5)));
+        world.restart(Some(Kinds::default().with_settings(hold).with::<Alarm, Alarms>("alarm"))).await;
+        let ids = Vec::from_iter((0..370).map(|id| id_in("alarm", &id.to_string(), 0)));
+        ask(&world, &ids[0], Do::Look).await;
+        for name in NAMES {
+            world.node(name).finish_upgrade().await.unwrap();
+        }
+        // The first ones make the shard store the others on the disk.
+        let (first, far) = ids.split_at(70);
+        for ids in [first, far] {
+            join_all(ids.iter().map(|id| ask(&world, id, Do::At))).await;
+            sleep(Duration::from_secs(7)).await;
+        }
+        // With slow commits and several senders, some cancel is under way at each step of the next tenure's scan.
+        for (one, other) in [("a", "b"), ("a", "c"), ("b", "c")] {
+            world.simulation.distance(&named(one), &named(other), Duration::from_millis(20));
+        }
+        world.restart(None).await;
+        ask(&world, &ids[0], Do::Look).await;
+        let cancel = async |(number, id): (usize, &String)| {
+            sleep(Duration::from_millis(10) * number as u32).await;
+            let message = [Do::Forget, Do::Delete][number % 2].clone();
+            world
+                .entity::<Alarms>(NAMES[number % 3], "alarm", id)
+                .ask(message)
+                .deadline(TIMEOUT)
+                .await
+                .unwrap();
+        };
+        join_all(far.iter().enumerate().map(cancel)).await;
+        for id in far {
+            assert!(
+                world.entities().inspect("alarm", id, TIMEOUT).await.unwrap().reminders.is_empty(),
+                "{id}"
+            );
         }
     });
 }
