@@ -6,8 +6,9 @@ use futures_util::FutureExt;
 use synod::storage::LogOptions;
 
 use crate::entities::beyond_memory::{Model, has_problem, kinds};
+use crate::entities::snapshot_disk::SnapshotTrouble;
 use crate::entities::workflows::job::seconds;
-use crate::entities::world::{NAMES, World, id_in, run_cluster, run_on};
+use crate::entities::world::{NAMES, TIMEOUT, World, id_in, run_cluster, run_on};
 
 /// Bytes in a record, in the head of a journal, and in the prologue of a file.
 pub(super) const RECORD: &[u8] = b"1000 coins";
@@ -149,5 +150,23 @@ fn an_index_that_is_outdated_damaged_or_empty_is_made_anew() {
         world.restart(None).await;
         assert!(files(&world, "a", "index") == present);
         model.check(&world).await;
+    });
+}
+
+#[test]
+fn a_purge_reports_the_index_that_a_moved_shard_left_behind() {
+    run_cluster(&NAMES, 1, async |world| {
+        fill(&world).await;
+        NAMES.iter().for_each(|name| *world.disk(name).trouble.lock() = SnapshotTrouble::KeepsIndexes);
+        world.start("d").await;
+        assert!(world.rest().await > 0);
+        let report = format!("{:?}", world.entities().purge_disks(None, TIMEOUT).await.unwrap());
+        assert!(report.contains("an old index of shard"), "{report}");
+        world.restart(None).await;
+        world.rest().await;
+        assert_eq!(world.entities().purge_disks(None, TIMEOUT).await.unwrap().purged.len(), 4);
+        for name in NAMES {
+            assert_eq!(files(&world, name, "index").len(), files(&world, name, "snapshot").len());
+        }
     });
 }

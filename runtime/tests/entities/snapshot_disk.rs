@@ -22,6 +22,8 @@ pub(crate) enum SnapshotTrouble {
     Full,
     /// All that follows the first chunk is acknowledged, but stored wrongly.
     Garbles,
+    /// An index cannot be removed.
+    KeepsIndexes,
 }
 
 /// A disk, or one of its files.
@@ -73,6 +75,10 @@ impl Disk for Troubled<Arc<dyn Disk>> {
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
+        let is_index = path.extension().is_some_and(|it| it == "index");
+        if is_index && *self.trouble.lock() == SnapshotTrouble::KeepsIndexes {
+            return Err(io::ErrorKind::PermissionDenied.into());
+        }
         self.step_in(path).and_then(|()| self.inner.remove(path))
     }
 

@@ -14,7 +14,7 @@ use crate::storage::snapshot::body::SnapshotBody;
 use crate::storage::snapshot::content::{ReadBack, SnapshotContent};
 use crate::storage::snapshot::fault::SnapshotFault;
 use crate::storage::snapshot::format::SnapshotFrame;
-use crate::storage::snapshot::inventory::{SnapshotInventory, directory, index_path};
+use crate::storage::snapshot::inventory::{SnapshotInventory, directory};
 use crate::storage::snapshot::reader::SnapshotReader;
 use crate::storage::snapshot::receiver::SnapshotReceiver;
 use crate::storage::snapshot::survey::SnapshotSurvey;
@@ -87,6 +87,11 @@ impl Snapshots {
     /// Whether a machine has a snapshot, or the index of one that is gone.
     pub(crate) fn has_files(&self, machine: MachineId) -> bool {
         self.newest(machine).is_some() || self.inventory.is_indexed(machine)
+    }
+
+    /// Whether the index of an earlier snapshot could not be removed.
+    pub(crate) fn has_stale_index(&self, machine: MachineId) -> bool {
+        self.inventory.has_stale_index(machine)
     }
 
     /// Whether the last attempt to write a machine's snapshot failed because the disk is full.
@@ -200,8 +205,7 @@ impl Snapshots {
         let index = content.finish().inspect_err(|fault| inventory.count(fault))?;
         if index.is_some() {
             if inventory.store_index(machine, index).is_err() {
-                // The old index may name erased records.
-                inventory.remove_part(&index_path(machine));
+                inventory.remove_index(machine);
             }
             // Without an index, the next start reads all of the snapshot again.
             let _ = inventory.disk.sync_directory(directory());

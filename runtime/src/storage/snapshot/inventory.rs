@@ -42,6 +42,8 @@ struct State {
     newest: BTreeMap<MachineId, SnapshotMeta>,
     /// The machines that may have an index file.
     indexed: BTreeSet<MachineId>,
+    /// Machines with the index of an earlier snapshot, which could not be removed.
+    stale_indexes: BTreeSet<MachineId>,
     received: BTreeMap<(MachineId, NodeId), ReceivedSnapshot>,
     /// What had come when the node went down.
     left: BTreeMap<MachineId, Partial>,
@@ -171,7 +173,22 @@ impl SnapshotInventory {
         let (Some((manifest, file, index)), path) = (index, index_path(machine)) else { return Ok(()) };
         self.state.lock().indexed.insert(machine);
         write_index(&*self.disk, &path, (&manifest, &file.pages, &index))
-            .map_err(SnapshotFault::io("write", &path))
+            .map_err(SnapshotFault::io("write", &path))?;
+        self.state.lock().stale_indexes.remove(&machine);
+        Ok(())
+    }
+
+    /// Removes an outdated index, because it may name erased records.
+    pub(super) fn remove_index(&self, machine: MachineId) {
+        if self.disk.remove(&index_path(machine)).is_err_and(|it| it.kind() != io::ErrorKind::NotFound) {
+            self.state.lock().stale_indexes.insert(machine);
+        } else {
+            self.state.lock().stale_indexes.remove(&machine);
+        }
+    }
+
+    pub(super) fn has_stale_index(&self, machine: MachineId) -> bool {
+        self.state.lock().stale_indexes.contains(&machine)
     }
 
     pub(super) fn is_indexed(&self, machine: MachineId) -> bool {
@@ -238,7 +255,7 @@ impl SnapshotInventory {
             self.remove_part(&part);
         }
         if self.state.lock().indexed.remove(&machine) {
-            self.remove_part(&index_path(machine));
+            self.remove_index(machine);
         }
         if self.state.lock().newest.remove(&machine).is_none() {
             return Ok(());

@@ -98,6 +98,10 @@ async fn purge_shards(replicas: &LocalReplicas, store: &Store, copies: &mut Vec<
             failures.push(format!("the log of shard {shard} was not compacted"));
         }
     }
+    for shard in (0..host.options.shards).filter(|it| store.snapshots().has_stale_index(machine_of(*it))) {
+        failures
+            .push(format!("an old index of shard {shard} cannot be removed: check the disk, and restart"));
+    }
     if store.restored().count(&host.placements.pool.backup_part()) > 0 {
         failures.push("the files of a restored backup are still in use".to_owned());
     }
