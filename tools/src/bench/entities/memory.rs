@@ -18,6 +18,7 @@ pub(crate) const HOSTS: u16 = 3;
 /// Long enough for each waiting function to be dropped, and for records to go to the disk.
 const CALM: Duration = Duration::from_secs(3);
 const UNDER_WAY: usize = 1_024;
+const PROGRESS_RECORDS: u32 = 250_000;
 /// How long a request is repeated.
 const TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -39,9 +40,13 @@ pub(crate) async fn measure_memory<T, E: Display>(
     figures: &mut Figures,
 ) -> Result<(), Failure> {
     let fill = async |numbers: Range<u32>| {
-        note(format_args!("storing records {} to {}", numbers.start, numbers.end));
         let began = Instant::now();
-        let stores = stream::iter(numbers).map(|number| store_with_retries(&store, number));
+        let stores = stream::iter(numbers).map(|number| {
+            if number.is_multiple_of(PROGRESS_RECORDS) {
+                note(format_args!("storing records: {number} of {count}"));
+            }
+            store_with_retries(&store, number)
+        });
         stores.buffer_unordered(UNDER_WAY).try_collect::<()>().await?;
         let took = began.elapsed();
         sleep(CALM).await;
