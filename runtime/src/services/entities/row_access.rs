@@ -37,7 +37,8 @@ impl OwnerRows {
 
     pub(crate) fn stage(&self, changes: &[ShardChange], round: u64) {
         let has_rows = || !self.staged.lock().is_empty() || self.journal.inspect(|it| it.rows().is_used());
-        if !writes_rows(changes) && !(changes.iter().any(|it| deleted_by(it).is_some()) && has_rows()) {
+        let clears_rows = || changes.iter().any(|it| deleted_by(it).is_some()) && has_rows();
+        if !writes_rows(changes) && !clears_rows() {
             return;
         }
         let mut staged = self.staged.lock();
