@@ -6,5 +6,7 @@
 mod chain;
 mod locks;
 
-pub use chain::{ChainRank, LinkPlace, LinkStep, LinkVote, OutboxTraffic, chain_order, is_expired, link_length};
+pub use chain::{
+    ChainRank, LinkPlace, LinkStep, LinkVote, OutboxTraffic, chain_order, is_expired, link_length,
+};
 pub use locks::{LOCK_WAIT, LockClaim, LockTable, LockWaiter};
