@@ -11,6 +11,7 @@ use ureq::http::Method;
 use crate::client::{Client, Connection, Path, Request, TimeLimit};
 use crate::erasure::ErasureAction;
 use crate::failure::Failure;
+use crate::find::FindArguments;
 use crate::nodes::read;
 use crate::output::{Form, note, print, print_json};
 use crate::pools::{PoolClient, PoolTarget};
@@ -52,6 +53,8 @@ enum EntitiesAction {
         #[arg(long, value_name = "ID", allow_hyphen_values = true)]
         after: Option<String>,
     },
+    /// Finds entities by an index. Prints an id, a tab and a key on each line, sorted by key.
+    Find(FindArguments),
     /// Shows an entity's state, reminders and the pending messages to it. Exits with 1 if it cannot wake, or a shard does not answer.
     Show {
         /// Name of its kind.
@@ -94,6 +97,7 @@ impl EntitiesCommand {
             EntitiesAction::Ids { kind, limit, after } => {
                 ids(connection, &kind, limit.map_or(usize::MAX, NonZeroUsize::get), after, form)
             }
+            EntitiesAction::Find(find) => find.run(&target.by_kind(form)),
             EntitiesAction::Show { kind, id } => show(connection, &kind, &id, form),
             EntitiesAction::Erasure(action) => action.run(target, form),
             EntitiesAction::Sends => target.for_each(form, failed_sends),
@@ -183,6 +187,9 @@ fn state(name: &str, report: &EntityReport) -> String {
     if report.error.is_none() {
         // JSON leaves some control characters as they are.
         text.extend(format!("{:#}", report.state).lines().map(|line| printable(line) + "\n"));
+    }
+    for (index, keys) in &report.indexes {
+        text += &(printable(&format!("Keys in {index}: {}", serde_json::json!(keys))) + "\n");
     }
     text
 }

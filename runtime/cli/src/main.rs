@@ -11,6 +11,7 @@ mod entities;
 mod erasure;
 #[cfg(test)]
 mod fake_node;
+mod find;
 mod group;
 mod kv;
 mod member;

@@ -24,6 +24,8 @@ fn an_operator_lists_shows_and_erases_entities_whose_ids_stay_text() {
         (&["show", "cell", "\u{1b}[2J\u{9b}"], true, r"cell/\u{1b}[2J\u{9b} is"),
         (&["show", "cell", ".."], true, "cell/.. has nothing stored"),
         (&["show", "cel", "one"], false, "cel/one: it cannot wake: its host has no such kind"),
+        (&["find", "cell", "by_value", "-7", "--descending"], false, "has no index \"by_value\" of the kind"),
+        (&["find", "cell", "by_value", "--from", "[7"], false, "from is no JSON array"),
         (&["sends"], true, "No send is known to fail."),
         (&["retry", "0", "1"], false, "shard 0 has no undelivered send 1"),
         (&["drop", "0", "1"], false, "shard 0 has no undelivered send 1"),
