@@ -126,7 +126,7 @@ async fn deploy_during_transactions(world: &World, kinds: Kinds, owner: &str) ->
     let transact = async |number: u64| {
         sleep(Duration::from_millis(number * 2)).await;
         let ids = Vec::from_iter((0..SHARDS).map(|shard| id_in("item", &number.to_string(), shard)));
-        let sets = Vec::from_iter(ids.iter().map(|id| items.get(id).set(vec![offer(owner, 0)])));
+        let sets = Vec::from_iter(ids.iter().map(|id| items.get(id).set(vec![offer(owner, 1)])));
         node.transact(sets).deadline(TIMEOUT).await.unwrap();
         ids
     };
@@ -138,10 +138,13 @@ async fn deploy_during_transactions(world: &World, kinds: Kinds, owner: &str) ->
 }
 
 #[test]
-fn transactions_of_the_program_before_enter_a_new_index_and_leave_a_removed_one() {
+fn transactions_of_the_program_before_enter_a_new_or_changed_index_and_leave_a_removed_one() {
     with_items(0, kinds::<Unindexed>(), async |world| {
         let ids = deploy_during_transactions(&world, kinds::<Item>(), "ann").await;
         assert_eq!(assert_equal_to_scan(&world).await, ids.len());
+        deploy_during_transactions(&world, kinds::<Negated>(), "bo").await;
+        world.rest().await;
+        assert_eq!(built(items(&world).index(ItemByOwner).equal(offer("bo", -1))).await.len(), ids.len());
         for id in deploy_during_transactions(&world, kinds::<Unindexed>(), SECRET).await {
             world.entities().erase("item", &id, TIMEOUT).await.unwrap();
         }

@@ -29,7 +29,7 @@ fn each_index_equals_a_full_scan_whatever_happens() {
             let faults = async {
                 deploy(&world, kinds::<Item>(), &NAMES).await;
                 world.deploy(kinds::<Edited>());
-                let hosts: &[&str] = if seed % 2 == 0 {
+                let hosts: &[&str] = if seed.is_multiple_of(2) {
                     trouble(&world, seed).await;
                     &NAMES
                 } else {

@@ -1,4 +1,4 @@
-//! What the indexes of one pool share on a host: the checksum of the program, and the progress of builds for `status` and the metrics.
+//! The indexes of one pool on a host: the checksum of the program, and the progress of builds for `status` and the metrics.
 
 use std::fs::File;
 use std::future::ready;

@@ -88,6 +88,7 @@ fn text_takes_the_type_of_its_part_or_is_refused() {
 
 #[test]
 fn ambiguous_values_and_damaged_bytes_are_refused() {
+    assert!(encode_key(&("a", std::cmp::Reverse(1))).is_err());
     assert!(encode_key(&Some(None::<u8>)).is_err());
     assert!(encode_key(&BTreeMap::from([(1, 2)])).is_err());
     for bytes in [&[6; 100_000][..], &[0], &[255], &[4, 255, 0], &[5, 1, 9, 0], &[0x10; 17]] {
