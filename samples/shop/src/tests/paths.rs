@@ -68,9 +68,9 @@ fn transactions_that_race_each_other_a_workflow_or_a_new_line_take_the_cost_once
 
 #[test]
 fn checkouts_and_lists_work_before_during_and_after_the_finish_of_an_upgrade() {
-    thread_local!(static HAS_OLD_MEMBER: Cell<bool> = const { Cell::new(true) });
-    let start = |boot: Boot| {
-        let is_old = boot.name() == "n3" && HAS_OLD_MEMBER.get();
+    let is_first_start = Cell::new(true);
+    let start = move |boot: Boot| {
+        let is_old = boot.name() == "n3" && is_first_start.replace(false);
         let app = app().configure_node(move |it| if is_old { it.announce_earlier_release() } else { it });
         app.start_simulated(boot, "")
     };
@@ -90,7 +90,6 @@ fn checkouts_and_lists_work_before_during_and_after_the_finish_of_an_upgrade() {
         let order = order_of(&node, "b", 60, 200).await;
         assert_eq!(list("a").await, json!([row("b", false, 60)]));
 
-        HAS_OLD_MEMBER.set(false);
         cluster.restart("n3");
         cluster.sleep(Duration::from_secs(5)).await;
         order.begin_checkout().await.unwrap().unwrap();
