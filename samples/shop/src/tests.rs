@@ -198,10 +198,15 @@ async fn audit_lists(cluster: &SimCluster, answers: &[(u32, bool)]) {
         let id = user.to_string();
         let expected =
             json!({ "orders": [{ "order_id": id, "user_id": id, "paid": paid, "total_cost": 1 }] });
-        assert_eq!(
-            client.get(&format!("/orders/list/{id}")).await.unwrap().json::<serde_json::Value>(),
-            expected
-        );
+        let (path, mut waited) = (format!("/orders/list/{id}"), Duration::ZERO);
+        let mut answer = client.get(&path).await.unwrap();
+        // A shard may still lack a host after the faults. The first list has to be right.
+        while answer.status() == 503 && waited < DEADLINE {
+            cluster.sleep(Duration::from_secs(1)).await;
+            waited += Duration::from_secs(1);
+            answer = client.get(&path).await.unwrap();
+        }
+        assert_eq!(answer.json::<serde_json::Value>(), expected);
     }
 }
 
