@@ -30,6 +30,8 @@ impl Probe {
 async fn with_probes(kinds: Kinds, test: impl AsyncFnOnce(&Served)) {
     let directory = tempfile::tempdir().unwrap();
     let served = Served::start(directory.path()).await;
+    // Its map was there before its cluster, so it may be that of an earlier release.
+    served.node.finish_upgrade().await.unwrap();
     served
         .node
         .host_entities(["only"], kinds, EntityOptions { shards: 2, ..EntityOptions::default() })
