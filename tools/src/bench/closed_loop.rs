@@ -30,11 +30,14 @@ where
             let (ask, latencies) = (ask.clone(), all.clone());
             actix_rt::spawn(async move {
                 let mut asked = Instant::now();
-                while asked < began + duration {
+                // On a busy machine, a short run can be over before this task starts.
+                let mut goes_on = !duration.is_zero();
+                while goes_on {
                     ask().await?;
                     let answered = Instant::now();
                     latencies.borrow_mut().add(answered - asked);
                     asked = answered;
+                    goes_on = asked < began + duration;
                 }
                 Ok::<_, E>(())
             })
