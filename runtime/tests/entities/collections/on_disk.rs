@@ -206,11 +206,11 @@ fn rows_wait_for_the_finish_of_an_upgrade() {
     });
 }
 
-/// `ROW_BYTES=1100` makes them over 1 GiB, which the simulated disk keeps in memory.
+/// They have over 1 GiB, which the simulated disk keeps in memory.
 #[test]
 #[ignore = "takes a minute"]
 fn an_entity_has_a_million_rows() {
-    let bytes = std::env::var("ROW_BYTES").map_or(20, |bytes| bytes.parse().unwrap());
+    let bytes = 1_100;
     let mut log = LogOptions::sim();
     log.segment_bytes = 17 << 20;
     run_on(&["a"], log, 1, async |world| {

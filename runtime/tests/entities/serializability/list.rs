@@ -78,8 +78,8 @@ impl List {
 
     pub(super) fn take(list: &mut Live<Self>, step: Step) -> Result<Seen, ()> {
         let length = list.version.0;
-        let matches_rows = ELEMENTS.get(list, &length) == list.latest.first().copied()
-            && ELEMENTS.get(list, &(length + 1)).is_none();
+        let matches_rows = ELEMENTS.get(list, length) == list.latest.first().copied()
+            && ELEMENTS.get(list, length + 1).is_none();
         let seen = Seen { version: list.version, coins: list.coins, matches_rows };
         if let Some(element) = step.appends {
             list.persist((element, step.coins));
