@@ -39,7 +39,7 @@ pub struct RestoreCommand {
     /// start any node.
     #[arg(long)]
     partly: bool,
-    /// Indexes, fencing tokens and versions go on above this number, and above those in the backup. Give the same on all
+    /// Log indexes, fencing tokens and versions go on above this number, and above those in the backup. Give the same on all
     /// machines.
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(..=RestoreOptions::FLOOR_MAX))]
     floor: u64,
@@ -236,7 +236,7 @@ fn tell(
             absent.join(", ")
         ));
     }
-    text.push_str("Indexes, fencing tokens and versions of registers go on above the old ones.\n");
+    text.push_str("Log indexes, fencing tokens and versions of registers go on above the old ones.\n");
     if matches!(description, Description::Cluster(..)) && !absent.is_empty() {
         text.push_str("Those of the parts that are not restored may begin anew.\n");
     }

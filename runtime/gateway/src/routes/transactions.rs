@@ -18,7 +18,9 @@ use crate::state::gateway_state::GatewayState;
 /// `GET /admin/entities/transactions`
 pub(crate) async fn list(request: HttpRequest, state: Data<GatewayState>) -> Result<HttpResponse> {
     let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
-    let open = deadline.wait(pools(&state)?.open_transactions()).await?.map_err(HttpError::from)?;
+    // It ends before the request does, so that the error names the silent shard.
+    let time = deadline.left() * 3 / 4;
+    let open = deadline.wait(pools(&state)?.open_transactions_within(time)).await?.map_err(HttpError::from)?;
     Ok(HttpResponse::Ok().json(json!({ "transactions": open })))
 }
 

@@ -37,7 +37,7 @@ type AnyError = Box<dyn std::error::Error + Send + Sync>;
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct RestoreOptions {
-    /// Indexes, fencing tokens and versions begin above this, and above those in the backup. Maximum 2^52.
+    /// Log indexes, fencing tokens and versions begin above this, and above those in the backup. Maximum 2^52.
     pub floor: u64,
     /// Parts to leave out, such as `service/stock`. Their services begin anew, and so do their fencing tokens.
     pub skip: BTreeSet<String>,

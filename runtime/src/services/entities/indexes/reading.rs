@@ -70,9 +70,10 @@ impl IndexRead {
         let Some(index) = host.find(IndexRows { kind, name }).cloned() else {
             let (node, known) =
                 (shard.system.name(), Vec::from_iter(shard.kinds.indexes(kind).iter().map(|it| it.name)));
-            return Err(IndexError::NoIndex(format!(
-                "{node} has no index {name:?} of the kind {kind:?}: it has {known:?}"
-            )));
+            return Err(IndexError::NoIndex(match shard.kinds.find(kind) {
+                Some(_) => format!("{node} has no index {name:?} of the kind {kind:?}: it has {known:?}"),
+                None => format!("{node} has no kind of entities called {kind:?}"),
+            }));
         };
         if !shard.system.may_write_rows() {
             return Err(IndexError::UpgradeUnfinished);

@@ -58,7 +58,17 @@ impl Pools {
     /// [`InspectError`] if a shard does not answer within 5 s.
     #[boxed]
     pub async fn open_transactions(&self) -> Result<Vec<OpenTransaction>, InspectError> {
-        Ok(self.intents(AskIntents(None)).await?.open)
+        self.open_transactions_within(TIMEOUT).await
+    }
+
+    /// The same with another wait for the shards of each pool.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn open_transactions_within(
+        &self,
+        time: Duration,
+    ) -> Result<Vec<OpenTransaction>, InspectError> {
+        Ok(self.intents(AskIntents(None), time).await?.open)
     }
 
     /// Ends a transaction that no shard will decide, as after the recovery of a lost shard. Gives the number of intents that this ended.
@@ -71,8 +81,8 @@ impl Pools {
             |_| InspectError::Invalid("the id of a transaction has 16 hexadecimal digits".to_owned());
         let id = u64::from_str_radix(id, 16).map_err(invalid)?;
         // A message can pass between two shards unseen while they are asked. The second search finds its effect.
-        let (before, found) =
-            (self.intents(AskIntents(Some(id))).await?, self.intents(AskIntents(Some(id))).await?);
+        let search = || self.intents(AskIntents(Some(id)), TIMEOUT);
+        let (before, found) = (search().await?, search().await?);
         let links = |intents: &ShardIntents| Vec::from_iter(intents.open.iter().map(|it| it.link));
         if before.is_sending || found.is_sending || links(&before) != links(&found) {
             return Err(ResolveError::UnderWay);
@@ -92,10 +102,10 @@ impl Pools {
         Ok(ended)
     }
 
-    async fn intents(&self, ask: AskIntents) -> Result<ShardIntents, InspectError> {
+    async fn intents(&self, ask: AskIntents, time: Duration) -> Result<ShardIntents, InspectError> {
         let mut all = ShardIntents::default();
         for pool in self.all().await {
-            let until = pool.deadline_of_member(TIMEOUT)?;
+            let until = pool.deadline_of_member(time)?;
             let asks: Vec<_> =
                 (0..pool.placements().shards).map(|shard| pool.ask_host(shard, ask, until)).collect();
             for ShardIntents { open, is_sending } in try_join_all(asks).await? {
