@@ -63,6 +63,8 @@ mod sim;
 #[cfg(feature = "sim")]
 mod sim_client;
 mod startup;
+mod static_files;
+mod token_end;
 
 pub use actix_web;
 pub use app::App;
@@ -71,7 +73,11 @@ pub use microservice::Microservice;
 pub use settings::settings;
 #[cfg(feature = "sim")]
 pub use sim_client::{SimClient, SimResponse};
+#[doc(hidden)]
+pub use static_files::FileResponse;
+pub use static_files::{StaticFiles, static_file};
 pub use synod;
 pub use synod_dashboard as dashboard;
 pub use synod_discovery as discovery;
+pub use synod_macros::embed_files;
 pub use tracing;

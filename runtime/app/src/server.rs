@@ -15,7 +15,7 @@ use actix_web::{Error, HttpServer, ResponseError};
 use socket2::{Domain, Socket, Type};
 use synod::node::Node;
 use synod::telemetry::TraceSpan;
-use synod_gateway::{LoadShedder, end_request_span, request_span};
+use synod_gateway::{LoadShedder, ReloadingTls, end_request_span, request_span};
 use tokio::task::JoinHandle;
 
 use crate::cli::failure::Failure;
@@ -64,6 +64,7 @@ impl Server {
     pub(crate) fn start(
         self,
         listener: TcpListener,
+        tls: Option<Arc<ReloadingTls>>,
         node: &Node,
         settings: Arc<dyn Settings>,
         connections_max: usize,
@@ -78,6 +79,7 @@ impl Server {
                 return Ok(Serving { task: Some(task), handle: None });
             }
         };
+        tls.iter().for_each(|tls| tls.watch(node.metrics(), Some(node)));
         let (metrics, node) = (RequestMetrics::register(node), Data::new(node.clone()));
         let shedder = LoadShedder::of(&node);
         let app = move || application(&routes, node.clone(), &*settings, metrics.clone(), shedder.clone());
@@ -87,7 +89,11 @@ impl Server {
             .max_connections((connections_max / workers).max(1))
             .disable_signals()
             .shutdown_timeout(GRACE_SECONDS);
-        let server = server.listen(listener).map_err(failed)?.run();
+        let server = match tls {
+            Some(tls) => server.listen_rustls_0_23(listener, tls.config()),
+            None => server.listen(listener),
+        };
+        let server = server.map_err(failed)?.run();
         let handle = server.handle();
         let task = actix_rt::spawn(async { server.await.map_err(|error| error.to_string()) });
         Ok(Serving { task: Some(task), handle: Some(handle) })

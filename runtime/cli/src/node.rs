@@ -6,7 +6,7 @@ use clap::Args;
 use synod::node::LinkThread;
 use synod_app::process::{NodeOptions, run_node};
 use synod_app::{App, Feature};
-use synod_proxy::{Mesh, Proxy};
+use synod_proxy::{Login, Mesh, Proxy};
 
 use crate::failure::Failure;
 use crate::tools;
@@ -42,7 +42,7 @@ impl NodeCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
         // The map is all that runs here, and quick.
         let mut app = App::new("synod").configure_node(|node| node.link_thread(LinkThread::WithProtocols));
-        app = app.feature::<Mesh>().feature::<Proxy>();
+        app = app.feature::<Login>().feature::<Mesh>().feature::<Proxy>();
         app = app.feature::<synod_store::Stores>();
         app = app.feature::<synod_bft::BftFeature>();
         if let Some(workload) = self.chaos_workload.as_deref().or(self.chaos_entities.then_some("entities")) {
@@ -55,7 +55,7 @@ impl NodeCommand {
 /// The sections of a node's file that commands on directories skip.
 pub(crate) fn sections() -> Vec<&'static str> {
     let mut sections = synod_app::process::sections();
-    sections.extend([Mesh::NAME, Proxy::NAME]);
+    sections.extend([Login::NAME, Mesh::NAME, Proxy::NAME]);
     sections.push(synod_store::Stores::NAME);
     sections.push(synod_bft::BftFeature::NAME);
     sections

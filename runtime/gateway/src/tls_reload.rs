@@ -132,7 +132,7 @@ impl ReloadingTls {
     }
 
     fn port(&self) -> &'static str {
-        self.setting.split('.').next().unwrap_or_default()
+        self.setting.trim_start_matches("listen.").split(['.', '_']).next().unwrap_or_default()
     }
 
     fn current(&self) -> Arc<Https> {

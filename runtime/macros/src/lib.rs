@@ -8,6 +8,7 @@
 mod attributes;
 mod block;
 mod boxed;
+mod embedded_files;
 mod interface;
 mod remote;
 mod root;
@@ -49,10 +50,12 @@ pub fn interface(input: TokenStream) -> TokenStream {
 /// The attribute writes the interface `CartApi`, the client `CartRef`, and for `fn add` the message `CartAdd` with the id `cart.Add`.
 ///
 /// `#[index] fn by_item(&self) -> Vec<String>` declares the index `CartByItem`, and is no message.
+/// A parameter `#[caller] caller: Principal` gets the verified identity of the caller.
 ///
 /// | option | effect |
 /// |---|---|
 /// | `clients` | opens the kind to clients and to HTTP |
+/// | `gateway` | opens only what the routes of the API gateway name |
 /// | `transact_last` | puts the kind last in transactions, where it holds no lock |
 /// | `messages(A, B)` | adds hand-written messages to the interface |
 /// | `derive(Clone)` | derives more traits for the generated messages |
@@ -72,6 +75,17 @@ pub fn entity(options: TokenStream, item: TokenStream) -> TokenStream {
 #[proc_macro_attribute]
 pub fn actor(options: TokenStream, item: TokenStream) -> TokenStream {
     block::expand(block::Target::Actor, options.into(), item.into()).into()
+}
+
+/// Compiles a folder into the program, for `App::files`: `embed_files!("page")`. The path starts at the crate's `Cargo.toml`.
+///
+/// It skips names that begin with a dot, except `.well-known`, and refuses symbolic links.
+/// Cargo notices a changed file. It notices an added one only with the next change of the crate.
+#[proc_macro]
+pub fn embed_files(input: TokenStream) -> TokenStream {
+    embedded_files::expand(&parse_macro_input!(input as syn::LitStr))
+        .unwrap_or_else(syn::Error::into_compile_error)
+        .into()
 }
 
 /// For synod's own crates: compiles a cold `async fn` where it is defined, for one allocation a call.

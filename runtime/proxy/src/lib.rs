@@ -25,6 +25,7 @@ mod auth;
 mod document;
 mod feature;
 mod login;
+mod login_feature;
 mod mesh;
 mod message;
 mod network;
@@ -36,9 +37,11 @@ mod sidecar;
 mod targets;
 mod upstream;
 
+pub use auth::program_port::{SignedIn, trial_sign_in};
 pub use document::error::RoutesError;
 pub use document::table::{ROUTES_DOCUMENT, RouteTable};
 pub use feature::Proxy;
+pub use login_feature::Login;
 pub use mesh::feature::Mesh;
 pub use routing::service::set_default_routes;
 
@@ -71,6 +74,7 @@ pub mod limits {
 #[doc(hidden)]
 pub mod data_path {
     pub use crate::feature::ProxySection;
+    pub use crate::login_feature::LoginSettings;
     pub use crate::message::body::{Body, BodyEnd};
     pub use crate::message::error::ProxyError;
     pub use crate::message::path::normalise_path;

@@ -74,10 +74,11 @@ impl<A: Actor<Context = Context<A>>> Served<A> {
         Self { key: key::<I>(), clients: false, entries: I::entries() }
     }
 
-    /// For clients too.
+    /// For clients too, unless a message contains the `#[caller]` of an entity's method, which they could choose.
     #[must_use]
     pub fn to_clients<I: Serves<A>>() -> Self {
-        Self { clients: true, ..Self::to_members::<I>() }
+        let served = Self::to_members::<I>();
+        Self { clients: !served.entries.iter().any(|entry| entry.takes_caller), ..served }
     }
 }
 

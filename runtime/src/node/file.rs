@@ -216,6 +216,10 @@ struct Listen {
     http: Option<String>,
     redis: Option<String>,
     app: Option<String>,
+    #[serde(rename = "app_certificate")]
+    _app_certificate: Option<String>,
+    #[serde(rename = "app_key")]
+    _app_key: Option<String>,
     advertise: Option<String>,
 }
 

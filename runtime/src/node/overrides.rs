@@ -10,7 +10,7 @@ use crate::node::key_type::KeyType;
 use crate::node::value_errors::ValueErrors;
 
 /// Every key there is, but for those that name peers.
-pub(super) const KEYS: [&str; 60] = [
+pub(super) const KEYS: [&str; 62] = [
     "cluster",
     "node",
     "directory",
@@ -19,6 +19,8 @@ pub(super) const KEYS: [&str; 60] = [
     "listen.http",
     "listen.redis",
     "listen.app",
+    "listen.app_certificate",
+    "listen.app_key",
     "listen.advertise",
     "http.allow_clear_text",
     "http.certificate",

@@ -2,12 +2,13 @@
 
 use std::future::pending;
 use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde::Deserialize;
 use synod::node::{HttpConfig, Node, NodeConfig, RedisConfig};
 use synod::transport::PeerName;
-use synod_gateway::{Config, Gateway, Member, RedisListener, RedisOptions, Route};
+use synod_gateway::{Config, Gateway, Member, RedisListener, RedisOptions, ReloadingTls, Route};
 use tokio::time::Instant;
 
 use crate::cli::failure::Failure;
@@ -29,6 +30,8 @@ pub(crate) struct Listeners {
     routes: Vec<Route>,
     /// Bound before the node starts. Connections wait there until the program is ready.
     bound: Option<(Server, TcpListener)>,
+    /// Of the program's port.
+    tls: Option<Arc<ReloadingTls>>,
     /// Maximum number of connections to the program's routes.
     connections_max: usize,
     /// Maximum number of Redis clients that leaves files for the log and for `/healthz`.
@@ -42,10 +45,12 @@ pub(crate) struct Listeners {
     registration: Option<SelfRegistration>,
 }
 
-/// The key of `[listen]` that `NodeConfig` skips.
+/// The keys of `[listen]` that `NodeConfig` skips.
 #[derive(Deserialize)]
 struct Listen {
     app: Option<SocketAddr>,
+    app_certificate: Option<PathBuf>,
+    app_key: Option<PathBuf>,
 }
 
 impl Listeners {
@@ -67,7 +72,9 @@ impl Listeners {
             Gateway::check(http).map_err(Failure::of)?;
             limit_connections(http, config.http.as_ref().and_then(|http| http.connections_max), files);
         }
-        let bound = match (server, file.section::<Listen>("listen")?.app) {
+        let listen: Listen = file.section("listen")?;
+        let tls = program_tls(file, &listen, server.as_ref())?;
+        let bound = match (server, listen.app) {
             (Some(server), Some(address)) => Some((server, crate::server::bind(address)?)),
             (Some(_), None) => {
                 tracing::warn!("listen.app is not set, so this node does not serve the program's routes");
@@ -81,6 +88,7 @@ impl Listeners {
             http,
             routes,
             bound,
+            tls,
             connections_max,
             redis_connections_max,
             redis_options,
@@ -100,7 +108,8 @@ impl Listeners {
         if let Some((server, listener)) = self.bound.take() {
             let address =
                 listener.local_addr().map_err(|error| Failure::new(format!("listen.app: {error}")))?;
-            self.program = Some(server.start(listener, node, settings, self.connections_max)?);
+            self.program =
+                Some(server.start(listener, self.tls.take(), node, settings, self.connections_max)?);
             self.registration = SelfRegistration::start(node, self.name, address);
         }
         if let Some(redis) = &config.redis {
@@ -146,6 +155,28 @@ impl Listeners {
         }
         if let Some(gateway) = self.gateway {
             gateway.stop().await;
+        }
+    }
+}
+
+fn program_tls(
+    file: &NodeFile,
+    listen: &Listen,
+    server: Option<&Server>,
+) -> Result<Option<Arc<ReloadingTls>>, Failure> {
+    const KEY: &str = "listen.app_certificate";
+    let refusal = |reason: &str| Failure::of(NodeConfig::refusal(&file.path, &file.set, KEY, reason));
+    let folder = file.path.parent().unwrap_or(Path::new("."));
+    match (server, listen.app_certificate.as_ref().zip(listen.app_key.as_ref())) {
+        _ if listen.app_certificate.is_some() != listen.app_key.is_some() => {
+            Err(refusal("set it together with listen.app_key"))
+        }
+        (None, _) | (_, None) => Ok(None),
+        (Some(Server::Own(_)), Some(_)) => Err(refusal("does not apply to the server of App::serve")),
+        (Some(Server::Routes(_)), Some((certificate, key))) => {
+            ReloadingTls::load(KEY, folder.join(certificate), folder.join(key))
+                .map(Some)
+                .map_err(|error| refusal(&error.to_string()))
         }
     }
 }

@@ -243,6 +243,7 @@ fn a_wrong_setting_or_a_failed_hook_ends_the_process_with_its_cause() {
         ("feature", "greeting = ''\n[greter]", &[], "unknown field `greter`"),
         ("feature", "greeting = ''\n[greeter]\nwort = ''", &[], "node.toml: greeter.wort: unknown field"),
         ("feature", "greeting = ''", &["--set", "greter.word=x"], "there is no key \"greter.word\""),
+        ("routes", "greeting = ''", &["--set", "listen.app_key=a.pem"], "together with listen.app_key"),
         ("routes", "greeting = ''\n[greeter]", &[], "unknown field `greeter`"),
         ("routes", "greeting = ''\n[backup]\nkeep = 3", &[], "node.toml: backup.directory: is missing"),
         ("routes", "greeting = ''\n[backup]\nbucket = 'b'", &[], "backup.bucket: unknown field"),

@@ -7,13 +7,14 @@ use synod_app::Feature;
 use super::repository::{captures, first_cells, read};
 
 /// Each section, and the file whose first struct with `deny_unknown_fields` reads it.
-const SECTIONS: [(&str, &str); 9] = [
+const SECTIONS: [(&str, &str); 10] = [
     ("backup", "runtime/app/src/backup_schedule/settings.rs"),
     ("dns", "runtime/app/src/built_in/dns.rs"),
     ("pool", "runtime/app/src/pool.rs"),
     ("registry", "runtime/app/src/self_registration/settings.rs"),
     ("traces", "runtime/app/src/built_in/traces.rs"),
     (synod_bft::BftFeature::NAME, "runtime/bft/src/feature.rs"),
+    (synod_proxy::Login::NAME, "runtime/proxy/src/login_feature.rs"),
     (synod_proxy::Mesh::NAME, "runtime/proxy/src/mesh/feature.rs"),
     (synod_proxy::Proxy::NAME, "runtime/proxy/src/settings.rs"),
     (synod_store::Stores::NAME, "runtime/store/src/feature.rs"),

@@ -80,7 +80,9 @@ fn message(owner: &Ident, name: &LitStr, options: &BlockOptions, method: &Method
     let doc = format!("The message `{id}` of `{owner}::{ident}`.");
     let fields: Vec<_> = method
         .fields()
-        .map(|Field { ident, ty, attributes }| quote!(#(#attributes)* #visibility #ident: #ty))
+        .map(|Field { ident, ty, attributes, is_caller }| if *is_caller {
+quote!(#[serde(rename = "@caller")] #visibility #ident: #synod::services::entities::CallerField)
+} else { quote!(#(#attributes)* #visibility #ident: #ty) })
         .collect();
     let definition = if fields.is_empty() {
         // It accepts any body, so a later version can add parameters, and HTTP can send `{}` or nothing.
@@ -118,8 +120,10 @@ fn call(owner: &Ident, api: &Ident, method: &Method) -> TokenStream {
     let (synod, message) = (root(), method.message(owner));
     let (parameters, values): (Vec<_>, Vec<_>) = method
         .fields()
-        .map(|Field { ident, ty, .. }| {
-            if last_segment(ty).is_some_and(|last| last.ident == "String") {
+        .map(|Field { ident, ty, is_caller, .. }| {
+            if *is_caller {
+                (quote!(#ident: #ty), quote!(#ident: #synod::services::entities::CallerField(#ident)))
+            } else if last_segment(ty).is_some_and(|last| last.ident == "String") {
                 (quote!(#ident: impl ::std::convert::Into<#ty>), quote!(#ident: #ident.into()))
             } else {
                 (quote!(#ident: #ty), quote!(#ident))

@@ -51,7 +51,7 @@ impl Host<'_> {
     fn entity(&self) -> syn::Result<TokenStream> {
         let (synod, ty, api) = (root(), self.ty, self.api());
         let entities = quote!(#synod::services::entities);
-        let is_open = !self.options.hosting.is_empty();
+        let (is_open, is_for_gateway) = self.exposure()?;
         if let Some(constant) = self.constants.first().filter(|_| self.hooks.is_empty()) {
             return Err(Error::new_spanned(
                 constant,
@@ -100,6 +100,7 @@ impl Host<'_> {
 
             impl #entities::HostedEntity for #ty {
                 const IS_OPEN: bool = #is_open;
+                const IS_OPEN_TO_GATEWAY: bool = #is_for_gateway;
                 #indexes
 
                 #[allow(unused_variables)]
@@ -108,6 +109,22 @@ impl Host<'_> {
                 }
             }
         })
+    }
+
+    /// Whether the kind is open to clients, and whether to the gateway alone.
+    fn exposure(&self) -> syn::Result<(bool, bool)> {
+        let option = |name: &str| self.options.hosting.iter().find(|it| it.path().is_ident(name));
+        let takes_caller = self.methods.iter().flat_map(Method::fields).any(|field| field.is_caller);
+        match (option("clients"), option("gateway")) {
+            (Some(clients), Some(_)) => {
+                Err(Error::new_spanned(clients, "write `clients` or `gateway`, not both"))
+            }
+            (Some(clients), None) if takes_caller => Err(Error::new_spanned(
+                clients,
+                "a client could choose the `#[caller]`: write `gateway` here",
+            )),
+            (clients, gateway) => Ok((clients.is_some(), gateway.is_some())),
+        }
     }
 
     fn declared_indexes(&self) -> Option<TokenStream> {
@@ -162,8 +179,8 @@ impl Host<'_> {
         let ident = &method.ident;
         let arguments = method.parameters.iter().map(|parameter| match parameter {
             Parameter::Field(field) => {
-                let field = &field.ident;
-                quote!(message.#field)
+                let name = &field.ident;
+                if field.is_caller { quote!(message.#name.0) } else { quote!(message.#name) }
             }
             Parameter::Context => quote!(context),
         });

@@ -44,6 +44,8 @@ pub(super) struct Field {
     pub(super) ty: Type,
     /// Its `#[serde]` and `#[wire]` attributes.
     pub(super) attributes: Vec<Attribute>,
+    /// It has `#[caller]`.
+    pub(super) is_caller: bool,
 }
 
 impl Method {
@@ -65,7 +67,14 @@ impl Method {
             FnArg::Typed(typed) => Some(typed),
             FnArg::Receiver(_) => None,
         });
-        let parameters = typed.map(|typed| parameter(target, typed)).collect::<syn::Result<_>>()?;
+        let parameters = typed.map(|typed| parameter(target, typed)).collect::<syn::Result<Vec<_>>>()?;
+        if parameters.iter().filter(|it| matches!(it, Parameter::Field(field) if field.is_caller)).count() > 1
+        {
+            return Err(Error::new_spanned(
+                signature,
+                "a message has one caller: pass the `id()` of another user",
+            ));
+        }
         let returned = match &signature.output {
             ReturnType::Default => parse_quote!(()),
             ReturnType::Type(_, ty) => (**ty).clone(),
@@ -183,8 +192,22 @@ fn parameter(target: Target, typed: &mut PatType) -> syn::Result<Parameter> {
     let mut ident = parsed.unwrap_or_else(|_| pattern.ident.clone());
     ident.set_span(pattern.ident.span());
     let is_ours = |it: &mut Attribute| it.path().is_ident("serde") || it.path().is_ident("wire");
-    let attributes = typed.attrs.extract_if(.., is_ours).collect();
-    Ok(Parameter::Field(Box::new(Field { ident, ty: (*typed.ty).clone(), attributes })))
+    let attributes: Vec<_> = typed.attrs.extract_if(.., is_ours).collect();
+    let is_caller = typed.attrs.extract_if(.., |it| it.path().is_ident("caller")).count() > 0;
+    if is_caller && target == Target::Actor {
+        return Err(Error::new_spanned(
+            typed,
+            "only an entity takes `#[caller]`: pass an actor the caller's `id()`",
+        ));
+    }
+    if is_caller && (!attributes.is_empty() || is_named(&typed.ty, "Option") || is_named(&typed.ty, "String"))
+    {
+        return Err(Error::new_spanned(
+            typed,
+            "write `#[caller] caller: Principal`, without other attributes",
+        ));
+    }
+    Ok(Parameter::Field(Box::new(Field { ident, ty: (*typed.ty).clone(), attributes, is_caller })))
 }
 
 pub(super) fn refers_to(ty: &Type, name: &str) -> bool {

@@ -16,7 +16,8 @@ pub(super) struct RejectedMethod {
 impl RejectedMethod {
     /// Removes the attributes that belong to the message, which rustc would report as unknown.
     pub(super) fn take(error: Error, attributes: &mut Vec<Attribute>, signature: &mut Signature) -> Self {
-        let is_foreign = |it: &Attribute| !it.path().is_ident("serde") && !it.path().is_ident("wire");
+        let is_foreign =
+            |it: &Attribute| !["serde", "wire", "caller"].iter().any(|ours| it.path().is_ident(ours));
         attributes.retain(is_foreign);
         let mut arguments = 0;
         for input in signature.inputs.iter_mut().skip(1) {

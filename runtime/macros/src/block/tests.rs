@@ -42,6 +42,14 @@ fn a_method_that_cannot_be_a_message_names_the_cure() {
         (Target::Entity, "#[index] fn by(&self) -> &str {}", "such as `String`"),
         (Target::Entity, "#[index] fn by(&self) -> Vec<u8> {}", "one key of bytes"),
         (Target::Entity, "#[index(unique)] fn by(&self) -> u8 {}", "version = 2"),
+        (
+            Target::Entity,
+            "pub fn add(&self, #[caller] a: Principal, #[caller] b: Principal) {}",
+            "has one caller",
+        ),
+        (Target::Entity, "pub fn add(&self, #[caller] #[serde(default)] a: Principal) {}", "without other"),
+        (Target::Entity, "pub fn add(&self, #[caller] a: String) {}", "caller: Principal"),
+        (Target::Actor, "pub fn add(&self, #[caller] a: Principal) {}", "only an entity"),
         (Target::Actor, "pub async fn add(&mut self) {}", "return `ResponseFuture<T>`"),
         (Target::Actor, "pub fn new() -> u8 {}", "to another `impl` block"),
     ] {
@@ -54,6 +62,12 @@ fn a_misplaced_attribute_or_option_names_the_cure() {
     let block = "impl Cart { pub fn add(&self) {} }";
     for (options, item, cure) in [
         ("", block, "write the kind, as in"),
+        ("\"cart\", clients, gateway", block, "not both"),
+        (
+            "\"cart\", clients",
+            "impl Cart { pub fn add(&self, #[caller] a: Principal) {} }",
+            "write `gateway`",
+        ),
         ("cart", block, "write the kind in quotes"),
         ("\"a/b\"", block, "write 1 to 63 letters"),
         ("\"a@\"", block, "write 1 to 63 letters"),

@@ -3,13 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::header::{AUTHORIZATION, COOKIE, HeaderValue};
+use hyper::header::{AUTHORIZATION, COOKIE, HeaderValue, WWW_AUTHENTICATE};
 use hyper::http::request::Parts;
-use hyper::{Method, StatusCode};
+use hyper::{Method, Response, StatusCode};
+use synod::Node;
 use synod::error::Outcome;
-use synod_gateway::TokenFile;
+use synod::services::entities::Principal;
+use synod_gateway::{TOKEN_PREFIX, TokenFile};
 use tokio::time::sleep;
 
+use crate::auth::node_login::NodeLogin;
 use crate::login::claims::Claims;
 use crate::login::cookie::{BrowserRequest, TokenCookie, cookie_values};
 use crate::login::jwt::{JwtIssuer, JwtRefusal};
@@ -19,79 +22,74 @@ use crate::message::scheme::Scheme;
 
 /// How often a stream looks whether its token is still in the file.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The issuer of the clients of a token file.
+const FILE_ISSUER: &str = "synod:token";
 
 #[derive(Debug)]
 pub(crate) enum Authentication {
     None,
     Token,
     Jwt(Arc<JwtIssuer>),
+    /// What the node's section `[login]` says.
+    Login,
 }
 
 /// An authenticated client.
 pub(crate) struct ClientIdentity {
+    /// The value of `{client}`.
     pub(crate) name: String,
+    pub(crate) principal: Principal,
     pub(crate) claims: Claims,
-    /// Empty for a JWT.
-    file_token: String,
+    source: TokenSource,
+}
+
+enum TokenSource {
+    File { token: String, tokens: TokenFile },
+    Issuer(Arc<JwtIssuer>),
 }
 
 impl Authentication {
-    /// Checks a request to `route`. It removes a token of the node's file, which may also have rights on the operator's port.
+    /// Checks a request to `route`.
     pub(crate) async fn check(
         &self,
+        node: &Node,
         head: &mut Parts,
         route: &str,
         tokens: Option<&TokenFile>,
     ) -> Result<Option<ClientIdentity>, ProxyError> {
-        let identity = match self {
-            Self::None => return Ok(None),
-            Self::Token => {
-                let tokens = tokens.ok_or_else(no_token_file)?;
-                let file_token = bearer_token(head)?.to_owned();
-                let name = client_of_token(&file_token, &head.method, route, tokens)?;
-                head.headers.remove(AUTHORIZATION);
-                ClientIdentity { name, claims: Claims::default(), file_token }
-            }
-            Self::Jwt(issuer) => {
-                let token = match issuer.cookie.as_ref().filter(|_| !head.headers.contains_key(AUTHORIZATION))
-                {
-                    Some(cookie) => cookie_token(head, cookie)?,
-                    None => bearer_token(head)?,
-                };
-                let claims = issuer.verify(token).await.map_err(refused_jwt)?;
-                if let Some(cookie) =
-                    issuer.cookie.as_ref().filter(|_| head.headers.contains_key(AUTHORIZATION))
-                {
-                    let token = token.to_owned();
-                    remove_unchecked(head, &cookie.name, &token);
-                }
-                let name = claims
-                    .subject()
-                    .ok_or_else(|| invalid_token("it lacks a sub that is a text or a whole number"))?;
-                ClientIdentity { name: name.into_owned(), claims, file_token: String::new() }
-            }
-        };
-        let name = &identity.name;
-        if name.is_empty() || name.trim_ascii() != name || name.contains(char::is_control) {
-            return Err(invalid_token(
-                "its client's name is empty, or has outer spaces or control characters",
-            ));
+        match self {
+            Self::None => Ok(None),
+            Self::Token => check_file_token(tokens.ok_or_else(no_token_file)?, head, route).map(Some),
+            Self::Jwt(issuer) => check_jwt(issuer, head).await.map(Some),
+            Self::Login => check_login(node, head, route).await.map(Some),
         }
-        Ok(Some(identity))
     }
 
+    /// The cookie that may carry the token, if the document names it.
+    pub(crate) fn cookie(&self) -> Option<&TokenCookie> {
+        match self {
+            Self::None | Self::Token | Self::Login => None,
+            Self::Jwt(issuer) => issuer.cookie.as_ref(),
+        }
+    }
+
+    /// As the document writes it.
+    pub(crate) fn label(&self) -> &str {
+        match self {
+            Self::None => "none",
+            Self::Token => "token",
+            Self::Login => "login",
+            Self::Jwt(issuer) => &issuer.label,
+        }
+    }
+}
+
+impl ClientIdentity {
     /// The moment at which a JWT expires, or a token of the file loses its right to this request.
-    pub(crate) fn end_of(
-        &self,
-        identity: &ClientIdentity,
-        method: &Method,
-        route: &str,
-        tokens: Option<&TokenFile>,
-    ) -> Option<Cutoff> {
-        Some(match self {
-            Self::None => return None,
-            Self::Token => {
-                let (token, tokens) = (identity.file_token.clone(), tokens?.clone());
+    pub(crate) fn end(&self, method: &Method, route: &str) -> Cutoff {
+        match &self.source {
+            TokenSource::File { token, tokens } => {
+                let (token, tokens) = (token.clone(), tokens.clone());
                 let (method, route) = (method.clone(), route.to_owned());
                 Cutoff::new(async move {
                     loop {
@@ -102,32 +100,90 @@ impl Authentication {
                     }
                 })
             }
-            Self::Jwt(issuer) => {
-                let expiry = sleep(issuer.time_left(&identity.claims));
+            TokenSource::Issuer(issuer) => {
+                let expiry = sleep(issuer.time_left(&self.claims));
                 Cutoff::new(async {
                     expiry.await;
                     invalid_token("it has expired").with_outcome(Outcome::Unknown)
                 })
             }
-        })
-    }
-
-    /// The cookie that may carry the token.
-    pub(crate) fn cookie(&self) -> Option<&TokenCookie> {
-        match self {
-            Self::None | Self::Token => None,
-            Self::Jwt(issuer) => issuer.cookie.as_ref(),
         }
     }
 
-    /// As the document writes it.
-    pub(crate) fn label(&self) -> &str {
-        match self {
-            Self::None => "none",
-            Self::Token => "token",
-            Self::Jwt(issuer) => &issuer.label,
+    fn new(name: String, claims: Claims, source: TokenSource) -> Result<Self, ProxyError> {
+        if !is_client_name(&name) {
+            return Err(invalid_token(
+                "its client's name is empty, or has outer spaces or control characters",
+            ));
         }
+        let issuer = match &source {
+            TokenSource::File { .. } => FILE_ISSUER,
+            TokenSource::Issuer(verifier) => &verifier.issuer,
+        };
+        Ok(Self { principal: Principal::new(issuer, &name), name, claims, source })
     }
+}
+
+/// The answer to a request that failed, with a challenge if its token did.
+pub(crate) fn error_response<B: From<String>>(error: ProxyError) -> Response<B> {
+    let challenge = match error.cause {
+        "no_token" => Some("Bearer"),
+        "invalid_token" => Some("Bearer error=\"invalid_token\""),
+        "insufficient_scope" => Some("Bearer error=\"insufficient_scope\""),
+        _ => None,
+    };
+    let mut response: Response<B> = error.into_response();
+    response.headers_mut().extend(challenge.map(|it| (WWW_AUTHENTICATE, HeaderValue::from_static(it))));
+    response
+}
+
+/// Checks a request by the node's section `[login]`. Its issuers may give out the same names, so the client's name is its id.
+pub(super) async fn check_login(
+    node: &Node,
+    head: &mut Parts,
+    route: &str,
+) -> Result<ClientIdentity, ProxyError> {
+    let login = NodeLogin::of(node)?;
+    let is_of_file =
+        login.issuer.is_none() || bearer_token(head).is_ok_and(|it| it.starts_with(TOKEN_PREFIX));
+    let identity = match (login.tokens.as_ref().filter(|_| is_of_file), &login.issuer) {
+        (Some(tokens), issuer) => {
+            if let Some(cookie) = issuer.as_ref().and_then(|it| it.cookie.as_ref()) {
+                remove_unchecked(head, &cookie.name, "");
+            }
+            check_file_token(tokens, head, route)?
+        }
+        (None, Some(issuer)) => check_jwt(issuer, head).await?,
+        (None, None) => check_jwt(&login.trial(node, head).await?.verifier, head).await?,
+    };
+    Ok(ClientIdentity { name: identity.principal.id(), ..identity })
+}
+
+pub(super) fn is_client_name(name: &str) -> bool {
+    !name.is_empty() && name.trim_ascii() == name && !name.contains(char::is_control)
+}
+
+/// It removes the token, which may also have rights on the operator's port.
+fn check_file_token(tokens: &TokenFile, head: &mut Parts, route: &str) -> Result<ClientIdentity, ProxyError> {
+    let token = bearer_token(head)?.to_owned();
+    let name = client_of_token(&token, &head.method, route, tokens)?;
+    head.headers.remove(AUTHORIZATION);
+    ClientIdentity::new(name, Claims::default(), TokenSource::File { token, tokens: tokens.clone() })
+}
+
+async fn check_jwt(issuer: &Arc<JwtIssuer>, head: &mut Parts) -> Result<ClientIdentity, ProxyError> {
+    let token = match issuer.cookie.as_ref().filter(|_| !head.headers.contains_key(AUTHORIZATION)) {
+        Some(cookie) => cookie_token(head, cookie)?,
+        None => bearer_token(head)?,
+    };
+    let claims = issuer.verify(token).await.map_err(refused_jwt)?;
+    if let Some(cookie) = issuer.cookie.as_ref().filter(|_| head.headers.contains_key(AUTHORIZATION)) {
+        let token = token.to_owned();
+        remove_unchecked(head, &cookie.name, &token);
+    }
+    let name =
+        claims.subject().ok_or_else(|| invalid_token("it lacks a sub that is a text or a whole number"))?;
+    ClientIdentity::new(name.into_owned(), claims, TokenSource::Issuer(issuer.clone()))
 }
 
 fn client_of_token(
@@ -168,6 +224,11 @@ fn cookie_token<'a>(head: &'a Parts, cookie: &TokenCookie) -> Result<&'a str, Pr
             format_args!("the route needs one cookie `{name}`, or a header `Authorization: Bearer TOKEN`");
         return Err(ProxyError::new(StatusCode::UNAUTHORIZED, "no_token", message));
     };
+    check_origin(head, cookie)?;
+    Ok(str::from_utf8(token).unwrap_or_default())
+}
+
+pub(super) fn check_origin(head: &Parts, cookie: &TokenCookie) -> Result<(), ProxyError> {
     let request = BrowserRequest {
         scheme: Scheme::of(&head.headers).as_str(),
         is_safe: head.method.is_safe(),
@@ -178,7 +239,7 @@ fn cookie_token<'a>(head: &'a Parts, cookie: &TokenCookie) -> Result<&'a str, Pr
             "a token in a cookie needs a request whose Origin is this site, or one in cookie_origins";
         return Err(ProxyError::new(StatusCode::FORBIDDEN, "origin_refused", message));
     }
-    Ok(str::from_utf8(token).unwrap_or_default())
+    Ok(())
 }
 
 /// Removes the cookies with this name that do not hold `token`, because an instance may trust them.

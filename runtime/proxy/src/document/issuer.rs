@@ -41,6 +41,20 @@ pub(super) fn issuer(name: &str, written: &Spanned<JwtSyntax>) -> Checked<JwtIss
     Ok(JwtIssuer::new(name, &syntax.issuer, &audiences, syntax.leeway.map(|it| it.0), keys, cookie(syntax)?))
 }
 
+/// The issuer of a node's section `[login]`, from the text of its keys.
+pub(crate) fn issuer_of_section(text: &str) -> Result<JwtIssuer, String> {
+    let at = |offset: usize, reason: &str| {
+        let line = text.get(..offset).and_then(|before| before.lines().next_back());
+        line.and_then(|it| it.split_once(" = "))
+            .map_or_else(|| reason.to_owned(), |(key, _)| format!("{key}: {reason}"))
+    };
+    let syntax =
+        toml::from_str(text).map_err(|error| at(error.span().unwrap_or_default().start, error.message()))?;
+    let mut checked = issuer("", &Spanned::new(0..0, syntax)).map_err(|it| at(it.offset, &it.reason))?;
+    checked.label = "login".to_owned();
+    Ok(checked)
+}
+
 fn fetched(syntax: &JwtSyntax, url: &Text) -> Checked<IssuerKeys> {
     let (_, uri) = read(url, |url| parse_url(url))?;
     if uri.scheme_str() != Some("https") {

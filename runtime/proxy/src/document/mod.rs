@@ -5,7 +5,7 @@ pub(crate) mod answer;
 pub(crate) mod cors;
 pub(crate) mod error;
 pub(crate) mod header_edits;
-mod issuer;
+pub(crate) mod issuer;
 pub(crate) mod matcher;
 pub(crate) mod mesh_names;
 mod new_keys;

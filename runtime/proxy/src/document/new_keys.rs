@@ -11,6 +11,8 @@ pub(super) fn first_new_key(document: &DocumentSyntax) -> Option<&'static str> {
 
 fn of_route(route: &RouteSyntax) -> Option<&'static str> {
     let own = first_set(&[
+        ("auth = \"login\"", route.auth.as_ref().is_some_and(|it| it.get_ref() == "login")),
+        ("{caller}", uses_caller(route)),
         ("scheme", route.scheme.is_some()),
         ("sticky", route.sticky.is_some()),
         ("max_body_bytes", route.max_body_bytes.is_some()),
@@ -24,8 +26,18 @@ fn of_route(route: &RouteSyntax) -> Option<&'static str> {
     })
 }
 
+/// Templates stand under many keys, so it searches the text of all.
+fn uses_caller(route: &RouteSyntax) -> bool {
+    let is_parameter = |path: &str| path.contains("{caller}") || path.contains("{*caller}");
+    format!("{route:?}").contains("{caller}")
+        && !route.path.as_ref().is_some_and(|it| is_parameter(it.get_ref()))
+}
+
 fn of_target(target: &TargetSyntax) -> Option<&'static str> {
     first_set(&[
+        ("file", target.file.is_some()),
+        ("sign_in", target.sign_in.is_some()),
+        ("per_caller", target.per_caller.is_some()),
         ("redirect", target.redirect.is_some()),
         ("status", target.status.is_some()),
         ("index", target.index.is_some()),

@@ -93,7 +93,7 @@ impl ProxyRoute {
         let scope = TemplateScope {
             path: &matcher.path,
             has_client: !matches!(authentication, Authentication::None),
-            has_claims: matches!(authentication, Authentication::Jwt(_)),
+            has_claims: matches!(authentication, Authentication::Jwt(_) | Authentication::Login),
         };
         let timeout = positive_time(&route.timeout)?.unwrap_or(DEFAULT_TIMEOUT);
         let to = route.to.as_ref().ok_or_else(|| missing("to"))?;
@@ -142,14 +142,19 @@ impl ProxyRoute {
             }),
             "sticky needs the balancer consistent_hash",
         )?;
-        checked.check_cookies(written.get_ref()).map_err(|reason| Mistake::at(written, reason))?;
+        checked.check_credentials(written.get_ref()).map_err(|reason| Mistake::at(written, reason))?;
         Ok(checked)
     }
 
     /// `own` is without the defaults.
-    fn check_cookies(&self, own: &RouteSyntax) -> Result<(), &'static str> {
+    fn check_credentials(&self, own: &RouteSyntax) -> Result<(), &'static str> {
         let is_message =
             |it: &WeightedTarget| matches!(it.target, RouteTarget::Actor(_) | RouteTarget::Entity(_));
+        let has_login = matches!(self.authentication, Authentication::Login);
+        if has_login && self.matcher.path.part("caller").is_some() {
+            return Err("the parameter {caller} of the path would hide the verified caller: rename it");
+        }
+        let has_cookie = self.authentication.cookie().is_some() || has_login;
         match (&self.sticky, self.authentication.cookie()) {
             (None, _) if own.sticky.as_ref().is_some_and(|it| it.get_ref().0.is_some()) => {
                 Err("sticky applies only to an HTTP target")
@@ -158,7 +163,7 @@ impl ProxyRoute {
             (Some(sticky), Some(token)) if sticky.name == token.name => {
                 Err("the sticky cookie would replace the token: give it another name")
             }
-            (_, Some(_)) if self.matcher.methods.is_empty() && self.targets.iter().any(is_message) => Err(
+            _ if has_cookie && self.matcher.methods.is_empty() && self.targets.iter().any(is_message) => Err(
                 "a link on another site could send this message with the cookie: set methods, with GET only if it reads",
             ),
             _ => Ok(()),
@@ -199,12 +204,13 @@ fn authentication(text: &str, issuers: &Issuers) -> Result<Authentication, Strin
     match (text, text.strip_prefix("jwt.")) {
         ("none", _) => Ok(Authentication::None),
         ("token", _) => Ok(Authentication::Token),
+        ("login", _) => Ok(Authentication::Login),
         (_, Some(name)) => issuers
             .get(name)
             .cloned()
             .map(Authentication::Jwt)
             .ok_or_else(|| format!("there is no table [{text}]")),
-        _ => Err("auth is \"none\", \"token\" or \"jwt.NAME\"".to_owned()),
+        _ => Err("auth is \"none\", \"token\", \"login\" or \"jwt.NAME\"".to_owned()),
     }
 }
 
@@ -249,7 +255,7 @@ fn targets(
                     .fold(policy, Policy::tag)
                     .addresses(http.addresses.clone()),
             ),
-            RouteTarget::Answer(_) => (String::new(), policy),
+            RouteTarget::Answer(_) | RouteTarget::File(_) | RouteTarget::SignIn => (String::new(), policy),
             RouteTarget::Actor(actor) => (actor.name.clone(), policy),
             RouteTarget::Index(index) => {
                 let policy = if route.breaker.is_some() { policy } else { policy.without_breaker() };

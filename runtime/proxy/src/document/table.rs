@@ -7,6 +7,7 @@ use hyper::Method;
 use serde::{Deserialize, Deserializer};
 use synod_discovery::config::{Document, DocumentFormat};
 
+use crate::auth::identity::Authentication;
 use crate::document::error::{Checked, Mistake, RoutesError, absent};
 use crate::document::header_edits::IdentityHeaders;
 use crate::document::issuer::issuer;
@@ -30,6 +31,8 @@ pub struct RouteTable {
     pub(crate) identity_headers: IdentityHeaders,
     /// `[defaults]` has `access_log`, which then includes the requests that reach no route.
     pub(crate) logs_unrouted: bool,
+    /// A route needs the node's section `[login]`.
+    pub(crate) uses_login: bool,
     pub(crate) issuers: Vec<Arc<JwtIssuer>>,
     /// A key of the document that version 0.2.0 cannot read.
     pub(crate) new_key: Option<&'static str>,
@@ -93,7 +96,9 @@ impl RouteTable {
         for written in &syntax.route {
             let route = ProxyRoute::read(written, &syntax.defaults, &issuers)?;
             check_place(&route, &routes).map_err(|reason| Mistake::at(written, reason))?;
-            let called = route.targets.iter().filter(|it| !matches!(it.target, RouteTarget::Answer(_)));
+            let called = route.targets.iter().filter(|it| {
+                !matches!(it.target, RouteTarget::Answer(_) | RouteTarget::File(_) | RouteTarget::SignIn)
+            });
             for callee in called.map(|it| (it.callee.clone(), it.policy.clone())) {
                 if !callees.contains(&callee) {
                     callees.push(callee);
@@ -115,7 +120,12 @@ impl RouteTable {
     }
 
     fn of(routes: Vec<ProxyRoute>) -> Self {
+        let uses_login = routes.iter().any(|route| {
+            matches!(route.authentication, Authentication::Login)
+                || route.targets.iter().any(|it| matches!(it.target, RouteTarget::SignIn))
+        });
         Self {
+            uses_login,
             identity_headers: IdentityHeaders::of(routes.iter().map(|it| &it.request_headers)),
             routes,
             logs_unrouted: false,

@@ -27,6 +27,9 @@ pub(crate) enum RouteTarget {
     Entity(EntityTarget),
     Index(IndexTarget),
     Answer(FixedAnswer),
+    /// The name of one of the program's static files.
+    File(Template),
+    SignIn,
 }
 
 #[derive(Debug)]
@@ -78,6 +81,8 @@ pub(crate) struct WorkflowRule {
     pub(crate) run: Template,
     pub(crate) wait: Duration,
     pub(crate) signal: Option<String>,
+    /// Whether each caller has runs of its own. A route to a kind for the gateway has to say.
+    pub(crate) per_caller: Option<bool>,
 }
 
 #[derive(Debug)]
@@ -109,6 +114,7 @@ impl RouteTarget {
         if syntax.workflow.is_none() {
             absent(syntax.run.as_ref().or(syntax.signal.as_ref()), "run and signal need a workflow")?;
             absent(syntax.wait.as_ref(), "wait needs a workflow")?;
+            absent(syntax.per_caller.as_ref(), "per_caller needs a workflow")?;
         }
         let is_answer = syntax.redirect.is_some() || syntax.status.is_some();
         if !is_answer {
@@ -117,7 +123,17 @@ impl RouteTarget {
                 "body and content_type need status",
             )?;
         }
-        let rule = "a target has exactly one of service, addresses, actor, entity, and redirect or status";
+        let rule = "a target has exactly one of service, addresses, actor, entity, file, sign_in, and redirect or status";
+        let is_call = syntax.addresses.is_some()
+            || [&syntax.service, &syntax.actor, &syntax.entity].iter().any(|it| it.is_some());
+        if syntax.file.is_some() || syntax.sign_in.is_some() {
+            refuse_call_keys(syntax, "this key does not apply to a file or the sign-in")?;
+            return match (&syntax.file, syntax.sign_in.as_ref().map(Spanned::get_ref), is_call || is_answer) {
+                (Some(name), None, false) => read(name, |it| Template::parse(it, scope)).map(Self::File),
+                (None, Some(true), false) => Ok(Self::SignIn),
+                _ => Err(Mistake::at(target, rule)),
+            };
+        }
         match (&syntax.service, &syntax.addresses, &syntax.actor, &syntax.entity) {
             (None, None, None, None) if is_answer => answer(syntax, scope).map(Self::Answer),
             _ if is_answer => Err(Mistake::at(target, rule)),
@@ -160,6 +176,8 @@ impl fmt::Display for RouteTarget {
             }
             Self::Index(index) => write!(f, "index {} of {}", index.name, index.kind),
             Self::Answer(answer) => answer.fmt(f),
+            Self::File(_) => f.write_str("static files"),
+            Self::SignIn => f.write_str("trial sign-in"),
             Self::Actor(actor) => write!(f, "actor {} ({})", actor.name, actor.message.id),
             Self::Entity(EntityTarget { kind, message, workflow: None, .. }) => {
                 write!(f, "entity {kind} ({})", message.id)
@@ -255,7 +273,12 @@ fn entity(target: &Spanned<TargetSyntax>, kind: &Text, scope: TemplateScope<'_>)
     };
     absent(syntax.message.as_ref(), "a target has message or workflow, not both")?;
     absent(syntax.error_status.as_ref(), "error_status does not apply to a workflow")?;
+    absent(
+        syntax.per_caller.as_ref().filter(|it| *it.get_ref() && !scope.has_client),
+        "per_caller needs auth",
+    )?;
     let workflow = Some(WorkflowRule {
+        per_caller: syntax.per_caller.as_ref().map(|it| *it.get_ref()),
         run: template(required(target, &syntax.run, "a workflow needs run, its id, such as \"{key}\"")?)?,
         wait: syntax.wait.as_ref().map_or(Duration::ZERO, |wait| wait.get_ref().0),
         signal: syntax.signal.as_ref().map(label).transpose()?,

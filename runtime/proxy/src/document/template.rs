@@ -50,6 +50,7 @@ enum Variable {
     /// Empty if the token lacks it.
     OptionalClaim(String),
     Client,
+    Caller,
     Address,
 }
 
@@ -111,7 +112,10 @@ impl Template {
         self.0.iter().any(|piece| {
             matches!(
                 piece,
-                Piece::Variable(_, Variable::Client | Variable::Claim(_) | Variable::OptionalClaim(_))
+                Piece::Variable(
+                    _,
+                    Variable::Client | Variable::Caller | Variable::Claim(_) | Variable::OptionalClaim(_)
+                )
             )
         })
     }
@@ -222,9 +226,14 @@ impl Variable {
             }
             None if name == "client" && scope.has_client => Ok(Self::Client),
             None if name == "client" => Err("{client} needs auth in each route that uses it".to_owned()),
+            // Version 0.2.0 allows a parameter of this name.
+            None if name == "caller" && scope.path.part(name).is_none() => scope
+                .has_client
+                .then_some(Self::Caller)
+                .ok_or_else(|| "{caller} needs auth in each route that uses it".to_owned()),
             None if name == "address" => Ok(Self::Address),
             _ => scope.path.part(name.strip_prefix('*').unwrap_or(name)).map(Self::Path).ok_or_else(|| {
-                let others = "client, address, query.NAME, header.NAME or claim.NAME";
+                let others = "caller, client, address, query.NAME, header.NAME or claim.NAME";
                 format!("{{{name}}} is no parameter of {}, and not {others}", scope.path.text)
             }),
         }
@@ -244,6 +253,7 @@ impl Variable {
                 Ok(identity.and_then(|it| it.claims.text(claim)).unwrap_or_default())
             }
             Self::Client => identity.map(|identity| Cow::Borrowed(identity.name.as_str())).ok_or(MISSING),
+            Self::Caller => identity.map(|identity| identity.principal.id().into()).ok_or(MISSING),
             Self::Address => Ok(address.to_canonical().to_string().into()),
         };
         value.map_err(|reason| ProxyError::bad_request("bad_value", format_args!("{{{name}}} {reason}")))

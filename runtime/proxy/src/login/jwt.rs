@@ -19,8 +19,10 @@ const BAD_SIGNATURE: &str = "no key of the issuer has signed it";
 
 /// One table `[jwt.NAME]`.
 pub(crate) struct JwtIssuer {
-    /// `jwt.NAME`.
+    /// `jwt.NAME`, or `login`.
     pub(crate) label: String,
+    /// The value of `iss`.
+    pub(crate) issuer: String,
     pub(crate) cookie: Option<TokenCookie>,
     pub(super) keys: IssuerKeys,
     validation: Validation,
@@ -62,7 +64,7 @@ impl JwtIssuer {
         }
         validation.validate_nbf = true;
         validation.leeway = leeway.unwrap_or(DEFAULT_LEEWAY).as_secs();
-        Self { label: format!("jwt.{name}"), cookie, keys, validation }
+        Self { label: format!("jwt.{name}"), issuer: issuer.to_owned(), cookie, keys, validation }
     }
 
     /// The claims of a valid token. It waits only if the token's key has to be fetched.

@@ -9,3 +9,4 @@ pub(crate) mod jwt;
 pub(crate) mod jwt_keys;
 pub(crate) mod key_sets;
 mod ring_provider;
+pub(crate) mod trial;

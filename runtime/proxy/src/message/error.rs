@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use hyper::header::{CONTENT_TYPE, HeaderValue, RETRY_AFTER};
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use hyper::{Response, StatusCode};
 use serde_json::json;
 use synod::error::{Outcome, outcome_text};
@@ -34,6 +34,14 @@ impl ProxyError {
     /// Status 400: the request is refused, and had no effect.
     pub fn bad_request(cause: &'static str, message: impl fmt::Display) -> Self {
         Self::new(StatusCode::BAD_REQUEST, cause, message)
+    }
+
+    /// The answer 405 of a target that takes only these methods.
+    pub(crate) fn wrong_method<B: From<String>>(allowed: &'static str) -> Response<B> {
+        let message = format_args!("this path takes only {allowed}");
+        let mut response = Self::new(StatusCode::METHOD_NOT_ALLOWED, "no_route", message).into_response();
+        response.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
+        response
     }
 
     /// The same error with this outcome.

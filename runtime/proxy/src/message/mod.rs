@@ -6,6 +6,7 @@ pub(crate) mod error;
 pub(crate) mod framing;
 pub(crate) mod grpc;
 pub(crate) mod hop_by_hop;
+pub(crate) mod loopback;
 pub(crate) mod path;
 pub(crate) mod scheme;
 pub(crate) mod upload;

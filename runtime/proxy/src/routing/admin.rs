@@ -172,7 +172,11 @@ fn explained(request: &RouteRequest, route: &ProxyRoute, head: &Parts) -> RouteS
         let has_instances = match &weighted.target {
             RouteTarget::Http(_) => true,
             RouteTarget::Actor(actor) => registered_actors(request.node(), &actor.name),
-            RouteTarget::Entity(_) | RouteTarget::Index(_) | RouteTarget::Answer(_) => false,
+            RouteTarget::Entity(_)
+            | RouteTarget::Index(_)
+            | RouteTarget::Answer(_)
+            | RouteTarget::File(_)
+            | RouteTarget::SignIn => false,
         };
         let is_fixed = matches!(&weighted.target, RouteTarget::Http(http) if http.service.is_none());
         let right = format!("services/{}", weighted.callee);
@@ -203,7 +207,9 @@ fn received(route: &ProxyRoute, target: &RouteTarget, variables: Variables<'_>) 
             let redirect = answer.redirect.as_ref()?;
             ("gives", "location", redirect.depends_on_client(), redirect.location(variables))
         }
-        RouteTarget::Actor(_) | RouteTarget::Index(_) => return None,
+        RouteTarget::Actor(_) | RouteTarget::Index(_) | RouteTarget::File(_) | RouteTarget::SignIn => {
+            return None;
+        }
     };
     Some(match text {
         _ if depends_on_client => format!("its {what} depends on the client"),

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::Body as _;
-use hyper::header::{ALLOW, HeaderValue, ORIGIN, WWW_AUTHENTICATE};
+use hyper::header::{ALLOW, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Response, StatusCode, Uri};
 use synod::Node;
@@ -17,7 +17,8 @@ use synod::telemetry::TraceSpan;
 use synod_discovery::calls::CallOptions;
 use tokio::sync::watch;
 
-use crate::auth::identity::{Authentication, ClientIdentity};
+use crate::auth::identity::{Authentication, ClientIdentity, error_response};
+use crate::auth::sign_in::{self, SIGN_IN_BYTES_MAX};
 use crate::document::cors::preflight_method;
 use crate::document::header_edits::CLIENT_HEADER;
 use crate::document::matcher::Candidate;
@@ -37,7 +38,7 @@ use crate::routing::service::Routing;
 use crate::routing::trace_headers;
 use crate::server::handler::{Handler, RequestFacts};
 use crate::targets::clients::RouteCall;
-use crate::targets::{actor, entity, http, index};
+use crate::targets::{actor, entity, file, http, index};
 use crate::upstream::client::Upstream;
 
 /// The handler of one worker thread.
@@ -107,7 +108,9 @@ impl RouteHandler {
         // In boxes, because the future of every request would have their size.
         let (identity, cutoff) = match route.authentication {
             Authentication::None => (None, None),
-            Authentication::Token | Authentication::Jwt(_) => Box::pin(self.admit(routed, &mut head)).await?,
+            Authentication::Token | Authentication::Jwt(_) | Authentication::Login => {
+                Box::pin(self.admit(routed, &mut head)).await?
+            }
         };
         let variables = Variables { head: &head, identity: identity.as_ref(), address };
         routed.response_values = Some(route.response_headers.values(variables)?);
@@ -123,6 +126,8 @@ impl RouteHandler {
         let last_target = routed.target.insert(first);
         match &route.targets[first].target {
             RouteTarget::Answer(answer) => answer.response(variables),
+            RouteTarget::File(name) => file::serve(&self.node, name, variables),
+            RouteTarget::SignIn => Box::pin(self.sign_in(head, body)).await,
             RouteTarget::Actor(target) => Box::pin(actor::ask(call, target, variables, body)).await,
             RouteTarget::Entity(target) => Box::pin(entity::ask(call, target, variables, body)).await,
             RouteTarget::Index(target) => Box::pin(index::query(call, target, variables)).await,
@@ -155,13 +160,19 @@ impl RouteHandler {
         let (ProxyRoute { name, authentication, access, ends_with_token, .. }, address) =
             (routed.route, routed.address);
         let tokens = self.routing.tokens.as_ref();
-        let Some(identity) = authentication.check(head, name, tokens).await? else { return Ok((None, None)) };
+        let Some(identity) = authentication.check(&self.node, head, name, tokens).await? else {
+            return Ok((None, None));
+        };
         if let Some(line) = &mut routed.record.line {
             line.client = Some(identity.name.clone());
         }
         access.check(&identity.claims, Variables { head, identity: Some(&identity), address })?;
-        let cutoff = ends_with_token.then(|| authentication.end_of(&identity, &head.method, name, tokens));
-        Ok((Some(identity), cutoff.flatten()))
+        let cutoff = ends_with_token.then(|| identity.end(&head.method, name));
+        Ok((Some(identity), cutoff))
+    }
+
+    async fn sign_in(&self, head: Parts, mut body: Body) -> Result<Response<Body>, ProxyError> {
+        Ok(sign_in::answer(&self.node, head, &body.read_all(SIGN_IN_BYTES_MAX).await?).await?.map(Body::from))
     }
 
     /// The position of the first target, and how its instance is chosen.
@@ -200,6 +211,9 @@ impl Handler for RouteHandler {
         let (shared, (mut head, mut body)) = (self.table(), request.into_parts());
         let LiveTable { table, routes, unmatched, .. } = &*shared.0;
         table.identity_headers.remove_from(&mut head.headers);
+        if let Some(direct) = facts.direct.filter(|_| table.uses_login) {
+            head.extensions.insert(direct);
+        }
         if !body.is_end_stream() {
             let shared = shared.clone();
             body.edit_trailers(move |trailers| {
@@ -332,16 +346,4 @@ fn no_route(live: &LiveTable, allowed: &[&Method]) -> (Response<Body>, &'static 
         .headers_mut()
         .extend(HeaderValue::from_str(&allowed).ok().filter(|it| !it.is_empty()).map(|it| (ALLOW, it)));
     (response, cause)
-}
-
-fn error_response(error: ProxyError) -> Response<Body> {
-    let challenge = match error.cause {
-        "no_token" => Some("Bearer"),
-        "invalid_token" => Some("Bearer error=\"invalid_token\""),
-        "insufficient_scope" => Some("Bearer error=\"insufficient_scope\""),
-        _ => None,
-    };
-    let mut response: Response<Body> = error.into_response();
-    response.headers_mut().extend(challenge.map(|it| (WWW_AUTHENTICATE, HeaderValue::from_static(it))));
-    response
 }

@@ -21,6 +21,7 @@ use crate::mesh::certificate::ServiceCertificate;
 use crate::message::body::{Body, FrameResult};
 use crate::message::error::ProxyError;
 use crate::message::grpc;
+use crate::message::loopback::DirectRequest;
 use crate::message::scheme::Scheme;
 use crate::server::activity::{Activity, OpenRequest};
 use crate::server::admission::{admit, ambiguous_length};
@@ -94,7 +95,20 @@ impl<H: Handler> ConnectionContext<H> {
     }
 
     fn facts(&self, client: IpAddr, id: HeaderValue) -> RequestFacts {
-        RequestFacts { client, is_tls: self.scheme == Scheme::Https, id, caller: self.caller.get().cloned() }
+        RequestFacts {
+            client,
+            is_tls: self.scheme == Scheme::Https,
+            id,
+            caller: self.caller.get().cloned(),
+            direct: None,
+        }
+    }
+
+    /// Call it before the headers of proxies are replaced.
+    fn direct(&self, request: &Request<Incoming>) -> Option<DirectRequest> {
+        let settings = &self.worker.settings;
+        let listener = settings.listen_http.filter(|_| self.scheme == Scheme::Http).or(settings.listen)?;
+        DirectRequest::of(listener.ip(), self.peer, request.version(), request.headers())
     }
 
     fn check(&self, request: &mut Request<Incoming>, open: &OpenRequest) -> Result<IpAddr, ProxyError> {
@@ -157,6 +171,7 @@ impl<H: Handler> Service<Request<Incoming>> for Exchanges<H> {
             activity.begin_request()
         };
         let is_http2_head = open.is_http2() && request.method() == Method::HEAD;
+        let direct = connection.direct(&request);
         let client = match connection.check(&mut request, &open) {
             Ok(client) => client,
             Err(error) => {
@@ -171,7 +186,7 @@ impl<H: Handler> Service<Request<Incoming>> for Exchanges<H> {
         let settings = &connection.worker.settings;
         let pause_max = Duration::from_millis(settings.body_timeout_ms);
         let request = request.map(|body| Body::of_request(body, settings.body_bytes_max(), pause_max));
-        let facts = connection.facts(client, id.clone());
+        let facts = RequestFacts { direct, ..connection.facts(client, id.clone()) };
         Box::pin(async move {
             let mut response = connection.worker.handler.handle(request, facts).await;
             if is_http2_head {

@@ -9,6 +9,7 @@ use hyper::{Request, Response, StatusCode};
 
 use crate::mesh::certificate::ServiceCertificate;
 use crate::message::body::Body;
+use crate::message::loopback::DirectRequest;
 
 /// Answers requests. Each worker thread has its own.
 pub trait Handler: 'static {
@@ -45,4 +46,5 @@ pub struct RequestFacts {
     pub id: HeaderValue,
     /// The client's certificate, on a port of the mesh.
     pub(crate) caller: Option<Arc<ServiceCertificate>>,
+    pub(crate) direct: Option<DirectRequest>,
 }

@@ -6,7 +6,9 @@ use hyper::StatusCode;
 use parking_lot::Mutex;
 use synod::Node;
 use synod::actor::UntypedRef;
+use synod::services::entities::GatewayAccess;
 use synod_discovery::calls::{CallOptions, ClientError, Dependency, ServiceClient};
+use tokio::time::Instant;
 
 use crate::document::route::{ProxyRoute, WeightedTarget};
 use crate::document::target::RouteTarget;
@@ -19,6 +21,10 @@ pub(crate) struct TargetClients {
     single: OnceLock<Dependency>,
     /// The actor that was last found by its name.
     pub(super) found: Mutex<Option<UntypedRef>>,
+    /// The last answer of the hosts of its kind, and when it came.
+    pub(super) access: Mutex<Option<(Instant, GatewayAccess)>>,
+    /// When the last question to them ended. It is locked during one.
+    pub(super) access_asked: tokio::sync::Mutex<Option<Instant>>,
 }
 
 /// One request to one target of its route.
@@ -42,9 +48,9 @@ impl TargetClients {
             RouteTarget::Http(_)
             | RouteTarget::Entity(_)
             | RouteTarget::Index(_)
-            | RouteTarget::Answer(_) => {
-                ServiceClient::new(node, &to.callee, to.policy.clone().scope(&to.scope))
-            }
+            | RouteTarget::Answer(_)
+            | RouteTarget::File(_)
+            | RouteTarget::SignIn => ServiceClient::new(node, &to.callee, to.policy.clone().scope(&to.scope)),
         })
     }
 }

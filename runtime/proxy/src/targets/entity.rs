@@ -1,4 +1,4 @@
-//! Sends a message to an entity, or starts, reads, signals or cancels one of its workflows. The gateway calls as an outsider.
+//! Sends a message to an entity, or starts, reads, signals or cancels one of its workflows.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,9 @@ use futures_util::TryFutureExt;
 use hyper::{Method, Response, StatusCode};
 use serde_json::json;
 use synod::error::Outcome;
-use synod::services::entities::{Entities, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus};
+use synod::services::entities::{
+    Entities, GatewayAccess, IdempotencyError, RawWorkflow, WorkflowError, WorkflowStatus,
+};
 use synod::wire::{Form, encode};
 use synod_discovery::calls::Failure;
 use synod_gateway::{HttpError, token_hash, workflow_status_json};
@@ -20,10 +22,13 @@ use crate::document::target::{EntityTarget, WorkflowRule};
 use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
+use crate::targets::access::{KindCall, with_caller};
 use crate::targets::clients::RouteCall;
 use crate::targets::{errors, json};
 
 const IDEMPOTENCY_KEY: &str = "idempotency-key";
+/// Begins the id of a run that belongs to one caller.
+const CALLER_MARK: &str = "caller:";
 
 /// One request to one entity.
 struct EntityRequest<'a> {
@@ -59,18 +64,29 @@ pub(crate) async fn ask(
 
 impl EntityRequest<'_> {
     async fn send(&self) -> Result<Response<Body>, ProxyError> {
-        let (pool, kind) =
-            (pool_of(self.call, &self.target.kind, self.until).await?, self.target.kind.as_str());
-        let (rule, body) = (&self.target.message, self.message.clone());
+        let (call, EntityTarget { kind, message, .. }) = (self.call, self.target);
+        let pool = &*pool_of(call, kind, self.until).await?;
+        KindCall { call, pool, kind, message: Some(&message.id) }
+            .run(async |access| self.send_with(pool, access).await)
+            .await
+    }
+
+    async fn send_with(&self, pool: &Entities, access: GatewayAccess) -> Result<Response<Body>, ProxyError> {
+        let (rule, entity) = (&self.target.message, (self.target.kind.as_str(), self.id));
         if let Some(workflow) = &self.target.workflow {
-            let handle = pool.workflow(kind, self.id, &workflow.run.text(self.variables)?);
-            return Box::pin(self.run(handle.for_outsider().deadline(self.left()), workflow)).await;
+            let handle = pool.workflow(entity.0, self.id, &self.run_id(workflow, access)?);
+            let handle = if access.is_outsider() { handle.for_outsider() } else { handle };
+            return Box::pin(self.run(handle.deadline(self.left()), workflow, access)).await;
         }
+        let body = with_caller(access, &self.message, self.variables)?;
         let answer = match idempotency_key(self.call.route, self.variables)? {
-            None => {
-                pool.call(kind, self.id, &rule.id, body, self.left()).await.map_err(IdempotencyError::Ask)
+            None => pool
+                .call_with(access, entity, &rule.id, body, self.left())
+                .await
+                .map_err(IdempotencyError::Ask),
+            Some(key) => {
+                Box::pin(pool.call_once_with(access, entity, &key, &rule.id, body, self.left())).await
             }
-            Some(key) => Box::pin(pool.call_once((kind, self.id), &key, &rule.id, body, self.left())).await,
         };
         match answer {
             Ok(answer) => json::answer(rule, &answer),
@@ -79,7 +95,37 @@ impl EntityRequest<'_> {
         }
     }
 
-    async fn run(&self, workflow: RawWorkflow, rule: &WorkflowRule) -> Result<Response<Body>, ProxyError> {
+    /// With `per_caller`, a request chooses only the middle of the id. So it reaches no run of another caller or workflow.
+    fn run_id(&self, rule: &WorkflowRule, access: GatewayAccess) -> Result<String, ProxyError> {
+        let run = rule.run.text(self.variables)?;
+        match (rule.per_caller, self.variables.identity) {
+            (Some(true), _) if access.is_outsider() => {
+                let message = "per_caller needs a kind that has this workflow, and the option gateway";
+                Err(ProxyError::new(StatusCode::BAD_GATEWAY, "denied", message))
+            }
+            (Some(true), Some(identity)) => {
+                Ok(format!("{CALLER_MARK}{}:{run}:{}", identity.principal.id(), self.target.message.id))
+            }
+            (Some(false), _) if run.starts_with(CALLER_MARK) => {
+                let message = format_args!("the id of a shared run cannot begin with {CALLER_MARK}");
+                Err(ProxyError::bad_request("bad_value", message))
+            }
+            (Some(false), _) => Ok(run.into_owned()),
+            (None, _) if access.is_outsider() => Ok(run.into_owned()),
+            (None, _) | (Some(true), None) => {
+                let message =
+                    "the route needs per_caller = true, or false if its callers may reach each other's runs";
+                Err(ProxyError::new(StatusCode::BAD_GATEWAY, "bad_route", message))
+            }
+        }
+    }
+
+    async fn run(
+        &self,
+        workflow: RawWorkflow,
+        rule: &WorkflowRule,
+        access: GatewayAccess,
+    ) -> Result<Response<Body>, ProxyError> {
         let (start, method) = (&self.target.message.id, &self.variables.head.method);
         let failed = |error| match error {
             WorkflowError::Ask(error) => errors::of_ask(error, start),
@@ -95,7 +141,7 @@ impl EntityRequest<'_> {
         if let Some(signal) = &rule.signal {
             return workflow.signal(signal, self.message.clone()).await.map(|()| accepted()).map_err(failed);
         }
-        workflow.start(start, self.message.clone()).await.map_err(failed)?;
+        workflow.start(start, with_caller(access, &self.message, self.variables)?).await.map_err(failed)?;
         if rule.wait.is_zero() {
             return Ok(accepted());
         }

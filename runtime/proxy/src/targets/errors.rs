@@ -41,7 +41,7 @@ pub(super) fn of_ask(error: AskError, message: &str) -> ProxyError {
             (StatusCode::BAD_GATEWAY, "unknown_message", "the target does not have it")
         }
         (Cause::Denied, _) => {
-            (StatusCode::BAD_GATEWAY, "denied", "the target is not open to clients or to this node")
+            (StatusCode::BAD_GATEWAY, "denied", "the target lacks it, or is not open to the gateway")
         }
         (Cause::Panicked, _) => (StatusCode::BAD_GATEWAY, "panicked", "its handler panicked"),
         (Cause::Timeout, _) => (StatusCode::GATEWAY_TIMEOUT, "timeout", "no answer came in time"),

@@ -3,13 +3,14 @@
 use futures_util::TryFutureExt;
 use hyper::{Response, StatusCode};
 use serde_json::json;
-use synod::services::entities::{IndexError, RawIndexQuery};
+use synod::services::entities::{GatewayAccess, IndexError, RawIndexQuery};
 use tokio::time::Instant;
 
 use crate::document::target::IndexTarget;
 use crate::document::template::Variables;
 use crate::message::body::Body;
 use crate::message::error::ProxyError;
+use crate::targets::access::KindCall;
 use crate::targets::clients::RouteCall;
 use crate::targets::entity::{failure_of, pool_of};
 use crate::targets::{errors, json};
@@ -30,7 +31,21 @@ async fn page(
     variables: Variables<'_>,
 ) -> Result<Response<Body>, ProxyError> {
     let until = Instant::now() + call.route.timeout;
-    let mut query = pool_of(call, &target.kind, until).await?.raw_index(&target.kind, &target.name);
+    let pool = &*pool_of(call, &target.kind, until).await?;
+    let read = async |access: GatewayAccess| {
+        let query = narrowed(pool.raw_index(&target.kind, &target.name), target, variables)?;
+        let query = if access.is_outsider() { query.for_outsider() } else { query };
+        query.deadline(until.duration_since(Instant::now())).json_page().await.map_err(refusal)
+    };
+    let page = KindCall { call, pool, kind: &target.kind, message: None }.run(read).await?;
+    Ok(json::response(StatusCode::OK, &json!(page)))
+}
+
+fn narrowed(
+    mut query: RawIndexQuery,
+    target: &IndexTarget,
+    variables: Variables<'_>,
+) -> Result<RawIndexQuery, ProxyError> {
     for part in &target.prefix {
         query = query.part(&part.text(variables)?);
     }
@@ -39,8 +54,7 @@ async fn page(
             query = query.parameter(name, &text);
         }
     }
-    let page = query.for_outsider().deadline(until.duration_since(Instant::now())).json_page().await;
-    Ok(json::response(StatusCode::OK, &json!(page.map_err(refusal)?)))
+    Ok(query)
 }
 
 /// An index that the route names wrongly is no fault of the client, so it gets 502.

@@ -4,7 +4,7 @@ pub(crate) mod harness;
 mod http2;
 mod limits;
 mod messages;
-mod node;
+pub(crate) mod node;
 mod paths;
 mod pool;
 mod streams;

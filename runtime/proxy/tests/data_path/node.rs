@@ -22,9 +22,9 @@ use tokio_rustls::client::TlsStream;
 use super::harness::{GET, OK, Wire, assert_has, soon};
 
 #[derive(Parser)]
-struct Arguments {
+pub(crate) struct Arguments {
     #[command(flatten)]
-    options: NodeOptions,
+    pub(crate) options: NodeOptions,
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn process() {
     assert!(run_node(App::new("test").feature::<Proxy>(), arguments.remove(0).into(), options).is_ok());
 }
 
-fn write_certificate(folder: &Path) -> CertificateDer<'static> {
+pub(crate) fn write_certificate(folder: &Path) -> CertificateDer<'static> {
     let made = rcgen::generate_simple_self_signed(["shop.example".to_owned()]).unwrap();
     fs::write(folder.join("shop-key.pem"), made.signing_key.serialize_pem()).unwrap();
     fs::write(folder.join("shop.pem"), made.cert.pem()).unwrap();
@@ -44,7 +44,7 @@ fn write_certificate(folder: &Path) -> CertificateDer<'static> {
 }
 
 /// Succeeds only if the gateway shows this certificate and chooses this protocol.
-async fn connect(
+pub(crate) async fn connect(
     address: SocketAddr,
     trusted: &CertificateDer<'static>,
     protocol: &str,

@@ -44,6 +44,7 @@ fn a_mistake_in_a_rule_is_named_with_its_line() {
         ("scopes = ['read']", "need auth"),
         ("claims.role = 'admin'", "need auth"),
         ("end_with_token = true", "needs auth"),
+        ("key = '{caller}'", "needs auth"),
         ("auth = 'basic'", "auth is"),
         ("auth = 'jwt.login'", "no table [jwt.login]"),
         ("rate_limit = { requests = 0 }", "the minimum is 1"),
@@ -65,6 +66,9 @@ fn a_mistake_in_a_rule_is_named_with_its_line() {
         assert_refused(&format!("{ROUTE}{TO}{rule}\n"), 5, words);
     }
     assert_refused(&format!("[defaults]\nretries = 99\n{ROUTE}{TO}"), 2, "the maximum");
+    let login = format!("{ROUTE}auth = 'login'\nto = {{ entity = 'a', id = '{{caller}}', message = 'a.B' }}");
+    assert_refused(&login, 1, "set methods");
+    assert_refused(&login.replace("{id}", "{caller}"), 1, "would hide the verified caller");
     assert_refused("[defaults]\n\npath = '/'", 3, "has no default");
     assert_refused("\n[route]\nname = 'a'", 2, "[[route]]");
 }
@@ -84,6 +88,10 @@ fn a_mistake_in_a_target_is_named_with_its_line() {
         ("{ status = 204, body = 'a' }", "has no body"),
         ("{ status = 200, service = 'a' }", "exactly one of"),
         ("{ service = 'a', body = 'a' }", "need status"),
+        ("{ file = 'a', service = 'a' }", "exactly one of"),
+        ("{ sign_in = false }", "exactly one of"),
+        ("{ service = 'a', per_caller = true }", "needs a workflow"),
+        ("{ entity = 'a', id = '1', workflow = 'a.B', run = '1', per_caller = true }", "needs auth"),
         ("[]", "1 to 16 targets"),
         ("{ service = 'a', weight = 0 }", "a weight above 0"),
         ("{ service = 'a', actor = 'b' }", "exactly one of"),
@@ -216,13 +224,14 @@ fn the_numbers_of_routes_and_targets_are_limited() {
 fn the_examples_of_the_manual_have_no_mistake() {
     let pages = [
         include_str!("../../../../docs/guide/proxy.md"),
+        include_str!("../../../../docs/guide/callers.md"),
         include_str!("../../../../docs/guide/proxy-login.md"),
         include_str!("../../../../docs/guide/indexes.md"),
         include_str!("../../../../docs/reference/proxy-routes.md"),
     ];
     let blocks = pages.iter().flat_map(|page| page.split("```toml\n").skip(1));
     let texts: Vec<_> = blocks.map(|block| block.split("```").next().unwrap()).collect();
-    assert_eq!(texts.len(), 7);
+    assert_eq!(texts.len(), 8);
     for text in texts {
         parse(&format!("{}{text}", if text.contains("[[route]]") { "" } else { ROUTE })).expect(text);
     }

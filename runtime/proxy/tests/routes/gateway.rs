@@ -78,6 +78,14 @@ impl Gateway {
         node
     }
 
+    /// A QUIC client that knows this member.
+    pub(super) async fn client_of(&self, member: &Node) -> Node {
+        let credential =
+            self.authority.issue(&PeerName::new("c").unwrap(), Role::Client, Validity::days(1)).unwrap();
+        let builder = Node::client("test", "c").tls(Identity::from_credential(&credential).unwrap());
+        builder.peer(member.name().as_str(), member.address().to_string()).unwrap().start().await.unwrap()
+    }
+
     pub(super) async fn store(&self, text: &str) -> Result<u64, DocumentError> {
         let (centre, document) =
             (ConfigCentre::of(&self.node).unwrap(), Document::from_bytes(None, text.as_bytes())?);

@@ -188,12 +188,15 @@ fn what_an_earlier_version_cannot_read_waits_for_the_end_of_the_upgrade() {
             "claims.a = 1",
             "end_with_token = true",
             "sticky = {}",
+            "key = '{caller}'",
             "scheme = 'https'",
             "[defaults]\nmax_body_bytes = 1",
         ];
         let mut documents = rules.map(|rule| old.clone() + rule).to_vec();
+        documents.push(old.replace("'jwt.a'", "'login'"));
         documents.extend(
-            ["to.status = 403", "to = [{ redirect = '/' }]"].map(|to| old.replace("to.service = 'api'", to)),
+            ["to.status = 403", "to.file = 'a'", "to.sign_in = true", "to = [{ redirect = '/' }]"]
+                .map(|to| old.replace("to.service = 'api'", to)),
         );
         documents.extend(
             [secret + "\ncookie = 'a'", format!("jwks_url = 'http://{origin}'")].map(|it| issuer("a", &it)),

@@ -80,6 +80,7 @@ route = [
   { name = "vault", path = "/vault", to = { entity = "vault", id = "1", message = "vault.Read" } },
   { name = "open", path = "/open", to = { entity = "vault", id = "1", workflow = "vault.Open", run = "1" } },
   { name = "pay", path = "/pay/{run}", to = { entity = "cart", id = "1", workflow = "cart.Pay", run = "{run}" } },
+  { name = "own-run", path = "/own-run", auth = "token", to = { entity = "cart", id = "1", workflow = "cart.Pay", run = "1", per_caller = true } },
   { name = "wait", path = "/wait/{run}", to = { entity = "cart", id = "1", workflow = "cart.Pay", run = "{run}", wait = "60s" } },
   { name = "tip", path = "/tip/{run}", to = { entity = "cart", id = "1", workflow = "cart.Pay", run = "{run}", signal = "tip" } },
 ]"#;
@@ -169,6 +170,11 @@ async fn each_client_has_its_own_fields_and_keys(gateway: &Gateway) {
 }
 
 async fn workflows_start_wait_and_take_signals(gateway: &Gateway) {
+    // Clients could reach the run at `/workflows`.
+    assert_eq!(
+        gateway.post("/own-run", &["authorization: Bearer ann"], "").await.error(),
+        "502 denied not_executed"
+    );
     assert_eq!(gateway.send("GET /pay/x", &[]).await.error(), "404 workflow not_executed");
     assert_eq!(gateway.post("/pay/x", &[], r#"{"cents": 40}"#).await.status, 202);
     assert_eq!(gateway.post("/pay/x", &[], r#"{"cents": 41}"#).await.status, 422);

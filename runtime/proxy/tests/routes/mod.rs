@@ -1,5 +1,6 @@
 //! The document of routes, and what a gateway does under it.
 
+mod callers;
 mod documents;
 mod entrance;
 mod failures;
@@ -12,5 +13,7 @@ mod login;
 mod matching;
 mod messages;
 mod origin;
+mod program_port;
+mod sign_in;
 mod tls;
 mod traces;

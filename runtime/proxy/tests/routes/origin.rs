@@ -108,7 +108,7 @@ pub(super) async fn begin(to: SocketAddr, line: &str, headers: &[&str], length: 
 }
 
 impl Answer {
-    pub(super) async fn read(mut stream: TcpStream) -> Self {
+    pub(super) async fn read(mut stream: impl AsyncReadExt + Unpin) -> Self {
         let mut bytes = Vec::new();
         let _reset = stream.read_to_end(&mut bytes).await;
         let text = String::from_utf8(bytes).unwrap();

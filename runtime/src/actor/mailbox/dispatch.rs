@@ -29,7 +29,7 @@ use crate::cluster::{LinkSendError, Session, put_value};
 use crate::error::{AskError, Cause};
 use crate::telemetry::{TraceContext, TraceSampler, TraceSpan};
 use crate::wire::slice::slice_of_field;
-use crate::wire::{Call, Decoder, Encodable, Form, Head, SharedSlice, gather};
+use crate::wire::{Call, Decoder, Encodable, Form, Head, Schema, SharedSlice, gather};
 
 /// What a panic leaves behind.
 pub(crate) type Panic = Box<dyn Any + Send>;
@@ -40,6 +40,7 @@ pub struct Entry<A: Actor<Context = Context<A>>> {
     pub(crate) remote: RemoteEntry<A>,
     /// The message's id, and how to ask without its type.
     pub(crate) named_ask: (&'static str, EncodedAsk),
+    pub(crate) takes_caller: bool,
 }
 
 /// Gives what an asker is to be told.
@@ -74,6 +75,7 @@ impl<A: Actor<Context = Context<A>>> Entry<A> {
             local: local::<A, M>,
             remote: remote::<A, M>,
             named_ask: (M::ID, ask_encoded::<M> as EncodedAsk),
+            takes_caller: Schema::has_caller(M::describe),
         }
     }
 }

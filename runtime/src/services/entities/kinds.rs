@@ -1,7 +1,6 @@
 //! The kinds of entities that a program has, each with its type and the messages that it receives.
 
 use std::any::Any;
-use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +13,7 @@ use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{
     Entity, EntityTurn, KIND_RULE, Live, Receive, is_kind, stored_record,
 };
+use crate::services::entities::exposure::Exposures;
 use crate::services::entities::indexes::definition::{INDEXES_MAX, IndexDefinition};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::rebuild::rebuilt;
@@ -21,7 +21,7 @@ use crate::services::entities::settings::{EntitySettings, LiveSettings};
 use crate::services::entities::workflows::definition::{KindWorkflows, WorkflowDefinition};
 use crate::services::entities::workflows::options::WorkflowOptions;
 use crate::services::entities::workflows::pending::ChangeFn;
-use crate::wire::{Decoder, Form, Rewriter, encode};
+use crate::wire::{Decoder, Form, Rewriter, Schema, encode};
 
 /// An interface all of whose messages the entity `E` receives. `interface!` implements it.
 #[diagnostic::on_unimplemented(
@@ -36,6 +36,7 @@ pub trait Reaches<E: Entity>: Interface {
 /// How entities of one type receive one message.
 pub struct Receiver<E> {
     id: &'static str,
+    takes_caller: bool,
     rewriter: Rewriter,
     receive: fn(&mut Live<'_, E>, &mut Decoder, &Bytes, usize) -> Result<Bytes, AskError>,
 }
@@ -47,7 +48,12 @@ impl<E: Entity> Receiver<E> {
     where
         E: Receive<M>,
     {
-        Self { id: M::ID, rewriter: Rewriter::of::<M>(), receive: receive::<E, M> }
+        Self {
+            id: M::ID,
+            takes_caller: Schema::has_caller(M::describe),
+            rewriter: Rewriter::of::<M>(),
+            receive: receive::<E, M>,
+        }
     }
 }
 
@@ -79,8 +85,7 @@ fn receive<E: Receive<M>, M: RemoteMessage>(
 #[derive(Clone, Default)]
 pub struct Kinds {
     kinds: VecMap<String, Arc<dyn ErasedKind>>,
-    /// Those that clients outside the cluster may call.
-    open: BTreeSet<String>,
+    pub(crate) exposures: Exposures,
     pub(crate) settings: EntitySettings,
     workflows: VecMap<String, KindWorkflows>,
     indexes: VecMap<String, Vec<IndexDefinition>>,
@@ -97,6 +102,7 @@ impl Kinds {
             self.mistake.get_or_insert(format!("{kind:?} cannot name a kind of entities: {KIND_RULE}"));
         }
         let receivers = I::receivers();
+        self.exposures.entry(kind).messages.extend(receivers.iter().map(|it| (it.id, it.takes_caller)));
         let messages = receivers.iter().map(|it| it.id).collect();
         let rewriters = receivers.iter().map(|it| it.rewriter).collect();
         let by_number: VecMap<_, _> =
@@ -113,10 +119,14 @@ impl Kinds {
     /// Lets clients outside the cluster send messages to the entities of a kind, over QUIC and HTTP.
     #[must_use]
     pub fn open_to_clients(mut self, kind: &str) -> Self {
-        if self.kinds.lookup(kind).is_none() {
-            self.mistake.get_or_insert(format!("no kind of entities is called {kind:?}"));
-        }
-        self.open.insert(kind.to_owned());
+        self.mistake = self.mistake.or(self.exposures.open(kind, |it| it.is_for_clients = true));
+        self
+    }
+
+    /// Lets the API gateway reach the methods, workflows and indexes of a kind that its routes name. The kind stays closed to clients.
+    #[must_use]
+    pub fn open_to_gateway(mut self, kind: &str) -> Self {
+        self.mistake = self.mistake.or(self.exposures.open(kind, |it| it.is_for_gateway = true));
         self
     }
 
@@ -161,6 +171,7 @@ impl Kinds {
     }
 
     pub(crate) fn with_workflows(mut self, kind: &str, definitions: Vec<WorkflowDefinition>) -> Self {
+        self.exposures.entry(kind).messages.extend(definitions.iter().map(|it| (it.id, it.takes_caller)));
         self.workflows.entry(kind.to_owned(), Default::default).add(definitions);
         self
     }
@@ -191,7 +202,7 @@ impl Kinds {
     }
 
     pub(crate) fn is_open(&self, kind: &str) -> bool {
-        self.open.contains(kind)
+        self.exposures.of(kind).is_some_and(|it| it.is_for_clients)
     }
 
     pub(crate) fn find(&self, kind: &str) -> Option<&dyn ErasedKind> {

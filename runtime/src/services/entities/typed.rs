@@ -43,6 +43,8 @@ pub trait EntityKind: 'static {
 pub trait HostedEntity: Entity + EntityKind<Api: Reaches<Self>> {
     /// Whether the kind is [open to clients](Kinds::open_to_clients).
     const IS_OPEN: bool = false;
+    /// Whether it is [open to the API gateway alone](Kinds::open_to_gateway).
+    const IS_OPEN_TO_GATEWAY: bool = false;
 
     #[doc(hidden)]
     #[must_use]
@@ -109,6 +111,7 @@ impl Kinds {
     pub fn entity<E: HostedEntity>(self) -> Self {
         let kinds = self.with::<E, E::Api>(E::KIND).with_workflows(E::KIND, <E as HostedEntity>::workflows());
         let kinds = kinds.with_indexes(E::KIND, E::declared_indexes());
+        let kinds = if E::IS_OPEN_TO_GATEWAY { kinds.open_to_gateway(E::KIND) } else { kinds };
         if E::IS_OPEN { kinds.open_to_clients(E::KIND) } else { kinds }
     }
 }

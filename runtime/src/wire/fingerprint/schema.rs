@@ -8,7 +8,8 @@
     message = "the wire form of `{Self}` is not known",
     label = "has no `Wire`",
     note = "write `#[derive(Wire)]` on it; for a foreign type write `#[wire(opaque)]` on the field, which makes every struct around \
-            it travel as a named map"
+            it travel as a named map",
+    note = "a parameter of the type `Principal` needs `#[caller]`; elsewhere, use its `id()`"
 )]
 pub trait Wire {
     /// Whether the type is a `Result`, whose `Err` aborts a transaction.
@@ -96,6 +97,7 @@ pub struct Shape {
 pub struct Schema {
     hash: u64,
     compact: bool,
+    has_caller: bool,
     /// The types that are being described, outermost first: a type that contains itself is told by its distance.
     open: Vec<&'static str>,
 }
@@ -113,7 +115,20 @@ impl Schema {
     }
 
     pub(crate) const fn new() -> Self {
-        Self { hash: 0xCBF2_9CE4_8422_2325, compact: true, open: Vec::new() }
+        Self { hash: 0xCBF2_9CE4_8422_2325, compact: true, has_caller: false, open: Vec::new() }
+    }
+
+    /// Whether a parameter with `#[caller]` is part of the type that `describe` tells.
+    pub(crate) fn has_caller(describe: fn(&mut Self)) -> bool {
+        let mut schema = Self::new();
+        describe(&mut schema);
+        schema.has_caller
+    }
+
+    /// Such a parameter.
+    pub(crate) fn caller(&mut self) {
+        self.has_caller = true;
+        self.word("caller");
     }
 
     /// What has been taken down.

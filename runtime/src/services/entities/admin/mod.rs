@@ -2,6 +2,7 @@
 
 pub(crate) mod failed_sends;
 pub(crate) mod feed_pages;
+mod gateway_access;
 pub(crate) mod inspected_workflows;
 pub(crate) mod inspection;
 pub(crate) mod json;

@@ -16,6 +16,7 @@ use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{is_kind, name_of};
 use crate::services::entities::handle::Entities;
 use crate::services::entities::pools::Pools;
+use crate::services::entities::routing::gateway_messages::GatewayAccess;
 use crate::services::entities::routing::locator::status_on;
 use crate::services::entities::routing::messages::ShardStatus;
 use crate::services::entities::routing::transaction_messages::TRANSACT;
@@ -66,6 +67,19 @@ impl Entities {
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, AskError> {
+        self.call_with(GatewayAccess::Outsider, (kind, id), message, body, limit).await
+    }
+
+    /// As [`Entities::call`], for the API gateway.
+    #[doc(hidden)]
+    pub async fn call_with(
+        &self,
+        access: GatewayAccess,
+        (kind, id): (&str, &str),
+        message: &str,
+        body: Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, AskError> {
         // The caller may have a right to this one entity, and a transaction names others.
         if !is_kind(kind) || number_of(message) == TRANSACT {
             return Err(AskError::not_executed(Cause::Denied));
@@ -78,7 +92,7 @@ impl Entities {
             id: "",
             body,
             until,
-            is_foreign: true,
+            is_foreign: access.is_outsider(),
             answer: Some(sender),
             trace: TraceContext::current().map(Box::new),
         };

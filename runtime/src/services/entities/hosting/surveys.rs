@@ -1,4 +1,4 @@
-//! A region's answers to members that ask all shards: where its log ends, whether its snapshot is whole, and which kinds it stores.
+//! A region's answers to members that ask all shards: where its log ends, whether its snapshot is whole, and its kinds.
 
 use std::future::ready;
 
@@ -8,6 +8,7 @@ use crate::node::Node;
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::hosting::region::{Region, RegionHandler};
 use crate::services::entities::persistence::journal::Journal;
+use crate::services::entities::routing::gateway_messages::{AskGatewayAccess, GatewayAccess};
 use crate::services::entities::routing::messages::{
     AskReplica, AskStoredKinds, ReplicaReport, VerifySnapshot,
 };
@@ -38,6 +39,24 @@ impl RegionHandler<AskReplica> for Region {
                 is_impaired,
             })
         })
+    }
+}
+
+impl RegionHandler<AskGatewayAccess> for Region {
+    type Result = ResponseFuture<GatewayAccess>;
+
+    fn handle(&mut self, AskGatewayAccess { kind, message }: AskGatewayAccess) -> Self::Result {
+        let exposure = self.host.kinds.exposures.of(&kind).filter(|it| it.is_for_gateway);
+        // Only the kind's own messages, because a member may also erase an entity.
+        let takes_caller = exposure.and_then(|it| match &message {
+            Some(message) => it.messages.iter().find(|(id, _)| id == message).map(|(_, takes)| *takes),
+            None => Some(false),
+        });
+        Box::pin(ready(match takes_caller {
+            None => GatewayAccess::Outsider,
+            Some(false) => GatewayAccess::Member,
+            Some(true) => GatewayAccess::WithCaller,
+        }))
     }
 }
 

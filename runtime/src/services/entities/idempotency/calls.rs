@@ -10,6 +10,7 @@ use crate::services::entities::entity::{is_kind, name_of};
 use crate::services::entities::handle::Entities;
 use crate::services::entities::idempotency::messages::{KeyedMessage, KeyedReply};
 use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
+use crate::services::entities::routing::gateway_messages::GatewayAccess;
 use crate::wire::{Decoder, Form, encode};
 
 /// Why a message with an idempotency key has no answer.
@@ -60,9 +61,24 @@ impl Entities {
         body: Bytes,
         limit: Duration,
     ) -> Result<Bytes, IdempotencyError> {
+        self.call_once_with(GatewayAccess::Outsider, (kind, id), key, message, body, limit).await
+    }
+
+    /// As [`Entities::call_once`], for the API gateway.
+    #[doc(hidden)]
+    pub async fn call_once_with(
+        &self,
+        access: GatewayAccess,
+        (kind, id): (&str, &str),
+        key: &str,
+        message: &str,
+        body: Bytes,
+        limit: Duration,
+    ) -> Result<Bytes, IdempotencyError> {
         let cause = if is_kind(kind) { Cause::TooLarge } else { Cause::Denied };
         let name = name_of(kind, id).ok_or(AskError::not_executed(cause))?;
-        let entity = EntityTarget::new(name.into(), Some(self.system().core.clone())).for_outsider();
+        let entity = EntityTarget::new(name.into(), Some(self.system().core.clone()));
+        let entity = if access.is_outsider() { entity.for_outsider() } else { entity };
         ask_once(&entity, key, message, body, limit).await
     }
 }

@@ -11,6 +11,7 @@ use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, RetrySend,
 };
 use crate::services::entities::routing::erasure_messages::{AskErasureStamp, AskErasures, PurgeDisk};
+use crate::services::entities::routing::gateway_messages::AskGatewayAccess;
 use crate::services::entities::routing::transaction_messages::AskIntents;
 use crate::services::entities::routing::workflow_messages::{AskHistory, AskWorkflow, AskWorkflows};
 use crate::services::entities::workflows::messages::{AwaitForClient, AwaitWorkflow};
@@ -306,7 +307,7 @@ interface!(
     // Consensus may let a node host entities that this one took for dead.
     #[in_quarantine]
     pub(crate) ShardApi = "synod.entities" {
-        Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica,
+        Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica, AskGatewayAccess,
         AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed, AskIntents,
         AskIndex, AskIndexForClient,
         AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory, VerifySnapshot

@@ -5,6 +5,7 @@ pub(crate) mod call_bundle;
 mod deferred_calls;
 pub(crate) mod directory;
 pub(crate) mod erasure_messages;
+pub(crate) mod gateway_messages;
 pub(crate) mod locator;
 pub(crate) mod messages;
 pub(crate) mod outbox_sender;

@@ -16,7 +16,7 @@ use crate::services::entities::workflows::history::WorkflowHistory;
 use crate::services::entities::workflows::options::WorkflowOptions;
 use crate::services::entities::workflows::pending::SharedScope;
 use crate::services::entities::workflows::step_record::StepResult;
-use crate::wire::{DecodeError, Rewriter};
+use crate::wire::{DecodeError, Rewriter, Schema};
 
 /// A function that runs. It gives its result, or the reason why that cannot be stored.
 pub(crate) type WorkflowFuture = LocalBoxFuture<'static, Result<StepResult, String>>;
@@ -26,7 +26,8 @@ type BeginFn = dyn Fn(SharedScope, &Bytes) -> Result<WorkflowFuture, DecodeError
 /// One workflow of a kind. `#[entity]` makes it from an `async fn`.
 #[derive(Clone)]
 pub struct WorkflowDefinition {
-    id: &'static str,
+    pub(crate) id: &'static str,
+    pub(crate) takes_caller: bool,
     rewriter: Rewriter,
     /// Reads the arguments, and runs none of the function's code yet.
     pub(crate) begin: Arc<BeginFn>,
@@ -51,7 +52,12 @@ impl WorkflowDefinition {
             };
             Ok(running.boxed_local())
         };
-        Self { id: M::ID, rewriter: Rewriter::of::<M>(), begin: Arc::new(begin) }
+        Self {
+            id: M::ID,
+            takes_caller: Schema::has_caller(M::describe),
+            rewriter: Rewriter::of::<M>(),
+            begin: Arc::new(begin),
+        }
     }
 }
 

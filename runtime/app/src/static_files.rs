@@ -1,0 +1,143 @@
+//! Files that are part of the program. A request selects an entry of a table, so no path reaches a disk.
+
+use std::sync::Arc;
+
+use actix_web::http::StatusCode;
+use actix_web::http::header::IF_NONE_MATCH;
+use actix_web::web::{Data, Path};
+use actix_web::{HttpRequest, HttpResponse};
+use synod::address::stable_hash;
+use synod::node::{Node, Service};
+
+use crate::app::App;
+use crate::http::{HttpError, HttpResult};
+use crate::startup::Step;
+
+/// The files of [`App::files`]. [`embed_files!`](crate::embed_files) makes them from a folder.
+pub struct StaticFiles(Vec<StaticFile>);
+
+struct StaticFile {
+    name: &'static str,
+    content: &'static [u8],
+    hash: u64,
+}
+
+/// The answer to a request for a file, for any server.
+pub struct FileResponse {
+    /// 200, 304 or 307.
+    pub status: u16,
+    /// Names are in lower case.
+    pub headers: Vec<(&'static str, String)>,
+    /// Empty unless the status is 200.
+    pub body: &'static [u8],
+}
+
+impl App {
+    /// Gives the program its static files: `.files(embed_files!("page"))`. Call it once.
+    ///
+    /// The handler [`static_file`] serves them, and so do routes of the API gateway with `to.file`.
+    pub fn files(mut self, files: StaticFiles) -> Self {
+        self.program.first_steps.push(Step::new("add the static files", async move |node| {
+            if node.service::<StaticFiles>().is_some() {
+                return Err("App::files was called twice: put all files into one folder".into());
+            }
+            node.add_service(Arc::new(files));
+            Ok(())
+        }));
+        self
+    }
+}
+
+/// A handler that serves [`App::files`]. The path's only parameter names the file: `.get("/{file:.*}", static_file)`.
+///
+/// # Errors
+/// Status 404.
+pub async fn static_file(
+    node: Data<Node>,
+    name: Path<String>,
+    request: HttpRequest,
+) -> HttpResult<HttpResponse> {
+    let (uri, known) = (request.uri(), request.headers().get(IF_NONE_MATCH).and_then(|it| it.to_str().ok()));
+    let found =
+        node.service::<StaticFiles>().and_then(|it| it.response(&name, (uri.path(), uri.query()), known));
+    let FileResponse { status, headers, body } =
+        found.ok_or_else(|| HttpError::new(StatusCode::NOT_FOUND, "there is no such file"))?;
+    let mut response = HttpResponse::build(StatusCode::from_u16(status).unwrap_or_default());
+    for header in headers {
+        response.insert_header(header);
+    }
+    Ok(response.body(body))
+}
+
+impl StaticFiles {
+    /// The name of each file, such as `images/logo.svg`, and its content.
+    #[must_use]
+    pub fn new(files: &[(&'static str, &'static [u8])]) -> Self {
+        let mut files: Vec<_> = files
+            .iter()
+            .map(|&(name, content)| StaticFile { name, content, hash: stable_hash(content) })
+            .collect();
+        files.sort_unstable_by_key(|file| file.name);
+        Self(files)
+    }
+
+    /// The answer for a decoded name, to a request with this path, query and `If-None-Match`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn response(
+        &self,
+        name: &str,
+        (path, query): (&str, Option<&str>),
+        known: Option<&str>,
+    ) -> Option<FileResponse> {
+        let slash = if name.is_empty() || name.ends_with('/') { "" } else { "/" };
+        let file = self.find(name).or_else(|| self.find(&format!("{name}{slash}index.html")))?;
+        if file.name != name && !path.ends_with('/') {
+            // The relative links of a folder's page need the slash.
+            let mut location = format!("./{}/", path.rsplit('/').next()?);
+            location.extend(query.into_iter().flat_map(|query| ["?", query]));
+            return Some(FileResponse { status: 307, headers: vec![("location", location)], body: &[] });
+        }
+        let tag = format!("\"{:016x}\"", file.hash);
+        let is_known = known.is_some_and(|tags| tags == "*" || tags.contains(&tag));
+        let (status, body) = if is_known { (304, &[][..]) } else { (200, file.content) };
+        let headers = [
+            ("content-type", content_type(file.name)),
+            ("x-content-type-options", "nosniff"),
+            ("cache-control", "no-cache"),
+            ("etag", &tag),
+        ];
+        Some(FileResponse { status, headers: headers.map(|(name, it)| (name, it.to_owned())).into(), body })
+    }
+
+    fn find(&self, name: &str) -> Option<&StaticFile> {
+        self.0.binary_search_by_key(&name, |file| file.name).ok().map(|position| &self.0[position])
+    }
+}
+
+impl Service for StaticFiles {}
+
+fn content_type(name: &str) -> &'static str {
+    match name.rsplit_once('.').unwrap_or_default().1.to_ascii_lowercase().as_str() {
+        "html" | "htm" => "text/html; charset=utf-8",
+        "css" => "text/css; charset=utf-8",
+        "js" | "mjs" => "text/javascript; charset=utf-8",
+        "txt" | "md" => "text/plain; charset=utf-8",
+        "json" | "map" => "application/json",
+        "webmanifest" => "application/manifest+json",
+        "xml" => "application/xml",
+        "pdf" => "application/pdf",
+        "wasm" => "application/wasm",
+        "svg" => "image/svg+xml",
+        "png" => "image/png",
+        "jpg" | "jpeg" => "image/jpeg",
+        "gif" => "image/gif",
+        "webp" => "image/webp",
+        "avif" => "image/avif",
+        "ico" => "image/x-icon",
+        "woff" => "font/woff",
+        "woff2" => "font/woff2",
+        "ttf" => "font/ttf",
+        _ => "application/octet-stream",
+    }
+}

@@ -1,0 +1,75 @@
+//! The tokens that a node's section `[login]` accepts, at the gateway and at the program's port.
+
+use std::sync::{Arc, OnceLock};
+
+use futures_util::future::{BoxFuture, ready};
+use hyper::StatusCode;
+use hyper::http::request::Parts;
+use serde_json::{Value, json};
+use synod::Node;
+use synod::node::{Problem, Service};
+use synod_gateway::TokenFile;
+
+use crate::login::jwt::JwtIssuer;
+use crate::login::key_sets::KeySets;
+use crate::login::trial::TrialIssuer;
+use crate::message::error::ProxyError;
+use crate::message::loopback::is_local;
+
+pub(crate) struct NodeLogin {
+    pub(super) issuer: Option<Arc<JwtIssuer>>,
+    pub(super) tokens: Option<TokenFile>,
+    trial: OnceLock<TrialIssuer>,
+    /// Dropping it ends the fetches.
+    _key_sets: KeySets,
+}
+
+impl NodeLogin {
+    pub(crate) fn new(
+        issuer: Option<Arc<JwtIssuer>>,
+        tokens: Option<TokenFile>,
+        mut key_sets: KeySets,
+    ) -> Self {
+        key_sets.follow_only(issuer.as_slice());
+        Self { issuer, tokens, trial: OnceLock::new(), _key_sets: key_sets }
+    }
+
+    pub(super) fn of(node: &Node) -> Result<Arc<Self>, ProxyError> {
+        let message = "this node has no login: add App::feature::<Login>()";
+        node.service().ok_or_else(|| ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "no_login", message))
+    }
+
+    /// The issuer of the trial sign-in, if this request may get or use one of its tokens.
+    pub(super) async fn trial(&self, node: &Node, head: &Parts) -> Result<&TrialIssuer, ProxyError> {
+        if self.issuer.is_some() || self.tokens.is_some() {
+            let message = "the trial sign-in is off, because this node has a real login";
+            return Err(ProxyError::new(StatusCode::NOT_FOUND, "no_trial", message));
+        }
+        // The node's own address also stops a proxy that hides itself, in any cluster of several machines.
+        if !is_local(head) || !node.address().ip().is_loopback() {
+            let message = "the trial sign-in works only on loopback, and through no proxy: set login.issuer";
+            return Err(ProxyError::new(StatusCode::FORBIDDEN, "not_loopback", message));
+        }
+        if let Some(trial) = self.trial.get() {
+            return Ok(trial);
+        }
+        let opened = Box::pin(TrialIssuer::open(node)).await.map_err(|error| {
+            let message = format_args!("cannot read the key of the trial sign-in: {error}");
+            ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "no_keys", message)
+        })?;
+        Ok(self.trial.get_or_init(|| opened))
+    }
+}
+
+impl Service for NodeLogin {
+    fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
+        Box::pin(ready(
+            self.issuer.iter().filter_map(|it| Some(Problem::new("login", it.problem()?))).collect(),
+        ))
+    }
+
+    fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
+        let issuer = self.issuer.as_ref().or(self.trial.get().map(|trial| &trial.verifier));
+        Box::pin(ready(issuer.map(|it| ("login", json!({ "issuer": it.issuer })))))
+    }
+}

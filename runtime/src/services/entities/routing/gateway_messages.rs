@@ -1,0 +1,34 @@
+//! The message by which the API gateway learns how it may call a kind. Clients cannot send it.
+
+use actix::Message;
+use serde::{Deserialize, Serialize};
+use synod_macros::Wire;
+
+/// Any replica answers it.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "GatewayAccess")]
+#[wire(id = "synod.entities.GatewayAccess")]
+pub(crate) struct AskGatewayAccess {
+    pub(crate) kind: String,
+    /// The id of a message or workflow. `None` for the indexes.
+    pub(crate) message: Option<String>,
+}
+
+/// How the API gateway sends one message to one kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub enum GatewayAccess {
+    /// As any client does. The kind is not for the gateway alone, or lacks the message.
+    Outsider,
+    /// As a member.
+    Member,
+    /// As a member, with the caller in the message.
+    WithCaller,
+}
+
+impl GatewayAccess {
+    /// Whether the call reaches only kinds that are open to clients.
+    #[must_use]
+    pub const fn is_outsider(self) -> bool {
+        matches!(self, Self::Outsider)
+    }
+}
