@@ -4,16 +4,15 @@
 
 use std::time::Duration;
 
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
+use futures_util::{StreamExt, stream};
 use synod_macros::boxed;
 
 use crate::services::entities::handle::Entities;
 use crate::services::entities::routing::gateway_messages::{AskGatewayAccess, GatewayAccess};
 use crate::services::entities::routing::locator::RegionRef;
 
-/// Maximum number of hosts that are asked. All have the same kinds, except during a deploy.
-const HOSTS_MAX: usize = 5;
+/// Maximum number of hosts that are asked at a time. All have the same kinds, except during a deploy.
+const CONCURRENT_MAX: usize = 5;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Entities {
@@ -22,16 +21,16 @@ impl Entities {
     #[boxed]
     pub async fn gateway_access(&self, kind: &str, message: Option<&str>) -> Option<GatewayAccess> {
         let ask = AskGatewayAccess { kind: kind.to_owned(), message: message.map(str::to_owned) };
-        let (mut hosts, mut answers) = (Vec::new(), FuturesUnordered::new());
+        let (mut hosts, mut asks) = (Vec::new(), Vec::new());
         for shard in 0..self.placements().shards {
             for host in self.placements().nodes(shard) {
-                if hosts.len() < HOSTS_MAX && !hosts.contains(&host) {
+                if !hosts.contains(&host) {
                     hosts.push(host.clone());
-                    answers.push(self.access_on(host, shard, ask.clone()));
+                    asks.push(self.access_on(host, shard, ask.clone()));
                 }
             }
         }
-        let mut access = None;
+        let (mut answers, mut access) = (stream::iter(asks).buffer_unordered(CONCURRENT_MAX), None);
         while access.is_none_or(GatewayAccess::is_outsider)
             && let Some(answer) = answers.next().await
         {
