@@ -14,6 +14,7 @@ mod indexes;
 mod inspection;
 pub(crate) mod ledger;
 mod limits;
+mod live;
 mod order;
 mod passivation;
 mod persistence;

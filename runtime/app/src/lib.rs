@@ -48,6 +48,8 @@ mod development;
 mod documents;
 mod feature;
 pub mod http;
+#[doc(hidden)]
+pub mod live;
 mod methods;
 mod microservice;
 mod pool;
@@ -69,6 +71,8 @@ mod token_end;
 pub use actix_web;
 pub use app::App;
 pub use feature::Feature;
+#[doc(inline)]
+pub use live::responder::LiveEvents;
 pub use microservice::Microservice;
 pub use settings::settings;
 #[cfg(feature = "sim")]

@@ -18,6 +18,9 @@ use crate::http::HttpError;
 /// Marks a request that no route has taken.
 struct Unrouted;
 
+/// Marks a `HEAD` that a route for `GET` takes.
+pub(crate) struct HeadAsGet;
+
 /// Call it before the program adds its routes.
 pub(crate) fn configure(app: &mut ServiceConfig) {
     app.service(web::resource("")).default_service(web::to(no_route));
@@ -42,6 +45,7 @@ pub(crate) async fn dispatch(request: ServiceRequest, next: Next<BoxBody>) -> Re
         let mut request = ServiceRequest::from_request(request);
         request.match_info_mut().reset();
         request.head_mut().method = Method::GET;
+        request.extensions_mut().insert(HeadAsGet);
         return next.call(request).await;
     }
     let refusal =

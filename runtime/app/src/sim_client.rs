@@ -1,9 +1,11 @@
 //! Calls the program's routes on a simulated node. Requests take no time to travel, and partitions do not affect them.
 
 use std::borrow::Cow;
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::time::Duration;
 
-use actix_web::body::to_bytes;
+use actix_web::body::{BoxBody, MessageBody, to_bytes};
 use actix_web::dev::{Service as _, ServiceResponse};
 use actix_web::http::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use actix_web::http::{Method, Uri};
@@ -16,7 +18,9 @@ use synod::node::{Node, Service};
 use synod_gateway::LoadShedder;
 use synod_macros::boxed;
 use tokio::sync::{mpsc, oneshot};
+use tokio::time::timeout;
 
+use crate::live::responder::EndlessBody;
 use crate::request_metrics::RequestMetrics;
 use crate::server::{Routes, application};
 use crate::settings::Settings;
@@ -28,7 +32,7 @@ pub struct SimClient {
     headers: HeaderMap,
 }
 
-/// The answer of a route, with its whole body.
+/// The answer of a route, with its whole body. That of [`LiveEvents`](crate::LiveEvents) ends after 10 seconds without an event.
 #[derive(Clone, Debug)]
 pub struct SimResponse {
     status: u16,
@@ -147,9 +151,24 @@ impl SimResponse {
     /// `None` if the body breaks off.
     async fn read(answer: actix_web::Result<ServiceResponse>, method: Method) -> Option<Self> {
         let (head, body) = answer.map_or_else(|it| it.error_response(), |it| it.into_parts().1).into_parts();
-        let body = if method == Method::HEAD { Bytes::new() } else { to_bytes(body).await.ok()? };
+        let body = if method == Method::HEAD {
+            Bytes::new()
+        } else if head.extensions().contains::<EndlessBody>() {
+            events_so_far(body).await
+        } else {
+            to_bytes(body).await.ok()?
+        };
         Some(Self { status: head.status().as_u16(), headers: head.headers().clone(), body })
     }
+}
+
+async fn events_so_far(mut body: BoxBody) -> Bytes {
+    let (mut events, silence) = (Vec::new(), Duration::from_secs(10));
+    while let Ok(Some(Ok(chunk))) = timeout(silence, poll_fn(|task| body.as_pin_mut().poll_next(task))).await
+    {
+        events.extend(chunk);
+    }
+    events.into()
 }
 
 /// Serves the routes until the node is killed. Call it in the node's process.

@@ -354,6 +354,13 @@ impl Node {
         self.inner.services.announce_shutdown();
     }
 
+    /// Completes when a shutdown begins. Endless responses end then, so that the ports need not wait for them.
+    #[doc(hidden)]
+    pub fn stopping(&self) -> impl Future<Output = ()> + use<> {
+        let stopping = self.inner.services.stopping();
+        async move { *stopping.wait().await }
+    }
+
     pub(crate) fn is_stopping(&self) -> bool {
         self.inner.services.is_stopping()
     }

@@ -9,6 +9,7 @@ use futures_util::future::{BoxFuture, join, join_all, ready};
 use parking_lot::Mutex;
 use serde_json::Value;
 use synod_protocols::NodeId;
+use tokio::sync::SetOnce;
 use tokio::time::{Instant, timeout};
 
 use crate::node::backup_part::{BackupError, BackupPart};
@@ -129,7 +130,7 @@ pub(super) struct Services(Mutex<State>);
 #[derive(Default)]
 struct State {
     services: Vec<Arc<dyn Service>>,
-    is_stopping: bool,
+    stopping: Arc<SetOnce<()>>,
     has_ended: bool,
     /// The result of the last call for problems, and when it ended.
     problems: Option<(Instant, Vec<Problem>)>,
@@ -235,11 +236,15 @@ impl Services {
     }
 
     pub(super) fn announce_shutdown(&self) {
-        self.0.lock().is_stopping = true;
+        let _again = self.stopping().set(());
     }
 
     pub(super) fn is_stopping(&self) -> bool {
-        self.0.lock().is_stopping
+        self.stopping().initialized()
+    }
+
+    pub(super) fn stopping(&self) -> Arc<SetOnce<()>> {
+        self.0.lock().stopping.clone()
     }
 
     pub(super) fn end(&self) {

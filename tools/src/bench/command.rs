@@ -8,6 +8,8 @@ use crate::bench::entities::command::EntitiesCommand;
 use crate::bench::entities::host::EntityHostCommand;
 use crate::bench::groups::command::GroupsCommand;
 use crate::bench::kv::command::KvBenchCommand;
+use crate::bench::live::command::LiveBenchCommand;
+use crate::bench::live::host::LiveHostCommand;
 use crate::bench::messaging::command::MessagingCommand;
 use crate::bench::messaging::echo::EchoCommand;
 use crate::bench::nodes::command::NodesCommand;
@@ -34,6 +36,7 @@ enum Benchmark {
     Bft(BftBenchCommand),
     Groups(GroupsCommand),
     Entities(EntitiesCommand),
+    Live(LiveBenchCommand),
     Store(StoreBenchCommand),
     Registry(RegistryCommand),
     Nodes(NodesCommand),
@@ -43,6 +46,8 @@ enum Benchmark {
     EntityHost(EntityHostCommand),
     #[command(hide = true)]
     BftHost(BftHostCommand),
+    #[command(hide = true)]
+    LiveHost(LiveHostCommand),
 }
 
 impl BenchCommand {
@@ -63,6 +68,8 @@ impl BenchCommand {
             Some(Benchmark::BftHost(host)) => host.run(),
             Some(Benchmark::Groups(groups)) => groups.run(form),
             Some(Benchmark::Entities(entities)) => entities.run(form),
+            Some(Benchmark::Live(live)) => live.run(form),
+            Some(Benchmark::LiveHost(host)) => host.run(),
             Some(Benchmark::Registry(registry)) => registry.run(form),
             Some(Benchmark::Nodes(nodes)) => nodes.run(form),
             Some(Benchmark::Store(store)) => store.run(form),

@@ -8,6 +8,7 @@ mod figure;
 mod groups;
 mod kv;
 mod latency;
+mod live;
 mod messaging;
 mod nodes;
 mod registry;

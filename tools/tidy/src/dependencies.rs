@@ -161,7 +161,15 @@ pub(crate) const CRATES: &[CrateRules] = &[
     CrateRules {
         package: "synod-tools",
         layer: 9,
-        internal: &["synod", "synod-gateway", "synod-app", "synod-cli-core", "synod-store", "synod-bft"],
+        internal: &[
+            "synod",
+            "synod-gateway",
+            "synod-app",
+            "synod-cli-core",
+            "synod-proxy",
+            "synod-store",
+            "synod-bft",
+        ],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {

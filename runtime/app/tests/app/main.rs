@@ -8,6 +8,8 @@ mod greeter;
 #[cfg(feature = "sim")]
 mod jobs;
 #[cfg(feature = "sim")]
+mod live;
+#[cfg(feature = "sim")]
 mod overload;
 mod process;
 mod registration;

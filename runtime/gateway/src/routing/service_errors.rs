@@ -10,7 +10,9 @@ use synod::cache::{CacheWriteError, LoadError};
 use synod::error::{AskError, Outcome};
 use synod::node::GroupError;
 use synod::services::caches::CacheError;
-use synod::services::entities::{ParseOffsetError, PlacementError, TransactionError, UniqueError};
+use synod::services::entities::{
+    LiveReadError, ParseOffsetError, PlacementError, TransactionError, UniqueError,
+};
 use synod::services::locks::LockError;
 use synod::services::members::DepartureError;
 use synod::services::names::NameError;
@@ -21,6 +23,19 @@ use synod::services::topics::{PublishError, SubscribeError, TopicError};
 
 use crate::fault::Fault;
 use crate::routing::http_error::HttpError;
+
+/// Status 500 for a method that cannot be watched.
+impl From<LiveReadError> for HttpError {
+    fn from(error: LiveReadError) -> Self {
+        match error {
+            LiveReadError::Ask(error) => error.into(),
+            LiveReadError::NotReadOnly | LiveReadError::NotFollowable => {
+                Self::new(StatusCode::INTERNAL_SERVER_ERROR, error)
+            }
+            _ => Self::new(StatusCode::SERVICE_UNAVAILABLE, error),
+        }
+    }
+}
 
 /// Status 409 if a handler refused.
 impl From<TransactionError> for HttpError {

@@ -26,7 +26,7 @@ pub(crate) struct Cors {
     /// `None` allows those that a preflight asks for.
     headers: Option<HeaderValue>,
     expose: HeaderValue,
-    pub(super) has_credentials: bool,
+    pub(crate) has_credentials: bool,
     max_age: Duration,
 }
 

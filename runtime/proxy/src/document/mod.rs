@@ -6,6 +6,7 @@ pub(crate) mod cors;
 pub(crate) mod error;
 pub(crate) mod header_edits;
 pub(crate) mod issuer;
+pub(crate) mod live_keys;
 pub(crate) mod matcher;
 pub(crate) mod mesh_names;
 mod new_keys;

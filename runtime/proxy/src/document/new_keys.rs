@@ -40,6 +40,8 @@ fn of_target(target: &TargetSyntax) -> Option<&'static str> {
         ("per_caller", target.per_caller.is_some()),
         ("redirect", target.redirect.is_some()),
         ("status", target.status.is_some()),
+        ("live", target.live.is_some() || target.follow.is_some()),
+        ("live_reads", target.live_reads.is_some()),
         ("index", target.index.is_some()),
         ("mesh", target.mesh.is_some()),
     ])

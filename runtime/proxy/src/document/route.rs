@@ -109,7 +109,10 @@ impl ProxyRoute {
         let sticky = route.sticky.as_ref().and_then(|it| it.get_ref().0.as_ref()).filter(|_| has_http);
         let checked = Self {
             access: AccessRules::read(route, scope)?,
-            ends_with_token: ends.is_some(),
+            ends_with_token: ends.is_some()
+                || targets
+                    .iter()
+                    .any(|it| it.target.is_live() || matches!(it.target, RouteTarget::LiveReads)),
             body_bytes_max: route.max_body_bytes.filter(|bytes| *bytes > 0),
             sticky: sticky.map(|it| StickyCookie::read(it, &name, cors.as_ref())).transpose()?,
             rate_limit: limit.map(|limit| rate_limit(limit, scope)).transpose()?,
@@ -255,7 +258,9 @@ fn targets(
                     .fold(policy, Policy::tag)
                     .addresses(http.addresses.clone()),
             ),
-            RouteTarget::Answer(_) | RouteTarget::File(_) | RouteTarget::SignIn => (String::new(), policy),
+            RouteTarget::Answer(_) | RouteTarget::File(_) | RouteTarget::SignIn | RouteTarget::LiveReads => {
+                (String::new(), policy)
+            }
             RouteTarget::Actor(actor) => (actor.name.clone(), policy),
             RouteTarget::Index(index) => {
                 let policy = if route.breaker.is_some() { policy } else { policy.without_breaker() };

@@ -97,7 +97,13 @@ impl RouteTable {
             let route = ProxyRoute::read(written, &syntax.defaults, &issuers)?;
             check_place(&route, &routes).map_err(|reason| Mistake::at(written, reason))?;
             let called = route.targets.iter().filter(|it| {
-                !matches!(it.target, RouteTarget::Answer(_) | RouteTarget::File(_) | RouteTarget::SignIn)
+                !matches!(
+                    it.target,
+                    RouteTarget::Answer(_)
+                        | RouteTarget::File(_)
+                        | RouteTarget::SignIn
+                        | RouteTarget::LiveReads
+                )
             });
             for callee in called.map(|it| (it.callee.clone(), it.policy.clone())) {
                 if !callees.contains(&callee) {

@@ -11,6 +11,7 @@ use toml::Spanned;
 
 use crate::document::answer::FixedAnswer;
 use crate::document::error::{Checked, Mistake, absent, read};
+use crate::document::live_keys::{LiveMode, carries_reads};
 use crate::document::mesh_names::check_service_name;
 use crate::document::syntax::{Key, TargetSyntax, Text, TlsSyntax};
 use crate::document::template::{Template, TemplateScope};
@@ -25,6 +26,8 @@ pub(crate) enum RouteTarget {
     Http(HttpTarget),
     Actor(ActorTarget),
     Entity(EntityTarget),
+    /// Carries the live reads of other routes.
+    LiveReads,
     Index(IndexTarget),
     Answer(FixedAnswer),
     /// The name of one of the program's static files.
@@ -58,6 +61,7 @@ pub(crate) struct EntityTarget {
     /// For a workflow, the message that starts it.
     pub(crate) message: MessageRule,
     pub(crate) workflow: Option<WorkflowRule>,
+    pub(crate) live: Option<LiveMode>,
 }
 
 #[derive(Debug)]
@@ -95,6 +99,10 @@ pub(crate) enum Argument {
 }
 
 impl RouteTarget {
+    pub(crate) const fn is_live(&self) -> bool {
+        matches!(self, Self::Entity(EntityTarget { live: Some(_), .. }))
+    }
+
     pub(super) fn read(target: &Spanned<TargetSyntax>, scope: TemplateScope<'_>) -> Checked<Self> {
         let syntax = target.get_ref();
         if syntax.service.is_none() {
@@ -115,6 +123,10 @@ impl RouteTarget {
             absent(syntax.run.as_ref().or(syntax.signal.as_ref()), "run and signal need a workflow")?;
             absent(syntax.wait.as_ref(), "wait needs a workflow")?;
             absent(syntax.per_caller.as_ref(), "per_caller needs a workflow")?;
+        }
+        if carries_reads(syntax)? {
+            return refuse_call_keys(syntax, "this key does not apply to live_reads")
+                .map(|()| Self::LiveReads);
         }
         let is_answer = syntax.redirect.is_some() || syntax.status.is_some();
         if !is_answer {
@@ -174,6 +186,7 @@ impl fmt::Display for RouteTarget {
                     }
                 })
             }
+            Self::LiveReads => f.write_str("live reads"),
             Self::Index(index) => write!(f, "index {} of {}", index.name, index.kind),
             Self::Answer(answer) => answer.fmt(f),
             Self::File(_) => f.write_str("static files"),
@@ -269,6 +282,7 @@ fn entity(target: &Spanned<TargetSyntax>, kind: &Text, scope: TemplateScope<'_>)
             id,
             message: message(syntax, written, scope)?,
             workflow: None,
+            live: LiveMode::of(syntax),
         });
     };
     absent(syntax.message.as_ref(), "a target has message or workflow, not both")?;
@@ -283,7 +297,7 @@ fn entity(target: &Spanned<TargetSyntax>, kind: &Text, scope: TemplateScope<'_>)
         wait: syntax.wait.as_ref().map_or(Duration::ZERO, |wait| wait.get_ref().0),
         signal: syntax.signal.as_ref().map(label).transpose()?,
     });
-    Ok(EntityTarget { kind: label(kind)?, id, message: message(syntax, start, scope)?, workflow })
+    Ok(EntityTarget { kind: label(kind)?, id, message: message(syntax, start, scope)?, workflow, live: None })
 }
 
 fn message(syntax: &TargetSyntax, id: &Text, scope: TemplateScope<'_>) -> Checked<MessageRule> {

@@ -176,7 +176,8 @@ fn explained(request: &RouteRequest, route: &ProxyRoute, head: &Parts) -> RouteS
             | RouteTarget::Index(_)
             | RouteTarget::Answer(_)
             | RouteTarget::File(_)
-            | RouteTarget::SignIn => false,
+            | RouteTarget::SignIn
+            | RouteTarget::LiveReads => false,
         };
         let is_fixed = matches!(&weighted.target, RouteTarget::Http(http) if http.service.is_none());
         let right = format!("services/{}", weighted.callee);
@@ -207,7 +208,11 @@ fn received(route: &ProxyRoute, target: &RouteTarget, variables: Variables<'_>) 
             let redirect = answer.redirect.as_ref()?;
             ("gives", "location", redirect.depends_on_client(), redirect.location(variables))
         }
-        RouteTarget::Actor(_) | RouteTarget::Index(_) | RouteTarget::File(_) | RouteTarget::SignIn => {
+        RouteTarget::Actor(_)
+        | RouteTarget::Index(_)
+        | RouteTarget::File(_)
+        | RouteTarget::SignIn
+        | RouteTarget::LiveReads => {
             return None;
         }
     };

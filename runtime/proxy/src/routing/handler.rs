@@ -14,6 +14,7 @@ use hyper::{Method, Request, Response, StatusCode, Uri};
 use synod::Node;
 use synod::protocols::prng::Prng;
 use synod::telemetry::TraceSpan;
+use synod_app::live::EventRead;
 use synod_discovery::calls::CallOptions;
 use tokio::sync::watch;
 
@@ -38,13 +39,13 @@ use crate::routing::service::Routing;
 use crate::routing::trace_headers;
 use crate::server::handler::{Handler, RequestFacts};
 use crate::targets::clients::RouteCall;
-use crate::targets::{actor, entity, file, http, index};
+use crate::targets::{actor, entity, file, http, index, live};
 use crate::upstream::client::Upstream;
 
 /// The handler of one worker thread.
 pub(crate) struct RouteHandler {
-    node: Node,
-    routing: Arc<Routing>,
+    pub(super) node: Node,
+    pub(super) routing: Arc<Routing>,
     upstream: Upstream,
     /// This thread's own count of references, so that threads write no shared one.
     table: RefCell<(watch::Receiver<Arc<LiveTable>>, Rc<SharedTable>)>,
@@ -54,11 +55,15 @@ pub(crate) struct RouteHandler {
 struct SharedTable(Arc<LiveTable>);
 
 /// One request on its route.
-struct RoutedRequest<'a> {
-    route: &'a ProxyRoute,
+pub(super) struct RoutedRequest<'a> {
+    pub(super) table: &'a Arc<LiveTable>,
+    pub(super) facts: &'a RequestFacts,
+    /// Takes its live read in place of a response, if the connection of another request carries it.
+    pub(super) carried: Option<&'a mut Option<(EventRead, Option<Cutoff>)>>,
+    pub(super) route: &'a ProxyRoute,
     live: &'a LiveRoute,
     address: IpAddr,
-    record: RequestRecord<'a>,
+    pub(super) record: RequestRecord<'a>,
     /// The values of `response_headers`, once the client is known.
     response_values: Option<Vec<HeaderValue>>,
     /// The position of the last target that was tried.
@@ -91,7 +96,7 @@ impl RouteHandler {
         table.clone()
     }
 
-    async fn serve(
+    pub(super) async fn serve(
         &self,
         routed: &mut RoutedRequest<'_>,
         mut head: Parts,
@@ -105,6 +110,12 @@ impl RouteHandler {
                 "the path has an inner segment that begins with ;",
             ));
         }
+        // Authentication may remove a token, which the routes of the reads need too.
+        let as_sent = route
+            .targets
+            .iter()
+            .any(|it| matches!(it.target, RouteTarget::LiveReads))
+            .then(|| Box::new(head.clone()));
         // In boxes, because the future of every request would have their size.
         let (identity, cutoff) = match route.authentication {
             Authentication::None => (None, None),
@@ -129,6 +140,13 @@ impl RouteHandler {
             RouteTarget::File(name) => file::serve(&self.node, name, variables),
             RouteTarget::SignIn => Box::pin(self.sign_in(head, body)).await,
             RouteTarget::Actor(target) => Box::pin(actor::ask(call, target, variables, body)).await,
+            RouteTarget::Entity(target) if target.live.is_some() && live::wants_events(&head) => {
+                let read = Box::pin(live::open(call, target, variables)).await;
+                Ok(self.pass_read(routed, &head, read, cutoff))
+            }
+            RouteTarget::LiveReads => {
+                Box::pin(self.carry_reads(routed, as_sent.as_deref().unwrap_or(&head), cutoff)).await
+            }
             RouteTarget::Entity(target) => Box::pin(entity::ask(call, target, variables, body)).await,
             RouteTarget::Index(target) => Box::pin(index::query(call, target, variables)).await,
             RouteTarget::Http(target) => {
@@ -231,16 +249,7 @@ impl Handler for RouteHandler {
             }
         };
         let (route, live) = (&table.routes[position], &routes[position]);
-        let record = RequestRecord::begin(route, &live.metrics, &head, &facts);
-        let mut routed = RoutedRequest {
-            route,
-            live,
-            address: facts.client,
-            record,
-            response_values: None,
-            target: None,
-            sticky: None,
-        };
+        let mut routed = RoutedRequest::begin(&shared.0, position, &head, &facts);
         let origin = route.cors.as_ref().and_then(|_| head.headers.get(ORIGIN).cloned());
         let span = trace_headers::begin(&self.node, route, &mut head);
         let result = match route.cors.as_ref().filter(|_| preflight.is_some()) {
@@ -269,7 +278,19 @@ impl Handler for RouteHandler {
     }
 }
 
-impl RoutedRequest<'_> {
+impl<'a> RoutedRequest<'a> {
+    pub(super) fn begin(
+        table: &'a Arc<LiveTable>,
+        position: usize,
+        head: &Parts,
+        facts: &'a RequestFacts,
+    ) -> Self {
+        let (route, live) = (&table.table.routes[position], &table.routes[position]);
+        let (record, address) = (RequestRecord::begin(route, &live.metrics, head, facts), facts.client);
+        let (carried, response_values, target, sticky) = Default::default();
+        Self { table, facts, carried, route, live, address, record, response_values, target, sticky }
+    }
+
     /// Sets the sticky cookie if another instance has answered. After one that gave no answer, the balancer chooses again.
     fn renew_cookie(&self, response: &mut Response<Body>, cause: Option<&str>) {
         let Some((cookie, sticky)) = self.route.sticky.as_ref().zip(self.sticky.as_ref()) else { return };

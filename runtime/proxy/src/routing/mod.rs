@@ -2,6 +2,7 @@
 
 mod access_log;
 pub(crate) mod admin;
+mod event_streams;
 pub(crate) mod handler;
 mod live_table;
 mod metrics;

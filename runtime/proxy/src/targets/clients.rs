@@ -50,7 +50,10 @@ impl TargetClients {
             | RouteTarget::Index(_)
             | RouteTarget::Answer(_)
             | RouteTarget::File(_)
-            | RouteTarget::SignIn => ServiceClient::new(node, &to.callee, to.policy.clone().scope(&to.scope)),
+            | RouteTarget::SignIn
+            | RouteTarget::LiveReads => {
+                ServiceClient::new(node, &to.callee, to.policy.clone().scope(&to.scope))
+            }
         })
     }
 }

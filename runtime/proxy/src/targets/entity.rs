@@ -1,5 +1,6 @@
 //! Sends a message to an entity, or starts, reads, signals or cancels one of its workflows.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -46,16 +47,9 @@ pub(crate) async fn ask(
     variables: Variables<'_>,
     body: Body,
 ) -> Result<Response<Body>, ProxyError> {
-    let id = target.id.text(variables)?;
-    if id.is_empty() {
-        return Err(ProxyError::bad_request("bad_value", "the id of the entity is empty"));
-    }
-    let (value, mut message) = (json::message(&target.message, variables, body).await?, BytesMut::new());
-    encode(&value, Form::Named, &mut message).map_err(|error| {
-        ProxyError::bad_request("bad_json", format_args!("the body is no message: {error}"))
-    })?;
+    let (id, message) = addressed(target, variables, body).await?;
     let until = Instant::now() + call.route.timeout;
-    let request = &EntityRequest { call, target, variables, id: &id, message: message.freeze(), until };
+    let request = &EntityRequest { call, target, variables, id: &id, message, until };
     // In a box, because each layer of the policy holds a copy of the future.
     let attempt = |_| Box::pin(request.send()).map_err(failure_of);
     let result = call.single()?.call(attempt).await;
@@ -160,6 +154,23 @@ impl EntityRequest<'_> {
     fn left(&self) -> Duration {
         self.until.duration_since(Instant::now())
     }
+}
+
+/// The entity's id and the encoded message.
+pub(super) async fn addressed<'a>(
+    target: &'a EntityTarget,
+    variables: Variables<'a>,
+    body: Body,
+) -> Result<(Cow<'a, str>, Bytes), ProxyError> {
+    let id = target.id.text(variables)?;
+    if id.is_empty() {
+        return Err(ProxyError::bad_request("bad_value", "the id of the entity is empty"));
+    }
+    let (value, mut message) = (json::message(&target.message, variables, body).await?, BytesMut::new());
+    encode(&value, Form::Named, &mut message).map_err(|error| {
+        ProxyError::bad_request("bad_json", format_args!("the body is no message: {error}"))
+    })?;
+    Ok((id, message.freeze()))
 }
 
 /// How an error counts for the route's breaker.

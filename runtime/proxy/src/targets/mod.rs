@@ -9,3 +9,4 @@ pub(crate) mod file;
 pub(crate) mod http;
 pub(crate) mod index;
 mod json;
+pub(crate) mod live;

@@ -9,6 +9,7 @@ mod health;
 mod identity;
 mod key_sets;
 mod limits;
+mod live;
 mod login;
 mod matching;
 mod messages;

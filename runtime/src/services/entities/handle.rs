@@ -14,6 +14,8 @@ pub struct Entities {
     sender: PoolSender,
     /// For transactions across shards. Their answers take several commits, and must not delay other messages.
     chains: OnceLock<PoolSender>,
+    /// For live reads, so that they wait for no write to another entity, and need no receipts.
+    live: OnceLock<PoolSender>,
     placements: Arc<PlacementStore>,
     owners: KnownOwners,
     threads: OwningThreads,
@@ -34,6 +36,7 @@ impl Entities {
             system: system.clone(),
             sender,
             chains: OnceLock::new(),
+            live: OnceLock::new(),
             placements,
             owners: KnownOwners::default(),
             threads: OwningThreads::default(),
@@ -59,6 +62,11 @@ impl Entities {
     /// As [`Entities::enqueue`], for a transaction across shards.
     pub(crate) fn enqueue_chain(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
         self.chains.get_or_init(|| PoolSender::new(&self.system, &self.placements, 1)).enqueue(envelope)
+    }
+
+    /// As [`Entities::enqueue`], for a live read.
+    pub(crate) fn enqueue_live(&self, envelope: EntityEnvelope) -> Result<(), EntityEnvelope> {
+        self.live.get_or_init(|| PoolSender::new(&self.system, &self.placements, 2)).enqueue(envelope)
     }
 
     /// Queues an envelope for a shard of this pool, or gives it back because too many wait.

@@ -24,6 +24,7 @@ mod idempotency;
 mod indexes;
 mod keys;
 mod kinds;
+mod live;
 mod memory_budget;
 mod node;
 mod options;
@@ -88,6 +89,12 @@ pub use keys::typed::{KeyLike, KeyTuple};
 #[doc(hidden)]
 pub use kinds::Receiver;
 pub use kinds::{Kinds, Reaches};
+#[doc(hidden)]
+pub use live::answer::LiveAnswer;
+pub use live::error::LiveReadError;
+#[doc(hidden)]
+pub use live::raw_read::RawLiveRead;
+pub use live::typed_read::LiveRead;
 pub use options::EntityOptions;
 pub(crate) use pool::{PLACEMENT_KEY, PoolName};
 pub use pools::Pools;

@@ -263,6 +263,7 @@ impl Node {
             budget: resources.upkeep.budget.clone(),
             metrics,
             workflows,
+            watches: self.reach_pools().live.get().map(|live| live.watches.clone()).unwrap_or_default(),
             sends: SharedSender::new(self.system()),
             hosted: AtomicUsize::new(0),
             quarantine: resources.quarantine.clone(),

@@ -19,6 +19,7 @@ use crate::error::AskError;
 use crate::node::{Node, Service};
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::handle::Entities;
+use crate::services::entities::live::questions::LiveQuestions;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::directory::{LISTING_TIMEOUT, listing_in, listing_on_host};
 use crate::services::entities::routing::messages::PoolListing;
@@ -43,6 +44,8 @@ pub struct Pools {
     turn: AtomicUsize,
     /// `None` once the node shuts down.
     tasks: Mutex<Option<Vec<AbortHandle>>>,
+    /// Set once these are the pools of their node, so that its metrics are registered once.
+    pub(crate) live: OnceLock<Arc<LiveQuestions>>,
     /// Held while the node begins to host a pool.
     pub(crate) starting: tokio::sync::Mutex<()>,
 }
@@ -52,10 +55,13 @@ impl Node {
     ///
     /// A member enters its [`Cluster`] first. A client needs the address of one host of any pool.
     pub fn reach_pools(&self) -> Arc<Pools> {
+        let pools = Pools::of(self.system()).unwrap_or_else(|| self.start_pools());
+        pools.live.get_or_init(|| LiveQuestions::start(self));
+        pools
+    }
+
+    fn start_pools(&self) -> Arc<Pools> {
         let system = self.system();
-        if let Some(pools) = Pools::of(system) {
-            return pools;
-        }
         let pools = Arc::new(Pools {
             system: system.clone(),
             cluster: self.cluster().ok(),
@@ -64,6 +70,7 @@ impl Node {
             wanted: Notify::new(),
             turn: AtomicUsize::new(0),
             tasks: Mutex::new(Some(Vec::new())),
+            live: OnceLock::new(),
             starting: tokio::sync::Mutex::default(),
         });
         if system.core.entity_router.set(Arc::downgrade(&pools) as Weak<dyn EntityRouter>).is_err() {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 use crate::error::Cause;
 use crate::services::entities::persistence::change::RowUpdate;
@@ -35,6 +36,28 @@ pub(crate) struct TurnRows {
     pub(crate) changes: Vec<RowUpdate>,
     is_deleted: bool,
     reads: Mutex<TurnReads>,
+    pub(crate) followed: Option<Arc<FollowedPage>>,
+}
+
+/// The place of a live read that follows the page which a turn reads.
+pub(crate) struct FollowedPage {
+    /// The key of the reader's last row. It only narrows the range that the handler selects.
+    pub(crate) after: Option<Bytes>,
+    pub(crate) read: Mutex<PagesRead>,
+}
+
+/// The pages that a followed turn has read so far.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) enum PagesRead {
+    #[default]
+    None,
+    Ascending {
+        last: Option<Bytes>,
+    },
+    /// No page, but rows one by one.
+    Unpaged,
+    /// Several, or a descending one.
+    Other,
 }
 
 /// Why a turn fails, and the reason that its host logs.
@@ -103,6 +126,15 @@ impl TurnRows {
     /// The turn has read a row without the field or variant of this name, and must not write it back.
     pub(crate) fn note_unknown(&self, key: Bytes, name: String) {
         self.reads.lock().partly_read.insert(key, name.into());
+    }
+
+    /// The turn reads rows one by one. Without a page too, a follower would get them again and again.
+    pub(crate) fn note_unpaged(&self) {
+        if let Some(mut read) =
+            self.followed.as_ref().map(|it| it.read.lock()).filter(|it| matches!(**it, PagesRead::None))
+        {
+            *read = PagesRead::Unpaged;
+        }
     }
 
     /// The entity is deleted. That action removes its rows.

@@ -15,6 +15,7 @@ use crate::actor::{EntityEnvelope, EntityRouter, number_of};
 use crate::error::{AskError, Cause};
 use crate::services::entities::entity::{is_kind, name_of};
 use crate::services::entities::handle::Entities;
+use crate::services::entities::live::messages::LIVE_ASK;
 use crate::services::entities::pools::Pools;
 use crate::services::entities::routing::gateway_messages::GatewayAccess;
 use crate::services::entities::routing::locator::status_on;
@@ -81,7 +82,7 @@ impl Entities {
         limit: Duration,
     ) -> Result<Bytes, AskError> {
         // The caller may have a right to this one entity, and a transaction names others.
-        if !is_kind(kind) || number_of(message) == TRANSACT {
+        if !is_kind(kind) || matches!(number_of(message), TRANSACT | LIVE_ASK) {
             return Err(AskError::not_executed(Cause::Denied));
         }
         let until = Instant::now() + limit;

@@ -24,7 +24,7 @@ pub struct RowPage<K, V> {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RowCursor {
     /// The encoded key of the last row so far.
-    pub(super) last: Option<Vec<u8>>,
+    pub(crate) last: Option<Vec<u8>>,
 }
 
 /// A text is no [`RowCursor`].

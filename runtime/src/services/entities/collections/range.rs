@@ -3,6 +3,7 @@
 use std::marker::PhantomData;
 use std::ops::Bound;
 
+use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -16,7 +17,7 @@ use crate::services::entities::keys::parts::KeyError;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
 use crate::services::entities::persistence::rows::scan::RowScan;
-use crate::services::entities::turn_rows::RowFault;
+use crate::services::entities::turn_rows::{PagesRead, RowFault};
 
 /// A page ends with the row that takes it to this size.
 const PAGE_BYTES: usize = 256 << 10;
@@ -62,7 +63,12 @@ impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> RowRange<K, V> {
     }
 
     /// The rows one by one. It reads ahead in pages that grow.
-    pub fn iter<E: Entity>(mut self, entity: &Live<'_, E>) -> impl Iterator<Item = (K, V)> {
+    pub fn iter<E: Entity>(self, entity: &Live<'_, E>) -> impl Iterator<Item = (K, V)> {
+        entity.turn.rows.note_unpaged();
+        self.one_by_one(entity)
+    }
+
+    fn one_by_one<E: Entity>(mut self, entity: &Live<'_, E>) -> impl Iterator<Item = (K, V)> {
         let (turn, mut page, mut limit) = (&*entity.turn, Vec::new().into_iter(), 1_usize);
         std::iter::from_fn(move || {
             if page.as_slice().is_empty() {
@@ -77,7 +83,7 @@ impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> RowRange<K, V> {
     /// The first row in its order.
     #[must_use]
     pub fn first<E: Entity>(self, entity: &Live<'_, E>) -> Option<(K, V)> {
-        self.page(entity, 1).rows.pop()
+        self.one_by_one(entity).next()
     }
 
     pub(super) fn new(form: StoredForm<V>, selection: Result<RowSelection, KeyError>) -> Self {
@@ -92,7 +98,7 @@ impl<K: DeserializeOwned, V: Serialize + DeserializeOwned> RowRange<K, V> {
         removed: &[&str],
     ) -> Result<RowPage<K, V>, RowFault> {
         let mut rows = Vec::new();
-        for row in self.rows.next_page(turn, limit)? {
+        for row in self.rows.followed_page(turn, limit)? {
             rows.push(self.decode(turn, &row, removed)?);
         }
         Ok(RowPage { rows, next: self.rows.next })
@@ -138,6 +144,22 @@ impl RowSelection {
 }
 
 impl RawRowRange {
+    /// The next page. If a live read follows it, it begins after that reader's last row.
+    fn followed_page(&mut self, turn: &EntityTurn, limit: usize) -> Result<Vec<SortedRow>, RowFault> {
+        let Some(followed) = &turn.rows.followed else { return self.next_page(turn, limit) };
+        let is_followable = matches!(
+            (&*followed.read.lock(), self.order),
+            (PagesRead::None | PagesRead::Unpaged, RowOrder::Ascending)
+        );
+        if let Some(cursor) = self.next.as_mut().filter(|_| is_followable) {
+            cursor.last = cursor.last.take().max(followed.after.as_deref().map(<[u8]>::to_vec));
+        }
+        let rows = self.next_page(turn, limit)?;
+        let last = rows.last().map(|row| Bytes::copy_from_slice(key_in(row)));
+        *followed.read.lock() = if is_followable { PagesRead::Ascending { last } } else { PagesRead::Other };
+        Ok(rows)
+    }
+
     fn next_page(&mut self, turn: &EntityTurn, limit: usize) -> Result<Vec<SortedRow>, RowFault> {
         let Some(cursor) = self.next.take() else { return Ok(Vec::new()) };
         let mut span = match &self.selection {

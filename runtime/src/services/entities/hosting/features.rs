@@ -58,6 +58,7 @@ impl Region {
             }
             self.feeds.start(&host.system);
         }
+        self.watches.fire_all();
         self.indexes = None;
         self.open_indexes();
         self.keys = IdempotencyKeys::default();

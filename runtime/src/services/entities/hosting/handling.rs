@@ -296,6 +296,7 @@ impl Region {
             round = self.gather(state);
         }
         self.residents.note_change(name, round, self.host.system.env().clock.lately());
+        self.watches.mark(name, round);
         if is_erasure {
             self.note_erasure(name, round);
         }

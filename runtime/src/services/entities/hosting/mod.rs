@@ -10,6 +10,7 @@ pub(crate) mod guarded_cell;
 pub(crate) mod handling;
 mod index_queries;
 mod inspected_shard;
+mod live_reads;
 mod lock_waits;
 pub(crate) mod metrics;
 pub(crate) mod owner_effects;

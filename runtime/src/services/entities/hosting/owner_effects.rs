@@ -61,6 +61,7 @@ impl Region {
         self.sent_back.clear();
         self.advance_workflows();
         self.feeds.announce(|round| self.owner.is_settled(round));
+        self.announce_changes();
         let posted = self.outbox_sender.last();
         self.post();
         if self.outbox_sender.last() > posted && self.backlog.bytes > 0 {

@@ -31,6 +31,7 @@ use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::indexes::host::IndexHost;
 use crate::services::entities::indexes::owned::OwnedIndexes;
 use crate::services::entities::kinds::Kinds;
+use crate::services::entities::live::watches::ShardWatches;
 use crate::services::entities::memory_budget::{AwakeBytes, MemoryBudget};
 use crate::services::entities::options::EntityOptions;
 use crate::services::entities::persistence::change::ShardChange;
@@ -48,6 +49,7 @@ use crate::services::entities::shard_turn::CallOrigin;
 use crate::services::entities::transactions::handling::Transactions;
 use crate::services::entities::workflows::executions::{Executions, WorkflowHost};
 use crate::services::replicated::Replicated;
+use crate::telemetry::Gauge;
 use crate::wire::Decoder;
 
 /// Bytes of changes that may wait for the next round, and bytes of answers in one batch. What comes then is sent again a little later.
@@ -71,6 +73,8 @@ pub(crate) struct HostContext {
     pub(crate) workflows: Arc<WorkflowHost>,
     pub(crate) indexes: Arc<IndexHost>,
     pub(crate) quarantine: Arc<WorkQuarantine>,
+    /// Counts the watches of live reads.
+    pub(crate) watches: Gauge,
     /// Carries the messages of all outboxes.
     pub(crate) sends: Arc<SharedSender>,
     /// How many shards this node leads.
@@ -152,6 +156,7 @@ pub(crate) struct Region {
     /// How often a round was given to the log.
     pub(super) writes: u64,
     pub(super) feeds: OwnedFeeds,
+    pub(super) watches: ShardWatches,
     /// `None` without a tenure, and until the upgrade is finished.
     pub(super) indexes: Option<OwnedIndexes>,
     /// Maximum size of the changes in one round.
@@ -186,6 +191,7 @@ impl Region {
         settings: RegionSettings,
         host: Arc<HostContext>,
         journal: Replicated<Journal>,
+        watches: ShardWatches,
         seed: u64,
     ) -> Self {
         let mut names = Prng::new(seed);
@@ -218,6 +224,7 @@ impl Region {
             is_work_due: false,
             writes: 0,
             feeds: OwnedFeeds::default(),
+            watches,
             indexes: None,
             round_bytes_max: settings.entry_bytes_max.saturating_sub(ROUND_HEAD_BYTES),
             unrecorded: Unrecorded::default(),
@@ -283,6 +290,7 @@ impl Region {
         self.evict_idle();
         self.rows.tick(self.parked.values().flat_map(|(_, calls)| calls).map(|(origin, _)| origin.id.sender));
         self.tick_feeds();
+        self.prove_for_watches();
         self.open_indexes();
         self.scan_reminders();
         self.publish_metrics();

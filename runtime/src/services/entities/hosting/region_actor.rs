@@ -19,6 +19,7 @@ use crate::services::entities::hosting::guarded_cell::GuardedCell;
 use crate::services::entities::hosting::region::{HostContext, Region, RegionHandler, RegionSettings};
 use crate::services::entities::hosting::thread_regions::ThreadRegions;
 use crate::services::entities::indexes::messages::{AskIndex, AskIndexForClient, IndexReply};
+use crate::services::entities::live::messages::{FiredWatches, PollWatches};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::paging::page_out;
 use crate::services::entities::routing::messages::{
@@ -50,8 +51,10 @@ impl RegionActor {
         journal: Replicated<Journal>,
         seed: u64,
     ) -> Self {
-        let region =
-            Rc::new_cyclic(|cell| GuardedCell::new(Region::new(cell.clone(), settings, host, journal, seed)));
+        let watches = thread.watches.of_shard(settings.shard);
+        let region = Rc::new_cyclic(|cell| {
+            GuardedCell::new(Region::new(cell.clone(), settings, host, journal, watches, seed))
+        });
         thread.insert(settings.shard, &region);
         Self { region, thread }
     }
@@ -77,6 +80,7 @@ impl Actor for RegionActor {
         self.watch(ctx);
         ctx.run_interval(TICK, |actor, _| {
             actor.thread.forget_uncollected();
+            actor.thread.watches.expire();
             actor.with(Region::tick);
         });
         ctx.spawn(WorkflowScheduler);
@@ -139,6 +143,14 @@ impl Handler<AskIndexForClient> for RegionActor {
     fn handle(&mut self, AskIndexForClient(ask): AskIndexForClient, _: &mut Context<Self>) -> Self::Result {
         let shards = self.thread.queried(&ask.shards);
         self.with(|region| region.query_index(ask, shards, CallSource::Client))
+    }
+}
+
+impl Handler<PollWatches> for RegionActor {
+    type Result = ResponseFuture<Option<FiredWatches>>;
+
+    fn handle(&mut self, poll: PollWatches, _: &mut Context<Self>) -> Self::Result {
+        self.thread.watches.poll(poll)
     }
 }
 

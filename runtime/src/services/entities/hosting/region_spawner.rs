@@ -12,9 +12,11 @@ use crate::env::spawn_boxed;
 use crate::services::entities::hosting::region::{HostContext, RegionSettings};
 use crate::services::entities::hosting::region_actor::RegionActor;
 use crate::services::entities::hosting::thread_regions::ThreadRegions;
+use crate::services::entities::live::watches::ThreadWatches;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::routing::messages::ShardApi;
 use crate::services::replicated::Replicated;
+use crate::telemetry::Gauge;
 
 type ThreadJob = Box<dyn FnOnce(Rc<ThreadRegions>) + Send>;
 
@@ -29,7 +31,8 @@ impl RegionSpawner {
         let spawner = &host.system.env().spawner;
         let start_thread = |place| {
             let (sender, jobs) = mpsc::unbounded_channel::<ThreadJob>();
-            spawner.start_at(place, Box::new(move || drop(spawn_boxed(run_jobs(jobs)))));
+            let watches = host.watches.clone();
+            spawner.start_at(place, Box::new(move || drop(spawn_boxed(run_jobs(jobs, watches)))));
             sender
         };
         let threads = (0..spawner.places()).map(start_thread).collect();
@@ -59,8 +62,8 @@ impl RegionSpawner {
     }
 }
 
-async fn run_jobs(mut jobs: mpsc::UnboundedReceiver<ThreadJob>) {
-    let regions = Rc::<ThreadRegions>::default();
+async fn run_jobs(mut jobs: mpsc::UnboundedReceiver<ThreadJob>, watches: Gauge) {
+    let regions = Rc::new(ThreadRegions::new(ThreadWatches::new(watches)));
     while let Some(job) = jobs.recv().await {
         job(regions.clone());
     }

@@ -18,7 +18,7 @@ use crate::services::entities::persistence::rows::scan::RowScan;
 use crate::services::entities::persistence::rows::table::{FetchedBlocks, UnreadRows};
 use crate::services::entities::quarantine::work::WorkSort;
 use crate::services::entities::row_access::{OwnerRows, add_changes};
-use crate::services::entities::turn_rows::{ROWS_UNREAD, TURN_SCANS_MAX, TurnRows};
+use crate::services::entities::turn_rows::{FollowedPage, ROWS_UNREAD, TURN_SCANS_MAX, TurnRows};
 use crate::services::replicated::Replicated;
 
 /// Beyond so many pinned bytes, the turns that began to wait last give up their blocks.
@@ -33,6 +33,8 @@ pub(crate) struct RowWaits {
     pub(super) owned: Arc<OwnerRows>,
     /// Changes that only the next turn sees.
     assumed: RowLayer,
+    /// For the next turn, if a live read follows its page.
+    pub(super) followed: Option<Arc<FollowedPage>>,
     /// The oldest first.
     waits: Vec<RowWait>,
     /// The entities whose parked messages wait for a read.
@@ -64,7 +66,7 @@ pub(super) type RowReadResult = (WaitingTurn, io::Result<FetchedBlocks>);
 impl RowWaits {
     pub(super) fn new(journal: Replicated<Journal>) -> Self {
         let (assumed, waits, reading, answered) = Default::default();
-        Self { owned: Arc::new(OwnerRows::new(journal)), assumed, waits, reading, answered }
+        Self { owned: Arc::new(OwnerRows::new(journal)), assumed, followed: None, waits, reading, answered }
     }
 
     /// Lets the next turn see changes that are not gathered yet.
@@ -74,7 +76,9 @@ impl RowWaits {
     }
 
     pub(super) fn begin_turn(&mut self) -> TurnRows {
-        TurnRows::new(self.owned.clone(), std::mem::take(&mut self.assumed))
+        let mut rows = TurnRows::new(self.owned.clone(), std::mem::take(&mut self.assumed));
+        rows.followed = self.followed.take();
+        rows
     }
 
     /// Notes the rows that a failed turn needs. If it has needed too many, it fails for good.

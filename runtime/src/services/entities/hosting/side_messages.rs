@@ -1,4 +1,4 @@
-//! Messages to an entity that its region handles: those about workflows, those with an idempotency key, erasures, and the expiry of side records.
+//! Messages to an entity that its region handles: those about workflows, those with an idempotency key, live reads, erasures, and the expiry of side records.
 //!
 //! They travel like any other, so they keep their order and take effect once.
 
@@ -9,6 +9,7 @@ use crate::services::entities::erasure::handling::handle_erase;
 use crate::services::entities::hosting::handling::refused;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::idempotency::messages::KeyedMessage;
+use crate::services::entities::live::messages::LIVE_ASK;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{EXPIRE, SideRecord};
 use crate::services::entities::routing::erasure_messages::EraseEntity;
@@ -39,6 +40,7 @@ impl Region {
             STEP_ASK => |region, message| handle_step_ask(region, message),
             KEYED => |region, message| region.with_keys(|keys, turn| keys.handle(turn, message)),
             ERASE => |region, message| handle_erase(region, message),
+            LIVE_ASK => Self::handle_live_ask,
             EXPIRY => Self::expire_record,
             _ => return None,
         };

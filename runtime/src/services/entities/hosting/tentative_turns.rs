@@ -104,6 +104,7 @@ impl LinkTurn for Region {
             if !changed.state.is_empty() {
                 round = self.gather(changed.state);
             }
+            self.watches.mark(&entity, round);
             self.rows.release(entity.as_bytes());
             self.residents.note_change(&entity, round, self.host.system.env().clock.lately());
             // It has slept since its turn, and must not wake from a record that lacks it.

@@ -14,6 +14,7 @@ use crate::services::entities::hosting::guarded_cell::GuardedCell;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::hosting::reply_batch::{FinishedBundles, ReplyBatch};
 use crate::services::entities::indexes::reading::QueriedShard;
+use crate::services::entities::live::watches::ThreadWatches;
 use crate::services::entities::routing::messages::{BundleAnswers, BundleRequest};
 use crate::services::entities::routing::packing::{
     BUNDLES_MAX, CallResult, ShardBundle, put_bundle_answers, take_bundle, take_call,
@@ -26,8 +27,8 @@ const STRAGGLER_WAIT: Duration = Duration::from_millis(20);
 /// Maximum number of requests whose answers wait to be collected, and for how long. A sender that finds none sends its bundles again.
 const UNCOLLECTED_MAX: (usize, Duration) = (4_096, Duration::from_secs(1));
 
-#[derive(Default)]
 pub(crate) struct ThreadRegions {
+    pub(super) watches: ThreadWatches,
     /// By shard.
     regions: RefCell<Vec<Weak<GuardedCell<Region>>>>,
     /// By ticket, so the oldest is first.
@@ -45,6 +46,11 @@ struct OpenBundles {
 }
 
 impl ThreadRegions {
+    pub(crate) fn new(watches: ThreadWatches) -> Self {
+        let (regions, uncollected, last_ticket) = Default::default();
+        Self { watches, regions, uncollected, last_ticket }
+    }
+
     pub(crate) fn insert(&self, shard: u32, region: &Rc<GuardedCell<Region>>) {
         let (mut regions, at) = (self.regions.borrow_mut(), shard as usize);
         let length = regions.len().max(at + 1);

@@ -7,6 +7,7 @@ use synod_macros::{Wire, interface};
 
 use crate::services::entities::feeds::messages::AskFeed;
 use crate::services::entities::indexes::messages::{AskIndex, AskIndexForClient};
+use crate::services::entities::live::messages::PollWatches;
 use crate::services::entities::routing::admin_messages::{
     AskEntity, AskIds, AskKinds, AskPending, RetrySend,
 };
@@ -299,7 +300,7 @@ interface!(
 interface!(
     #[in_quarantine]
     pub(crate) ClientShardApi = "synod.entities.clients" {
-        DeliverForClient, AskStatus, AwaitForClient, BundleRequestOfClient, AskIndexForClient
+        DeliverForClient, AskStatus, AwaitForClient, BundleRequestOfClient, AskIndexForClient, PollWatches
     }
 );
 
@@ -309,7 +310,7 @@ interface!(
     pub(crate) ShardApi = "synod.entities" {
         Deliver, AskStatus, AskFailedSends, DropSend, TakeCutStep, AskStoredKinds, AskReplica, AskGatewayAccess,
         AskKinds, AskIds, AskEntity, AskPending, RetrySend, AwaitWorkflow, AwaitForClient, AskFeed, AskIntents,
-        AskIndex, AskIndexForClient,
+        AskIndex, AskIndexForClient, PollWatches,
         AskWorkflows, AskWorkflow, BundleRequest, AskErasures, AskHistory, VerifySnapshot
     }
 );

@@ -1,0 +1,51 @@
+//! The content of the event `end`, which tells a page that one of its reads has failed.
+
+use serde_json::{Value, json};
+use synod::error::Cause;
+use synod::services::entities::LiveReadError;
+
+/// Why a read has ended.
+pub struct ReadFailure {
+    /// The status that a single request would get.
+    pub status: u16,
+    /// A fixed word for programs.
+    pub cause: &'static str,
+    /// A sentence, or the `Err` of the method.
+    pub error: Value,
+}
+
+impl ReadFailure {
+    /// Whether a new connection may fare better.
+    pub(super) const fn is_passing(&self) -> bool {
+        matches!(self.status, 503 | 504)
+    }
+
+    /// Whether it may pass with a deploy, or with a burst of requests.
+    pub(super) fn may_pass_later(&self) -> bool {
+        matches!(self.status, 429 | 502) || self.cause == "bad_message"
+    }
+
+    pub(super) fn event(&self, read: Option<&str>) -> String {
+        let data = json!({ "read": read, "status": self.status, "cause": self.cause, "error": self.error });
+        format!("event: end\ndata: {data}\n\n")
+    }
+}
+
+impl From<LiveReadError> for ReadFailure {
+    fn from(error: LiveReadError) -> Self {
+        let (status, cause) = match error {
+            LiveReadError::Ask(failed) => match failed.cause {
+                Cause::Decode | Cause::Encode => (400, "bad_message"),
+                Cause::TooLarge => (413, "message_too_large"),
+                Cause::Denied => (502, "denied"),
+                Cause::Panicked => (502, "panicked"),
+                _ => (503, "unavailable"),
+            },
+            LiveReadError::Unsupported => (502, "unknown_message"),
+            LiveReadError::NotReadOnly => (502, "not_read_only"),
+            LiveReadError::NotFollowable => (502, "not_followable"),
+            _ => (503, "overloaded"),
+        };
+        Self { status, cause, error: error.to_string().into() }
+    }
+}

@@ -1,0 +1,80 @@
+//! [`LiveEvents`]: answers a request to the program's port with live reads.
+
+use std::convert::Infallible;
+
+use actix_web::body::BoxBody;
+use actix_web::http::Method;
+use actix_web::http::header::{ContentEncoding, HeaderValue};
+use actix_web::web::Data;
+use actix_web::{HttpMessage, HttpRequest, HttpResponse, Responder};
+use futures_util::StreamExt;
+use synod::Node;
+use synod::services::entities::LiveRead;
+
+use crate::http::HttpError;
+use crate::live::event_stream::{EVENT_HEADERS, EventRead, EventStream, check_names};
+use crate::methods::HeadAsGet;
+use crate::token_end::TokenEnd;
+
+/// A response that sends live reads as server-sent events, as `docs/guide/live-reads.md` describes.
+///
+/// It resumes at `Last-Event-ID`. It ends with the token that the handler has taken, and when the node stops.
+#[must_use]
+pub struct LiveEvents {
+    reads: Vec<EventRead>,
+}
+
+/// Marks the response, so that a simulated client does not wait for its end.
+pub(crate) struct EndlessBody;
+
+impl LiveEvents {
+    /// One read, whose events a page gets in `onmessage`.
+    pub fn of<T>(read: LiveRead<T>) -> Self {
+        Self { reads: vec![EventRead { name: None, read: Ok(read.into()), error_status: 400 }] }
+    }
+
+    /// No read yet. Add up to 100 by [`LiveEvents::with`].
+    pub const fn named() -> Self {
+        Self { reads: Vec::new() }
+    }
+
+    /// Adds a read whose events have this name: 1 to 64 letters, digits, `-`, `_` and `.`. With a bad name, the request gets 400.
+    pub fn with<T>(mut self, name: &str, read: LiveRead<T>) -> Self {
+        if let Some(first) = self.reads.first_mut() {
+            // Events without a name have this type.
+            first.name.get_or_insert_with(|| "message".to_owned());
+        }
+        self.reads.push(EventRead { name: Some(name.to_owned()), read: Ok(read.into()), error_status: 400 });
+        self
+    }
+}
+
+impl Responder for LiveEvents {
+    type Body = BoxBody;
+
+    fn respond_to(self, request: &HttpRequest) -> HttpResponse {
+        let names: Vec<&str> = self.reads.iter().map(|it| it.name.as_deref().unwrap_or("message")).collect();
+        if let Err(rule) = check_names(&names) {
+            return HttpResponse::from_error(HttpError::bad_request(rule));
+        }
+        let mut response = HttpResponse::Ok();
+        // A middleware that compresses would hold events back.
+        response.insert_header(ContentEncoding::Identity);
+        for header in EVENT_HEADERS {
+            response.insert_header(header);
+        }
+        if request.method() == Method::HEAD || request.extensions().contains::<HeadAsGet>() {
+            return response.finish();
+        }
+        let id = request.headers().get("last-event-id").map(HeaderValue::as_bytes);
+        let mut events = EventStream::new(self.reads, id, request.query_string());
+        if let Some(TokenEnd(end)) = request.extensions().get() {
+            events.close_at(Box::pin(end.clone()));
+        }
+        if let Some(node) = request.app_data::<Data<Node>>() {
+            events.close_at(Box::pin(node.stopping()));
+        }
+        response.extensions_mut().insert(EndlessBody);
+        response.streaming(events.map(Ok::<_, Infallible>))
+    }
+}

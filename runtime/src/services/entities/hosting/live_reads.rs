@@ -1,0 +1,72 @@
+//! Answers the asks of live reads, and fires a region's watches when it cannot prove that it owns its shard.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::time::timeout;
+
+use crate::services::entities::entity::kind_of;
+use crate::services::entities::hosting::region::Region;
+use crate::services::entities::kinds::EntityWork;
+use crate::services::entities::live::messages::{LiveAsk, LiveReply};
+use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
+use crate::services::entities::turn_rows::{FollowedPage, PagesRead};
+use crate::wire::encode_body;
+
+const PROOF_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl Region {
+    /// The answer waits like that of any read: for the entity's last change, and for a proof of the tenure.
+    pub(super) fn handle_live_ask(&mut self, message: SideMessage<'_>) -> Result<usize, Unhandled> {
+        let (ask, entity): (LiveAsk, _) = (side_body(message.call)?, message.entity);
+        if !self.residents.contains(entity) && !self.wake(entity)? {
+            return Err(Unhandled::Paged);
+        }
+        let began = self.host.system.core.now();
+        let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
+        let followed = ask
+            .follows
+            .then(|| Arc::new(FollowedPage { after: ask.after.clone(), read: Default::default() }));
+        self.rows.followed.clone_from(&followed);
+        let ran = self.run_entity(entity, EntityWork::Message(ask.message, &ask.body));
+        let ran = ran.map_err(|failed| self.undo(entity, failed));
+        let time = self.host.system.core.now().since(began);
+        self.metrics.count_message(kind_of(entity), time, ran.as_ref().err().copied());
+        let (answer, changed) = ran?;
+        let reply = if changed.actions.is_empty() {
+            let pages = followed.map(|it| std::mem::take(&mut *it.read.lock()));
+            self.set_watch(entity, &ask, answer, pages.unwrap_or_default())
+        } else {
+            self.renew(entity);
+            LiveReply::NotReadOnly
+        };
+        Ok(self.reply(message, SideTurn { answer: encode_body(&reply), changes: Vec::new(), after }))
+    }
+
+    pub(super) fn announce_changes(&mut self) {
+        if self.owner.tenure().is_some() {
+            self.watches.announce(|round| self.owner.is_settled(round));
+        } else {
+            self.watches.fire_all();
+        }
+    }
+
+    /// The leader of a sleeping group would not notice that it was replaced, and its readers would wait for ever.
+    pub(super) fn prove_for_watches(&mut self) {
+        if !self.watches.is_empty() && !self.has_lease() {
+            self.spawn(timeout(PROOF_TIMEOUT, self.is_current()), |region, is_current| {
+                if is_current != Ok(true) {
+                    region.watches.fire_all();
+                }
+            });
+        }
+    }
+
+    fn set_watch(&mut self, entity: &str, ask: &LiveAsk, encoded: Bytes, pages: PagesRead) -> LiveReply {
+        let Some(id) = self.watches.add(ask.watch, entity, self.names.next_u64()) else {
+            return LiveReply::Overloaded;
+        };
+        LiveReply::Answer { encoded, pages, queue: (self.host.system.name().to_string(), id) }
+    }
+}

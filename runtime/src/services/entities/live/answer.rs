@@ -1,0 +1,109 @@
+//! An answer that the readers of a question share, and the count of a node's memory for live reads.
+
+use std::sync::OnceLock;
+
+use bytes::Bytes;
+
+use crate::services::entities::admin::json::json_of;
+use crate::services::entities::collections::page::RowCursor;
+use crate::services::entities::live::error::LiveReadError;
+use crate::services::entities::turn_rows::PagesRead;
+use crate::telemetry::Gauge;
+
+/// Maximum memory for the readers, questions and answers of a node.
+const BYTES_MAX: i64 = 512 << 20;
+/// How the two variants of an encoded `Result` begin.
+const OK: &[u8] = b"\x81\xa2Ok";
+const ERR: &[u8] = b"\x81\xa3Err";
+
+/// One answer of a live read, without its type.
+pub struct LiveAnswer {
+    pub(super) encoded: Bytes,
+    /// The key of the last row in a followed page.
+    pub(super) last: Option<Bytes>,
+    /// Whether it is a followed page without rows.
+    is_empty_page: bool,
+    is_fallible: bool,
+    json: OnceLock<Option<Bytes>>,
+    _memory: LiveMemory,
+}
+
+/// Counts some bytes until it is dropped.
+pub(super) struct LiveMemory(Gauge, i64);
+
+impl LiveAnswer {
+    /// Whether the method has returned an `Err`. That is the last answer of a read.
+    #[must_use]
+    pub fn is_err(&self) -> bool {
+        self.is_fallible && self.encoded.starts_with(ERR)
+    }
+
+    /// The JSON of the value, or of the content of a `Result`. All readers share it.
+    #[must_use]
+    pub fn json(&self) -> Option<&Bytes> {
+        let content = [OK, ERR]
+            .into_iter()
+            .find_map(|variant| self.encoded.strip_prefix(variant))
+            .filter(|_| self.is_fallible);
+        self.json
+            .get_or_init(|| Some(json_of(content.unwrap_or(&self.encoded)).ok()?.to_string().into()))
+            .as_ref()
+    }
+
+    /// The place after its rows, if it is a followed page that has some.
+    #[must_use]
+    pub fn cursor(&self) -> Option<RowCursor> {
+        self.last.as_ref().map(|key| RowCursor { last: Some(key.to_vec()) })
+    }
+
+    /// Whether it tells a reader more than its `last` answer. A page without rows adds nothing to another page.
+    pub(super) fn is_news_after(&self, last: &Self) -> bool {
+        let had_page = last.is_empty_page || last.last.is_some();
+        !(std::ptr::eq(self, last) || self == last || (self.is_empty_page && had_page))
+    }
+
+    /// An `Err` does not show its rows, so it moves no cursor.
+    pub(super) fn new(
+        (encoded, is_fallible): (Bytes, bool),
+        pages: PagesRead,
+        total: &Gauge,
+    ) -> Result<Self, LiveReadError> {
+        let page = match pages {
+            _ if is_fallible && encoded.starts_with(ERR) => None,
+            PagesRead::None => None,
+            PagesRead::Ascending { last } => Some(last),
+            PagesRead::Unpaged | PagesRead::Other => return Err(LiveReadError::NotFollowable),
+        };
+        // With room for its JSON.
+        let _memory = LiveMemory::take(total, 3 * encoded.len())?;
+        Ok(Self {
+            encoded,
+            is_empty_page: page == Some(None),
+            last: page.flatten(),
+            is_fallible,
+            json: OnceLock::new(),
+            _memory,
+        })
+    }
+}
+
+impl PartialEq for LiveAnswer {
+    fn eq(&self, other: &Self) -> bool {
+        self.last == other.last && self.encoded == other.encoded
+    }
+}
+
+impl Eq for LiveAnswer {}
+
+impl LiveMemory {
+    pub(super) fn take(total: &Gauge, bytes: usize) -> Result<Self, LiveReadError> {
+        let (before, taken) = (total.inc_by(bytes as i64), Self(total.clone(), bytes as i64));
+        if before + taken.1 <= BYTES_MAX { Ok(taken) } else { Err(LiveReadError::Overloaded) }
+    }
+}
+
+impl Drop for LiveMemory {
+    fn drop(&mut self) {
+        self.0.dec_by(self.1);
+    }
+}

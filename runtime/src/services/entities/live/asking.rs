@@ -1,0 +1,101 @@
+//! The task of one question: asks the entity, one ask at a time, whenever the answer may have changed.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+
+use crate::actor::EntityEnvelope;
+use crate::error::Cause;
+use crate::retry::Backoff;
+use crate::services::entities::entity::kind_of;
+use crate::services::entities::handle::Entities;
+use crate::services::entities::live::answer::LiveAnswer;
+use crate::services::entities::live::error::LiveReadError;
+use crate::services::entities::live::messages::{LIVE_ASK, LiveAsk, LiveReply, WatchId};
+use crate::services::entities::live::polling::polled_queue;
+use crate::services::entities::live::questions::{
+    FinishedAsk, LiveQuestion, LiveQuestions, PolledQueue, QuestionKey,
+};
+use crate::services::entities::pools::Pools;
+use crate::wire::{decode, encode_body};
+
+/// Minimum time between two asks, so that a busy entity or many new readers cause few.
+pub(super) const ASK_INTERVAL: Duration = Duration::from_millis(10);
+const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1));
+
+/// Runs until the question is closed.
+pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, question: Arc<LiveQuestion>) {
+    let (mut queue, mut pauses) = (None::<Arc<PolledQueue>>, pools.system.pauses(BACKOFF));
+    while let Some(began) = question.begin_ask(&all) {
+        let next = Instant::now() + ASK_INTERVAL;
+        // In a box, because most questions only wait.
+        let result = match Box::pin(ask(&pools, &all, &question)).await {
+            Ok((pool, LiveReply::Answer { encoded, pages, queue: name })) => {
+                queue = Some(polled_queue(&all, pool, &question.key.entity, name));
+                LiveAnswer::new((encoded, question.key.is_fallible), pages, &all.bytes).map(Arc::new)
+            }
+            Ok((_, LiveReply::NotReadOnly)) => Err(LiveReadError::NotReadOnly),
+            Ok((_, LiveReply::Overloaded)) => Err(LiveReadError::Overloaded),
+            Err(cause) if cause.is_passing() => {
+                all.retrying.inc_by(pauses.is_reset().into());
+                sleep(pauses.take()).await;
+                continue;
+            }
+            Err(cause) => Err(LiveReadError::of(cause)),
+        };
+        all.retrying.dec_by((!pauses.is_reset()).into());
+        pauses.reset();
+        let watched = queue.as_ref().filter(|_| result.is_ok());
+        question.publish(FinishedAsk { began, ended: all.tick(), result });
+        tokio::select! {
+            biased;
+            () = question.outdated.notified() => {}
+            () = lost(watched) => {}
+        }
+        if Instant::now() < next {
+            sleep_until(next).await;
+        }
+    }
+    all.retrying.dec_by((!pauses.is_reset()).into());
+    queue.iter().for_each(|queue| queue.dropped.lock().push(question.id));
+}
+
+async fn ask(
+    pools: &Pools,
+    all: &LiveQuestions,
+    question: &LiveQuestion,
+) -> Result<(Arc<Entities>, LiveReply), Cause> {
+    let QuestionKey { entity, message, body, is_foreign, follows, after, .. } = question.key.clone();
+    let Some(pool) = pools.route(kind_of(&entity)).await else {
+        let is_unknown = pools.is_listed(kind_of(&entity)) == Some(false);
+        return Err(if is_unknown { Cause::Unsupported } else { Cause::Unreachable });
+    };
+    let watch = WatchId { process: all.process, question: question.id };
+    let body = encode_body(&LiveAsk { watch, message, body, follows, after });
+    let (until, (sender, reply)) = (Instant::now() + ASK_TIMEOUT, oneshot::channel());
+    let envelope = EntityEnvelope {
+        entity,
+        message: LIVE_ASK,
+        id: "",
+        body,
+        until,
+        is_foreign,
+        answer: Some(sender),
+        trace: None,
+    };
+    pool.enqueue_live(envelope).map_err(|_| Cause::MailboxFull)?;
+    all.asks.inc();
+    let reply = timeout_at(until, reply).await.map_err(|_| Cause::Timeout)?.map_err(|_| Cause::Cancelled)?;
+    Ok((pool, decode(&reply.map_err(|error| error.cause)?, usize::MAX).map_err(|_| Cause::Decode)?))
+}
+
+async fn lost(queue: Option<&Arc<PolledQueue>>) {
+    match queue {
+        Some(queue) => *queue.lost.wait().await,
+        None => pending().await,
+    }
+}

@@ -1,0 +1,36 @@
+//! The error that ends a live read.
+
+use crate::error::{AskError, Cause};
+
+/// Why a live read has ended. It had no effect. A read waits while its entity has no host, so that is no error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum LiveReadError {
+    /// The message fails, as it would without a live read.
+    #[error("{0:#}")]
+    Ask(AskError),
+    /// The target is no stored entity, or its host lacks the kind, the method or live reads.
+    #[error(
+        "the host lacks this kind of stored entities, this method, or live reads: check the names, or upgrade it"
+    )]
+    Unsupported,
+    /// The method has tried to persist, write a row, send or remind.
+    #[error("the method would change its entity: a live read needs a method that only reads")]
+    NotReadOnly,
+    /// A followed method reads several pages, a descending one, or rows only by `iter`.
+    #[error("a method can be followed only if it reads one page of a collection, in ascending order")]
+    NotFollowable,
+    /// This node or the host has reached its limit of memory for live reads.
+    #[error("there are too many live reads: try again later, or at another node")]
+    Overloaded,
+}
+
+impl LiveReadError {
+    pub(super) const fn of(cause: Cause) -> Self {
+        if matches!(cause, Cause::Unsupported) {
+            Self::Unsupported
+        } else {
+            Self::Ask(AskError::not_executed(cause))
+        }
+    }
+}

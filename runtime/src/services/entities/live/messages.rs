@@ -1,0 +1,68 @@
+//! The messages of live reads between a reader's node and a host.
+
+use std::time::Duration;
+
+use actix::Message;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use synod_macros::Wire;
+
+use crate::actor::number_of;
+use crate::services::entities::turn_rows::PagesRead;
+
+/// The number of a [`LiveAsk`]. Release 8216cee refuses it, and runs no method.
+pub(crate) const LIVE_ASK: u32 = number_of("synod.entities.Live");
+/// How long a host holds a [`PollWatches`] while nothing changes.
+pub(super) const POLL_WAIT: Duration = Duration::from_secs(1);
+/// Maximum number of questions in a poll, and in its reply.
+pub(super) const BATCH_MAX: usize = 16_384;
+
+/// Wraps a message to an entity. The host answers it only if it changes nothing, and sets a watch in the same turn.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct LiveAsk {
+    pub(crate) watch: WatchId,
+    pub(crate) message: u32,
+    pub(crate) body: Bytes,
+    pub(crate) follows: bool,
+    /// The key of the last row that a follower has.
+    pub(crate) after: Option<Bytes>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct WatchId {
+    /// The random name of the reader's process.
+    pub(super) process: u64,
+    /// That process never uses it again.
+    pub(super) question: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum LiveReply {
+    Answer {
+        encoded: Bytes,
+        pages: PagesRead,
+        /// The host, and its queue in which the watch fires.
+        queue: (String, u64),
+    },
+    NotReadOnly,
+    Overloaded,
+}
+
+/// Asks any region of a thread for the watches that have fired. `None` if the queue is lost.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<FiredWatches>")]
+#[wire(id = "synod.entities.PollWatches")]
+pub(crate) struct PollWatches {
+    pub(super) process: u64,
+    pub(super) queue: u64,
+    /// The `position` of the last reply. The host keeps later entries, so a lost or late poll takes none away.
+    pub(super) position: u64,
+    /// Questions that have no reader any more.
+    pub(super) dropped: Vec<u64>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) struct FiredWatches {
+    pub(super) questions: Vec<u64>,
+    pub(super) position: u64,
+}

@@ -1,0 +1,15 @@
+//! Live reads: the answer of a reading method, now and after each change. Nothing of them is stored.
+//!
+//! Readers with equal messages share a *question* (`questions`). Its task asks the entity (`asking`), and the same turn sets a *watch*
+//! on the host (`watches`). A watch fires once: at the next committed change, or when the host may have lost the shard. A long poll
+//! brings that to the reader's node (`polling`), which asks again. Each answer is thus a linearizable read, and none is older than the last.
+
+pub(crate) mod answer;
+mod asking;
+pub(crate) mod error;
+pub(crate) mod messages;
+mod polling;
+pub(crate) mod questions;
+pub(crate) mod raw_read;
+pub(crate) mod typed_read;
+pub(crate) mod watches;

@@ -1,0 +1,259 @@
+//! The questions of a node. Readers with equal messages to one entity share a question, with its asks and its latest answer.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, ready};
+use parking_lot::Mutex;
+use serde_json::{Value, json};
+use synod_protocols::prng::Prng;
+use synod_protocols::vec_map::VecMap;
+use tokio::sync::{Notify, SetOnce};
+
+use crate::error::Cause;
+use crate::node::{Node, Service};
+use crate::services::entities::entity::EntityName;
+use crate::services::entities::live::answer::{LiveAnswer, LiveMemory};
+use crate::services::entities::live::error::LiveReadError;
+use crate::telemetry::{Counter, Gauge};
+
+/// About what a reader takes beside its message, and a question with its task.
+const READER_BYTES: usize = 1_000;
+const QUESTION_BYTES: usize = 2_000;
+
+pub(super) type LiveResult = Result<Arc<LiveAnswer>, LiveReadError>;
+
+pub(crate) struct LiveQuestions {
+    /// The name under which hosts know this process.
+    pub(super) process: u64,
+    table: Mutex<QuestionTable>,
+    /// By host and id.
+    pub(super) polled: Mutex<VecMap<(String, u64), Arc<PolledQueue>>>,
+    clock: AtomicU64,
+    readers: Gauge,
+    questions: Gauge,
+    pub(super) retrying: Gauge,
+    pub(super) bytes: Gauge,
+    pub(super) asks: Counter,
+    /// Of the shards that this node hosts.
+    pub(crate) watches: Gauge,
+}
+
+/// A host's queue of fired watches. It is polled while a question holds it.
+#[derive(Default)]
+pub(super) struct PolledQueue {
+    pub(super) dropped: Mutex<Vec<u64>>,
+    /// Set when its watches may never fire.
+    pub(super) lost: SetOnce<()>,
+}
+
+#[derive(Default)]
+struct QuestionTable {
+    /// Each with the number of its readers.
+    by_key: HashMap<QuestionKey, (Arc<LiveQuestion>, usize)>,
+    by_id: BTreeMap<u64, Arc<LiveQuestion>>,
+    has_ended: bool,
+}
+
+/// All that an answer depends on. If a method takes the caller's identity, that is in `body`.
+#[derive(Clone, Default, PartialEq, Eq, Hash)]
+pub(super) struct QuestionKey {
+    pub(super) entity: EntityName,
+    pub(super) message: u32,
+    pub(super) body: Bytes,
+    pub(super) is_foreign: bool,
+    /// Whether the answer may be a `Result`.
+    pub(super) is_fallible: bool,
+    pub(super) follows: bool,
+    pub(super) after: Option<Bytes>,
+}
+
+pub(super) struct LiveQuestion {
+    pub(super) id: u64,
+    pub(super) key: QuestionKey,
+    state: Mutex<QuestionState>,
+    /// Has a permit while another ask is needed.
+    pub(super) outdated: Notify,
+    /// Told after each ask. Only new readers wait for it, so that one which joins wakes no others.
+    answered: Notify,
+    changed: Notify,
+    _memory: LiveMemory,
+}
+
+#[derive(Default)]
+struct QuestionState {
+    /// When the last ask began.
+    asked: u64,
+    latest: Option<FinishedAsk>,
+    is_closed: bool,
+}
+
+/// Its times are those of [`LiveQuestions::tick`].
+#[derive(Clone)]
+pub(super) struct FinishedAsk {
+    pub(super) began: u64,
+    pub(super) ended: u64,
+    pub(super) result: LiveResult,
+}
+
+/// One reader's share of a question.
+pub(super) struct QuestionShare {
+    all: Arc<LiveQuestions>,
+    pub(super) question: Arc<LiveQuestion>,
+    /// The reader takes only answers to asks that began after this time.
+    since: u64,
+    _memory: LiveMemory,
+}
+
+impl LiveQuestions {
+    pub(crate) fn start(node: &Node) -> Arc<Self> {
+        let metrics = node.metrics();
+        let questions = Arc::new(Self {
+            process: Prng::fork(node.env().seed ^ node.id().0, u64::MAX).next_u64(),
+            table: Mutex::default(),
+            polled: Mutex::default(),
+            clock: AtomicU64::new(1),
+            readers: metrics.gauge("synod_live_readers", "Open live reads on this node"),
+            questions: metrics.gauge("synod_live_questions", "Different messages among the open live reads"),
+            retrying: metrics.gauge(
+                "synod_live_retrying_questions",
+                "Questions of live reads whose entity does not answer",
+            ),
+            bytes: metrics
+                .gauge("synod_live_bytes", "Estimated memory of the open live reads and their answers"),
+            asks: metrics.counter("synod_live_asks", "Messages that live reads have sent to entities"),
+            watches: metrics
+                .gauge("synod_live_watches", "Questions of all nodes that wait for a change on this host"),
+        });
+        node.add_service(questions.clone());
+        questions
+    }
+
+    /// A logical time, which orders readers and asks.
+    pub(super) fn tick(&self) -> u64 {
+        self.clock.fetch_add(1, Ordering::SeqCst)
+    }
+
+    /// Also says whether the question is new, and needs a task.
+    pub(super) fn join(
+        self: &Arc<Self>,
+        key: &QuestionKey,
+        since: u64,
+    ) -> Result<(QuestionShare, bool), LiveReadError> {
+        let key_bytes = key.entity.len() + key.body.len() + key.after.as_ref().map_or(0, Bytes::len);
+        let (_memory, mut table) =
+            (LiveMemory::take(&self.bytes, READER_BYTES + key_bytes)?, self.table.lock());
+        if table.has_ended {
+            return Err(LiveReadError::of(Cause::Stopped));
+        }
+        let is_new = !table.by_key.contains_key(key);
+        if is_new {
+            let (state, outdated, answered, changed) = Default::default();
+            let (id, _memory) = (self.tick(), LiveMemory::take(&self.bytes, QUESTION_BYTES + key_bytes)?);
+            let question =
+                Arc::new(LiveQuestion { id, key: key.clone(), state, outdated, answered, changed, _memory });
+            table.by_id.insert(id, question.clone());
+            table.by_key.insert(key.clone(), (question, 0));
+            self.questions.inc();
+        }
+        let (question, readers) = table.by_key.get_mut(key).expect("it is known or was added");
+        *readers += 1;
+        self.readers.inc();
+        if question.state.lock().asked < since {
+            question.outdated.notify_one();
+        }
+        Ok((QuestionShare { all: self.clone(), question: question.clone(), since, _memory }, is_new))
+    }
+
+    /// The watches of these questions have fired.
+    pub(super) fn invalidate(&self, ids: &[u64]) {
+        let table = self.table.lock();
+        ids.iter().filter_map(|id| table.by_id.get(id)).for_each(|question| question.outdated.notify_one());
+    }
+}
+
+impl Service for LiveQuestions {
+    fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {
+        let [readers, questions, retrying, bytes, watches] =
+            [&self.readers, &self.questions, &self.retrying, &self.bytes, &self.watches].map(Gauge::get);
+        let status = json!({ "readers": readers, "questions": questions, "retrying": retrying, "bytes": bytes, "watches": watches });
+        Box::pin(ready((readers + watches > 0).then_some(("live_reads", status))))
+    }
+
+    fn end(&self) {
+        let mut table = self.table.lock();
+        table.has_ended = true;
+        table.by_id.values().for_each(|question| question.close());
+    }
+}
+
+impl LiveQuestion {
+    /// Gives the time of the ask, or `None` once the question is closed. Whatever outdates it from now on causes another one.
+    pub(super) fn begin_ask(&self, all: &LiveQuestions) -> Option<u64> {
+        let mut state = self.state.lock();
+        self.outdated.notified().now_or_never();
+        state.asked = all.tick();
+        (!state.is_closed).then_some(state.asked)
+    }
+
+    pub(super) fn publish(&self, ask: FinishedAsk) {
+        let mut state = self.state.lock();
+        // The earlier one has its JSON already.
+        let equal = state.latest.take().map(|it| it.result).filter(|earlier| *earlier == ask.result);
+        let has_changed = equal.is_none();
+        state.latest = Some(FinishedAsk { result: equal.unwrap_or(ask.result), ..ask });
+        drop(state);
+        self.answered.notify_waiters();
+        if has_changed {
+            self.changed.notify_waiters();
+        }
+    }
+
+    fn close(&self) {
+        self.state.lock().is_closed = true;
+        self.outdated.notify_one();
+        self.answered.notify_waiters();
+        self.changed.notify_waiters();
+    }
+}
+
+impl QuestionShare {
+    /// Waits until the latest answer is wanted. Gives it, and when its ask ended.
+    pub(super) async fn wait(
+        &self,
+        is_wanted: impl Fn(&Arc<LiveAnswer>) -> bool,
+    ) -> Result<(Arc<LiveAnswer>, u64), LiveReadError> {
+        loop {
+            let next = {
+                let state = self.question.state.lock();
+                match state.latest.as_ref().filter(|ask| ask.began > self.since) {
+                    _ if state.is_closed => return Err(LiveReadError::of(Cause::Stopped)),
+                    None => self.question.answered.notified(),
+                    Some(FinishedAsk { result: Ok(answer), .. }) if !is_wanted(answer) => {
+                        self.question.changed.notified()
+                    }
+                    Some(ask) => return Ok((ask.result.clone()?, ask.ended)),
+                }
+            };
+            next.await;
+        }
+    }
+}
+
+impl Drop for QuestionShare {
+    fn drop(&mut self) {
+        let mut table = self.all.table.lock();
+        let Some((_, readers)) = table.by_key.get_mut(&self.question.key) else { return };
+        *readers -= 1;
+        self.all.readers.dec();
+        if *readers == 0 {
+            table.by_key.remove(&self.question.key);
+            table.by_id.remove(&self.question.id);
+            self.all.questions.dec();
+            self.question.close();
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! [`RawLiveRead`]: one reader without types. A follower goes on to the question with the next cursor after each page.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::stream::{BoxStream, StreamExt, unfold};
+use tokio::time::{Instant, sleep};
+
+use crate::actor::{ActorSystem, EntityTarget, TRANSIENT, number_of};
+use crate::error::Cause;
+use crate::services::entities::collections::page::RowCursor;
+use crate::services::entities::entity::{ID_BYTES_MAX, id_of, name_of};
+use crate::services::entities::handle::Entities;
+use crate::services::entities::live::answer::LiveAnswer;
+use crate::services::entities::live::asking::{ASK_INTERVAL, keep_current};
+use crate::services::entities::live::error::LiveReadError;
+use crate::services::entities::live::questions::{LiveResult, QuestionKey, QuestionShare};
+use crate::services::entities::pools::Pools;
+
+/// Maximum size of the encoded message.
+const BODY_BYTES_MAX: usize = 16 << 10;
+/// During a deploy, an entity may move to a host that lacks the method. An open read then asks so often, with this pause.
+const UNSUPPORTED_RETRIES: (u32, Duration) = (300, Duration::from_secs(1));
+
+/// A live read that has not begun, for callers without the types of the message and its answer.
+#[derive(Clone)]
+#[must_use]
+pub struct RawLiveRead {
+    pub(super) system: Result<ActorSystem, LiveReadError>,
+    pub(super) key: QuestionKey,
+}
+
+struct LiveReader {
+    read: RawLiveRead,
+    share: Option<QuestionShare>,
+    /// The last answer, and when its ask ended.
+    last: Option<(Arc<LiveAnswer>, u64)>,
+    /// When it last joined a question. Each page leads to a new one, so this paces a follower.
+    joined: Option<Instant>,
+}
+
+impl Entities {
+    /// A live read of an encoded message, as a member. The kind may be in any pool.
+    #[doc(hidden)]
+    pub fn live(&self, kind: &str, id: &str, message: &str, body: Bytes) -> RawLiveRead {
+        let entity =
+            name_of(kind, id).map(|name| EntityTarget::new(name.into(), Some(self.system().core.clone())));
+        RawLiveRead::new(entity.as_ref().ok_or(Cause::TooLarge), message, body)
+    }
+}
+
+impl RawLiveRead {
+    /// Reaches only the kinds that are open to clients.
+    pub const fn for_outsider(mut self) -> Self {
+        self.key.is_foreign = true;
+        self
+    }
+
+    /// Follows the page that the method reads.
+    pub const fn following(mut self) -> Self {
+        self.key.follows = true;
+        self
+    }
+
+    /// Lets a follower begin after this cursor.
+    pub fn after(mut self, cursor: RowCursor) -> Self {
+        self.key.after = cursor.last.filter(|_| self.key.follows).map(Bytes::from);
+        self
+    }
+
+    /// It begins at its first poll, and ends after an error or an `Err` of the method.
+    #[must_use]
+    pub fn into_stream(self) -> BoxStream<'static, Result<Arc<LiveAnswer>, LiveReadError>> {
+        let reader = Box::new(LiveReader { read: self, share: None, last: None, joined: None });
+        let answers = unfold(Some(reader), |reader| async move {
+            let mut reader = reader?;
+            let result = reader.next().await;
+            let goes_on = result.as_ref().is_ok_and(|answer| !answer.is_err());
+            Some((result, goes_on.then_some(reader)))
+        });
+        answers.fuse().boxed()
+    }
+
+    pub(super) fn new(entity: Result<&EntityTarget, Cause>, message: &str, body: Bytes) -> Self {
+        let system = entity.and_then(|entity| match entity.core() {
+            _ if entity.name.starts_with(TRANSIENT) => Err(Cause::Unsupported),
+            _ if body.len() > BODY_BYTES_MAX || id_of(&entity.name).len() > ID_BYTES_MAX => {
+                Err(Cause::TooLarge)
+            }
+            core => Ok(ActorSystem::around(core.map_err(|error| error.cause)?.clone())),
+        });
+        let (entity, is_foreign) = entity.map(|it| (it.name.clone(), it.is_foreign)).unwrap_or_default();
+        let key = QuestionKey {
+            entity,
+            message: number_of(message),
+            body,
+            is_foreign,
+            is_fallible: true,
+            ..QuestionKey::default()
+        };
+        Self { system: system.map_err(LiveReadError::of), key }
+    }
+
+    /// `since` is the time after which an ask must have begun. The default is now.
+    fn join(&self, since: Option<u64>) -> Result<QuestionShare, LiveReadError> {
+        let (system, unreachable) = (self.system.clone()?, LiveReadError::of(Cause::Unreachable));
+        let pools = Pools::of(&system).ok_or(unreachable)?;
+        let all = pools.live.get().ok_or(unreachable)?.clone();
+        let (share, is_new) = all.join(&self.key, since.unwrap_or_else(|| all.tick()))?;
+        if is_new {
+            system
+                .core
+                .run(number_of(&self.key.entity) as usize, keep_current(pools, all, share.question.clone()));
+        }
+        Ok(share)
+    }
+}
+
+impl LiveReader {
+    async fn next(&mut self) -> LiveResult {
+        let (last, mut since) = self.last.take().unzip();
+        let is_new = |answer: &Arc<LiveAnswer>| last.as_ref().is_none_or(|last| answer.is_news_after(last));
+        let mut retries = if last.is_some() { UNSUPPORTED_RETRIES.0 } else { 0 };
+        loop {
+            let share = match self.share.take() {
+                Some(share) => share,
+                None => self.join(since).await?,
+            };
+            let (answer, ended) = match share.wait(is_new).await {
+                Err(LiveReadError::Unsupported) if retries > 0 => {
+                    (retries, since) = (retries - 1, None);
+                    sleep(UNSUPPORTED_RETRIES.1).await;
+                    continue;
+                }
+                result => result?,
+            };
+            match &answer.last {
+                Some(key) => self.read.key.after = Some(key.clone()),
+                None => self.share = Some(share),
+            }
+            self.last = Some((answer.clone(), ended));
+            return Ok(answer);
+        }
+    }
+
+    async fn join(&mut self, since: Option<u64>) -> Result<QuestionShare, LiveReadError> {
+        if let Some(pause) = self.joined.and_then(|joined| ASK_INTERVAL.checked_sub(joined.elapsed())) {
+            sleep(pause).await;
+        }
+        self.joined = Some(Instant::now());
+        self.read.join(since)
+    }
+}

@@ -1,0 +1,94 @@
+//! [`LiveRead`]: the answers of a reading method as a stream.
+
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+
+use bytes::BytesMut;
+use futures_util::stream::{BoxStream, Stream, StreamExt, empty};
+
+use crate::actor::{Accepts, Invocation, RemoteMessage, RemoteValue};
+use crate::error::Cause;
+use crate::services::entities::collections::page::RowCursor;
+use crate::services::entities::live::answer::LiveAnswer;
+use crate::services::entities::live::error::LiveReadError;
+use crate::services::entities::live::questions::LiveResult;
+use crate::services::entities::live::raw_read::RawLiveRead;
+use crate::wire::{Decoder, Form, Wire, encode};
+
+/// The answer of an entity's method, now and whenever it differs. [`Invocation::live`] and [`Invocation::follow`] give it.
+///
+/// Each answer is committed, and not older than the one before. The stream waits while the entity has no host.
+/// It ends after an error, and after an `Err` of the method.
+#[must_use = "it reads nothing until you call `next`"]
+pub struct LiveRead<T> {
+    read: RawLiveRead,
+    answers: Option<BoxStream<'static, LiveResult>>,
+    value: PhantomData<fn() -> T>,
+}
+
+impl<I: Accepts<M>, M: RemoteMessage> Invocation<I, M> {
+    /// Watches a method that only reads. The first answer has every write that was acknowledged before. A slow reader gets the latest answer.
+    pub fn live(self) -> LiveRead<M::Result> {
+        let mut body = BytesMut::new();
+        let encoded = encode(&self.message, Form::Named, &mut body).map_err(|_| Cause::Encode);
+        let entity = encoded.and(self.to.entity_target().ok_or(Cause::Unsupported));
+        let mut read = RawLiveRead::new(entity, M::ID, body.freeze());
+        read.key.is_fallible = <M::Result as Wire>::IS_STD_RESULT;
+        LiveRead { read, answers: None, value: PhantomData }
+    }
+
+    /// Watches a method that reads one ascending [page](crate::services::entities::RowRange::page) of a collection whose keys only grow.
+    ///
+    /// Each page begins after the last row of the one before, so each row comes once. Only the first page may be empty.
+    pub fn follow(self) -> LiveRead<M::Result> {
+        let live = self.live();
+        LiveRead { read: live.read.following(), ..live }
+    }
+}
+
+impl<T: RemoteValue> LiveRead<T> {
+    /// The next answer, or `None` after the end. Dropping the future loses no answer.
+    pub async fn next(&mut self) -> Option<Result<T, LiveReadError>> {
+        StreamExt::next(self).await
+    }
+
+    /// The place after the last row that a follower has received.
+    #[must_use]
+    pub fn cursor(&self) -> RowCursor {
+        RowCursor { last: self.read.key.after.as_deref().map(<[u8]>::to_vec) }
+    }
+
+    /// Lets a follower begin after the [`cursor`](Self::cursor) of an earlier one, from any node.
+    pub fn after(self, cursor: RowCursor) -> Self {
+        Self { read: self.read.after(cursor), answers: None, value: PhantomData }
+    }
+
+    fn decoded(&mut self, answer: &LiveAnswer) -> Result<T, LiveReadError> {
+        let core = self.read.system.clone()?.core.clone();
+        let limit = core.settings.limits.message_bytes_max;
+        let Ok(value) = Decoder::new(core).decode(&answer.encoded, limit) else {
+            self.answers = Some(empty().boxed());
+            return Err(LiveReadError::of(Cause::Decode));
+        };
+        self.read.key.after = answer.last.clone().or(self.read.key.after.take());
+        Ok(value)
+    }
+}
+
+impl<T: RemoteValue> Stream for LiveRead<T> {
+    type Item = Result<T, LiveReadError>;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        let this = self.get_mut();
+        let answers = this.answers.get_or_insert_with(|| this.read.clone().into_stream());
+        let result = ready!(answers.poll_next_unpin(context));
+        Poll::Ready(result.map(|result| this.decoded(&*result?)))
+    }
+}
+
+impl<T> From<LiveRead<T>> for RawLiveRead {
+    fn from(typed: LiveRead<T>) -> Self {
+        typed.read
+    }
+}

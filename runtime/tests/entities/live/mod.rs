@@ -1,0 +1,6 @@
+//! Live reads on simulated nodes.
+
+mod failures;
+mod reads;
+mod rooms;
+mod sweep;
