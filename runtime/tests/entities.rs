@@ -25,6 +25,7 @@ mod rebalancing;
 mod recovery;
 mod reminders;
 mod repetitions;
+mod schemas;
 mod serializability;
 mod shared_requests;
 mod snapshot_disk;

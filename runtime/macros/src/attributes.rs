@@ -9,6 +9,8 @@ use syn::{Attribute, Error, LitStr, Meta};
 pub(crate) struct Form {
     /// `#[wire(id = "…")]`.
     pub(crate) id: Option<LitStr>,
+    /// `#[wire(doc = "…")]`, which replaces the doc comment in a JSON schema.
+    pub(crate) doc: Option<String>,
     /// What is written is not what is declared: by `#[wire(opaque)]`, or by a type or function that serde is told to use.
     pub(crate) opaque: bool,
     /// Arrays would shift silently: the type travels as a named map.
@@ -60,10 +62,12 @@ impl Form {
                     return Err(Error::new(id.span(), "write an id, such as \"kv.Put\""));
                 }
                 self.id = Some(id);
+            } else if meta.path.is_ident("doc") {
+                self.doc = Some(meta.value()?.parse::<LitStr>()?.value());
             } else if meta.path.is_ident("opaque") {
                 self.opaque = true;
             } else {
-                return Err(meta.error("write `id = \"…\"` or `opaque`"));
+                return Err(meta.error("write `id = \"…\"`, `doc = \"…\"` or `opaque`"));
             }
             Ok(())
         })
@@ -89,7 +93,7 @@ impl Form {
 }
 
 /// The parts between the commas of an attribute's list.
-fn split(tokens: TokenStream) -> Vec<TokenStream> {
+pub(crate) fn split(tokens: TokenStream) -> Vec<TokenStream> {
     let mut parts = vec![TokenStream::new()];
     for token in tokens {
         match &token {

@@ -10,6 +10,7 @@ mod block;
 mod boxed;
 mod embedded_files;
 mod interface;
+mod json_type;
 mod remote;
 mod root;
 mod wire;
@@ -23,6 +24,8 @@ use syn::{DeriveInput, parse_macro_input};
 /// serde's `flatten`, `skip_serializing`, `skip_serializing_if`, `skip_deserializing`, `tag`, `content` and `untagged`, and those that another
 /// type or function writes or reads: serde's `from`, `try_from`, `into`, `remote`, `with`, `serialize_with` and `deserialize_with`. The one
 /// exception is `with = "synod::wire::slice"`, written out like this. A type with a `Serialize` of its own is marked `#[wire(opaque)]` as a whole.
+///
+/// Doc comments become descriptions in OpenAPI. `#[wire(doc = "…")]` replaces one, and also works on the parameter of a method.
 #[proc_macro_derive(Wire, attributes(wire))]
 pub fn derive_wire(input: TokenStream) -> TokenStream {
     wire::derive(&parse_macro_input!(input as DeriveInput)).into()

@@ -5,6 +5,7 @@ use quote::quote;
 use syn::{Data, DataEnum, DeriveInput, Error, Fields, Ident, parse_quote};
 
 use crate::attributes::Form;
+use crate::json_type;
 use crate::root::root;
 
 pub(crate) fn derive(input: &DeriveInput) -> TokenStream {
@@ -23,6 +24,7 @@ fn implement(input: &DeriveInput) -> syn::Result<TokenStream> {
     let kind = if matches!(input.data, Data::Enum(_)) { "enum" } else { "struct" };
     let (whole, body) = (marks(&form), known(&form, body));
     let (synod, ident) = (root(), &input.ident);
+    let json_type = json_type::method(&synod, input)?;
     let mut generics = input.generics.clone();
     for parameter in generics.type_params_mut() {
         parameter.bounds.push(parse_quote!(#synod::wire::Wire));
@@ -44,6 +46,8 @@ fn implement(input: &DeriveInput) -> syn::Result<TokenStream> {
                     #body
                 });
             }
+
+            #json_type
         }
         #id
     })

@@ -29,6 +29,7 @@ mod login_feature;
 mod mesh;
 mod message;
 mod network;
+mod openapi;
 mod rate_limit;
 mod routing;
 mod server;

@@ -7,7 +7,6 @@
 //! type, also when it is inside another part, so the limit has to be ample. The content of texts and byte fields costs nothing.
 
 use rmp_serde::MSGPACK_EXT_STRUCT_NAME;
-use rmp_serde::decode::Error::{LengthMismatch, TypeMismatch};
 use serde::de::value::Error;
 use serde::de::{
     DeserializeSeed, Deserializer, EnumAccess, Error as _, MapAccess, SeqAccess, Unexpected, VariantAccess,
@@ -15,6 +14,7 @@ use serde::de::{
 };
 
 use super::declaration::DeclarationSink;
+use super::encoding::codec_error::{over_budget, wrong_length, wrong_marker};
 use super::tokens::{EMPTY_ARRAY, NIL, SHORT_BYTES, Scalar, Token, Tokens};
 
 /// Reads one value that [`crate::wire::encoding::scan`] has checked.
@@ -22,6 +22,8 @@ pub(crate) struct ValueReader<'de> {
     tokens: Tokens<'de>,
     /// One more than the bytes of memory that the value may still take. Zero once a part has exceeded them.
     budget: usize,
+    /// The address of the last key of a map.
+    key_address: usize,
     pub(crate) declarations: DeclarationSink<'de>,
 }
 
@@ -54,6 +56,7 @@ impl<'de> ValueReader<'de> {
         Self {
             tokens: Tokens::new(bytes),
             budget: budget.saturating_add(1),
+            key_address: 0,
             declarations: DeclarationSink(None),
         }
     }
@@ -124,17 +127,22 @@ impl<'de> ValueReader<'de> {
 
     /// Reads a scalar that is not on the fast path.
     fn scalar(&mut self) -> Result<Scalar, Error> {
-        let marker = self.tokens.marker();
+        let (marker, is_key) = (self.tokens.marker(), self.tokens.address() == self.key_address);
         match self.token(Hint::Other)? {
             Token::Scalar(scalar) => Ok(scalar),
+            Token::Text(text) if is_key => Scalar::of_json_key(text).ok_or_else(|| wrong_marker(marker)),
             _ => Err(wrong_marker(marker)),
         }
     }
 
     /// Reads a number of 128 bits, which is written as 16 bytes.
     fn wide_integer(&mut self, size: usize) -> Result<i128, Error> {
-        let marker = self.tokens.marker();
-        Ok(match self.begin(Hint::Other, size)? {
+        let (marker, is_key) = (self.tokens.marker(), self.tokens.address() == self.key_address);
+        let token = match self.begin(Hint::Other, size)? {
+            Token::Text(text) if is_key => Scalar::of_json_key(text).map_or(Token::Text(text), Token::Scalar),
+            token => token,
+        };
+        Ok(match token {
             Token::Scalar(Scalar::U8(number)) => number.into(),
             Token::Scalar(Scalar::U16(number)) => number.into(),
             Token::Scalar(Scalar::U32(number)) => number.into(),
@@ -182,21 +190,6 @@ impl<'de> ValueReader<'de> {
             _ => Ok(true),
         }
     }
-}
-
-#[cold]
-fn wrong_marker(marker: u8) -> Error {
-    Error::custom(TypeMismatch(marker.into()))
-}
-
-#[cold]
-fn wrong_length(length: u32) -> Error {
-    Error::custom(LengthMismatch(length))
-}
-
-#[cold]
-fn over_budget() -> Error {
-    Error::custom("its value takes too much memory")
 }
 
 macro_rules! scalars {
@@ -329,6 +322,7 @@ impl<'de> MapAccess<'de> for PartsReader<'_, 'de> {
 
     #[inline]
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, Error> {
+        self.reader.key_address = self.reader.tokens.address();
         self.next_element_seed(seed)
     }
 

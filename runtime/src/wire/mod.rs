@@ -11,6 +11,7 @@ mod fields;
 mod fingerprint;
 mod form;
 mod frame_row;
+mod json_schema;
 mod load;
 mod manifest;
 pub mod slice;
@@ -35,12 +36,18 @@ pub use envelope::{Call, Grant, Head, Reserved};
 #[doc(hidden)]
 pub use fields::EnvelopeError;
 #[doc(hidden)]
-pub use fingerprint::schema::is_first;
+pub use fingerprint::json_type::{JsonType, JsonTypeFn};
 pub use fingerprint::schema::{Schema, Shape, Wire, WireId};
+#[doc(hidden)]
+pub use fingerprint::schema::{WireProbe, WithoutWire, is_first};
 #[doc(hidden)]
 pub use fingerprint::trace::traced;
 pub use form::Form;
 pub(crate) use frame_row::{FrameRow, FrameRows, SharedSlice};
+pub(crate) use json_schema::builder::SchemaBuilder;
+pub(crate) use json_schema::declared::JsonDirection;
+#[doc(hidden)]
+pub use json_schema::validation::FieldError;
 #[doc(hidden)]
 pub use load::Load;
 #[doc(hidden)]

@@ -7,7 +7,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use serde::de::{Error, Visitor};
+use serde::de::{Error, SeqAccess, Visitor};
 use serde::{Deserializer, Serializer};
 
 use super::encoding::gather::FIELD_BYTES_MIN;
@@ -33,7 +33,7 @@ pub fn serialize<S: Serializer>(bytes: &Bytes, serializer: S) -> Result<S::Ok, S
 /// Those of the deserializer.
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, D::Error> {
     struct Slice;
-    impl Visitor<'_> for Slice {
+    impl<'de> Visitor<'de> for Slice {
         type Value = Bytes;
 
         fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -46,6 +46,15 @@ pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, 
 
         fn visit_byte_buf<E: Error>(self, bytes: Vec<u8>) -> Result<Bytes, E> {
             Ok(Bytes::from(bytes))
+        }
+
+        // The form in a request of JSON.
+        fn visit_seq<A: SeqAccess<'de>>(self, mut numbers: A) -> Result<Bytes, A::Error> {
+            let mut bytes = Vec::<u8>::new();
+            while let Some(byte) = numbers.next_element()? {
+                bytes.push(byte);
+            }
+            Ok(bytes.into())
         }
     }
     deserializer.deserialize_bytes(Slice)

@@ -63,6 +63,15 @@ enum Expansion<'a> {
 }
 
 impl Scalar {
+    /// Reads a key of a JSON object, which is always a text. Each number has one spelling, so two keys never become one.
+    #[cold]
+    pub(crate) fn of_json_key(text: &str) -> Option<Self> {
+        let Some(number) = text.parse::<i128>().ok().filter(|it| it.to_string() == text) else {
+            return text.parse().ok().map(Self::Bool);
+        };
+        number.try_into().map(Self::U64).or_else(|_| number.try_into().map(Self::I64)).ok()
+    }
+
     #[inline]
     pub(crate) fn visit<'de, V: Visitor<'de>, E: Error>(self, visitor: V) -> Result<V::Value, E> {
         match self {

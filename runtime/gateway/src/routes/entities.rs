@@ -35,14 +35,37 @@ pub(crate) async fn post(
     let body = message_of(&request, payload, &state, deadline).await?;
     let _ticket = state.admit("message", deadline).await?;
     let answer = match key {
-        Some(key) => entities
-            .call_once((&kind, &id), &key, &message, body, deadline.left())
+        Some(key) => entities.call_once((&kind, &id), &key, &message, body.clone(), deadline.left()).await,
+        None => entities
+            .call(&kind, &id, &message, body.clone(), deadline.left())
             .await
-            .map_err(HttpError::from)?,
-        None => entities.call(&kind, &id, &message, body, deadline.left()).await.map_err(Fault::Entity)?,
+            .map_err(IdempotencyError::Ask),
+    };
+    let answer = match answer {
+        Err(IdempotencyError::Ask(error)) => {
+            return Err(explained(error, &state, (&kind, &message), &body, deadline).await.into());
+        }
+        other => other.map_err(HttpError::from)?,
     };
     let answer = answer_json(&answer).ok_or(Fault::Entity(AskError::unknown(Cause::Encode)))?;
     Ok(HttpResponse::Ok().json(answer))
+}
+
+/// The error of a message. It names the field if the host could not read `body`.
+pub(crate) async fn explained(
+    error: AskError,
+    state: &GatewayState,
+    (kind, message): (&str, &str),
+    body: &[u8],
+    deadline: Deadline,
+) -> Fault {
+    if error == AskError::not_executed(Cause::Decode)
+        && let Some(pools) = state.first.pools()
+        && let Ok(Some(field)) = deadline.wait(pools.refused_field(kind, message, body)).await
+    {
+        return Fault::Malformed(format!("the message {message} cannot be decoded: {field}"));
+    }
+    Fault::Entity(error)
 }
 
 /// An encoded answer as JSON. Bytes, and keys that are no text, get the forms of [`json_of`].

@@ -20,7 +20,8 @@ pub(crate) async fn list(request: HttpRequest, state: Data<GatewayState>) -> Res
     let deadline = Query::of(&request, &["timeout_ms"])?.deadline(&request, &state.config)?;
     // It ends before the request does, so that the error names the silent shard.
     let time = deadline.left() * 3 / 4;
-    let open = deadline.wait(pools(&state)?.open_transactions_within(time)).await?.map_err(HttpError::from)?;
+    let open =
+        deadline.wait(pools(&state)?.open_transactions_within(time)).await?.map_err(HttpError::from)?;
     Ok(HttpResponse::Ok().json(json!({ "transactions": open })))
 }
 

@@ -16,7 +16,7 @@ use tokio::sync::SemaphorePermit;
 use crate::fault::Fault;
 use crate::request::deadline::Deadline;
 use crate::request::query::Query;
-use crate::routes::entities::{answer_json, message_of, parts_below};
+use crate::routes::entities::{answer_json, explained, message_of, parts_below};
 use crate::routes::entity_admin::required;
 use crate::routes::pools::for_call;
 use crate::routing::HttpError;
@@ -34,7 +34,14 @@ pub(crate) async fn start(
     let (wait, _place) = admit_wait(&query, &state)?;
     let input = message_of(&request, payload, &state, deadline).await?;
     let _ticket = state.admit("start", deadline).await?;
-    workflow.clone().deadline(deadline.left()).start(&name, input).await.map_err(HttpError::from)?;
+    match workflow.clone().deadline(deadline.left()).start(&name, input.clone()).await {
+        Err(WorkflowError::Ask(error)) if error.cause == Cause::Decode => {
+            return Err(explained(error, &state, (&parts(&request)?.0, &name), &input, deadline)
+                .await
+                .into());
+        }
+        other => other.map_err(HttpError::from)?,
+    }
     if wait.is_zero() {
         return Ok(accepted());
     }

@@ -74,7 +74,7 @@ pub(super) fn items(
 }
 
 fn message(owner: &Ident, name: &LitStr, options: &BlockOptions, method: &Method) -> TokenStream {
-    let Method { ident, visibility, answer, .. } = method;
+    let Method { ident, visibility, answer, description, .. } = method;
     let (synod, message, derives) = (root(), method.message(owner), &options.derives);
     let id = method.id.as_ref().map_or_else(|| format!("{}.{}", name.value(), method.title()), LitStr::value);
     let doc = format!("The message `{id}` of `{owner}::{ident}`.");
@@ -104,7 +104,7 @@ quote!(#[serde(rename = "@caller")] #visibility #ident: #synod::services::entiti
     quote! {
         #[doc = #doc]
         #[derive(#synod::Wire, ::serde::Serialize, #(#derives),*)]
-        #[wire(id = #id)]
+        #[wire(id = #id, doc = #description)]
         #[allow(missing_docs, unreachable_pub)]
         #definition
 

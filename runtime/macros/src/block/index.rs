@@ -7,6 +7,7 @@ use syn::{Attribute, Error, FnArg, Ident, LitInt, Meta, Path, ReturnType, Signat
 
 use crate::block::method::{check_owned, is_named, last_argument, message_name};
 use crate::block::options::Target;
+use crate::json_type::probed;
 use crate::root::root;
 
 /// The return types that give any number of keys.
@@ -81,7 +82,8 @@ impl IndexMethod {
     pub(super) fn definition(&self, marker: &Path, owner: &TokenStream) -> TokenStream {
         let (synod, Self { ident, source, .. }) = (root(), self);
         let keys = if self.has_one_key { quote!(|it| [#owner::#ident(it)]) } else { quote!(#owner::#ident) };
-        quote!(#synod::services::entities::IndexDefinition::of::<Self, #marker, _>(#source, #keys))
+        let key = probed(&synod, &self.key);
+        quote!(#synod::services::entities::IndexDefinition::of::<Self, #marker, _>(#source, #key, #keys))
     }
 }
 

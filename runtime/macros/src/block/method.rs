@@ -10,6 +10,7 @@ use syn::{
 
 use crate::attributes::Form;
 use crate::block::options::Target;
+use crate::json_type::doc_comment;
 
 /// The return types by which an actor answers later. Their last parameter is the answer.
 const DEFERRED: [&str; 3] = ["ResponseFuture", "ResponseActFuture", "AtomicResponse"];
@@ -19,6 +20,8 @@ pub(super) struct Method {
     pub(super) ident: Ident,
     pub(super) visibility: Visibility,
     pub(super) docs: Vec<Attribute>,
+    /// The text for OpenAPI.
+    pub(super) description: String,
     /// The id that `#[wire(id = "…")]` gives in place of the usual one.
     pub(super) id: Option<LitStr>,
     /// The parameters after the receiver.
@@ -89,7 +92,19 @@ impl Method {
         };
         check_owned(&answer)?;
         let (ident, id) = (signature.ident.clone(), Form::of(&ours)?.id);
-        Ok(Self { ident, visibility, docs, id, parameters, answer, deferred, is_workflow, has_own_error })
+        let description = Form::of(&ours)?.doc.unwrap_or_else(|| doc_comment(attributes));
+        Ok(Self {
+            ident,
+            visibility,
+            docs,
+            description,
+            id,
+            parameters,
+            answer,
+            deferred,
+            is_workflow,
+            has_own_error,
+        })
     }
 
     /// The name in upper camel case: `AddItem` for `add_item`.

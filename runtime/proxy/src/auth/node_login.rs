@@ -12,7 +12,7 @@ use synod_gateway::TokenFile;
 
 use crate::login::jwt::JwtIssuer;
 use crate::login::key_sets::KeySets;
-use crate::login::trial::TrialIssuer;
+use crate::login::trial::{TRIAL_COOKIE, TrialIssuer};
 use crate::message::error::ProxyError;
 use crate::message::loopback::is_local;
 
@@ -32,6 +32,15 @@ impl NodeLogin {
     ) -> Self {
         key_sets.follow_only(issuer.as_slice());
         Self { issuer, tokens, trial: OnceLock::new(), _key_sets: key_sets }
+    }
+
+    /// The cookie that may carry a token at this node.
+    pub(crate) fn cookie_name(node: &Node) -> Option<String> {
+        let login = Self::of(node).ok()?;
+        match &login.issuer {
+            Some(issuer) => issuer.cookie.as_ref().map(|cookie| cookie.name.clone()),
+            None => login.tokens.is_none().then(|| TRIAL_COOKIE.to_owned()),
+        }
     }
 
     pub(super) fn of(node: &Node) -> Result<Arc<Self>, ProxyError> {

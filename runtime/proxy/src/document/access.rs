@@ -12,7 +12,7 @@ use crate::message::error::ProxyError;
 /// A token has to meet all of them.
 #[derive(Debug, Default)]
 pub(crate) struct AccessRules {
-    scopes: Vec<String>,
+    pub(crate) scopes: Vec<String>,
     claims: Vec<ClaimRule>,
 }
 

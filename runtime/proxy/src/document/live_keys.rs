@@ -30,6 +30,7 @@ pub(super) fn carries_reads(syntax: &TargetSyntax) -> Checked<bool> {
     if names.iter().any(|it| it.is_some())
         || syntax.addresses.is_some()
         || syntax.status.is_some()
+        || syntax.openapi.is_some()
         || syntax.sign_in.is_some()
     {
         absent(syntax.live_reads.as_ref(), "live_reads is a target of its own: for one read, set live")?;

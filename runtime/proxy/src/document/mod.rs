@@ -1,6 +1,7 @@
 //! The document of routes: its syntax, its checks, and the table that matches requests. Nothing here does I/O.
 
 pub(crate) mod access;
+mod addresses;
 pub(crate) mod answer;
 pub(crate) mod cors;
 pub(crate) mod error;

@@ -39,6 +39,7 @@ fn of_target(target: &TargetSyntax) -> Option<&'static str> {
         ("sign_in", target.sign_in.is_some()),
         ("per_caller", target.per_caller.is_some()),
         ("redirect", target.redirect.is_some()),
+        ("openapi", target.openapi.is_some()),
         ("status", target.status.is_some()),
         ("live", target.live.is_some() || target.follow.is_some()),
         ("live_reads", target.live_reads.is_some()),

@@ -62,7 +62,7 @@ impl PathPattern {
     }
 
     /// Whether it matches every path that `other` matches.
-    pub(super) fn covers(&self, other: &Self) -> bool {
+    pub(crate) fn covers(&self, other: &Self) -> bool {
         let has_length = match self.rest {
             Some(_) => other.segments.len() >= self.segments.len(),
             None => other.rest.is_none() && other.segments.len() == self.segments.len(),

@@ -258,9 +258,11 @@ fn targets(
                     .fold(policy, Policy::tag)
                     .addresses(http.addresses.clone()),
             ),
-            RouteTarget::Answer(_) | RouteTarget::File(_) | RouteTarget::SignIn | RouteTarget::LiveReads => {
-                (String::new(), policy)
-            }
+            RouteTarget::Answer(_)
+            | RouteTarget::File(_)
+            | RouteTarget::SignIn
+            | RouteTarget::OpenApi(_)
+            | RouteTarget::LiveReads => (String::new(), policy),
             RouteTarget::Actor(actor) => (actor.name.clone(), policy),
             RouteTarget::Index(index) => {
                 let policy = if route.breaker.is_some() { policy } else { policy.without_breaker() };

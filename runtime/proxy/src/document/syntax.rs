@@ -59,6 +59,7 @@ pub(super) struct TargetSyntax {
     pub(super) addresses: Key<Vec<Text>>,
     pub(super) actor: Key<String>,
     pub(super) entity: Key<String>,
+    pub(super) openapi: Key<String>,
     pub(super) weight: Option<u16>,
     pub(super) tags: Key<Vec<String>>,
     pub(super) http2: Key<bool>,

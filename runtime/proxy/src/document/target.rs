@@ -1,7 +1,6 @@
 //! The targets of a route, as the document names them.
 
 use std::fmt;
-use std::net::Ipv6Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use hyper::StatusCode;
 use serde_json::Value;
 use toml::Spanned;
 
+use crate::document::addresses::{addresses, is_plain};
 use crate::document::answer::FixedAnswer;
 use crate::document::error::{Checked, Mistake, absent, read};
 use crate::document::live_keys::{LiveMode, carries_reads};
@@ -18,12 +18,13 @@ use crate::document::template::{Template, TemplateScope};
 use crate::upstream::outbound::UpstreamProtocol;
 use crate::upstream::tls::InstanceTls;
 
-const ADDRESSES_MAX: usize = 256;
 const NAME_BYTES_MAX: usize = 128;
 
 #[derive(Debug)]
 pub(crate) enum RouteTarget {
     Http(HttpTarget),
+    /// With the title of the document.
+    OpenApi(String),
     Actor(ActorTarget),
     Entity(EntityTarget),
     /// Carries the live reads of other routes.
@@ -135,14 +136,22 @@ impl RouteTarget {
                 "body and content_type need status",
             )?;
         }
-        let rule = "a target has exactly one of service, addresses, actor, entity, file, sign_in, and redirect or status";
+        let rule = "a target has exactly one of service, addresses, actor, entity, file, sign_in, openapi, and redirect or status";
         let is_call = syntax.addresses.is_some()
             || [&syntax.service, &syntax.actor, &syntax.entity].iter().any(|it| it.is_some());
-        if syntax.file.is_some() || syntax.sign_in.is_some() {
-            refuse_call_keys(syntax, "this key does not apply to a file or the sign-in")?;
-            return match (&syntax.file, syntax.sign_in.as_ref().map(Spanned::get_ref), is_call || is_answer) {
-                (Some(name), None, false) => read(name, |it| Template::parse(it, scope)).map(Self::File),
-                (None, Some(true), false) => Ok(Self::SignIn),
+        if syntax.file.is_some() || syntax.sign_in.is_some() || syntax.openapi.is_some() {
+            refuse_call_keys(syntax, "this key does not apply to a file, the sign-in or OpenAPI")?;
+            return match (
+                &syntax.file,
+                syntax.sign_in.as_ref().map(Spanned::get_ref),
+                &syntax.openapi,
+                is_call || is_answer,
+            ) {
+                (Some(name), None, None, false) => {
+                    read(name, |it| Template::parse(it, scope)).map(Self::File)
+                }
+                (None, Some(true), None, false) => Ok(Self::SignIn),
+                (None, None, Some(title), false) => label(title).map(Self::OpenApi),
                 _ => Err(Mistake::at(target, rule)),
             };
         }
@@ -187,6 +196,7 @@ impl fmt::Display for RouteTarget {
                 })
             }
             Self::LiveReads => f.write_str("live reads"),
+            Self::OpenApi(_) => f.write_str("openapi"),
             Self::Index(index) => write!(f, "index {} of {}", index.name, index.kind),
             Self::Answer(answer) => answer.fmt(f),
             Self::File(_) => f.write_str("static files"),
@@ -339,42 +349,11 @@ fn argument(value: &toml::Value, scope: TemplateScope<'_>) -> Result<Argument, S
     }
 }
 
-fn addresses(list: &Spanned<Vec<Text>>) -> Checked<Vec<(String, u16)>> {
-    if !(1..=ADDRESSES_MAX).contains(&list.get_ref().len()) {
-        return Err(Mistake::at(list, format_args!("give 1 to {ADDRESSES_MAX} addresses")));
-    }
-    let mut addresses = Vec::new();
-    for text in list.get_ref() {
-        let wrong =
-            |text: &String| format!("{text:?} is no address: write host:port, without a scheme or a path");
-        let address = read(text, |text| address(text).ok_or_else(|| wrong(text)))?;
-        if addresses.contains(&address) {
-            return Err(Mistake::at(text, "this address stands twice"));
-        }
-        addresses.push(address);
-    }
-    Ok(addresses)
-}
-
-fn address(text: &str) -> Option<(String, u16)> {
-    let (host, port) = text.rsplit_once(':')?;
-    let host = match host.strip_prefix('[').and_then(|it| it.strip_suffix(']')) {
-        Some(bare) => bare.parse::<Ipv6Addr>().ok()?.to_string(),
-        None => (host.len() <= 253 && is_plain(host)).then(|| host.to_owned())?,
-    };
-    Some((host, port.parse().ok().filter(|port| *port != 0)?))
-}
-
 fn service_name(name: &str) -> Result<String, String> {
     if name.len() <= NAME_BYTES_MAX && is_plain(name) {
         return Ok(name.to_owned());
     }
     Err(format!("{name:?} is no name of a service: use 1 to {NAME_BYTES_MAX} letters, digits, -, _ and ."))
-}
-
-fn is_plain(text: &str) -> bool {
-    !text.is_empty()
-        && text.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.'))
 }
 
 /// A name that may stand in logs and labels. It is no template, so that a client cannot choose it.

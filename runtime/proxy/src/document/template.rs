@@ -42,7 +42,7 @@ enum Piece {
 }
 
 #[derive(Debug)]
-enum Variable {
+pub(crate) enum Variable {
     Path(PathPart),
     Query(String),
     Header(HeaderName),
@@ -133,6 +133,14 @@ impl Template {
 
     pub(crate) fn uses_address(&self) -> bool {
         self.0.iter().any(|piece| matches!(piece, Piece::Variable(_, Variable::Address)))
+    }
+
+    pub(crate) fn variables(&self) -> impl Iterator<Item = &Variable> {
+        self.0.iter().filter_map(|piece| if let Piece::Variable(_, it) = piece { Some(it) } else { None })
+    }
+
+    pub(crate) fn is_one_variable(&self) -> bool {
+        matches!(self.0[..], [Piece::Variable(..)])
     }
 
     /// The text with decoded values.

@@ -23,12 +23,21 @@ pub struct ProxyError {
     pub outcome: Outcome,
     /// The value of `Retry-After`.
     pub retry_after: Option<Duration>,
+    /// The part of the message that was refused, such as `items[2].count`.
+    pub field: Option<Box<str>>,
 }
 
 impl ProxyError {
     /// A request that had no effect.
     pub fn new(status: StatusCode, cause: &'static str, message: impl fmt::Display) -> Self {
-        Self { status, cause, message: message.to_string(), outcome: Outcome::NotExecuted, retry_after: None }
+        Self {
+            status,
+            cause,
+            message: message.to_string(),
+            outcome: Outcome::NotExecuted,
+            retry_after: None,
+            field: None,
+        }
     }
 
     /// Status 400: the request is refused, and had no effect.
@@ -59,8 +68,12 @@ impl ProxyError {
     /// The JSON body.
     #[must_use]
     pub fn json(&self) -> String {
-        json!({ "error": self.message, "cause": self.cause, "outcome": outcome_text(self.outcome) })
-            .to_string()
+        let mut body =
+            json!({ "error": self.message, "cause": self.cause, "outcome": outcome_text(self.outcome) });
+        if let Some(field) = self.field.as_deref() {
+            body["field"] = field.into();
+        }
+        body.to_string()
     }
 
     /// The answer to the client.

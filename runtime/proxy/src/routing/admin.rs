@@ -177,6 +177,7 @@ fn explained(request: &RouteRequest, route: &ProxyRoute, head: &Parts) -> RouteS
             | RouteTarget::Answer(_)
             | RouteTarget::File(_)
             | RouteTarget::SignIn
+            | RouteTarget::OpenApi(_)
             | RouteTarget::LiveReads => false,
         };
         let is_fixed = matches!(&weighted.target, RouteTarget::Http(http) if http.service.is_none());
@@ -212,6 +213,7 @@ fn received(route: &ProxyRoute, target: &RouteTarget, variables: Variables<'_>) 
         | RouteTarget::Index(_)
         | RouteTarget::File(_)
         | RouteTarget::SignIn
+        | RouteTarget::OpenApi(_)
         | RouteTarget::LiveReads => {
             return None;
         }

@@ -33,6 +33,7 @@ use crate::message::cutoff::Cutoff;
 use crate::message::error::ProxyError;
 use crate::message::scheme::Scheme;
 use crate::network::counted_address;
+use crate::openapi;
 use crate::routing::access_log::{RequestRecord, log_unrouted};
 use crate::routing::live_table::{LiveRoute, LiveTable};
 use crate::routing::service::Routing;
@@ -149,6 +150,9 @@ impl RouteHandler {
             }
             RouteTarget::Entity(target) => Box::pin(entity::ask(call, target, variables, body)).await,
             RouteTarget::Index(target) => Box::pin(index::query(call, target, variables)).await,
+            RouteTarget::OpenApi(title) => {
+                Box::pin(openapi::document::serve(call, title, &self.table().0.table.routes)).await
+            }
             RouteTarget::Http(target) => {
                 rewrite(route, &mut head, identity.as_ref(), address)?;
                 let instance = routed.record.line.as_mut().map(|line| &mut line.instance);

@@ -150,7 +150,11 @@ fn class_of(status: u16) -> usize {
 fn target_name(target: &RouteTarget, number: usize) -> String {
     match target {
         RouteTarget::Http(http) if http.service.is_none() => format!("addresses {number}"),
-        RouteTarget::Answer(_) | RouteTarget::File(_) | RouteTarget::SignIn | RouteTarget::LiveReads => {
+        RouteTarget::Answer(_)
+        | RouteTarget::File(_)
+        | RouteTarget::SignIn
+        | RouteTarget::OpenApi(_)
+        | RouteTarget::LiveReads => {
             format!("answer {number}")
         }
         RouteTarget::Http(_) | RouteTarget::Actor(_) | RouteTarget::Entity(_) | RouteTarget::Index(_) => {

@@ -2,6 +2,7 @@
 
 use std::sync::OnceLock;
 
+use bytes::Bytes;
 use hyper::StatusCode;
 use parking_lot::Mutex;
 use synod::Node;
@@ -25,6 +26,8 @@ pub(crate) struct TargetClients {
     pub(super) access: Mutex<Option<(Instant, GatewayAccess)>>,
     /// When the last question to them ended. It is locked during one.
     pub(super) access_asked: tokio::sync::Mutex<Option<Instant>>,
+    /// The last OpenAPI document, and when it was made.
+    pub(crate) openapi: tokio::sync::Mutex<Option<(Instant, Bytes)>>,
 }
 
 /// One request to one target of its route.
@@ -51,6 +54,7 @@ impl TargetClients {
             | RouteTarget::Answer(_)
             | RouteTarget::File(_)
             | RouteTarget::SignIn
+            | RouteTarget::OpenApi(_)
             | RouteTarget::LiveReads => {
                 ServiceClient::new(node, &to.callee, to.policy.clone().scope(&to.scope))
             }

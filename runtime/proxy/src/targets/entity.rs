@@ -52,8 +52,11 @@ pub(crate) async fn ask(
     let request = &EntityRequest { call, target, variables, id: &id, message, until };
     // In a box, because each layer of the policy holds a copy of the future.
     let attempt = |_| Box::pin(request.send()).map_err(failure_of);
-    let result = call.single()?.call(attempt).await;
-    result.map_err(|mut failed| failed.error.take().unwrap_or_else(|| errors::of_cause(&failed)))
+    let error = match call.single()?.call(attempt).await {
+        Ok(response) => return Ok(response),
+        Err(mut failed) => failed.error.take().unwrap_or_else(|| errors::of_cause(&failed)),
+    };
+    Err(errors::with_field(error, call.node, target, &request.message, until).await)
 }
 
 impl EntityRequest<'_> {

@@ -1,9 +1,12 @@
 //! The status, cause and outcome of a call that failed.
 
 use hyper::StatusCode;
+use synod::Node;
 use synod::error::{AskError, Cause, Outcome};
 use synod_discovery::calls::{CallCause, FailedCall};
+use tokio::time::{Instant, timeout_at};
 
+use crate::document::target::EntityTarget;
 use crate::message::error::ProxyError;
 
 /// The error after all attempts. `of_attempt` gives that of the last one.
@@ -49,6 +52,27 @@ pub(super) fn of_ask(error: AskError, message: &str) -> ProxyError {
     };
     ProxyError::new(status, word, format_args!("the message {message} failed: {reason}"))
         .with_outcome(error.outcome)
+}
+
+/// Names the field in the error of a message that its host could not read. Other errors stay as they are.
+pub(crate) async fn with_field(
+    error: ProxyError,
+    node: &Node,
+    target: &EntityTarget,
+    body: &[u8],
+    until: Instant,
+) -> ProxyError {
+    let (id, is_signal) =
+        (&target.message.id, target.workflow.as_ref().is_some_and(|it| it.signal.is_some()));
+    if error.cause != "bad_message" || is_signal {
+        return error;
+    }
+    let pools = node.reach_pools();
+    let Ok(Some(found)) = timeout_at(until, pools.refused_field(&target.kind, id, body)).await else {
+        return error;
+    };
+    let message = format!("the message {id} failed: {found}");
+    ProxyError { message, field: (!found.path.is_empty()).then(|| found.path.into()), ..error }
 }
 
 /// Whether the client's input is at fault, which says nothing about the target.

@@ -89,6 +89,7 @@ fn a_mistake_in_a_target_is_named_with_its_line() {
         ("{ status = 200, service = 'a' }", "exactly one of"),
         ("{ service = 'a', body = 'a' }", "need status"),
         ("{ file = 'a', service = 'a' }", "exactly one of"),
+        ("{ openapi = 'A', entity = 'a' }", "exactly one of"),
         ("{ sign_in = false }", "exactly one of"),
         ("{ service = 'a', per_caller = true }", "needs a workflow"),
         ("{ entity = 'a', id = '1', workflow = 'a.B', run = '1', per_caller = true }", "needs auth"),
@@ -226,12 +227,13 @@ fn the_examples_of_the_manual_have_no_mistake() {
         include_str!("../../../../docs/guide/proxy.md"),
         include_str!("../../../../docs/guide/callers.md"),
         include_str!("../../../../docs/guide/proxy-login.md"),
+        include_str!("../../../../docs/guide/openapi.md"),
         include_str!("../../../../docs/guide/indexes.md"),
         include_str!("../../../../docs/reference/proxy-routes.md"),
     ];
     let blocks = pages.iter().flat_map(|page| page.split("```toml\n").skip(1));
     let texts: Vec<_> = blocks.map(|block| block.split("```").next().unwrap()).collect();
-    assert_eq!(texts.len(), 8);
+    assert_eq!(texts.len(), 9);
     for text in texts {
         parse(&format!("{}{text}", if text.contains("[[route]]") { "" } else { ROUTE })).expect(text);
     }

@@ -13,6 +13,7 @@ mod live;
 mod login;
 mod matching;
 mod messages;
+mod openapi;
 mod origin;
 mod program_port;
 mod sign_in;

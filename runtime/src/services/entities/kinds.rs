@@ -17,6 +17,7 @@ use crate::services::entities::exposure::Exposures;
 use crate::services::entities::indexes::definition::{INDEXES_MAX, IndexDefinition};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::rebuild::rebuilt;
+use crate::services::entities::schemas::kind_types::{CallTypes, KindTypes};
 use crate::services::entities::settings::{EntitySettings, LiveSettings};
 use crate::services::entities::workflows::definition::{KindWorkflows, WorkflowDefinition};
 use crate::services::entities::workflows::options::WorkflowOptions;
@@ -38,6 +39,7 @@ pub struct Receiver<E> {
     id: &'static str,
     takes_caller: bool,
     rewriter: Rewriter,
+    types: CallTypes,
     receive: fn(&mut Live<'_, E>, &mut Decoder, &Bytes, usize) -> Result<Bytes, AskError>,
 }
 
@@ -51,6 +53,7 @@ impl<E: Entity> Receiver<E> {
         Self {
             id: M::ID,
             takes_caller: Schema::has_caller(M::describe),
+            types: CallTypes::of::<M>(),
             rewriter: Rewriter::of::<M>(),
             receive: receive::<E, M>,
         }
@@ -89,6 +92,7 @@ pub struct Kinds {
     pub(crate) settings: EntitySettings,
     workflows: VecMap<String, KindWorkflows>,
     indexes: VecMap<String, Vec<IndexDefinition>>,
+    message_types: VecMap<String, Vec<CallTypes>>,
     keys_kept: Option<Duration>,
     /// Names that are none, or are given twice.
     pub(crate) mistake: Option<String>,
@@ -103,6 +107,7 @@ impl Kinds {
         }
         let receivers = I::receivers();
         self.exposures.entry(kind).messages.extend(receivers.iter().map(|it| (it.id, it.takes_caller)));
+        self.message_types.insert(kind.to_owned(), receivers.iter().map(|it| it.types).collect());
         let messages = receivers.iter().map(|it| it.id).collect();
         let rewriters = receivers.iter().map(|it| it.rewriter).collect();
         let by_number: VecMap<_, _> =
@@ -190,6 +195,17 @@ impl Kinds {
 
     pub(crate) fn indexes(&self, kind: &str) -> &[IndexDefinition] {
         self.indexes.lookup(kind).map_or(&[], Vec::as_slice)
+    }
+
+    /// The types of the kinds that a route may reach.
+    pub(crate) fn routable_types(&self) -> impl Iterator<Item = (String, KindTypes)> {
+        let is_routable =
+            |kind: &str| self.exposures.of(kind).is_some_and(|it| it.is_for_clients || it.is_for_gateway);
+        self.message_types.iter().filter(move |(kind, _)| is_routable(kind)).map(|(kind, messages)| {
+            let workflows = self.workflows(kind).definitions.values().map(|it| it.types);
+            let indexes = self.indexes(kind).iter().map(|it| (it.name, it.key_type)).collect();
+            (kind.clone(), KindTypes::new(messages.iter().copied().chain(workflows).collect(), indexes))
+        })
     }
 
     pub(crate) fn keys_kept(&self) -> Duration {

@@ -39,6 +39,7 @@ mod recovery;
 mod recovery_epoch;
 mod routing;
 mod row_access;
+mod schemas;
 mod settings;
 mod shard_turn;
 mod state_version;

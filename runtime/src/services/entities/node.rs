@@ -126,6 +126,7 @@ impl Node {
         let pools = self.reach_pools();
         let _starting = pools.starting.lock().await;
         self.check_undeclared(&placements.pool)?;
+        pools.schemas.hosted.lock().extend(kinds.routable_types());
         let resources = self.host_resources(&pools, store).await?;
         let kinds = kinds.with_settings(UniqueIds::new(self.env().seed, name));
         Projections::host(self, &kinds);

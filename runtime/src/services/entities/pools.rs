@@ -26,6 +26,7 @@ use crate::services::entities::routing::messages::PoolListing;
 use crate::services::entities::routing::placement_follower::follow;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::routes::KindRoutes;
+use crate::services::entities::schemas::cache::SchemaCache;
 use crate::services::members::Cluster;
 
 /// How often the directory is read while messages wait for it, and otherwise.
@@ -34,6 +35,7 @@ const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(50), Duratio
 /// All pools of shards of a cluster, as one node reaches them. [`Node::reach_pools`] gives it.
 pub struct Pools {
     pub(crate) system: ActorSystem,
+    pub(crate) schemas: SchemaCache,
     cluster: Option<Cluster>,
     /// The default pool, and whether it is the only one. Messages then take no lock.
     sole: (OnceLock<Arc<Entities>>, AtomicBool),
@@ -64,6 +66,7 @@ impl Node {
         let system = self.system();
         let pools = Arc::new(Pools {
             system: system.clone(),
+            schemas: SchemaCache::default(),
             cluster: self.cluster().ok(),
             sole: Default::default(),
             routes: RwLock::default(),

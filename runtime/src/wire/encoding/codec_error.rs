@@ -1,5 +1,9 @@
 //! The errors of encoding and decoding.
 
+use rmp_serde::decode::Error::{LengthMismatch, TypeMismatch};
+use serde::de::Error as _;
+use serde::de::value::Error;
+
 /// Why bytes are not a value of the type asked for. Nothing was taken from them.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
@@ -55,4 +59,19 @@ pub(crate) enum Unwritten {
     TooLarge,
     /// Its `Serialize` refused.
     Refused(EncodeError),
+}
+
+#[cold]
+pub(crate) fn wrong_marker(marker: u8) -> Error {
+    Error::custom(TypeMismatch(marker.into()))
+}
+
+#[cold]
+pub(crate) fn wrong_length(length: u32) -> Error {
+    Error::custom(LengthMismatch(length))
+}
+
+#[cold]
+pub(crate) fn over_budget() -> Error {
+    Error::custom("its value takes too much memory")
 }

@@ -3,6 +3,10 @@
 //! The fingerprint is of the structure (field and variant names, types, order), not of the type's own name. Nothing here
 //! encodes.
 
+use std::marker::PhantomData;
+
+use super::json_type::{JsonType, JsonTypeFn};
+
 /// A type whose structure is known. Derive it.
 #[diagnostic::on_unimplemented(
     message = "the wire form of `{Self}` is not known",
@@ -18,7 +22,31 @@ pub trait Wire {
 
     /// Tells `schema` the structure, member by member.
     fn describe(schema: &mut Schema);
+
+    /// The source of its JSON schema.
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    fn wire_json_type() -> JsonType {
+        JsonType::Any
+    }
 }
+
+/// Lets a macro name the [`JsonType`] of a type that may lack [`Wire`]: the inherent constant hides that of [`WithoutWire`].
+pub struct WireProbe<T>(PhantomData<T>);
+
+impl<T: Wire> WireProbe<T> {
+    /// That of `T`.
+    pub const JSON_TYPE: JsonTypeFn = T::wire_json_type;
+}
+
+/// The fallback of [`WireProbe`].
+pub trait WithoutWire {
+    /// Any value.
+    const JSON_TYPE: JsonTypeFn = || JsonType::Any;
+}
+
+impl<T> WithoutWire for WireProbe<T> {}
 
 /// A type with a name on the wire, which makes it a message.
 ///

@@ -14,54 +14,91 @@ use synod_protocols::{
     WriteId,
 };
 
+use super::json_type::JsonType;
 use super::schema::{Schema, Wire};
 use crate::address::{MachineId, ProtocolId};
 
+const U64: JsonType = JsonType::Integer(0, u64::MAX);
+/// As the derive would write it.
+const RESULT: &str = r#"{"variants":[
+    {"name":"Ok","shape":"unnamed","fields":[{"type":0}]},
+    {"name":"Err","shape":"unnamed","fields":[{"type":1}]}]}"#;
+
+macro_rules! json_type {
+    ($json:expr) => {
+        #[inline]
+        fn wire_json_type() -> JsonType {
+            $json
+        }
+    };
+}
+
+/// A struct of seconds and nanoseconds.
+macro_rules! time {
+    ($name:literal, $suffix:literal) => {
+        JsonType::Declared(
+            $name,
+            concat!(
+                r#"{"shape":"named","fields":[{"type":0,"name":"secs"#,
+                $suffix,
+                r#""},{"type":1,"name":"nanos"#,
+                $suffix,
+                r#""}]}"#
+            ),
+            &[u64::wire_json_type, u32::wire_json_type],
+        )
+    };
+}
+
 macro_rules! leaf {
-    ($word:literal: $($type:ty),+) => {
+    ($word:literal: $($type:ty),+ => $json:expr) => {
         $(impl Wire for $type {
             fn describe(schema: &mut Schema) {
                 schema.word($word);
             }
+
+            json_type!($json);
         })+
     };
 }
 
-leaf!("bool": bool);
-leaf!("u8": u8);
-leaf!("u16": u16);
-leaf!("u32": u32);
-leaf!("u64": u64, usize);
-leaf!("u128": u128);
-leaf!("i8": i8);
-leaf!("i16": i16);
-leaf!("i32": i32);
-leaf!("i64": i64, isize);
-leaf!("i128": i128);
-leaf!("f32": f32);
-leaf!("f64": f64);
-leaf!("char": char);
-leaf!("string": String, str);
-leaf!("bytes": Bytes, BytesMut);
-leaf!("unit": ());
-leaf!("duration": Duration);
-leaf!("time": SystemTime);
-leaf!("u64": ClientId, Incarnation, LogIndex, LogTime, NodeId, RequestId, SessionId, Term, Timestamp, Token, WriteId);
-leaf!("u64": MachineId, ProtocolId);
+leaf!("bool": bool => JsonType::Scalar(r#"{"type":"boolean"}"#));
+leaf!("u8": u8 => JsonType::Integer(0, u8::MAX.into()));
+leaf!("u16": u16 => JsonType::Integer(0, u16::MAX.into()));
+leaf!("u32": u32 => JsonType::Integer(0, u32::MAX.into()));
+leaf!("u64": u64, usize => U64);
+leaf!("u128": u128 => JsonType::Wide(0));
+leaf!("i8": i8 => JsonType::Integer(i8::MIN.into(), i8::MAX as u64));
+leaf!("i16": i16 => JsonType::Integer(i16::MIN.into(), i16::MAX as u64));
+leaf!("i32": i32 => JsonType::Integer(i32::MIN.into(), i32::MAX as u64));
+leaf!("i64": i64, isize => JsonType::Integer(i64::MIN, i64::MAX as u64));
+leaf!("i128": i128 => JsonType::Wide(i64::MIN));
+leaf!("f32": f32 => JsonType::Scalar(r#"{"type":"number","format":"float"}"#));
+leaf!("f64": f64 => JsonType::Scalar(r#"{"type":"number","format":"double"}"#));
+leaf!("char": char => JsonType::Scalar(r#"{"type":"string","minLength":1,"maxLength":1}"#));
+leaf!("string": String, str => JsonType::Scalar(r#"{"type":"string"}"#));
+leaf!("bytes": Bytes, BytesMut => JsonType::Bytes);
+leaf!("unit": () => JsonType::Scalar(r#"{"type":"null"}"#));
+leaf!("duration": Duration => time!("Duration", ""));
+leaf!("time": SystemTime => time!("SystemTime", "_since_epoch"));
+leaf!("u64": ClientId, Incarnation, LogIndex, LogTime, NodeId, RequestId, SessionId, Term, Timestamp, Token, WriteId => U64);
+leaf!("u64": MachineId, ProtocolId => U64);
 
 macro_rules! around {
-    ($word:literal: $($type:ty),+) => {
+    ($word:literal: $($type:ty),+ => $json:expr) => {
         $(impl<T: Wire> Wire for $type {
             fn describe(schema: &mut Schema) {
                 schema.word($word);
                 schema.member::<T>();
             }
+
+            json_type!($json);
         })+
     };
 }
 
-around!("option": Option<T>);
-around!("list": Vec<T>, VecDeque<T>, BTreeSet<T>, [T]);
+around!("option": Option<T> => JsonType::Option(T::wire_json_type));
+around!("list": Vec<T>, VecDeque<T>, BTreeSet<T>, [T] => JsonType::List(T::wire_json_type, None));
 
 macro_rules! transparent {
     ($($type:ty),+) => {
@@ -71,6 +108,8 @@ macro_rules! transparent {
             fn describe(schema: &mut Schema) {
                 schema.member::<T>();
             }
+
+            json_type!(T::wire_json_type());
         })+
     };
 }
@@ -82,6 +121,8 @@ impl<T: Wire, S> Wire for HashSet<T, S> {
         schema.word("list");
         schema.member::<T>();
     }
+
+    json_type!(JsonType::List(T::wire_json_type, None));
 }
 
 impl<T: Wire, const N: usize> Wire for [T; N] {
@@ -89,6 +130,8 @@ impl<T: Wire, const N: usize> Wire for [T; N] {
         schema.word(&format!("array{N}"));
         schema.member::<T>();
     }
+
+    json_type!(JsonType::List(T::wire_json_type, Some(N)));
 }
 
 impl<K: Wire, V: Wire> Wire for BTreeMap<K, V> {
@@ -97,12 +140,16 @@ impl<K: Wire, V: Wire> Wire for BTreeMap<K, V> {
         schema.member::<K>();
         schema.member::<V>();
     }
+
+    json_type!(JsonType::Map(K::wire_json_type, V::wire_json_type));
 }
 
 impl<K: Wire, V: Wire, S> Wire for HashMap<K, V, S> {
     fn describe(schema: &mut Schema) {
         BTreeMap::<K, V>::describe(schema);
     }
+
+    json_type!(JsonType::Map(K::wire_json_type, V::wire_json_type));
 }
 
 impl<T: Wire, E: Wire> Wire for Result<T, E> {
@@ -113,6 +160,8 @@ impl<T: Wire, E: Wire> Wire for Result<T, E> {
         schema.member::<T>();
         schema.member::<E>();
     }
+
+    json_type!(JsonType::Declared("", RESULT, &[T::wire_json_type, E::wire_json_type]));
 }
 
 macro_rules! tuple {
@@ -123,6 +172,8 @@ macro_rules! tuple {
                 $(schema.member::<$name>();)+
                 schema.word(")");
             }
+
+            json_type!(JsonType::Tuple(&[$($name::wire_json_type),+]));
         }
     };
 }
@@ -154,4 +205,6 @@ impl Wire for Outcome {
             schema.word("Unknown");
         });
     }
+
+    json_type!(JsonType::Scalar(r#"{"type":"string","enum":["NotExecuted","Unknown"]}"#));
 }

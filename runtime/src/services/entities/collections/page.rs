@@ -83,4 +83,11 @@ impl crate::wire::Wire for RowCursor {
     fn describe(schema: &mut crate::wire::Schema) {
         <String as crate::wire::Wire>::describe(schema);
     }
+
+    #[inline]
+    fn wire_json_type() -> crate::wire::JsonType {
+        crate::wire::JsonType::Scalar(
+            r#"{"type":"string","pattern":"^(start|r([0-9a-fA-F]{2})*)$","x-checked":true}"#,
+        )
+    }
 }

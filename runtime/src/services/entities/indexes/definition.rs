@@ -12,6 +12,7 @@ use crate::error::Cause;
 use crate::services::entities::keys::decoding::{convert_prefix, decode_key};
 use crate::services::entities::keys::encoding::encode_key;
 use crate::services::entities::keys::parts::KeyError;
+use crate::wire::JsonTypeFn;
 
 /// Maximum number of indexes of a kind.
 pub(crate) const INDEXES_MAX: usize = 16;
@@ -41,6 +42,7 @@ pub struct IndexDefinition {
     pub(super) source: u64,
     /// The hash of the name of the entity's type. It tells the programs of one simulation apart.
     pub(super) entity_type: u64,
+    pub(crate) key_type: JsonTypeFn,
     keys: Arc<KeyFn>,
     convert: fn(&[u8]) -> Result<Vec<u8>, KeyError>,
 }
@@ -55,6 +57,7 @@ impl IndexDefinition {
     #[must_use]
     pub fn of<E: 'static, X: EntityIndex, R: IntoIterator<Item = X::Key> + 'static>(
         source: &str,
+        key_type: JsonTypeFn,
         method: fn(&E) -> R,
     ) -> Self {
         let keys = move |state: &dyn Any| {
@@ -68,6 +71,7 @@ impl IndexDefinition {
             version: X::VERSION,
             source: stable_hash(format!("{} {source}", X::VERSION).as_bytes()),
             entity_type: stable_hash(type_name::<E>().as_bytes()),
+            key_type,
             keys: Arc::new(keys),
             convert: convert_prefix::<X::Key>,
         }

@@ -11,11 +11,12 @@ use crate::services::entities::pools::Pools;
 use crate::services::entities::routing::messages::{
     AskPlacement, AskPoolPlacement, AskPools, HostDiskApi, PlacementApi, PlacementReply,
 };
+use crate::services::entities::schemas::kind_types::SchemaApi;
 use crate::wire::encode_body;
 
 /// Runs on each host, and answers for all pools.
 #[derive(crate::Remote)]
-#[remote(PlacementApi, HostDiskApi, clients(PlacementApi))]
+#[remote(PlacementApi, HostDiskApi, SchemaApi, clients(PlacementApi))]
 pub(crate) struct PlacementServer(pub(crate) Arc<Pools>);
 
 impl Actor for PlacementServer {

@@ -10,6 +10,7 @@ use synod_protocols::vec_map::VecMap;
 use crate::actor::RemoteMessage;
 use crate::services::entities::entity::{Entity, stored};
 use crate::services::entities::idempotency::equivalence::is_repetition;
+use crate::services::entities::schemas::kind_types::CallTypes;
 use crate::services::entities::workflows::context::{Workflow, decode_foreign};
 use crate::services::entities::workflows::error::StepError;
 use crate::services::entities::workflows::history::WorkflowHistory;
@@ -29,6 +30,7 @@ pub struct WorkflowDefinition {
     pub(crate) id: &'static str,
     pub(crate) takes_caller: bool,
     rewriter: Rewriter,
+    pub(crate) types: CallTypes,
     /// Reads the arguments, and runs none of the function's code yet.
     pub(crate) begin: Arc<BeginFn>,
 }
@@ -55,6 +57,7 @@ impl WorkflowDefinition {
         Self {
             id: M::ID,
             takes_caller: Schema::has_caller(M::describe),
+            types: CallTypes::of::<M>(),
             rewriter: Rewriter::of::<M>(),
             begin: Arc::new(begin),
         }

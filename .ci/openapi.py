@@ -1,0 +1,98 @@
+"""Checks the auction's OpenAPI document: its validity, real answers against it, and the page's types against it.
+
+Usage: openapi.py AUCTION NODE_BIN SEED. Run it with a Python that has schemathesis and openapi-spec-validator.
+"""
+
+import json
+import random
+import sys
+from pathlib import Path
+
+from sandbox import Sandbox, request, sandbox
+
+SAMPLE = Path(__file__).resolve().parent.parent / "samples/auction"
+PYTHON_BIN = Path(sys.executable).parent
+# Not positive_data_acceptance: a method's own Err is a 400. Not negative_data_rejection: serde also reads a struct from an array.
+CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance,ignored_auth"
+# Half of the requests go to a lot with a bid, so that answers are more than "no such lot".
+SETTINGS = """
+dictionaries.lots.values = ["clock"]
+parameters."path.id" = { dictionary = "lots", probability = 0.5 }
+phases.coverage.unexpected-methods = []
+"""
+
+
+def main() -> None:
+    auction, node_bin, seed = sys.argv[1:]
+    with sandbox() as box:
+        # Below the ports that the kernel gives out.
+        box.start("auction", [auction, "--port", str(random.randrange(20_000, 30_000, 10)), "--json"])
+        try:
+            address = box.until("the auction", lambda: gateway_of(box))
+            cookie = place_bid(address)
+            check_document(box, address, Path(node_bin))
+            check_answers(box, address, cookie, seed)
+        finally:
+            # It stops its nodes.
+            box.processes["auction"].terminate()
+            box.processes["auction"].wait(60)
+
+
+def gateway_of(box: Sandbox) -> str | None:
+    lines = (box.folder / "auction.log").read_text().split("\n")[:-1]
+    events = [json.loads(line) for line in lines if line.startswith("{")]
+    if not any(it.get("event") == "ready" for it in events):
+        return None
+    address = next(str(it["gateway"]) for it in events if it.get("gateway")).removeprefix("http://")
+    assert address.startswith("127."), address
+    return address if all(request(address, f"GET {path}")[0] == 200 for path in ("/api/lots", "/openapi.json")) else None
+
+
+def place_bid(address: str) -> str:
+    """Returns the bidder's cookie."""
+    headers = {"Origin": f"http://{address}", "Content-Type": "application/json"}
+    item = {"title": "A clock", "category": "Clocks", "euros": 1, "seconds": 3600}
+    script: list[tuple[str, object]] = [
+        ("POST /sign-in", {"name": "seller"}),
+        ("PUT /api/lots/clock", {"item": item}),
+        ("POST /sign-in", {"name": "bidder"}),
+        ("PUT /api/me/names/first", {"name": "Bidder"}),
+        ("PUT /api/lots/clock/bids/first", {"euros": 2}),
+    ]
+    for line, body in script:
+        status, answer, received = request(address, line, json.dumps(body).encode(), headers)
+        assert status in (200, 202) and b"failure" not in answer, (line, status, answer)
+        if "set-cookie" in received:
+            headers["Cookie"] = received["set-cookie"].split(";")[0]
+    status, answer, _ = request(address, "PUT /api/lots/other", json.dumps({"item": item | {"euros": -1}}).encode(), headers)
+    assert (status, json.loads(answer).get("field")) == (400, "item.euros"), answer
+    return headers["Cookie"]
+
+
+def check_document(box: Sandbox, address: str, node_bin: Path) -> None:
+    _, text, _ = request(address, "GET /openapi.json")
+    assert "description" not in json.loads(text)["info"], f"routes are left out: {json.loads(text)['info']}"
+    assert b"@caller" not in text
+    (box.folder / "openapi.json").write_bytes(text)
+    show(box, PYTHON_BIN / "openapi-spec-validator", "--schema", "3.1", "openapi.json")
+    show(box, node_bin / "openapi-typescript", "openapi.json", "--output", SAMPLE / "api.d.ts")
+    show(box, node_bin / "tsc", "--project", SAMPLE)
+
+
+def check_answers(box: Sandbox, address: str, cookie: str, seed: str) -> None:
+    (box.folder / "schemathesis.toml").write_text(SETTINGS)
+    options = f"--url http://{address} --max-redirects 0 --checks {CHECKS} --phases coverage,fuzzing --max-examples 20 --seed {seed}"
+    # A stream does not end. The browser test reads it.
+    options += " --exclude-operation-id live --suppress-health-check all --generation-database none --request-timeout 60"
+    token = f"Authorization: Bearer {cookie.partition('=')[2]}"
+    show(box, PYTHON_BIN / "schemathesis", "run", "openapi.json", *options.split(), "--header", token)
+
+
+def show(box: Sandbox, *command: str | Path) -> None:
+    done = box.attempt([str(word) for word in command], REDOCLY_TELEMETRY="off")
+    print(done.stdout + done.stderr, flush=True)
+    assert done.returncode == 0, f"{command[0]} failed"
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,291 @@
+//! One operation: the body, answers and security of a route for one method. It mirrors what `targets` does.
+
+use hyper::Method;
+use serde_json::{Map, Value, json};
+
+use crate::auth::identity::Authentication;
+use crate::document::live_keys::LiveMode;
+use crate::document::route::ProxyRoute;
+use crate::document::target::{Argument, EntityTarget, IndexTarget, MessageRule, RouteTarget, WorkflowRule};
+use crate::openapi::components::{ANSWER_TYPES, ComponentSchemas, REQUEST_TYPES};
+use crate::openapi::parameters::ParameterList;
+
+const JSON: &str = "application/json";
+/// Maximum number of alternatives in which a `Result` is looked for.
+const ALTERNATIVES_MAX: usize = 1_000;
+
+pub(super) struct OperationWriter<'a> {
+    route: &'a ProxyRoute,
+    /// The schemas of the target's kind.
+    kind: &'a Value,
+    envelopes: &'a Value,
+    components: &'a mut ComponentSchemas,
+    parameters: ParameterList<'a>,
+    operation: Value,
+}
+
+impl<'a> OperationWriter<'a> {
+    pub(super) fn new(
+        route: &'a ProxyRoute,
+        path: &'a str,
+        kind: &'a Value,
+        envelopes: &'a Value,
+        components: &'a mut ComponentSchemas,
+    ) -> Self {
+        Self {
+            route,
+            kind,
+            envelopes,
+            components,
+            parameters: ParameterList::new(route, path),
+            operation: Value::Null,
+        }
+    }
+
+    /// `None` if the kind lacks the target.
+    pub(super) fn write(mut self, target: &RouteTarget, method: &Method) -> Option<Value> {
+        self.error("400", "The request is malformed, and had no effect.");
+        self.error("default", "The request failed. Its outcome says whether it may have had an effect.");
+        if self.route.rate_limit.is_some() {
+            self.error("429", "The client has reached its rate limit. Retry-After says how long to wait.");
+        }
+        if let RouteTarget::Entity(entity) = target {
+            self.entity(entity, method)?;
+        } else if let RouteTarget::Index(index) = target {
+            self.index(index)?;
+        } else if let RouteTarget::LiveReads = target {
+            self.operation["summary"] = "Carries many live reads on one connection.".into();
+            self.parameters.add(self.envelopes["live_reads"].clone());
+            self.events(LiveMode::Follow);
+        }
+        self.operation["parameters"] = self.parameters.all.into();
+        Some(self.operation)
+    }
+
+    fn entity(&mut self, target: &EntityTarget, method: &Method) -> Option<()> {
+        let call = self.kind["calls"].get(&target.message.id)?;
+        let is_signal = target.workflow.as_ref().is_some_and(|it| it.signal.is_some());
+        // Only the running workflow knows the type of a signal.
+        let mut request = call["request"].as_object().filter(|_| !is_signal).cloned().unwrap_or_default();
+        if let Some(Value::String(doc)) = request.remove("description") {
+            self.operation["summary"] =
+                doc.split("\n\n").next().unwrap_or_default().replace('\n', " ").into();
+            self.operation["description"] = doc.into();
+        }
+        self.operation["tags"] = json!([target.kind]);
+        self.parameters.add_template(&target.id, &Value::Null);
+        let request = self.without_arguments(request.into(), &target.message);
+        match &target.workflow {
+            Some(rule) => self.workflow(rule, &call["answer"], method),
+            None => self.message(&target.message, &call["answer"], method),
+        }
+        if let Some(mode) = target.live.filter(|_| method == Method::GET) {
+            self.events(mode);
+        }
+        if target.workflow.is_none() || !(method.is_safe() || method == Method::DELETE) {
+            self.body(&request, &target.message, method);
+        }
+        Some(())
+    }
+
+    /// Moves the fields that the route sets from the body to the parameters from which they come, if any.
+    fn without_arguments(&mut self, mut request: Value, rule: &MessageRule) -> Value {
+        for (name, argument) in &rule.arguments {
+            let field = remove_field(&mut request, name).unwrap_or_default();
+            let (template, written_as) = match argument {
+                Argument::Constant(_) => continue,
+                Argument::Text(template) => (template, "string"),
+                Argument::Integer(template) => (template, "integer"),
+                Argument::Number(template) => (template, "number"),
+                Argument::Boolean(template) => (template, "boolean"),
+            };
+            let types = &self.kind[REQUEST_TYPES];
+            let schema = match alternatives(&field, types)
+                .into_iter()
+                .find(|it| resolved(it, types)["type"] == written_as)
+            {
+                Some(schema) => self.components.import(schema, self.kind, REQUEST_TYPES),
+                None => json!({ "type": written_as }),
+            };
+            self.parameters.add_template(template, &schema);
+        }
+        request
+    }
+
+    fn body(&mut self, request: &Value, rule: &MessageRule, method: &Method) {
+        let is_plain = request["allOf"].is_null() && request["additionalProperties"] != true;
+        let fields = request["properties"].as_object().filter(|_| is_plain);
+        // With arguments, a missing body is an empty object.
+        let is_optional = fields.is_some() && request["required"][0].is_null() && !rule.arguments.is_empty();
+        if request["type"] == "null" || fields.is_some_and(Map::is_empty) || (is_optional && method.is_safe())
+        {
+            return;
+        }
+        let body = &mut self.operation["requestBody"];
+        body["required"] = (!is_optional).into();
+        body["content"][JSON]["schema"] = self.components.import(request, self.kind, REQUEST_TYPES);
+    }
+
+    fn message(&mut self, rule: &MessageRule, answer: &Value, method: &Method) {
+        if !method.is_safe() {
+            self.parameters.add(self.envelopes["idempotency_key"].clone());
+            self.error("422", "The idempotency key belongs to another message.");
+        }
+        let (types, mut values, mut errors) = (&self.kind[ANSWER_TYPES], Vec::new(), Vec::new());
+        let mut is_result = false;
+        for alternative in alternatives(answer, types) {
+            let fields = resolved(alternative, types)["properties"].as_object().filter(|it| it.len() == 1);
+            let (value, error) = (fields.and_then(|it| it.get("Ok")), fields.and_then(|it| it.get("Err")));
+            is_result |= value.or(error).is_some();
+            match error {
+                Some(error) => errors.push(error.clone()),
+                None => values.push(value.unwrap_or(alternative).clone()),
+            }
+        }
+        if let Some(value) = if is_result { any_of(values) } else { Some(answer.clone()) } {
+            let schema = self.answer_schema(&value);
+            self.response("200", "The answer.", schema);
+        }
+        if let Some(error) = any_of(errors) {
+            let mut refusal = self.envelopes["refusal"].clone();
+            refusal["properties"]["error"] = self.answer_schema(&error);
+            let either = any_of(vec![refusal, self.envelopes["error"].clone()]).unwrap_or_default();
+            self.response(
+                rule.error_status.as_str(),
+                "The method's error, or with a cause the gateway's.",
+                either,
+            );
+        }
+    }
+
+    fn events(&mut self, mode: LiveMode) {
+        if matches!(mode, LiveMode::Follow) {
+            self.parameters.add(self.envelopes["last_event_id"].clone());
+        }
+        let response = &mut self.operation["responses"]["200"];
+        response["description"] = "The answer. With Accept: text/event-stream, also each later one.".into();
+        response["content"]["text/event-stream"] = self.envelopes["events"].clone();
+    }
+
+    fn workflow(&mut self, rule: &WorkflowRule, result: &Value, method: &Method) {
+        self.parameters.add_template(&rule.run, &Value::Null);
+        let sends = !method.is_safe() && method != Method::DELETE;
+        let starts = sends && rule.signal.is_none();
+        if method.is_safe() || (starts && !rule.wait.is_zero()) {
+            let mut status = self.envelopes["status"].clone();
+            status["anyOf"][0]["properties"]["result"] = self.answer_schema(result);
+            self.response("200", "The status of the workflow.", status);
+        }
+        if !method.is_safe() {
+            self.response("202", "The request is stored.", self.envelopes["accepted"].clone());
+        }
+        if sends {
+            self.error("422", "This run has other arguments, or another value for the signal.");
+        }
+        if !starts {
+            self.error("404", "The workflow never started, or its result has expired.");
+            self.operation["summary"] = match &rule.signal {
+                Some(signal) if sends => format!("Sends the signal {signal}.").into(),
+                _ if method.is_safe() => "Reads the status of the workflow.".into(),
+                _ => "Cancels the workflow.".into(),
+            };
+        }
+        if !starts && !method.is_safe() {
+            self.error("409", "The workflow has ended, or no longer waits for the signal.");
+        }
+    }
+
+    fn index(&mut self, target: &IndexTarget) -> Option<()> {
+        let key = self.answer_schema(self.kind["indexes"].get(&target.name)?);
+        let parts = key["prefixItems"].as_array().map_or(std::slice::from_ref(&key), Vec::as_slice);
+        for (position, template) in target.prefix.iter().enumerate() {
+            let part = parts.get(position).filter(|it| it.get("type").or(it.get("$ref")).is_some());
+            self.parameters.add_template(template, part.unwrap_or(&Value::Null));
+        }
+        for parameter in self.envelopes["index_parameters"].as_array()? {
+            self.parameters.add(parameter.clone());
+        }
+        let mut page = self.envelopes["page"].clone();
+        page["properties"]["entries"]["items"]["properties"]["key"] = key;
+        self.operation["tags"] = json!([target.kind]);
+        self.operation["summary"] = format!("Reads a page of the index {}.", target.name).into();
+        self.response("200", "Entries, sorted by key and then by id.", page);
+        Some(())
+    }
+
+    /// Adds the schemes that the operation names. `login_cookie` is that of the node's section `[login]`.
+    pub(super) fn security(&mut self, login_cookie: Option<&str>, schemes: &mut Map<String, Value>) {
+        let authentication = &self.route.authentication;
+        if matches!(authentication, Authentication::None) {
+            return;
+        }
+        let name =
+            authentication.label().replace(|it: char| !it.is_ascii_alphanumeric() && !"-.".contains(it), "_");
+        let mut ways = Vec::new();
+        let mut add = |name: String, scheme| {
+            ways.push(json!({ &name: self.route.access.scopes }));
+            schemes.insert(name, scheme);
+        };
+        add(name.clone(), json!({ "type": "http", "scheme": "bearer" }));
+        let of_login = login_cookie.filter(|_| matches!(authentication, Authentication::Login));
+        if let Some(cookie) = authentication.cookie().map(|it| it.name.as_str()).or(of_login) {
+            add(format!("cookie.{name}"), json!({ "type": "apiKey", "in": "cookie", "name": cookie }));
+        }
+        self.operation["security"] = ways.into();
+        self.error("401", "The token is missing or not valid.");
+        self.error("403", "The token does not allow this request.");
+    }
+
+    fn answer_schema(&mut self, schema: &Value) -> Value {
+        self.components.import(schema, self.kind, ANSWER_TYPES)
+    }
+
+    fn error(&mut self, status: &str, description: &str) {
+        self.response(status, description, self.envelopes["error"].clone());
+    }
+
+    fn response(&mut self, status: &str, description: &str, schema: Value) {
+        let response = &mut self.operation["responses"][status];
+        response["description"] = description.into();
+        response["content"][JSON]["schema"] = schema;
+    }
+}
+
+/// Also from the variants of a flattened enum.
+fn remove_field(schema: &mut Value, name: &str) -> Option<Value> {
+    let mut found = None;
+    for (keyword, part) in schema.as_object_mut()? {
+        match (keyword.as_str(), part) {
+            ("properties", Value::Object(fields)) => found = fields.remove(name).or(found),
+            ("required", Value::Array(names)) => names.retain(|it| it != name),
+            ("allOf" | "anyOf", Value::Array(parts)) => {
+                parts.iter_mut().for_each(|it| drop(remove_field(it, name)))
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+/// The forms that a value can have, through all nested options and enums.
+fn alternatives<'a>(schema: &'a Value, types: &'a Value) -> Vec<&'a Value> {
+    let (mut found, mut pending, mut count) = (Vec::new(), vec![schema], 0);
+    while let Some(next) = pending.pop() {
+        match resolved(next, types)["anyOf"].as_array().filter(|_| count < ALTERNATIVES_MAX) {
+            Some(parts) => {
+                count += parts.len();
+                pending.extend(parts.iter().rev());
+            }
+            None => found.push(next),
+        }
+    }
+    found
+}
+
+fn resolved<'a>(schema: &'a Value, types: &'a Value) -> &'a Value {
+    schema["$ref"].as_str().map_or(schema, |key| &types[key])
+}
+
+fn any_of(mut schemas: Vec<Value>) -> Option<Value> {
+    if schemas.len() > 1 { Some(json!({ "anyOf": schemas })) } else { schemas.pop() }
+}

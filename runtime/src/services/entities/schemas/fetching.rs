@@ -1,0 +1,91 @@
+//! Fetches the schemas of a kind from its hosts, and explains a refused message by them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use actix::{Context, Handler};
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use serde_json::Value;
+use synod_macros::boxed;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use crate::services::entities::admin::json::json_of;
+use crate::services::entities::pools::Pools;
+use crate::services::entities::routing::messages::PLACEMENT_SERVER;
+use crate::services::entities::routing::placement_server::PlacementServer;
+use crate::services::entities::schemas::kind_types::{AskSchemas, SCHEMA_BYTES_MAX, SchemaApi};
+use crate::wire::FieldError;
+
+/// How long a node keeps using schemas, or the lack of them, before it asks again.
+const MAX_AGE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// The time between the requests to two hosts. So all nodes prefer the same host during a deploy.
+const HEDGE_DELAY: Duration = Duration::from_millis(50);
+
+impl Pools {
+    /// The schemas of a kind: `calls` with `request` and `answer` by id, `indexes` by name, `request_types` and `answer_types`.
+    ///
+    /// They are `null` for a kind that no route may reach. While no host answers they are the last known ones, or `None`.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn json_schemas(&self, kind: &str) -> Option<Arc<Value>> {
+        let slot = self.schemas.slot(kind);
+        let mut known = slot.lock().await;
+        if known.at.is_none_or(|at| at.elapsed() >= MAX_AGE) {
+            if let Some(schemas) = self.fetch_schemas(kind).await {
+                known.schemas = Some(Arc::new(schemas));
+            }
+            known.at = Some(Instant::now());
+        }
+        known.schemas.clone()
+    }
+
+    /// Why a host could not read `body` as this message, or as the start of this workflow.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn refused_field(&self, kind: &str, message: &str, body: &[u8]) -> Option<FieldError> {
+        let schemas = self.json_schemas(kind).await?;
+        let (request, types) = (&schemas["calls"][message]["request"], &schemas["request_types"]);
+        let value = json_of(body).ok()?;
+        let missing =
+            value.is_null().then(|| FieldError::find(request, types, &Value::Object(Default::default())));
+        missing.flatten().or_else(|| FieldError::of_refused(request, types, &value))
+    }
+
+    async fn fetch_schemas(&self, kind: &str) -> Option<Value> {
+        let until = Instant::now() + TIMEOUT;
+        let placement = timeout_at(until, self.of_kind(kind)).await.ok()??.placements().known().1;
+        let delay = HEDGE_DELAY.min(TIMEOUT / (2 * placement.hosts.len() as u32 + 1));
+        let (mut answers, mut found) = (FuturesUnordered::new(), None);
+        for (position, host) in (0..).zip(placement.hosts.values()) {
+            answers.push(self.ask_schemas(&host.name, kind, delay * position));
+        }
+        while let Ok(Some(answer)) = timeout_at(until, answers.next()).await {
+            match answer {
+                // Another host may have the kind already.
+                None | Some(Value::Null) => found = found.or(answer),
+                Some(_) => return answer,
+            }
+        }
+        found
+    }
+
+    /// `None` from a host that is down, or of a release without schemas.
+    async fn ask_schemas(&self, host: &str, kind: &str, delay: Duration) -> Option<Value> {
+        sleep(delay).await;
+        let server = self.system.lookup_on::<SchemaApi>(host, PLACEMENT_SERVER).await?;
+        match server.ask(AskSchemas(kind.to_owned())).deadline(TIMEOUT).await.ok()? {
+            Some(text) if text.len() <= SCHEMA_BYTES_MAX => serde_json::from_str(&text).ok(),
+            Some(_) | None => Some(Value::Null),
+        }
+    }
+}
+
+impl Handler<AskSchemas> for PlacementServer {
+    type Result = Option<String>;
+
+    fn handle(&mut self, AskSchemas(kind): AskSchemas, _: &mut Context<Self>) -> Option<String> {
+        self.0.schemas.hosted.lock().get(&kind)?.text(&kind)
+    }
+}

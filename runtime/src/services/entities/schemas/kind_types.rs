@@ -1,0 +1,77 @@
+//! The types of a kind, and the message by which a member asks a host for their schemas.
+
+use std::sync::OnceLock;
+
+use actix::Message;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use synod_macros::interface;
+
+use crate::actor::RemoteMessage;
+use crate::wire::{JsonDirection, JsonTypeFn, SchemaBuilder, Wire};
+
+/// Maximum size of the schemas of one kind.
+pub(super) const SCHEMA_BYTES_MAX: usize = 512 << 10;
+
+/// Asks for the schemas of a kind, as JSON. `None` if the host lacks the kind, or no route may reach it.
+#[derive(Message, Serialize, Deserialize, synod_macros::Wire)]
+#[rtype(result = "Option<String>")]
+#[wire(id = "synod.entities.Schemas")]
+pub(crate) struct AskSchemas(pub(super) String);
+
+interface!(pub(crate) SchemaApi = "synod.entities.schemas" { AskSchemas });
+
+/// A message, or the one that starts a workflow, with its answer.
+#[derive(Clone, Copy)]
+pub(crate) struct CallTypes {
+    id: &'static str,
+    request: JsonTypeFn,
+    answer: JsonTypeFn,
+}
+
+pub(crate) struct KindTypes {
+    calls: Vec<CallTypes>,
+    /// The name and the key of each.
+    indexes: Vec<(&'static str, JsonTypeFn)>,
+    text: OnceLock<Option<String>>,
+}
+
+impl CallTypes {
+    pub(crate) fn of<M: RemoteMessage>() -> Self {
+        Self { id: M::ID, request: M::wire_json_type, answer: <M::Result as Wire>::wire_json_type }
+    }
+}
+
+impl KindTypes {
+    pub(crate) const fn new(calls: Vec<CallTypes>, indexes: Vec<(&'static str, JsonTypeFn)>) -> Self {
+        Self { calls, indexes, text: OnceLock::new() }
+    }
+
+    /// The answer to [`AskSchemas`].
+    pub(super) fn text(&self, kind: &str) -> Option<String> {
+        let write = || {
+            let text = self.schemas().to_string();
+            if text.len() > SCHEMA_BYTES_MAX {
+                tracing::warn!(kind, "OpenAPI leaves a kind out, because its schemas exceed 512 KiB");
+                return None;
+            }
+            Some(text)
+        };
+        self.text.get_or_init(write).clone()
+    }
+
+    fn schemas(&self) -> Value {
+        let mut requests = SchemaBuilder::new(JsonDirection::Request);
+        let (mut answers, mut all) = (SchemaBuilder::new(JsonDirection::Answer), Value::Null);
+        for CallTypes { id, request, answer } in &self.calls {
+            all["calls"][id]["request"] = requests.in_place(request());
+            all["calls"][id]["answer"] = answers.schema(answer());
+        }
+        for (name, key) in &self.indexes {
+            all["indexes"][name] = answers.index_key(key());
+        }
+        all["request_types"] = requests.into_types();
+        all["answer_types"] = answers.into_types();
+        all
+    }
+}

@@ -1,0 +1,123 @@
+//! Puts schemas together: objects, tuples, maps and alternatives.
+
+use serde_json::{Map, Value};
+
+use crate::wire::json_schema::declared::JsonDirection;
+
+/// Marks a value of which the program may refuse more than its schema does.
+pub(super) const CHECKED: &str = "x-checked";
+/// The names of an object's fields, by their aliases.
+pub(super) const ALIASES: &str = "x-aliases";
+pub(super) const NULL: &str = r#"{"type":"null"}"#;
+pub(super) const OBJECT: &str = r#"{"type":"object","properties":{}}"#;
+
+pub(super) fn parsed(text: &str) -> Value {
+    serde_json::from_str(text).expect("the derive and this module write JSON")
+}
+
+pub(super) fn any() -> Value {
+    Map::new().into()
+}
+
+pub(super) fn with(mut schema: Value, key: &str, value: impl Into<Value>) -> Value {
+    schema[key] = value.into();
+    schema
+}
+
+pub(super) fn elements(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+pub(super) fn push(list: &mut Value, element: Value) {
+    match list {
+        Value::Array(list) => list.push(element),
+        _ => *list = Value::Array(vec![element]),
+    }
+}
+
+pub(super) fn described(schema: Value, doc: Option<&str>) -> Value {
+    match doc {
+        None | Some("") => schema,
+        Some(doc) => with(schema, "description", doc),
+    }
+}
+
+pub(super) fn any_of(mut alternatives: Vec<Value>) -> Value {
+    match alternatives.len() {
+        0 => with(any(), "not", any()),
+        1 => alternatives.remove(0),
+        _ => with(any(), "anyOf", alternatives),
+    }
+}
+
+pub(super) fn constant(text: &str) -> Value {
+    with(with(any(), "type", "string"), "const", text)
+}
+
+pub(super) fn with_required(mut object: Value, name: &str, schema: Value) -> Value {
+    object["properties"][name] = schema;
+    push(&mut object["required"], name.into());
+    object
+}
+
+pub(super) fn list(item: Value, length: Option<usize>) -> Value {
+    let list = with(with(any(), "type", "array"), "items", item);
+    match length {
+        Some(length) => with(with(list, "minItems", length), "maxItems", length),
+        None => list,
+    }
+}
+
+pub(super) fn tuple(items: Vec<Value>) -> Value {
+    let array = with(with(with(any(), "type", "array"), "minItems", items.len()), "maxItems", items.len());
+    if items.is_empty() { array } else { with(array, "prefixItems", items) }
+}
+
+/// Keys that are numbers or booleans are texts. With compound keys, an answer is a list of pairs unless it is empty.
+pub(super) fn map(key: Value, value: Value, direction: JsonDirection) -> Value {
+    let object = with(with(any(), "type", "object"), "additionalProperties", value.clone());
+    let names = match key["type"].as_str() {
+        Some("string") => key,
+        Some("boolean") => parsed(r#"{"enum":["false","true"]}"#),
+        Some("integer") => {
+            let pattern = if key["minimum"] == 0 { "^(0|[1-9][0-9]*)$" } else { "^(0|-?[1-9][0-9]*)$" };
+            with(with(any(), "pattern", pattern), "x-integer", key)
+        }
+        other => {
+            let is_compound = matches!(other, Some("array" | "object"));
+            let object = if is_compound { with(object, "maxProperties", 0_usize) } else { object };
+            return direction
+                .choose(object.clone(), any_of(vec![list(tuple(vec![key, value]), None), object]));
+        }
+    };
+    with(object, "propertyNames", names)
+}
+
+/// Adds the fields of `part` to an object, as `flatten` and `tag` do.
+pub(super) fn merge(object: &mut Value, part: &Value) {
+    for key in ["properties", ALIASES] {
+        for (name, value) in part[key].as_object().into_iter().flatten() {
+            object[key][name] = value.clone();
+        }
+    }
+    for key in ["required", "allOf"] {
+        elements(&part[key]).iter().for_each(|it| push(&mut object[key], it.clone()));
+    }
+    if let Some(variant) = part["const"].as_str() {
+        *object = with_required(object.take(), variant, parsed(NULL));
+    }
+    let mut variants = Vec::new();
+    let names = elements(&part["enum"]).iter().map(|it| with(any(), "const", it.clone()));
+    for variant in elements(&part["anyOf"]).iter().cloned().chain(names) {
+        let mut fields = parsed(OBJECT);
+        merge(&mut fields, &variant);
+        variants.push(fields);
+    }
+    if !variants.is_empty() {
+        push(&mut object["allOf"], any_of(variants));
+    }
+    // The values of a map are not stated: TypeScript would demand their type of all other fields too.
+    if part["additionalProperties"].is_object() || part["additionalProperties"] == true {
+        object["additionalProperties"] = true.into();
+    }
+}
