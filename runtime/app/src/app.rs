@@ -65,6 +65,7 @@ pub struct App {
     feature_routes: Vec<Route>,
     pub(crate) server: Option<Server>,
     pub(crate) configure: Box<dyn FnOnce(NodeBuilder) -> NodeBuilder>,
+    pub(crate) has_gateway: bool,
     /// The first call that contradicts another one.
     pub(crate) mistake: Option<&'static str>,
 }
@@ -86,6 +87,7 @@ impl App {
             feature_routes: Vec::new(),
             server: None,
             configure: Box::new(|builder| builder),
+            has_gateway: false,
             mistake: None,
         }
     }

@@ -35,6 +35,8 @@ const RESTART_AFTER_ERROR: Duration = Duration::from_secs(5);
 const GRACE: Duration = Duration::from_secs(15);
 /// Distance from the program's ports to the operator's. With the default port, `synod status` needs no `--addr`.
 const OPERATOR_OFFSET: u16 = 80;
+/// Distance from the program's ports to the gateway's, if it has both.
+const GATEWAY_OFFSET: u16 = 1000;
 /// Maximum number of voters in a cluster of services.
 const VOTERS: usize = 3;
 
@@ -64,13 +66,24 @@ struct ProcessPlan {
     options: BTreeMap<String, Vec<String>>,
     /// The service of each node by its name, with `--split`.
     services: BTreeMap<String, &'static str>,
+    /// The gateway's address by the node's name, without `--split`.
+    gateways: BTreeMap<String, SocketAddr>,
+}
+
+impl App {
+    /// Lets a cluster for development set `proxy.listen`. The crate `synod-proxy` calls it.
+    #[doc(hidden)]
+    pub const fn with_gateway_ports(mut self) -> Self {
+        self.has_gateway = true;
+        self
+    }
 }
 
 impl DevelopmentOptions {
     /// Runs the cluster until a signal comes.
     pub(crate) fn run(
         self,
-        mut app: App,
+        app: App,
         services: Vec<Microservice>,
         node: &NodeOptions,
         form: Form,
@@ -82,7 +95,7 @@ impl DevelopmentOptions {
         let plan = if self.split {
             self.plan_services(app.name, services, root.path(), &node.set)?
         } else {
-            self.plan_whole(&mut app, root.path(), &node.set)?
+            self.plan_whole(app, root.path(), &node.set)?
         };
         let binary = std::env::current_exe()
             .map_err(|error| Failure::new(format!("cannot find the path of this program: {error}")))?;
@@ -122,16 +135,33 @@ impl DevelopmentOptions {
         Ok(())
     }
 
-    fn plan_whole(&self, app: &mut App, root: &Path, set: &[Override]) -> Result<ProcessPlan, Failure> {
+    /// It drops the program, whose features may bind a port when they check their settings.
+    fn plan_whole(&self, mut app: App, root: &Path, set: &[Override]) -> Result<ProcessPlan, Failure> {
         let routes = app.server.as_ref().map(|_| consecutive_http(self.port, self.nodes)).transpose()?;
         let mut places = self.places(app.name, root, self.nodes)?;
         for (index, place) in places.iter_mut().enumerate() {
             place.app = routes.as_ref().map(|routes| routes[index]);
         }
         prepare(root, &places)?;
-        check_settings(app, &places[0], set)?;
+        let gateways = self.add_gateways(&app, &places)?;
+        check_settings(&mut app, &places[0], set)?;
         let options = places.iter().map(|place| (place.name.clone(), set_options(set))).collect();
-        Ok(ProcessPlan { places, options, ..ProcessPlan::default() })
+        Ok(ProcessPlan { places, options, gateways, ..ProcessPlan::default() })
+    }
+
+    /// Adds a port for the program's gateway to the prepared file of each node.
+    fn add_gateways(&self, app: &App, places: &[Place]) -> Result<BTreeMap<String, SocketAddr>, Failure> {
+        let addresses = match (app.has_gateway, &app.server) {
+            (false, _) => Vec::new(),
+            (true, None) => consecutive_http(self.port, self.nodes)?,
+            (true, Some(_)) => self.further_ports(GATEWAY_OFFSET, self.nodes)?,
+        };
+        for (place, address) in places.iter().zip(&addresses) {
+            let text = format!("{}\n[proxy]\nlisten = \"{address}\"\n", place.text(places, |peer| peer.quic));
+            std::fs::write(place.config(), text)
+                .map_err(|error| Failure::at(&place.config(), "write it", error))?;
+        }
+        Ok(places.iter().map(|place| place.name.clone()).zip(addresses).collect())
     }
 
     fn plan_services(
@@ -177,10 +207,15 @@ impl DevelopmentOptions {
     }
 
     fn places(&self, cluster: &'static str, root: &Path, nodes: u16) -> Result<Vec<Place>, Failure> {
-        let operator = self.port.checked_add(OPERATOR_OFFSET).map(|port| consecutive_http(port, nodes));
-        let operator = operator.and_then(Result::ok).map_or_else(|| choose_http(nodes), Ok)?;
+        let operator = self.further_ports(OPERATOR_OFFSET, nodes)?;
         let places = Place::all(root, &operator, &quic_ports(root, nodes)?);
         Ok(places.into_iter().map(|place| Place { cluster, ..place }).collect())
+    }
+
+    /// The ports at this distance from `--port`, or any free ones if those are taken.
+    fn further_ports(&self, offset: u16, nodes: u16) -> Result<Vec<SocketAddr>, Failure> {
+        let preferred = self.port.checked_add(offset).map(|port| consecutive_http(port, nodes));
+        preferred.and_then(Result::ok).map_or_else(|| choose_http(nodes), Ok)
     }
 }
 
@@ -245,7 +280,10 @@ impl Supervisor {
             self.was_ready = true;
             let dashboard = format!("http://{}/ui", self.plan.places[0].http);
             let text = "ready. A node that you kill starts again, and Ctrl-C stops all nodes.";
-            let text = format!("{text}\ndashboard: {dashboard}");
+            let gateway =
+                self.plan.gateways.values().next().map(|address| format!("\nopen: http://{address}/"));
+            let gateway = gateway.unwrap_or_default();
+            let text = format!("{text}{gateway}\ndashboard: {dashboard}");
             self.report(&text, json!({ "event": "ready", "dashboard": dashboard }))?;
         }
         Ok(())
@@ -271,10 +309,13 @@ impl Supervisor {
     fn report_start(&self, index: usize) -> Result<(), Failure> {
         let (place, pid) = (&self.plan.places[index], self.children.pid(index));
         let Place { name, app, http, quic, .. } = place;
-        let routes = app.map(|address| format!("  http://{address}")).unwrap_or_default();
+        let gateway = self.plan.gateways.get(name);
+        let mut routes = app.map(|address| format!("  http://{address}")).unwrap_or_default();
+        routes.extend(gateway.map(|address| format!("  gateway http://{address}")));
         let text = format!("{name}  pid {pid}{routes}  operator {http}  log {}", place.log().display());
         let event = json!({
             "event": "started", "node": name, "pid": pid, "app": app, "http": http, "quic": quic, "log": place.log(),
+            "gateway": gateway,
         });
         self.report(&text, event)
     }

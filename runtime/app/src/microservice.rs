@@ -9,6 +9,7 @@ use crate::cli::failure::Failure;
 use crate::cli::processes::Place;
 
 const APP_LISTEN_KEY: &str = "listen.app";
+const GATEWAY_LISTEN_KEY: &str = "proxy.listen";
 
 /// An [`App`] that [`App::run_with_services`] adds to a program. `--config FILE --service NAME` runs one node of it.
 ///
@@ -33,6 +34,7 @@ impl Microservice {
     /// A service with the name of `app`, and three nodes.
     pub fn new(app: App) -> Self {
         let listen_key = app.server.as_ref().map(|_| APP_LISTEN_KEY);
+        let listen_key = listen_key.or(app.has_gateway.then_some(GATEWAY_LISTEN_KEY));
         Self { app, nodes: 3, listen_key, settings: "" }
     }
 

@@ -6,7 +6,7 @@
 //!
 //! ```
 //! use synod_app::App;
-//! use synod_proxy::{Proxy, set_default_routes};
+//! use synod_proxy::GatewayApp;
 //!
 //! /// In force until `synod proxy apply` stores other routes.
 //! const ROUTES: &str = r#"
@@ -17,13 +17,14 @@
 //! "#;
 //!
 //! fn gateway() -> App {
-//!     App::new("gateway").feature::<Proxy>().on_start(async |node| Ok(set_default_routes(&node, ROUTES)?))
+//!     App::new("gateway").gateway(ROUTES)
 //! }
 //! ```
 
 mod auth;
 mod document;
 mod feature;
+mod gateway_app;
 mod login;
 mod login_feature;
 mod mesh;
@@ -42,6 +43,7 @@ pub use auth::program_port::{SignedIn, trial_sign_in};
 pub use document::error::RoutesError;
 pub use document::table::{ROUTES_DOCUMENT, RouteTable};
 pub use feature::Proxy;
+pub use gateway_app::GatewayApp;
 pub use login_feature::Login;
 pub use mesh::feature::Mesh;
 pub use routing::service::set_default_routes;
