@@ -15,6 +15,14 @@ use crate::services::entities::workflows::context::Workflow;
 use crate::services::entities::workflows::error::StepError;
 use crate::services::entities::workflows::pending::{StepAction, StepPolicy, TaskScope};
 
+/// Lets `?` end a workflow at an aborted transaction. If a handler refused with a text, that text is the reason.
+impl From<TransactionError> for StepError {
+    fn from(error: TransactionError) -> Self {
+        let reason = error.refusal::<String>().unwrap_or_else(|| error.to_string());
+        Self::failed("", reason, error.outcome())
+    }
+}
+
 impl<E: Entity> Workflow<E> {
     /// Lets messages take effect together, exactly once. After the inner error none has: a handler refused, or transactions are unavailable.
     ///
