@@ -147,6 +147,12 @@ pub(crate) const CRATES: &[CrateRules] = &[
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules {
+        package: "auction",
+        layer: 8,
+        internal: &["synod-app", "synod-proxy"],
+        external: External::Except(OF_LOWER_LAYERS),
+    },
+    CrateRules {
         package: "shop",
         layer: 8,
         internal: &["synod-app", "synod-proxy"],

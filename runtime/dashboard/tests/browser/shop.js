@@ -1,4 +1,4 @@
-// The shop's development cluster, as real processes on free ports.
+// The development cluster of the shop or another sample, as real processes on free ports.
 
 import { spawn } from "node:child_process";
 import { randomInt } from "node:crypto";
@@ -8,19 +8,21 @@ import { createInterface } from "node:readline";
 const ATTEMPTS = 5;
 const START_TIMEOUT_MS = 240_000;
 
-/** Starts `$SHOP`. The ports are random, so it tries others if they are taken. */
-export async function startShop(...options) {
+export const startShop = (...options) => startProgram(process.env.SHOP, ...options);
+
+/** The ports are random, so it tries others if they are taken. */
+export async function startProgram(binary, ...options) {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await start(randomInt(20_000, 30_000), options);
+      return await start(binary, randomInt(20_000, 30_000), options);
     } catch (error) {
       if (attempt === ATTEMPTS || !/port|in use/i.test(error.message)) throw error;
     }
   }
 }
 
-async function start(port, options) {
-  const child = spawn(process.env.SHOP, ["--json", "--exit-with-stdin", "--port", String(port), ...options]);
+async function start(binary, port, options) {
+  const child = spawn(binary, ["--json", "--exit-with-stdin", "--port", String(port), ...options]);
   const closed = once(child, "close");
   const nodes = new Map();
   let complaint = "";
@@ -32,7 +34,7 @@ async function start(port, options) {
     child.kill("SIGTERM");
   }, START_TIMEOUT_MS).unref();
   await new Promise((resolve, reject) => {
-    closed.then(() => reject(new Error(`the shop ended: ${complaint}`)), reject);
+    closed.then(() => reject(new Error(`${binary} ended: ${complaint}`)), reject);
     createInterface(child.stdout).on("line", (line) => {
       const event = JSON.parse(line);
       if (event.event === "started") nodes.set(event.node, event);
@@ -45,6 +47,7 @@ async function start(port, options) {
   return {
     operator: (node) => `http://${nodes.get(node).http}`,
     app: (node) => `http://${nodes.get(node).app}`,
+    gateway: (node) => `http://${nodes.get(node).gateway}`,
     /** The parent would start the node again after a second, so it is suspended until `restart`. */
     kill(node) {
       child.kill("SIGSTOP");
