@@ -61,6 +61,15 @@ impl Account {
         flow.call("pay", async |key| pay(&key, amount).await).await?;
         Ok("paid".to_owned())
     }
+
+    pub fn charge(account: &mut Live<Self>, amount: u32) -> Result<(), String> {
+        Self::withdraw(account, amount)
+    }
+
+    #[index]
+    pub fn by_balance(&self) -> u64 {
+        self.balance
+    }
 }
 
 async fn pay(key: &str, amount: u32) -> Result<(), CallError> {

@@ -17,6 +17,11 @@ fn app() -> App {
         .post("/{id}/deposits/{key}", deposit)
         .post("/{id}/transfers/{to}/{key}", transfer)
         .post("/{id}/payouts/{ticket}", payout)
+        .post("/{id}/bills/{key}", bill)
+        .get("/reports/richest", richest)
+        .get("/{id}/live", watch)
+        .files(synod_app::embed_files!("src/page"))
+        .get("/page/{file:.*}", synod_app::static_file)
 }
 
 async fn balance(node: Data<Node>, id: Path<String>) -> HttpResult<Json<u64>> {
@@ -53,6 +58,31 @@ async fn payout(
     let (id, ticket) = path.into_inner();
     node.entities_of::<Account>()?.get(&id).payout(*amount).start(&ticket).await?;
     Ok(Json("started"))
+}
+
+async fn bill(
+    node: Data<Node>,
+    path: Path<(String, String)>,
+    shares: Json<std::collections::BTreeMap<String, u32>>,
+) -> HttpResult<Json<&'static str>> {
+    let (id, key) = path.into_inner();
+    let mut messages = Vec::new();
+    for (payer, &amount) in shares.iter() {
+        messages.push((Account::at(&id).deposit(amount), Account::at(payer).charge(amount)));
+    }
+    node.transact(messages).idempotent(&key).await?;
+    Ok(Json("paid"))
+}
+
+async fn richest(node: Data<Node>) -> HttpResult<Json<Vec<(String, u64)>>> {
+    let accounts = node.entities_of::<Account>()?;
+    let page = accounts.index(account::AccountByBalance).descending().limit(2).await?;
+    Ok(Json(page.entries.into_iter().map(|entry| (entry.id, entry.key)).collect()))
+}
+
+async fn watch(node: Data<Node>, id: Path<String>) -> HttpResult<synod_app::LiveEvents> {
+    let account = node.entities_of::<Account>()?.get(&*id);
+    Ok(synod_app::LiveEvents::of(account.balance().live()))
 }
 
 #[cfg(test)]
