@@ -51,6 +51,11 @@ function connect() {
   source.addEventListener("end", (event) => {
     const { read, status } = JSON.parse(event.data);
     reads.get(read)?.onEnd(status);
+    if (status === 429 || status >= 500) {
+      showConnection("Connecting…");
+      clearTimeout(timer);
+      timer = setTimeout(() => reconnect(0), 5 * RETRY_MS);
+    }
   });
   source.onopen = () => showConnection("Live");
   // By itself, a browser gives up at the 503 of a node that is starting.

@@ -98,6 +98,7 @@ impl Lot {
     /// Puts an item up for auction.
     pub fn offer(lot: &mut Live<Self>, #[caller] seller: Principal, item: Item) -> Result<(), String> {
         require(lot.event_number() == 0, "This lot exists already.")?;
+        require(lot.id().len() <= 64, "The id of a lot has at most 64 bytes.")?;
         require(!item.title.trim().is_empty() && item.title.len() <= 240, "A title has 1 to 240 bytes.")?;
         require((1..=7 * 86_400).contains(&item.seconds), "An auction lasts a second to a week.")?;
         let now = lot.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
@@ -119,7 +120,8 @@ impl Lot {
     }
 
     pub fn raise(lot: &mut Live<Self>, refunded: u32, bid: Bid) -> Result<(), String> {
-        require(lot.listing.is_open, "This lot is not open.")?;
+        let is_in_time = lot.now() < UNIX_EPOCH + Duration::from_secs(lot.listing.ends);
+        require(lot.listing.is_open && is_in_time, "This lot is not open.")?;
         require(bid.user != lot.seller, "You cannot bid on your own lot.")?;
         require(
             bid.euros > lot.listing.price && bid.euros >= lot.listing.item.euros,
