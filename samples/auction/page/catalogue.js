@@ -88,6 +88,9 @@ function showCards(ids) {
 function newCard(id) {
   const card = find("li", document.importNode(/** @type {HTMLTemplateElement} */ (find("template")).content, true));
   find("a", card).setAttribute("href", linkTo(id));
+  find("a", card).onclick = () => {
+    if (id === chosenLot()) find("#lot").focus();
+  };
   card.style.setProperty("--hue", String([...id].reduce((hue, letter) => (hue * 31 + letter.charCodeAt(0)) % 360, 0)));
   const stop = watch("/api/lots/{id}", { id }, (listing) => {
     find("use", card).setAttribute("href", `#${listing.item.category}`);
