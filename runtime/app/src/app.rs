@@ -63,6 +63,7 @@ pub struct App {
     features: Vec<(&'static str, Prepare)>,
     /// The routes of the features.
     feature_routes: Vec<Route>,
+    pub(crate) set_in_development: Vec<&'static str>,
     pub(crate) server: Option<Server>,
     pub(crate) configure: Box<dyn FnOnce(NodeBuilder) -> NodeBuilder>,
     pub(crate) has_gateway: bool,
@@ -85,6 +86,7 @@ impl App {
             settings: settings::read_none,
             features: Vec::new(),
             feature_routes: Vec::new(),
+            set_in_development: Vec::new(),
             server: None,
             configure: Box::new(|builder| builder),
             has_gateway: false,
@@ -270,6 +272,7 @@ impl App {
         }
         self.features.push((F::NAME, feature::prepare::<F>));
         self.feature_routes.extend(F::routes());
+        self.set_in_development.extend(F::SET_IN_DEVELOPMENT);
         self
     }
 

@@ -145,7 +145,7 @@ impl DevelopmentOptions {
         prepare(root, &places)?;
         let gateways = self.add_gateways(&app, &places)?;
         check_settings(&mut app, &places[0], set)?;
-        let options = places.iter().map(|place| (place.name.clone(), set_options(set))).collect();
+        let options = places.iter().map(|place| (place.name.clone(), set_options(&app, set))).collect();
         Ok(ProcessPlan { places, options, gateways, ..ProcessPlan::default() })
     }
 
@@ -197,7 +197,7 @@ impl DevelopmentOptions {
             for (mut place, port) in rest.by_ref().take(service.nodes.into()) {
                 service.configure(&place, port, &voters)?;
                 place.app = service.has_port().then_some(port);
-                plan.options.insert(place.name.clone(), set_options(&set));
+                plan.options.insert(place.name.clone(), set_options(&service.app, &set));
                 plan.services.insert(place.name.clone(), service.app.name);
                 plan.places.push(place);
             }
@@ -340,8 +340,9 @@ fn check_settings(app: &mut App, place: &Place, set: &[Override]) -> Result<(), 
     app.read_settings(Source::File(&place.config(), set)).map(drop).map_err(Failure::of)
 }
 
-fn set_options(set: &[Override]) -> Vec<String> {
-    set.iter().map(|change| format!("--set={}={}", change.key, change.value)).collect()
+fn set_options(app: &App, set: &[Override]) -> Vec<String> {
+    let of_features = app.set_in_development.iter().map(|setting| format!("--set={setting}"));
+    of_features.chain(set.iter().map(|change| format!("--set={}={}", change.key, change.value))).collect()
 }
 
 /// The first nodes of the largest services, so that the cluster keeps its majority without any one of three services.

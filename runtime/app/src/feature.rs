@@ -38,6 +38,10 @@ pub trait Feature: 'static {
     /// The name of its section in the node's file, of a-z and 0-9. `--set NAME.KEY=VALUE` and `SYNOD_NAME_KEY` override its keys.
     const NAME: &'static str;
 
+    /// The `KEY=VALUE` that a cluster for development sets before those of its `--set`.
+    #[doc(hidden)]
+    const SET_IN_DEVELOPMENT: &'static [&'static str] = &[];
+
     /// The content of the section. A missing section is read as an empty one. Give it `#[serde(deny_unknown_fields)]`.
     type Settings: DeserializeOwned + 'static;
 

@@ -17,16 +17,18 @@ use crate::settings::SettingFault;
 
 /// Verifies the tokens of routes with `auth = "login"`, and of handlers that take [`SignedIn`](crate::SignedIn).
 ///
-/// Add it with `App::feature::<Login>()`. Until the section `[login]` names an issuer or tokens, it accepts only the trial sign-in.
+/// Add it with `App::feature::<Login>()`. The section `[login]` names the issuer. A cluster for development has a trial sign-in.
 #[non_exhaustive]
 pub struct Login;
 
-/// `tokens`, and the keys of a table `[jwt.NAME]`, as which they are checked.
+/// `tokens`, `trial`, and the keys of a table `[jwt.NAME]`, as which they are checked.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct LoginSettings {
     #[serde(skip_serializing)]
     tokens: Option<PathBuf>,
+    #[serde(default, skip_serializing)]
+    trial: bool,
     issuer: Option<String>,
     audience: Option<toml::Value>,
     jwks: Option<String>,
@@ -45,6 +47,7 @@ pub struct LoginSettings {
 
 impl Feature for Login {
     const NAME: &'static str = "login";
+    const SET_IN_DEVELOPMENT: &'static [&'static str] = &["login.trial=true"];
     type Settings = LoginSettings;
 
     fn prepare(settings: &mut LoginSettings, folder: Option<&Path>) -> Result<(), SettingFault> {
@@ -66,7 +69,8 @@ impl Feature for Login {
     async fn start(node: Node, settings: LoginSettings) -> Result<(), Box<dyn Error>> {
         let tokens = settings.tokens.map(|path| TokenFile::start(path, &node)).transpose()?;
         let key_sets = KeySets::new(node.cluster()?, node.env().clone());
-        node.add_service(Arc::new(NodeLogin::new(settings.checked, tokens, key_sets)));
+        let login = NodeLogin::new(settings.checked, tokens, key_sets);
+        node.add_service(Arc::new(if settings.trial { login.with_trial() } else { login }));
         Ok(())
     }
 }

@@ -19,6 +19,7 @@ use crate::message::loopback::is_local;
 pub(crate) struct NodeLogin {
     pub(super) issuer: Option<Arc<JwtIssuer>>,
     pub(super) tokens: Option<TokenFile>,
+    allows_trial: bool,
     trial: OnceLock<TrialIssuer>,
     /// Dropping it ends the fetches.
     _key_sets: KeySets,
@@ -31,7 +32,7 @@ impl NodeLogin {
         mut key_sets: KeySets,
     ) -> Self {
         key_sets.follow_only(issuer.as_slice());
-        Self { issuer, tokens, trial: OnceLock::new(), _key_sets: key_sets }
+        Self { issuer, tokens, allows_trial: false, trial: OnceLock::new(), _key_sets: key_sets }
     }
 
     /// The cookie that may carry a token at this node.
@@ -41,6 +42,11 @@ impl NodeLogin {
             Some(issuer) => issuer.cookie.as_ref().map(|cookie| cookie.name.clone()),
             None => login.tokens.is_none().then(|| TRIAL_COOKIE.to_owned()),
         }
+    }
+
+    /// It needs a setting, because a proxy on the same machine can make any request look local.
+    pub(crate) fn with_trial(self) -> Self {
+        Self { allows_trial: true, ..self }
     }
 
     pub(super) fn of(node: &Node) -> Result<Arc<Self>, ProxyError> {
@@ -53,6 +59,10 @@ impl NodeLogin {
         if self.issuer.is_some() || self.tokens.is_some() {
             let message = "the trial sign-in is off, because this node has a real login";
             return Err(ProxyError::new(StatusCode::NOT_FOUND, "no_trial", message));
+        }
+        if !self.allows_trial {
+            let message = "this node has no login: set login.issuer";
+            return Err(ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "no_login", message));
         }
         // The node's own address also stops a proxy that hides itself, in any cluster of several machines.
         if !is_local(head) || !node.address().ip().is_loopback() {

@@ -13,6 +13,7 @@ pub(crate) mod mesh_names;
 mod new_keys;
 pub(crate) mod path_pattern;
 pub(crate) mod route;
+pub(crate) mod run_scope;
 pub(crate) mod sticky;
 mod syntax;
 pub(crate) mod table;

@@ -27,7 +27,7 @@ fn of_route(route: &RouteSyntax) -> Option<&'static str> {
 }
 
 /// Templates stand under many keys, so it searches the text of all.
-fn uses_caller(route: &RouteSyntax) -> bool {
+pub(super) fn uses_caller(route: &RouteSyntax) -> bool {
     let is_parameter = |path: &str| path.contains("{caller}") || path.contains("{*caller}");
     format!("{route:?}").contains("{caller}")
         && !route.path.as_ref().is_some_and(|it| is_parameter(it.get_ref()))
@@ -37,6 +37,7 @@ fn of_target(target: &TargetSyntax) -> Option<&'static str> {
     first_set(&[
         ("file", target.file.is_some()),
         ("sign_in", target.sign_in.is_some()),
+        ("exact_run", target.exact_run.is_some()),
         ("per_caller", target.per_caller.is_some()),
         ("redirect", target.redirect.is_some()),
         ("openapi", target.openapi.is_some()),

@@ -145,18 +145,15 @@ impl ProxyRoute {
             }),
             "sticky needs the balancer consistent_hash",
         )?;
-        checked.check_credentials(written.get_ref()).map_err(|reason| Mistake::at(written, reason))?;
+        checked.check_cookies(written.get_ref()).map_err(|reason| Mistake::at(written, reason))?;
         Ok(checked)
     }
 
     /// `own` is without the defaults.
-    fn check_credentials(&self, own: &RouteSyntax) -> Result<(), &'static str> {
+    fn check_cookies(&self, own: &RouteSyntax) -> Result<(), &'static str> {
         let is_message =
             |it: &WeightedTarget| matches!(it.target, RouteTarget::Actor(_) | RouteTarget::Entity(_));
         let has_login = matches!(self.authentication, Authentication::Login);
-        if has_login && self.matcher.path.part("caller").is_some() {
-            return Err("the parameter {caller} of the path would hide the verified caller: rename it");
-        }
         let has_cookie = self.authentication.cookie().is_some() || has_login;
         match (&self.sticky, self.authentication.cookie()) {
             (None, _) if own.sticky.as_ref().is_some_and(|it| it.get_ref().0.is_some()) => {

@@ -80,6 +80,7 @@ pub(super) struct TargetSyntax {
     pub(super) wait: Key<Period>,
     pub(super) signal: Key<String>,
     pub(super) per_caller: Key<bool>,
+    pub(super) exact_run: Key<bool>,
     pub(super) file: Key<String>,
     pub(super) sign_in: Key<bool>,
     pub(super) redirect: Key<String>,

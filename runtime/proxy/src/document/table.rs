@@ -12,7 +12,7 @@ use crate::document::error::{Checked, Mistake, RoutesError, absent};
 use crate::document::header_edits::IdentityHeaders;
 use crate::document::issuer::issuer;
 use crate::document::matcher::{Candidate, Mismatch};
-use crate::document::new_keys::first_new_key;
+use crate::document::new_keys::{first_new_key, uses_caller};
 use crate::document::route::{Issuers, ProxyRoute};
 use crate::document::syntax::{DocumentSyntax, RouteSyntax};
 use crate::document::target::RouteTarget;
@@ -93,8 +93,16 @@ impl RouteTable {
         let issuers = syntax.jwt.iter().map(|(name, jwt)| Ok((name.clone(), Arc::new(issuer(name, jwt)?))));
         let issuers: Issuers = issuers.collect::<Checked<_>>()?;
         let (mut routes, mut callees) = (Vec::<ProxyRoute>::new(), Vec::new());
+        let has_caller =
+            syntax.route.iter().any(|it| uses_caller(&it.get_ref().clone().or(syntax.defaults.clone())));
         for written in &syntax.route {
             let route = ProxyRoute::read(written, &syntax.defaults, &issuers)?;
+            let is_verified = has_caller || matches!(route.authentication, Authentication::Login);
+            let hides_caller = is_verified && route.matcher.path.part("caller").is_some();
+            absent(
+                hides_caller.then_some(written),
+                "the path's {caller} would hide the verified caller: rename it",
+            )?;
             check_place(&route, &routes).map_err(|reason| Mistake::at(written, reason))?;
             let called = route.targets.iter().filter(|it| {
                 !matches!(

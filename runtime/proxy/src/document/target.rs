@@ -13,6 +13,7 @@ use crate::document::answer::FixedAnswer;
 use crate::document::error::{Checked, Mistake, absent, read};
 use crate::document::live_keys::{LiveMode, carries_reads};
 use crate::document::mesh_names::check_service_name;
+use crate::document::run_scope::RunScope;
 use crate::document::syntax::{Key, TargetSyntax, Text, TlsSyntax};
 use crate::document::template::{Template, TemplateScope};
 use crate::upstream::outbound::UpstreamProtocol;
@@ -86,8 +87,7 @@ pub(crate) struct WorkflowRule {
     pub(crate) run: Template,
     pub(crate) wait: Duration,
     pub(crate) signal: Option<String>,
-    /// Whether each caller has runs of its own. A route to a kind for the gateway has to say.
-    pub(crate) per_caller: Option<bool>,
+    pub(crate) scope: RunScope,
 }
 
 #[derive(Debug)]
@@ -123,7 +123,7 @@ impl RouteTarget {
         if syntax.workflow.is_none() {
             absent(syntax.run.as_ref().or(syntax.signal.as_ref()), "run and signal need a workflow")?;
             absent(syntax.wait.as_ref(), "wait needs a workflow")?;
-            absent(syntax.per_caller.as_ref(), "per_caller needs a workflow")?;
+            absent(syntax.per_caller.as_ref().or(syntax.exact_run.as_ref()), "this key needs a workflow")?;
         }
         if carries_reads(syntax)? {
             return refuse_call_keys(syntax, "this key does not apply to live_reads")
@@ -297,12 +297,8 @@ fn entity(target: &Spanned<TargetSyntax>, kind: &Text, scope: TemplateScope<'_>)
     };
     absent(syntax.message.as_ref(), "a target has message or workflow, not both")?;
     absent(syntax.error_status.as_ref(), "error_status does not apply to a workflow")?;
-    absent(
-        syntax.per_caller.as_ref().filter(|it| *it.get_ref() && !scope.has_client),
-        "per_caller needs auth",
-    )?;
     let workflow = Some(WorkflowRule {
-        per_caller: syntax.per_caller.as_ref().map(|it| *it.get_ref()),
+        scope: RunScope::read(syntax, scope)?,
         run: template(required(target, &syntax.run, "a workflow needs run, its id, such as \"{key}\"")?)?,
         wait: syntax.wait.as_ref().map_or(Duration::ZERO, |wait| wait.get_ref().0),
         signal: syntax.signal.as_ref().map(label).transpose()?,

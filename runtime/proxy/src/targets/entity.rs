@@ -19,6 +19,7 @@ use synod_gateway::{HttpError, token_hash, workflow_status_json};
 use tokio::time::{Instant, timeout_at};
 
 use crate::document::route::ProxyRoute;
+use crate::document::run_scope::RunScope;
 use crate::document::target::{EntityTarget, WorkflowRule};
 use crate::document::template::Variables;
 use crate::message::body::Body;
@@ -95,23 +96,23 @@ impl EntityRequest<'_> {
     /// With `per_caller`, a request chooses only the middle of the id. So it reaches no run of another caller or workflow.
     fn run_id(&self, rule: &WorkflowRule, access: GatewayAccess) -> Result<String, ProxyError> {
         let run = rule.run.text(self.variables)?;
-        match (rule.per_caller, self.variables.identity) {
-            (Some(true), _) if access.is_outsider() => {
+        match (rule.scope, self.variables.identity) {
+            (RunScope::Caller, _) if access.is_outsider() => {
                 let message = "per_caller needs a kind that has this workflow, and the option gateway";
                 Err(ProxyError::new(StatusCode::BAD_GATEWAY, "denied", message))
             }
-            (Some(true), Some(identity)) => {
+            (RunScope::Caller, Some(identity)) => {
                 Ok(format!("{CALLER_MARK}{}:{run}:{}", identity.principal.id(), self.target.message.id))
             }
-            (Some(false), _) if run.starts_with(CALLER_MARK) => {
-                let message = format_args!("the id of a shared run cannot begin with {CALLER_MARK}");
+            (RunScope::Shared, _) => Ok(format!("shared:{run}:{}", self.target.message.id)),
+            (RunScope::Exact, _) if run.starts_with(CALLER_MARK) => {
+                let message = format_args!("the id of this run cannot begin with {CALLER_MARK}");
                 Err(ProxyError::bad_request("bad_value", message))
             }
-            (Some(false), _) => Ok(run.into_owned()),
-            (None, _) if access.is_outsider() => Ok(run.into_owned()),
-            (None, _) | (Some(true), None) => {
-                let message =
-                    "the route needs per_caller = true, or false if its callers may reach each other's runs";
+            (RunScope::Exact, _) => Ok(run.into_owned()),
+            (RunScope::Unstated, _) if access.is_outsider() => Ok(run.into_owned()),
+            (RunScope::Unstated, _) | (RunScope::Caller, None) => {
+                let message = "the route needs per_caller, or exact_run to keep the ids of existing runs";
                 Err(ProxyError::new(StatusCode::BAD_GATEWAY, "bad_route", message))
             }
         }

@@ -104,6 +104,7 @@ route = [
   { name = "go", path = "/go/{run}", to = { entity = "lot", id = "1", workflow = "lot.Buy", run = "{run}", per_caller = true, signal = "go", wait = "60s" } },
   { name = "close", path = "/close/{run}", to = { entity = "lot", id = "1", workflow = "lot.Close", run = "{run}", per_caller = true } },
   { name = "shared", path = "/shared/{run}", to = { entity = "lot", id = "1", workflow = "lot.Close", run = "{run}", per_caller = false } },
+  { name = "exact", path = "/exact/{run}", to = { entity = "lot", id = "1", workflow = "lot.Close", run = "{run}", exact_run = true } },
   { name = "unsaid", path = "/unsaid/{run}", to = { entity = "lot", id = "1", workflow = "lot.Buy", run = "{run}" } },
 ]"#;
 
@@ -186,7 +187,8 @@ fn equal_subjects_of_two_issuers_are_two_callers() {
 
 #[test]
 fn a_caller_reaches_only_its_own_runs() {
-    with_lots(async |gateway, _| {
+    with_lots(async |gateway, host| {
+        host.entities_of::<Lot>().unwrap().get("1").buy(user("ann")).start("payout").await.unwrap();
         assert_eq!(gateway.post("/buy/1", &[ANN], "").await.status, 202);
         let whole = format!("caller:{}:1:lot.Buy", user("ann").id());
         for (line, who, status) in [
@@ -194,7 +196,11 @@ fn a_caller_reaches_only_its_own_runs() {
             ("DELETE /buy/1", BOB, 404),
             ("POST /go/1", BOB, 404),
             (&format!("DELETE /buy/{whole}"), BOB, 404),
-            (&format!("DELETE /shared/{whole}"), BOB, 400),
+            (&format!("DELETE /shared/{whole}"), BOB, 404),
+            (&format!("DELETE /exact/{whole}"), BOB, 400),
+            ("DELETE /shared/payout", BOB, 404),
+            ("DELETE /close/payout", BOB, 404),
+            ("GET /exact/payout", BOB, 200),
             (&format!("DELETE /unsaid/{whole}"), BOB, 502),
             ("DELETE /close/1", ANN, 404),
             ("POST /buy/1", BOB, 202),
@@ -225,6 +231,8 @@ fn clients_and_gateways_of_earlier_versions_are_refused() {
         assert_eq!(workflow.status(Duration::ZERO).await, Err(DENIED.into()));
 
         let client = gateway.client_of(host).await;
+        eventually("the client knows the pool", async || client.reach_pools().of_kind("lot").await.is_some())
+            .await;
         let pool = client.reach_pools().of_kind("lot").await.unwrap();
         let claimed =
             pool.call_with(entities::GatewayAccess::WithCaller, ("lot", "1"), "lot.Who", of_bob(), limit);

@@ -68,7 +68,11 @@ fn a_mistake_in_a_rule_is_named_with_its_line() {
     assert_refused(&format!("[defaults]\nretries = 99\n{ROUTE}{TO}"), 2, "the maximum");
     let login = format!("{ROUTE}auth = 'login'\nto = {{ entity = 'a', id = '{{caller}}', message = 'a.B' }}");
     assert_refused(&login, 1, "set methods");
-    assert_refused(&login.replace("{id}", "{caller}"), 1, "would hide the verified caller");
+    let hiding = ROUTE.replace("{id}", "{caller}") + TO;
+    let other = "[[route]]\nname = 'z'\npath = '/z'\nauth = 'token'\nkey = '{caller}'\nto.service = 'z'";
+    for rest in ["auth = 'login'", other] {
+        assert_refused(&format!("{hiding}{rest}"), 1, "would hide the verified caller");
+    }
     assert_refused("[defaults]\n\npath = '/'", 3, "has no default");
     assert_refused("\n[route]\nname = 'a'", 2, "[[route]]");
 }

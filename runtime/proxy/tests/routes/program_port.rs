@@ -60,7 +60,12 @@ fn places(root: &Path, ports: &Ports) -> Vec<Place> {
 }
 
 async fn start(place: &Place, settings: &[&str]) -> Running {
-    let usual = ["members.voters=[\"node-1\"]", "listen.app=127.0.0.1:0", "proxy.listen=127.0.0.1:0"];
+    let usual = [
+        "login.trial=true",
+        "members.voters=[\"node-1\"]",
+        "listen.app=127.0.0.1:0",
+        "proxy.listen=127.0.0.1:0",
+    ];
     let config = place.config();
     let mut arguments = vec![config.to_str().unwrap(), "--exit-with-stdin"];
     arguments.extend(usual.iter().chain(settings).flat_map(|setting| ["--set", setting]));

@@ -40,7 +40,7 @@ async fn start(gateway: &Gateway, section: &str) {
 fn a_name_gives_a_cookie_that_only_its_own_cluster_and_site_accept() {
     let mut cookie = String::new();
     run(async |gateway| {
-        start(gateway, "").await;
+        start(gateway, "trial = true").await;
         assert_eq!(gateway.send("GET /sign-in", &[LOCAL]).await.error(), "401 no_token not_executed");
         for body in [
             json!(null),
@@ -67,7 +67,7 @@ fn a_name_gives_a_cookie_that_only_its_own_cluster_and_site_accept() {
         );
     });
     run(async |gateway| {
-        start(gateway, "").await;
+        start(gateway, "trial = true").await;
         assert_eq!(
             gateway.send("GET /me", &[LOCAL, &cookie]).await.error(),
             "401 invalid_token not_executed"
@@ -78,7 +78,7 @@ fn a_name_gives_a_cookie_that_only_its_own_cluster_and_site_accept() {
 #[test]
 fn the_trial_works_only_on_loopback() {
     run(async |gateway| {
-        start(gateway, "").await;
+        start(gateway, "trial = true").await;
         let cookie = cookie_of(&gateway.post("/sign-in", &[LOCAL], NAME).await);
         for [host, other] in [
             ["host: shop.example", "a: b"],
@@ -115,7 +115,7 @@ fn the_trial_works_only_on_loopback() {
         "workers = 1",
         &["a"],
         async |gateway| {
-            start(gateway, "").await;
+            start(gateway, "trial = true").await;
             assert_eq!(gateway.post("/sign-in", &[LOCAL], NAME).await.error(), NOT_LOOPBACK);
         },
     );
@@ -131,12 +131,20 @@ fn an_issuer_or_a_token_file_turns_the_trial_off() {
         [(&*section, &*jwt, "login"), ("tokens = 'tokens.toml'", "ann", "synod:token")]
     {
         run(async |gateway| {
-            start(gateway, section).await;
+            start(gateway, &format!("trial = true\n{section}")).await;
             assert_eq!(gateway.post("/sign-in", &[LOCAL], NAME).await.error(), "404 no_trial not_executed");
             let answer = gateway.send("GET /me", &[&format!("authorization: Bearer {token}")]).await;
             assert_eq!(answer.header("x-id"), Some(&*Principal::new(issuer, "ann").id()));
         });
     }
+}
+
+#[test]
+fn a_forgotten_issuer_does_not_turn_the_trial_on() {
+    run(async |gateway| {
+        start(gateway, "").await;
+        assert_eq!(gateway.post("/sign-in", &[LOCAL], NAME).await.error(), "503 no_login not_executed");
+    });
 }
 
 #[test]
