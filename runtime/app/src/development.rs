@@ -92,6 +92,7 @@ impl DevelopmentOptions {
         let stop = stop_requests_with(node.input())?;
         let root = Root::open(self.dir.as_deref(), app.name)?;
         self.check_directory(root.path(), &services)?;
+        let text = format!("starting {} in {}", app.name, root.path().display());
         let plan = if self.split {
             self.plan_services(app.name, services, root.path(), &node.set)?
         } else {
@@ -102,7 +103,6 @@ impl DevelopmentOptions {
         let children = Children::start(&plan.places, GRACE, |place| plan.command(&binary, place))?;
         let states = vec![State::Starting; plan.places.len()];
         let mut supervisor = Supervisor { binary, form, plan, children, states, was_ready: false };
-        let text = format!("starting {} in {}", app.name, root.path().display());
         supervisor.report(&text, json!({ "event": "starting", "directory": root.path() }))?;
         (0..supervisor.plan.places.len()).try_for_each(|index| supervisor.report_start(index))?;
         loop {
