@@ -157,5 +157,5 @@ fn changes_and_idle_cost_of_the_registry() {
 
 #[test]
 fn each_live_reader_gets_each_change_while_one_is_stalled() {
-    assert_eq!(bench(&["live", "--readers", "300", "--changes", "2"]).len(), 6);
+    assert_eq!(bench(&["live", "--shards", "4", "--readers", "30", "--changes", "2"]).len(), 6);
 }

@@ -39,6 +39,9 @@ pub(crate) struct LiveBenchCommand {
     /// Number of changes to the one entity. The others get ten times as many together.
     #[arg(long, value_name = "N", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..))]
     changes: u32,
+    /// Number of shards.
+    #[arg(long, value_name = "N", default_value_t = 256, value_parser = clap::value_parser!(u32).range(1..=4096))]
+    shards: u32,
 }
 
 /// The readers of one measurement, and their cluster.
@@ -76,7 +79,12 @@ impl LiveBenchCommand {
                 let gateway = gateways[places.iter().take_while(|it| it.name != place.name).count()];
                 let mut command = Command::new(&binary);
                 command.args(["bench", "live-host", "--exit-with-stdin", "--config"]).arg(place.config());
-                command.args(["--set", &format!("proxy.listen={gateway}")]);
+                command.args([
+                    "--shards",
+                    &self.shards.to_string(),
+                    "--set",
+                    &format!("proxy.listen={gateway}"),
+                ]);
                 command
             })?;
             let scenario = LiveScenario { name, readers, entities, changes, gateways, children: &children };
@@ -133,7 +141,9 @@ impl LiveScenario<'_> {
     ) -> io::Result<()> {
         let mut lines =
             connect(self.gateways[reader % NODES], &format!("/value/{}", reader % self.entities)).await?;
-        timeout(TIMEOUT, next_value(&mut lines)).await??;
+        timeout(TIMEOUT, next_value(&mut lines))
+            .await
+            .map_err(|_| io::Error::other("a reader has no first answer"))??;
         actix_rt::spawn(async move {
             while next_value(&mut lines)
                 .await

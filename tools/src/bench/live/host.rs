@@ -23,6 +23,9 @@ pub(crate) struct LiveHostCommand {
     /// The node's file.
     #[arg(long)]
     config: PathBuf,
+    /// Number of shards.
+    #[arg(long)]
+    shards: u32,
     #[command(flatten)]
     node: NodeOptions,
 }
@@ -52,7 +55,8 @@ impl Ticker {
 
 impl LiveHostCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
-        let app = App::new("tickers").entity::<Ticker>().feature::<Proxy>();
+        let options = EntityOptions { shards: self.shards, ..EntityOptions::default() };
+        let app = App::new("tickers").entity::<Ticker>().entity_options(options).feature::<Proxy>();
         run_node(app.on_start(async |node| Ok(set_default_routes(&node, ROUTES)?)), self.config, self.node)
     }
 }
