@@ -96,7 +96,7 @@ route = [
   { name = "bids", path = "/bids", auth = "jwt.a", to = { entity = "lot", index = "by_bidder", prefix = ["{caller}"] } },
   { name = "set", path = "/set", to = { entity = "lot", id = "1", message = "lot.Who", arguments = { "@caller" = "{query.as}", caller = "{query.as}" } } },
   { name = "open", path = "/open", auth = "none", to = { entity = "lot", id = "1", message = "lot.Who" } },
-  { name = "echo", path = "/echo/{caller}", auth = "none", to = { entity = "lot", id = "1", message = "lot.Echo", arguments.caller = "{caller}" } },
+  { name = "echo", path = "/echo/{name}", auth = "none", to = { entity = "lot", id = "1", message = "lot.Echo", arguments.caller = "{name}" } },
   { name = "nested", path = "/nested", to = { entity = "lot", id = "1", message = "lot.Nested" } },
   { name = "relay", path = "/relay", to = { actor = "relay", message = "relay.Pass" } },
   { name = "inner", path = "/inner", to = { entity = "lot", id = "1", message = "synod.workflows.Request" } },

@@ -69,6 +69,7 @@ fn a_mistake_in_a_rule_is_named_with_its_line() {
     let login = format!("{ROUTE}auth = 'login'\nto = {{ entity = 'a', id = '{{caller}}', message = 'a.B' }}");
     assert_refused(&login, 1, "set methods");
     let hiding = ROUTE.replace("{id}", "{caller}") + TO;
+    parse(&format!("{hiding}key = '{{caller}}'")).expect("a document of version 0.2.0");
     let other = "[[route]]\nname = 'z'\npath = '/z'\nauth = 'token'\nkey = '{caller}'\nto.service = 'z'";
     for rest in ["auth = 'login'", other] {
         assert_refused(&format!("{hiding}{rest}"), 1, "would hide the verified caller");
