@@ -94,14 +94,24 @@ fn a_route_sends_answers_until_its_token_ends_or_its_node_stops() {
 }
 
 #[test]
+fn a_follower_misses_nothing_after_its_host_has_forgotten_it() {
+    reconnect_after(15 * SECOND);
+}
+
+#[test]
+#[ignore = "simulates an hour"]
 fn a_follower_misses_nothing_after_an_hour() {
+    reconnect_after(3_600 * SECOND);
+}
+
+fn reconnect_after(pause: Duration) {
     run(async |node, client| {
         lot(&node).bid(1).await.unwrap();
         let first = client.get("/bids/bids").await.unwrap();
         for cents in 2..5 {
             lot(&node).bid(cents).await.unwrap();
         }
-        sleep(3_600 * SECOND).await;
+        sleep(pause).await;
         let again =
             client.with_header("last-event-id", values(&first.text(), "id")[0]).get("/bids/bids").await;
         assert_eq!(values(&again.unwrap().text(), "data"), ["[2,3]", "[4]"]);
