@@ -107,6 +107,7 @@ impl ProxyRoute {
         let ends = route.end_with_token.as_ref().filter(|it| *it.get_ref());
         absent(ends.filter(|_| !scope.has_client), "end_with_token needs auth in each route that has it")?;
         let sticky = route.sticky.as_ref().and_then(|it| it.get_ref().0.as_ref()).filter(|_| has_http);
+        let rewrite = route.rewrite.as_ref().map(|it| read(it, |it| Template::parse_path(it, scope)));
         let checked = Self {
             access: AccessRules::read(route, scope)?,
             ends_with_token: ends.is_some()
@@ -117,11 +118,7 @@ impl ProxyRoute {
             sticky: sticky.map(|it| StickyCookie::read(it, &name, cors.as_ref())).transpose()?,
             rate_limit: limit.map(|limit| rate_limit(limit, scope)).transpose()?,
             cors,
-            rewrite: route
-                .rewrite
-                .as_ref()
-                .map(|it| read(it, |it| Template::parse_path(it, scope)))
-                .transpose()?,
+            rewrite: rewrite.transpose()?,
             request_headers: HeaderEdits::read(route.request_headers.as_ref(), scope)?,
             response_headers: HeaderEdits::read(route.response_headers.as_ref(), scope)?,
             key: route.key.as_ref().map(|it| read(it, |it| key(it, scope))).transpose()?,
