@@ -1,4 +1,4 @@
-//! Which runs of an entity a route to a workflow reaches. A host finds a run by its id alone, so the id has the limits.
+//! The runs of an entity that a route to a workflow reaches. A host finds a run by its id alone, so the id has the limits.
 
 use crate::document::error::{Checked, absent};
 use crate::document::syntax::TargetSyntax;

@@ -1,4 +1,4 @@
-//! Which kinds are open to clients or to the API gateway, and which of their messages take the caller.
+//! The kinds that are open to clients or to the API gateway, and their messages that take the caller.
 
 use synod_protocols::vec_map::VecMap;
 

@@ -40,12 +40,12 @@ struct WatchTable {
     /// Has no empty entries.
     shards: VecMap<u32, BTreeMap<EntityName, BTreeSet<WatchId>>>,
     /// By process.
-    queues: VecMap<u64, WatchQueue>,
+    queues: VecMap<u64, PollerQueue>,
     bytes: usize,
     count: Gauge,
 }
 
-struct WatchQueue {
+struct PollerQueue {
     /// Tells it from an earlier queue of the same process.
     id: u64,
     /// The shard and entity of each question whose watch has not fired.
@@ -107,7 +107,7 @@ impl ShardWatches {
         table.shards.entry(self.shard, BTreeMap::new).entry(entity.clone()).or_default().insert(watch);
         let queue = table.queues.entry(watch.process, || {
             let (watches, fired, has_fired) = Default::default();
-            WatchQueue { id: new_id, watches, fired, position: 0, polled: Instant::now(), has_fired }
+            PollerQueue { id: new_id, watches, fired, position: 0, polled: Instant::now(), has_fired }
         });
         queue.watches.insert(watch.question, (self.shard, entity));
         Some(queue.id)

@@ -1,4 +1,4 @@
-//! What a node keeps of schemas: the types of the kinds that it hosts, and what it last fetched.
+//! The schemas that a node keeps: those of the kinds that it hosts, and those that it last fetched.
 
 use std::sync::Arc;
 
