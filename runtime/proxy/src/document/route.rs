@@ -167,6 +167,10 @@ impl ProxyRoute {
         }
     }
 
+    pub(crate) fn carries_reads(&self) -> bool {
+        self.targets.iter().any(|it| matches!(it.target, RouteTarget::LiveReads))
+    }
+
     /// Whether a request may be repeated after an unknown outcome.
     pub(crate) fn is_repeatable(&self, method: &Method) -> bool {
         self.repeatable.unwrap_or_else(|| method.is_idempotent())

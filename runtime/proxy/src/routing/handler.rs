@@ -104,19 +104,9 @@ impl RouteHandler {
         mut body: Body,
     ) -> Result<Response<Body>, ProxyError> {
         let (route, address) = (routed.route, routed.address);
-        if head.uri.path().split_once("/;").is_some_and(|(_, rest)| rest.contains('/')) {
-            // Servlet containers drop such a segment, and would read a path that another route protects.
-            return Err(ProxyError::bad_request(
-                "bad_path",
-                "the path has an inner segment that begins with ;",
-            ));
-        }
+        check_segments(&head)?;
         // Authentication may remove a token, which the routes of the reads need too.
-        let as_sent = route
-            .targets
-            .iter()
-            .any(|it| matches!(it.target, RouteTarget::LiveReads))
-            .then(|| Box::new(head.clone()));
+        let as_sent = route.carries_reads().then(|| Box::new(head.clone()));
         // In boxes, because the future of every request would have their size.
         let (identity, cutoff) = match route.authentication {
             Authentication::None => (None, None),
@@ -305,6 +295,14 @@ impl<'a> RoutedRequest<'a> {
             cookie.set(session, sticky.scheme, response.headers_mut());
         }
     }
+}
+
+fn check_segments(head: &Parts) -> Result<(), ProxyError> {
+    if head.uri.path().split_once("/;").is_some_and(|(_, rest)| rest.contains('/')) {
+        // Servlet containers drop such a segment, and would read a path that another route protects.
+        return Err(ProxyError::bad_request("bad_path", "the path has an inner segment that begins with ;"));
+    }
+    Ok(())
 }
 
 /// The route that answers this request as a preflight of CORS.

@@ -31,10 +31,10 @@ pub(crate) struct LiveHostCommand {
 }
 
 #[derive(Default, Serialize, Deserialize)]
-struct Ticker(u64);
+struct WatchedValue(u64);
 
 #[entity("ticker", clients)]
-impl Ticker {
+impl WatchedValue {
     fn apply(&mut self, value: u64) {
         self.0 = value;
     }
@@ -56,7 +56,7 @@ impl Ticker {
 impl LiveHostCommand {
     pub(crate) fn run(self) -> Result<(), Failure> {
         let options = EntityOptions { shards: self.shards, ..EntityOptions::default() };
-        let app = App::new("tickers").entity::<Ticker>().entity_options(options).feature::<Proxy>();
+        let app = App::new("tickers").entity::<WatchedValue>().entity_options(options).feature::<Proxy>();
         run_node(app.on_start(async |node| Ok(set_default_routes(&node, ROUTES)?)), self.config, self.node)
     }
 }
