@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { launch, MARKUP, openTab } from "../../../runtime/dashboard/tests/browser/browser.js";
+import { setTimeout as delay } from "node:timers/promises";
+import { launch, MARKUP, openTab, TIMEOUT_MS } from "../../../runtime/dashboard/tests/browser/browser.js";
 import { startProgram } from "../../../runtime/dashboard/tests/browser/shop.js";
 
 const LOT = "mantel";
@@ -54,6 +55,19 @@ function request(user, method, path, body) {
     return { status: response.status, body: await response.json() };
   };
   return user.page.evaluate(send, [path, { method, body: JSON.stringify(body) }]);
+}
+
+/** A request to the operator's port. It is repeated while a loaded machine answers 503. */
+async function operate(method, path) {
+  const end = Date.now() + TIMEOUT_MS;
+  for (;;) {
+    const response = await fetch(`${cluster.operator("node-1")}${path}&timeout_ms=30000`, { method });
+    if (response.ok) return response.json();
+    const failure = `${method} ${path}: ${response.status} ${await response.text()}`;
+    assert.ok(response.status === 503 && Date.now() < end, failure);
+    console.log(failure);
+    await delay(500);
+  }
 }
 
 /** Checks the stored balances, and waits until the pages show them. */
@@ -141,15 +155,14 @@ test("a workflow closes a lot and pays its seller", async () => {
 
   // An operator ends the wait. The simulated test lets the time run out.
   const lot = ann.page.url().split("=")[1];
-  const cancel = `${cluster.operator("node-1")}/admin/workflows/cancel?kind=lot&entity=${lot}&id=payout`;
-  assert.ok((await fetch(cancel, { method: "POST" })).ok);
+  await operate("POST", `/admin/workflows/cancel?kind=lot&entity=${lot}&id=payout`);
   await ann.sees("#leader", `Sold to ${MARKUP}. The seller has been paid.`);
   await balancesAre(4865, 4975);
   for (const user of [ann, bob]) assert.equal(await user.isInjected(), false);
 });
 
 test("two windows bid against each other while the lot's host is killed", async () => {
-  const { host } = await (await fetch(`${cluster.operator("node-1")}/admin/entities/entity?kind=lot&id=${LOT}`)).json();
+  const { host } = await operate("GET", `/admin/entities/entity?kind=lot&id=${LOT}`);
   const others = ["node-1", "node-2", "node-3"].filter((node) => node !== host);
   for (const [index, user] of [ann, bob].entries())
     await user.page.goto(`${cluster.gateway(others[index])}/#lot=${LOT}`);
