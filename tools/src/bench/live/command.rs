@@ -100,13 +100,15 @@ impl LiveScenario<'_> {
         for writer in &mut writers {
             write(writer, "long", 0).await?;
         }
+        // Before the stalled reader: others may reuse memory that its long answers have freed.
+        let before = self.memory_bytes()?;
         let _stalled =
             connect(self.gateways[0], "/live?a=/value/0&b=/long/long").await.map_err(Failure::of)?;
         for value in 1..=STALLING_CHANGES {
             write(&mut writers[0], "long", value).await?;
             sleep(PAUSE).await;
         }
-        let (before, (arrived, mut arrivals)) = (self.memory_bytes()?, mpsc::unbounded_channel());
+        let (arrived, mut arrivals) = mpsc::unbounded_channel();
         let readers = stream::iter(0..self.readers).map(|reader| self.start_reader(reader, arrived.clone()));
         readers.buffer_unordered(200).try_collect::<()>().await.map_err(Failure::of)?;
         let mut delays = Latencies::default();
