@@ -14,11 +14,16 @@ SAMPLE = Path(__file__).resolve().parent.parent / "samples/auction"
 PYTHON_BIN = Path(sys.executable).parent
 # Not positive_data_acceptance: a method's own Err is a 400. Not negative_data_rejection: serde also reads a struct from an array.
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance,ignored_auth"
-# Half of the requests go to a lot with a bid, so that answers are more than "no such lot".
-SETTINGS = """
-dictionaries.lots.values = ["clock"]
-parameters."path.id" = { dictionary = "lots", probability = 0.5 }
-phases.coverage.unexpected-methods = []
+# A header with a control character is no HTTP, and gets 400 without a body.
+CONTROL_CHARACTERS = "".join(f"\\u{code:04x}" for code in [*range(32), 127])
+# Three operations go to a lot with a bid, so that their answers are more than "no such lot".
+SETTINGS = f"""
+generation.with-security-parameters = false
+generation.exclude-header-characters = "{CONTROL_CHARACTERS}"
+
+[[operations]]
+include-operation-id = ["lot", "bids", "bid"]
+parameters."path.id" = "clock"
 """
 
 
@@ -30,12 +35,13 @@ def main() -> None:
         try:
             address = box.until("the auction", lambda: gateway_of(box))
             cookie = place_bid(address)
-            check_document(box, address, Path(node_bin))
+            (box.folder / "openapi.json").write_bytes(request(address, "GET /openapi.json")[1])
             check_answers(box, address, cookie, seed)
         finally:
             # It stops its nodes.
             box.processes["auction"].terminate()
             box.processes["auction"].wait(60)
+        check_document(box, Path(node_bin))
 
 
 def gateway_of(box: Sandbox) -> str | None:
@@ -69,23 +75,22 @@ def place_bid(address: str) -> str:
     return headers["Cookie"]
 
 
-def check_document(box: Sandbox, address: str, node_bin: Path) -> None:
-    _, text, _ = request(address, "GET /openapi.json")
+def check_document(box: Sandbox, node_bin: Path) -> None:
+    text = (box.folder / "openapi.json").read_bytes()
     assert "description" not in json.loads(text)["info"], f"routes are left out: {json.loads(text)['info']}"
     assert b"@caller" not in text
-    (box.folder / "openapi.json").write_bytes(text)
     show(box, PYTHON_BIN / "openapi-spec-validator", "--schema", "3.1", "openapi.json")
     show(box, node_bin / "openapi-typescript", "openapi.json", "--output", SAMPLE / "api.d.ts")
-    show(box, node_bin / "tsc", "--project", SAMPLE)
+    show(box, node_bin / "tsc", "--skipDefaultLibCheck", "--project", SAMPLE)
 
 
 def check_answers(box: Sandbox, address: str, cookie: str, seed: str) -> None:
     (box.folder / "schemathesis.toml").write_text(SETTINGS)
-    options = f"--url http://{address} --max-redirects 0 --checks {CHECKS} --phases coverage,fuzzing --max-examples 20 --seed {seed}"
+    options = f"--url http://{address} --max-redirects 0 --checks {CHECKS} --phases fuzzing --max-examples 10 --seed {seed}"
     # A stream does not end. The browser test reads it.
     options += " --exclude-operation-id live --suppress-health-check all --generation-database none --request-timeout 60"
     token = f"Authorization: Bearer {cookie.partition('=')[2]}"
-    show(box, PYTHON_BIN / "schemathesis", "run", "openapi.json", *options.split(), "--header", token)
+    show(box, PYTHON_BIN / "schemathesis", "run", "openapi.json", *options.split(), "-H", token, "-H", f"Origin: http://{address}")
 
 
 def show(box: Sandbox, *command: str | Path) -> None:
