@@ -78,7 +78,7 @@ fn caller(name: &str) -> Principal {
 
 async fn open(node: &Node) {
     for name in USERS {
-        node.entities_of::<User>().unwrap().get(&caller(name).id()).join(name).run("join").await.unwrap();
+        node.entities_of::<User>().unwrap().get(caller(name).id()).join(name).run("join").await.unwrap();
     }
     let item = Item { title: "Vase".to_owned(), seconds: 50, ..Item::default() };
     node.entities_of::<Lot>().unwrap().get("vase").offer(caller("seller"), item).await.unwrap().unwrap();
