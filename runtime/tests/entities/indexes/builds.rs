@@ -87,6 +87,14 @@ fn other_keys_under_the_same_version_are_built_anew() {
         let (ids, items) = (fill_one_shard(&world, 900).await, items(&world));
         set(&world, &ids[899], &[offer("ann", 1), offer("bo", 2)]).await;
         world.restart(Some(kinds::<Edited>())).await;
+        let is_none = |state| {
+            let series = format!(r#"synod_index_backfills{{kind="item",index="by_count",state="{state}"}}"#);
+            NAMES.iter().all(|host| world.gauge(host, &series) == 0)
+        };
+        while is_none("building") {
+            assert!(is_none("checking"), "queries read the old keys during a check");
+            sleep(Duration::from_millis(1)).await;
+        }
         assert_eq!(built(items.index(ItemByCount).range(2..)).await, [(3, ids[899].clone())]);
         world.restart(Some(kinds::<Negated>())).await;
         assert_eq!(

@@ -46,6 +46,12 @@ fn a_workflow_that_a_transaction_starts_is_found_at_once() {
         bank.transact((ann.begin_doubling(), bank.vault().store(1))).await.unwrap();
         assert_eq!(ann.workflow::<AccountDouble>("double").result().await, Ok(()));
         assert_eq!(ann.balance().await, Ok(40));
+
+        // This shard cannot tell whether the deciding one has committed.
+        let bob = bank.funded("bob", 0, 20).await;
+        let _undecided = bank.stall(bob.begin_doubling(), 1).await;
+        let doubling = bob.workflow::<AccountDouble>("double");
+        assert_eq!(tokio::time::timeout(SECOND, doubling.result()).await.ok(), None);
     });
 }
 
