@@ -158,6 +158,13 @@ impl<'de> ValueReader<'de> {
         })
     }
 
+    /// Only the 16 bytes have no sign. `rmp_serde` would read -1 as the largest number.
+    fn wide_unsigned(&mut self, size: usize) -> Result<u128, Error> {
+        let (marker, number) = (self.tokens.marker(), self.wide_integer(size)?);
+        let is_negative = number < 0 && marker != SHORT_BYTES;
+        if is_negative { Err(wrong_marker(marker)) } else { Ok(number.cast_unsigned()) }
+    }
+
     /// Gives whether the option is `Some`.
     #[inline]
     fn begin_option(&mut self, size: usize) -> Result<bool, Error> {
@@ -243,7 +250,7 @@ impl<'de> Deserializer<'de> for &mut ValueReader<'de> {
     }
 
     fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_u128(self.wide_integer(size_of::<V::Value>())?.cast_unsigned())
+        visitor.visit_u128(self.wide_unsigned(size_of::<V::Value>())?)
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {

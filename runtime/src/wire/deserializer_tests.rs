@@ -7,7 +7,7 @@ use bytes::Bytes;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
-use crate::wire::decode;
+use crate::wire::{decode, encode_body};
 
 /// One value of each format, in its shortest form and in longer ones.
 const LEAVES: &[&[u8]] = &[
@@ -125,7 +125,6 @@ fn each_type_accepts_and_refuses_what_it_does_with_rmp_serde() {
     agrees::<u64>();
     agrees::<i64>();
     agrees::<i128>();
-    agrees::<u128>();
     agrees::<f32>();
     agrees::<f64>();
     agrees::<char>();
@@ -143,4 +142,18 @@ fn each_type_accepts_and_refuses_what_it_does_with_rmp_serde() {
     agrees::<Untagged>();
     agrees::<Extension>();
     agrees::<(Extension, u8)>();
+}
+
+#[test]
+fn no_negative_number_becomes_an_unsigned_one() {
+    for bytes in values() {
+        let signed = decode::<i128>(&bytes, usize::MAX).ok();
+        assert_eq!(
+            decode::<u128>(&bytes, usize::MAX).ok(),
+            signed.and_then(|it| it.try_into().ok()),
+            "{bytes:x?}"
+        );
+    }
+    assert_eq!(decode(&encode_body(&u128::MAX), usize::MAX), Ok(u128::MAX));
+    assert!(decode::<BTreeMap<u128, u8>>(b"\x81\xA2-1\x00", usize::MAX).is_err());
 }
