@@ -1,4 +1,4 @@
-//! The context of a synchronous call: the node and the frame during a decode, the large byte field that is being written,
+//! The context of a synchronous call: the node, the frame and the refusals during a decode, the large byte field that is being written,
 //! the new actor during a restart, the sampled span that the thread is in, and its note for the watchdog.
 //!
 //! The one thread-local of the workspace. It is set by a guard for the length of one call and restored when the guard goes,
@@ -14,12 +14,13 @@ use bytes::Bytes;
 
 thread_local! {
     static SCOPE: RefCell<CallScope> =
-        const { RefCell::new(CallScope { node: None, frame: None, successor: None, trace: None, work: None }) };
+        const { RefCell::new(CallScope { node: None, frame: None, refusals: DecodeRefusals::NONE, successor: None, trace: None, work: None }) };
 }
 
 struct CallScope {
     node: Option<AnyNode>,
     frame: Option<Bytes>,
+    refusals: DecodeRefusals,
     successor: Option<Box<dyn Any>>,
     trace: Option<TraceIds>,
     work: Option<Box<dyn Any>>,
@@ -60,6 +61,39 @@ impl Drop for DecodeGuard<'_> {
             mem::swap(&mut scope.node, self.node);
             mem::replace(&mut scope.frame, self.outer_frame.take())
         });
+    }
+}
+
+/// Values that a decode refuses although their type accepts them.
+#[derive(Clone, Copy)]
+pub(crate) struct DecodeRefusals {
+    /// A `#[caller]`, because a client may have written the bytes.
+    pub(crate) callers: bool,
+    /// A text as a numeric key, and an array as a slice. JSON needs both, and release 8216cee reads neither.
+    pub(crate) json_forms: bool,
+}
+
+impl DecodeRefusals {
+    pub(crate) const NONE: Self = Self { callers: false, json_forms: false };
+    pub(crate) const CALLERS: Self = Self { callers: true, ..Self::NONE };
+
+    pub(crate) fn current() -> Self {
+        SCOPE.with_borrow(|scope| scope.refusals)
+    }
+
+    pub(crate) fn during<T>(self, decode: impl FnOnce() -> T) -> T {
+        struct Restore(DecodeRefusals);
+        impl Drop for Restore {
+            fn drop(&mut self) {
+                self.0.replace_current();
+            }
+        }
+        let _restore = Restore(self.replace_current());
+        decode()
+    }
+
+    fn replace_current(self) -> Self {
+        SCOPE.with_borrow_mut(|scope| mem::replace(&mut scope.refusals, self))
     }
 }
 

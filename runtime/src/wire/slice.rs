@@ -7,11 +7,11 @@
 use std::fmt;
 
 use bytes::Bytes;
-use serde::de::{Error, SeqAccess, Visitor};
+use serde::de::{Error, SeqAccess, Unexpected, Visitor};
 use serde::{Deserializer, Serializer};
 
 use super::encoding::gather::FIELD_BYTES_MIN;
-use crate::scope::{DecodeGuard, slice_of_frame};
+use crate::scope::{DecodeGuard, DecodeRefusals, slice_of_frame};
 
 /// Writes the bytes.
 ///
@@ -50,6 +50,9 @@ pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Bytes, 
 
         // The form in a request of JSON.
         fn visit_seq<A: SeqAccess<'de>>(self, mut numbers: A) -> Result<Bytes, A::Error> {
+            if DecodeRefusals::current().json_forms {
+                return Err(Error::invalid_type(Unexpected::Seq, &self));
+            }
             let mut bytes = Vec::<u8>::new();
             while let Some(byte) = numbers.next_element()? {
                 bytes.push(byte);

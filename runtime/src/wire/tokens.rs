@@ -5,6 +5,7 @@
 use serde::de::{Error, Visitor};
 
 use super::encoding::scan::{DEPTH_LIMIT, HOLLOW};
+use crate::scope::DecodeRefusals;
 
 pub(crate) const NIL: u8 = 0xC0;
 pub(crate) const EMPTY_ARRAY: u8 = 0x90;
@@ -66,6 +67,9 @@ impl Scalar {
     /// Reads a key of a JSON object, which is always a text. Each number has one spelling, so two keys never become one.
     #[cold]
     pub(crate) fn of_json_key(text: &str) -> Option<Self> {
+        if DecodeRefusals::current().json_forms {
+            return None;
+        }
         let Some(number) = text.parse::<i128>().ok().filter(|it| it.to_string() == text) else {
             return text.parse().ok().map(Self::Bool);
         };

@@ -1,6 +1,7 @@
 //! [`Principal`]: the verified identity of a caller, and its form in a message.
 //!
-//! Two rules keep clients from choosing one. A kind that takes it is closed to them, and no JSON decodes as one.
+//! Three rules keep clients from choosing one. A kind that takes it is closed to them. No JSON decodes as one.
+//! Nor does a signal, or the input of a workflow that took no caller when it started.
 
 use std::fmt;
 
@@ -9,6 +10,7 @@ use ring::digest::{SHA256, digest};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::scope::DecodeRefusals;
 use crate::wire::{Schema, Wire, encode_body, entries, is_map, text};
 
 /// The name that `#[entity]` gives the field. No parameter can have it.
@@ -112,6 +114,9 @@ impl Visitor<'_> for CallerVisitor {
     }
 
     fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<Principal, E> {
+        if DecodeRefusals::current().callers {
+            return Err(E::custom("its caller was not verified"));
+        }
         Principal::unpacked(bytes).ok_or_else(|| E::custom("the caller is malformed"))
     }
 }

@@ -4,6 +4,7 @@ mod composition;
 mod deploys;
 mod failures;
 mod generated;
+mod inputs;
 pub(crate) mod job;
 mod steps;
 mod sweep;

@@ -64,7 +64,7 @@ impl<E: HostedEntity> TestEntity<E> {
         let call = method(ActorRef::entity(self.name.clone(), None).into());
         let input = encoded(&call.message).unwrap_or_else(|cause| panic!("{} cannot start: {cause}", M::ID));
         let mut history = WorkflowHistory { workflow: M::ID.to_owned(), input, ..WorkflowHistory::default() };
-        history.run.is_observed = true;
+        (history.run.is_observed, history.run.has_verified_caller) = (true, true);
         let name = WorkflowName::new(&self.name, "test");
         self.with_history(name, history)
     }

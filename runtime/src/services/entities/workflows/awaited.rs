@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use serde::de::DeserializeOwned;
 
-use crate::scope::DecodeGuard;
+use crate::scope::{DecodeGuard, DecodeRefusals};
 use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
 use crate::services::entities::workflows::error::{CallError, StepError};
 use crate::services::entities::workflows::pending::{
@@ -67,13 +67,13 @@ impl<'a> AwaitedStep<'a> {
     }
 
     pub(super) async fn value<T: DeserializeOwned>(self) -> Result<T, StepError> {
-        Ok(self.decoded(&self.result().await?).await)
+        Ok(self.decoded(&self.result().await?, DecodeRefusals::NONE).await)
     }
 
-    pub(super) async fn decoded<T: DeserializeOwned>(&self, bytes: &[u8]) -> T {
+    pub(super) async fn decoded<T: DeserializeOwned>(&self, bytes: &[u8], refusals: DecodeRefusals) -> T {
         let mut node = Some(self.scope.node.clone());
         let bound = DecodeGuard::enter(&mut node, None);
-        let value = decode(bytes, usize::MAX);
+        let value = refusals.during(|| decode(bytes, usize::MAX));
         drop(bound);
         match value {
             Ok(value) => value,

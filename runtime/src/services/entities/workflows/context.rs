@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout;
 
 use crate::actor::{Accepts, Invocation, RemoteMessage, number_of};
-use crate::scope::AnyNode;
+use crate::scope::{AnyNode, DecodeRefusals};
 use crate::services::entities::entity::{Entity, Live, checked_name, id_of, kind_of, millis, stored};
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::workflows::awaited::{AwaitedStep, pause};
@@ -171,7 +171,7 @@ impl<E: Entity> Workflow<E> {
             |bytes: &Bytes| decode_foreign::<T>(Arc::new(()), bytes).map(drop).map_err(|it| it.to_string());
         let step = self.enter(name.into(), StepAction::Signal(StepTimer::After(millis(deadline)), check));
         let bytes = step.result().await?;
-        Ok(if bytes.is_empty() { None } else { Some(step.decoded(&bytes).await) })
+        Ok(if bytes.is_empty() { None } else { Some(step.decoded(&bytes, DecodeRefusals::CALLERS).await) })
     }
 }
 

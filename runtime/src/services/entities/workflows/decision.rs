@@ -67,7 +67,7 @@ pub(crate) fn decide(
         ) => {}
     }
     let is_in_time = |at: u64| cancel.is_none_or(|cancel| at < cancel && !step.follows_cancel);
-    if let Some((_, decision)) = arrival(step, record).filter(|(at, _)| is_in_time(*at)) {
+    if let Some((_, decision)) = arrival(step, record, history).filter(|(at, _)| is_in_time(*at)) {
         return decision;
     }
     if let Some(outcome) = cancel.and_then(|cancel| cancellable((name, step), history, steps, cancel)) {
@@ -93,11 +93,16 @@ pub(super) fn cancel_for(step: &PendingStep, history: &WorkflowHistory) -> Optio
 }
 
 /// The end of a wait, and its position. No signal is accepted after its deadline.
-fn arrival(step: &PendingStep, record: &StepRecord) -> Option<(u64, StepDecision)> {
+fn arrival(
+    step: &PendingStep,
+    record: &StepRecord,
+    history: &WorkflowHistory,
+) -> Option<(u64, StepDecision)> {
     match (&step.action, &record.signal, &record.state) {
         (StepAction::Signal(_, check), Some((position, value)), _) => {
             let dropped = |error| shortened(format!("a signal of another type was dropped: {error}"));
-            let decision = check(value).map(|()| StepDecision::Store(Ok(value.clone())));
+            let checked = history.signal_refusals().during(|| check(value));
+            let decision = checked.map(|()| StepDecision::Store(Ok(value.clone())));
             Some((*position, decision.unwrap_or_else(|error| StepDecision::DropSignal(dropped(error)))))
         }
         (StepAction::Signal(..) | StepAction::Sleep(_), _, StepState::Due(position)) => {

@@ -83,6 +83,10 @@ impl KindWorkflows {
         workflow == history.workflow && is_repetition(input, (history.fingerprint, &history.input), rewriter)
     }
 
+    pub(crate) fn takes_caller(&self, workflow: &str) -> bool {
+        self.definitions.lookup(workflow).is_some_and(|definition| definition.takes_caller)
+    }
+
     pub(crate) fn add(&mut self, definitions: Vec<WorkflowDefinition>) {
         self.definitions.extend(definitions.into_iter().map(|definition| (definition.id, definition)));
     }

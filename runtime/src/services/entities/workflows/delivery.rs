@@ -114,7 +114,7 @@ impl Executions {
             parent,
             ..RunRecord::default()
         };
-        let (workflow, input, run) = match operation {
+        let (workflow, input, mut run) = match operation {
             WorkflowOperation::Start { workflow, input } => (workflow, input, run(None)),
             WorkflowOperation::StartChild { workflow, input, parent } => (workflow, input, run(Some(parent))),
             // It has overtaken a start that is being repeated.
@@ -132,6 +132,15 @@ impl Executions {
         };
         if self.by_name.len() >= EXECUTIONS_MAX {
             return Err(Cause::MailboxFull);
+        }
+        run.has_verified_caller = env.workflows.takes_caller(&workflow);
+        if run.has_verified_caller && !run.is_observed {
+            turn.warn(
+                name.entity(),
+                "a workflow does not start",
+                "its #[caller] needs `synod upgrade finish`",
+            );
+            return Err(Cause::Unsupported);
         }
         let is_known = env.workflows.definitions.lookup(workflow.as_str()).is_some();
         let history = WorkflowHistory {

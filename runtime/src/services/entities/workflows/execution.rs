@@ -323,7 +323,7 @@ impl Execution {
             wake_flag: WakeFlag::new(self.name.clone(), env.ready.clone()),
             steps: PendingSteps::of(&self.history, doubtful_before).into(),
         });
-        let future = (definition.begin)(scope.clone(), input);
+        let future = self.history.input_refusals().during(|| (definition.begin)(scope.clone(), input));
         let future = future.map_err(|error| format!("this program cannot read its arguments: {error}"))?;
         let future = self.in_span(future);
         self.task = Some(WorkflowTask::new(scope, future, &self.history));

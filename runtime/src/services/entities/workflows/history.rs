@@ -9,6 +9,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
+use crate::scope::DecodeRefusals;
 use crate::services::entities::idempotency::equivalence::kept_request;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::workflows::error::StepError;
@@ -77,6 +78,9 @@ pub(crate) struct RunRecord {
     pub(crate) untaken_signals: Vec<String>,
     /// The reason for the last pause, until a step begins.
     pub(crate) resumed_from: Option<String>,
+    /// Whether the workflow took a caller when it got its input, so that no client has written that. A further field has to store it always.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_verified_caller: bool,
     /// The date of the entries that are applied next.
     #[serde(skip)]
     pub(crate) now_ms: u64,
@@ -137,6 +141,14 @@ impl WorkflowHistory {
             return encode_body(self);
         }
         encode_body(&(self, &self.run, Vec::from_iter(self.steps.values().map(|step| &step.trail))))
+    }
+
+    pub(crate) const fn input_refusals(&self) -> DecodeRefusals {
+        DecodeRefusals { callers: !self.run.has_verified_caller, ..self.signal_refusals() }
+    }
+
+    pub(crate) const fn signal_refusals(&self) -> DecodeRefusals {
+        DecodeRefusals { callers: true, json_forms: !self.run.is_observed }
     }
 
     /// The position of a cancel that no step has received.

@@ -108,7 +108,8 @@ impl Execution {
         let steps = temporary.as_ref().or(self.task.as_ref()).map(|task| task.scope.steps.borrow());
         match steps.as_ref().and_then(|steps| steps.by_name.get(step)).map(|step| &step.action) {
             Some(StepAction::Signal(_, check)) => {
-                check(value).map(|()| WorkflowReply::Accepted).map_err(|_| Cause::Decode)
+                let checked = self.history.signal_refusals().during(|| check(value));
+                checked.map(|()| WorkflowReply::Accepted).map_err(|_| Cause::Decode)
             }
             Some(_) => Ok(WorkflowReply::TooLate),
             None => Ok(WorkflowReply::Accepted),
