@@ -3,7 +3,7 @@
 use futures_util::future::join;
 use synod::prelude::*;
 use synod::services::entities::LiveReadError;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::entities::live::rooms::{SECOND, assert_silent, kinds, next, room, room_at, watches, with_rooms};
 use crate::entities::world::{NAMES, TIMEOUT, World, id_in};
@@ -97,4 +97,25 @@ fn a_host_forgets_a_silent_node_and_its_reads_go_on_when_it_returns() {
         world.node("writer").shutdown(SECOND).await;
         assert_eq!(read.next().await, Some(Err(LiveReadError::Ask(AskError::not_executed(Cause::Stopped)))));
     });
+}
+
+#[test]
+fn a_node_writes_and_reads_over_slow_links() {
+    for delay in [SECOND / 3, 3 * SECOND] {
+        with_rooms(1, async |world| {
+            // A sudden change would break the links.
+            for step in 1..=10 {
+                for host in NAMES {
+                    world.simulation.distance(&named(host), &named("writer"), delay * step / 10);
+                }
+                sleep(SECOND).await;
+            }
+            let room = room(&world, "one");
+            let mut read = room.head().live();
+            assert_eq!(timeout(16 * delay, read.next()).await, Ok(Some(Ok((0, 0)))));
+            room.post(7).deadline(16 * delay).await.unwrap();
+            assert_eq!(next(&mut read).await, (1, 7));
+            room.post(8).deadline(3 * delay).await.expect("it takes one round trip");
+        });
+    }
 }

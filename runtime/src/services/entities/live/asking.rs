@@ -1,11 +1,12 @@
 //! The task of one question: asks the entity, one ask at a time, whenever the answer may have changed.
 
 use std::future::pending;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::actor::EntityEnvelope;
 use crate::error::Cause;
@@ -24,16 +25,31 @@ use crate::wire::{decode, encode_body};
 
 /// Minimum time between two asks, so that a busy entity or many new readers cause few.
 pub(super) const ASK_INTERVAL: Duration = Duration::from_millis(10);
-const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+/// It is long, because an ask that starts again goes to the end of its queue. Under overload, none would then get its answer.
+const ASK_TIMEOUT: Duration = Duration::from_secs(60);
+/// After this time without an answer a question counts as retrying.
+const SLOW_AFTER: Duration = Duration::from_secs(5);
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(20), Duration::from_secs(1));
 
 /// Runs until the question is closed.
 pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, question: Arc<LiveQuestion>) {
     let (mut queue, mut pauses) = (None::<Arc<PolledQueue>>, pools.system.pauses(BACKOFF));
+    let mut is_retrying = false;
+    let mut set_retrying = |is: bool| {
+        all.retrying.inc_by(i64::from(is) - i64::from(std::mem::replace(&mut is_retrying, is)));
+    };
     while let Some(began) = question.begin_ask(&all) {
         let next = Instant::now() + ASK_INTERVAL;
         // In a box, because most questions only wait.
-        let result = match Box::pin(ask(&pools, &all, &question)).await {
+        let reply = Box::pin(async {
+            let mut asking = pin!(ask(&pools, &all, &question));
+            if let Ok(reply) = timeout(SLOW_AFTER, &mut asking).await {
+                return reply;
+            }
+            set_retrying(true);
+            asking.await
+        });
+        let result = match reply.await {
             Ok((pool, LiveReply::Answer { encoded, pages, queue: name })) => {
                 queue = Some(polled_queue(&all, pool, &question.key.entity, name));
                 LiveAnswer::new((encoded, question.key.is_fallible), pages, &all.bytes).map(Arc::new)
@@ -41,13 +57,13 @@ pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, que
             Ok((_, LiveReply::NotReadOnly)) => Err(LiveReadError::NotReadOnly),
             Ok((_, LiveReply::Overloaded)) => Err(LiveReadError::Overloaded),
             Err(cause) if cause.is_passing() => {
-                all.retrying.inc_by(pauses.is_reset().into());
+                set_retrying(true);
                 sleep(pauses.take()).await;
                 continue;
             }
             Err(cause) => Err(LiveReadError::of(cause)),
         };
-        all.retrying.dec_by((!pauses.is_reset()).into());
+        set_retrying(false);
         pauses.reset();
         let watched = queue.as_ref().filter(|_| result.is_ok());
         question.publish(FinishedAsk { began, ended: all.tick(), result });
@@ -60,7 +76,7 @@ pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, que
             sleep_until(next).await;
         }
     }
-    all.retrying.dec_by((!pauses.is_reset()).into());
+    set_retrying(false);
     queue.iter().for_each(|queue| queue.dropped.lock().push(question.id));
 }
 

@@ -21,8 +21,7 @@ use crate::services::entities::workflows::messages::{AwaitForClient, AwaitReply,
 
 /// The first pause between two nodes, and the longest.
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(5), Duration::from_millis(100));
-/// How long a node may take to say where its region is, or who owns the shard.
-const TIMEOUT: Duration = Duration::from_millis(500);
+const TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 /// Where one node looks for the owner of one shard.
 pub(crate) struct ShardLocator {
@@ -127,11 +126,11 @@ impl ShardLocator {
 
 impl RegionRef {
     pub(crate) async fn on(system: &ActorSystem, pool: &PoolName, node: &str, shard: u32) -> Option<Self> {
-        let name = pool.region(node, shard);
+        let (name, limit) = (pool.region(node, shard), timeout_for(system, node));
         if system.role() == Role::Client {
-            timeout(TIMEOUT, system.lookup_on(node, &name)).await.ok()?.map(Self::Client)
+            timeout(limit, system.lookup_on(node, &name)).await.ok()?.map(Self::Client)
         } else {
-            timeout(TIMEOUT, system.lookup_on(node, &name)).await.ok()?.map(Self::Member)
+            timeout(limit, system.lookup_on(node, &name)).await.ok()?.map(Self::Member)
         }
     }
 
@@ -183,5 +182,11 @@ pub(crate) async fn status_on(
         RegionRef::Member(region) => region.ask(AskStatus),
         RegionRef::Client(region) => region.ask(AskStatus),
     };
-    ask.deadline(TIMEOUT).await.ok()
+    ask.deadline(timeout_for(system, node)).await.ok()
+}
+
+/// How long a node may take to say where its region is, or who owns the shard. It grows for a far or congested link.
+fn timeout_for(system: &ActorSystem, node: &str) -> Duration {
+    let round_trip = system.core.links.member(node).map(|session| session.link().round_trip());
+    TIMEOUT_MIN.max(4 * round_trip.unwrap_or_default())
 }

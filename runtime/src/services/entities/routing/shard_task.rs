@@ -89,18 +89,21 @@ impl ShardQueue {
         bundle.pack(&mut calls);
         let (first, resting) = (bundle.first, bundle.retrying.take());
         let limit = until.saturating_duration_since(Instant::now()).min(BUNDLE_TIMEOUT);
-        let mut asking =
-            std::pin::pin!(region.deliver(Deliver { sender, first, calls: calls.freeze(), resting }, limit));
-        let delivered = loop {
-            tokio::select! {
-                biased;
-                delivered = &mut asking => break delivered,
-                () = sleep(PROBE_INTERVAL) => {
-                    if let Some(host) = locator.other_host().await {
-                        self.put_back(bundle.doubtful());
-                        return BundleResult::Back(Some(host));
-                    }
+        let asking = region.deliver(Deliver { sender, first, calls: calls.freeze(), resting }, limit);
+        let probing = async {
+            loop {
+                sleep(PROBE_INTERVAL).await;
+                if let Some(host) = locator.other_host().await {
+                    return host;
                 }
+            }
+        };
+        let delivered = tokio::select! {
+            biased;
+            delivered = asking => delivered,
+            host = probing => {
+                self.put_back(bundle.doubtful());
+                return BundleResult::Back(Some(host));
             }
         };
         let (sent, envelopes) = (bundle.envelopes.len(), bundle.envelopes);
