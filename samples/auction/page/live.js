@@ -51,6 +51,8 @@ function connect() {
   source.addEventListener("end", (event) => {
     const { read, status } = JSON.parse(event.data);
     reads.get(read)?.onEnd(status);
+    // The cluster was restored from a backup, so anything on the page may be gone.
+    if (status === 410) location.reload();
     if (status === 429 || status >= 500) {
       showConnection("Connecting…");
       clearTimeout(timer);

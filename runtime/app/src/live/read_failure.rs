@@ -44,6 +44,7 @@ impl From<LiveReadError> for ReadFailure {
             LiveReadError::Unsupported => (502, "unknown_message"),
             LiveReadError::NotReadOnly => (502, "not_read_only"),
             LiveReadError::NotFollowable => (502, "not_followable"),
+            LiveReadError::Restored => (410, "restored"),
             _ => (503, "overloaded"),
         };
         Self { status, cause, error: error.to_string().into() }

@@ -1,10 +1,13 @@
 //! Readers whose host is replaced, and hosts whose readers end.
 
 use futures_util::future::join;
+use synod::node::RestoreOptions;
 use synod::prelude::*;
+use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::LiveReadError;
 use tokio::time::{sleep, timeout};
 
+use crate::entities::backup::back_up;
 use crate::entities::live::rooms::{SECOND, assert_silent, kinds, next, room, room_at, watches, with_rooms};
 use crate::entities::world::{NAMES, TIMEOUT, World, id_in};
 use crate::sim_nodes::named;
@@ -118,4 +121,23 @@ fn a_node_writes_and_reads_over_slow_links() {
             room.post(8).deadline(3 * delay).await.expect("it takes one round trip");
         });
     }
+}
+
+#[test]
+fn a_cursor_from_before_a_restore_is_refused() {
+    with_rooms(1, async |world| {
+        let backup = back_up(&world.node("writer"), ClusterBackupOptions::default()).await.unwrap();
+        let cursor_after = async |world: &World, post| {
+            room(world, "one").post(post).deadline(TIMEOUT).await.unwrap();
+            let mut read = room(world, "one").posts(None).follow();
+            assert_eq!(next(&mut read).await.rows, [(1, post)]);
+            read.cursor().to_string()
+        };
+        let lost = cursor_after(&world, 7).await;
+        let world = world.restore(&NAMES, &NAMES, &backup, &RestoreOptions::default()).await;
+        let present = cursor_after(&world, 8).await;
+        let follow = |cursor: &str| room(&world, "one").posts(None).follow().after(cursor.parse().unwrap());
+        assert_eq!(follow(&lost).next().await, Some(Err(LiveReadError::Restored)));
+        assert_eq!(next(&mut follow(&present)).await.rows, []);
+    });
 }

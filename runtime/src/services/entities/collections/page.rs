@@ -25,6 +25,8 @@ pub struct RowPage<K, V> {
 pub struct RowCursor {
     /// The encoded key of the last row so far.
     pub(crate) last: Option<Vec<u8>>,
+    /// For a follower, the era of the shard in which it got that row. A restore or a forced recovery begins another one.
+    pub(crate) era: Option<u32>,
 }
 
 /// A text is no [`RowCursor`].
@@ -40,14 +42,15 @@ impl<K, V> Default for RowPage<K, V> {
 }
 
 impl RowCursor {
-    pub(super) const START: Self = Self { last: None };
+    pub(super) const START: Self = Self { last: None, era: None };
 }
 
 impl fmt::Display for RowCursor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The letter keeps a query string from taking it for a number.
         f.write_str(if self.last.is_some() { "r" } else { "start" })?;
-        self.last.iter().flatten().try_for_each(|byte| write!(f, "{byte:02x}"))
+        self.last.iter().flatten().try_for_each(|byte| write!(f, "{byte:02x}"))?;
+        self.era.map_or(Ok(()), |era| write!(f, ".{era}"))
     }
 }
 
@@ -58,12 +61,16 @@ impl FromStr for RowCursor {
         if text == "start" {
             return Ok(Self::START);
         }
+        let (text, era) = match text.split_once('.') {
+            Some((text, era)) => (text, Some(era.parse().map_err(|_| ParseRowCursorError)?)),
+            None => (text, None),
+        };
         let digits =
             text.strip_prefix('r').filter(|it| it.len() <= 2 * KEY_BYTES_MAX).ok_or(ParseRowCursorError)?;
         let digit = |byte: &u8| char::from(*byte).to_digit(16);
         let byte = |pair: &[u8]| Some((digit(&pair[0])? << 4 | digit(pair.get(1)?)?) as u8);
         let key: Option<Vec<u8>> = digits.as_bytes().chunks(2).map(byte).collect();
-        Ok(Self { last: Some(key.ok_or(ParseRowCursorError)?) })
+        Ok(Self { last: Some(key.ok_or(ParseRowCursorError)?), era })
     }
 }
 
@@ -87,7 +94,7 @@ impl crate::wire::Wire for RowCursor {
     #[inline]
     fn wire_json_type() -> crate::wire::JsonType {
         crate::wire::JsonType::Scalar(
-            r#"{"type":"string","pattern":"^(start|r([0-9a-fA-F]{2})*)$","x-checked":true}"#,
+            r#"{"type":"string","pattern":"^(start|r([0-9a-fA-F]{2})*([.][0-9]{1,9})?)$","x-checked":true}"#,
         )
     }
 }

@@ -174,7 +174,7 @@ impl RawRowRange {
             RowScan { span, order: self.order, rows_max: limit.saturating_add(1), bytes_max: PAGE_BYTES };
         let mut found = turn.rows.read(&scan)?;
         found.rows.truncate(limit);
-        let after = |row| RowCursor { last: Some(key_in(row).to_vec()) };
+        let after = |row| RowCursor { last: Some(key_in(row).to_vec()), era: None };
         self.next = found.is_full.then(|| found.rows.last().map_or(cursor, after));
         Ok(found.rows)
     }

@@ -10,6 +10,7 @@ use crate::services::entities::entity::kind_of;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::kinds::EntityWork;
 use crate::services::entities::live::messages::{LiveAsk, LiveReply};
+use crate::services::entities::recovery_epoch::STRIDE;
 use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
 use crate::services::entities::turn_rows::{FollowedPage, PagesRead};
 use crate::wire::encode_body;
@@ -67,6 +68,7 @@ impl Region {
         let Some(id) = self.watches.add(ask.watch, entity, self.names.next_u64()) else {
             return LiveReply::Overloaded;
         };
-        LiveReply::Answer { encoded, pages, queue: (self.host.system.name().to_string(), id) }
+        let era = (self.journal.inspect(|journal| journal.succession().tenure().0) / STRIDE) as u32;
+        LiveReply::Answer { encoded, pages, queue: (self.host.system.name().to_string(), id), era }
     }
 }

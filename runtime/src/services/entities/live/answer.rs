@@ -21,6 +21,7 @@ pub struct LiveAnswer {
     pub(super) encoded: Bytes,
     /// The key of the last row in a followed page.
     pub(super) last: Option<Bytes>,
+    pub(super) era: u32,
     /// Whether it is a followed page without rows.
     is_empty_page: bool,
     is_fallible: bool,
@@ -53,7 +54,7 @@ impl LiveAnswer {
     /// The place after its rows, if it is a followed page that has some.
     #[must_use]
     pub fn cursor(&self) -> Option<RowCursor> {
-        self.last.as_ref().map(|key| RowCursor { last: Some(key.to_vec()) })
+        self.last.as_ref().map(|key| RowCursor { last: Some(key.to_vec()), era: Some(self.era) })
     }
 
     /// Whether it tells a reader more than its `last` answer. A page without rows adds nothing to another page.
@@ -66,6 +67,7 @@ impl LiveAnswer {
     pub(super) fn new(
         (encoded, is_fallible): (Bytes, bool),
         pages: PagesRead,
+        era: u32,
         total: &Gauge,
     ) -> Result<Self, LiveReadError> {
         let page = match pages {
@@ -80,6 +82,7 @@ impl LiveAnswer {
             encoded,
             is_empty_page: page == Some(None),
             last: page.flatten(),
+            era,
             is_fallible,
             json: OnceLock::new(),
             _memory,
@@ -89,7 +92,7 @@ impl LiveAnswer {
 
 impl PartialEq for LiveAnswer {
     fn eq(&self, other: &Self) -> bool {
-        self.last == other.last && self.encoded == other.encoded
+        self.era == other.era && self.last == other.last && self.encoded == other.encoded
     }
 }
 

@@ -50,9 +50,9 @@ pub(super) async fn keep_current(pools: Arc<Pools>, all: Arc<LiveQuestions>, que
             asking.await
         });
         let result = match reply.await {
-            Ok((pool, LiveReply::Answer { encoded, pages, queue: name })) => {
+            Ok((pool, LiveReply::Answer { encoded, pages, queue: name, era })) => {
                 queue = Some(polled_queue(&all, pool, &question.key.entity, name));
-                LiveAnswer::new((encoded, question.key.is_fallible), pages, &all.bytes).map(Arc::new)
+                LiveAnswer::new((encoded, question.key.is_fallible), pages, era, &all.bytes).map(Arc::new)
             }
             Ok((_, LiveReply::NotReadOnly)) => Err(LiveReadError::NotReadOnly),
             Ok((_, LiveReply::Overloaded)) => Err(LiveReadError::Overloaded),

@@ -20,6 +20,11 @@ pub enum LiveReadError {
     /// A followed method reads several pages, a descending one, or rows only by `iter`.
     #[error("a method can be followed only if it reads one page of a collection, in ascending order")]
     NotFollowable,
+    /// The follower's cursor is from before a restore or a forced recovery, so it may have rows that no longer exist.
+    #[error(
+        "the entity was restored after this cursor: drop the rows that you have, and follow without a cursor"
+    )]
+    Restored,
     /// This node or the host has reached its limit of memory for live reads.
     #[error("there are too many live reads: try again later, or at another node")]
     Overloaded,

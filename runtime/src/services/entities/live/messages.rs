@@ -43,6 +43,8 @@ pub(crate) enum LiveReply {
         pages: PagesRead,
         /// The host, and its queue in which the watch fires.
         queue: (String, u64),
+        /// A restore or a forced recovery of the shard raises it.
+        era: u32,
     },
     NotReadOnly,
     Overloaded,

@@ -29,6 +29,8 @@ const UNSUPPORTED_RETRIES: (u32, Duration) = (300, Duration::from_secs(1));
 pub struct RawLiveRead {
     pub(super) system: Result<ActorSystem, LiveReadError>,
     pub(super) key: QuestionKey,
+    /// That of the cursor in `key`, if it has one.
+    pub(super) era: Option<u32>,
 }
 
 struct LiveReader {
@@ -66,6 +68,7 @@ impl RawLiveRead {
     /// Lets a follower begin after this cursor.
     pub fn after(mut self, cursor: RowCursor) -> Self {
         self.key.after = cursor.last.filter(|_| self.key.follows).map(Bytes::from);
+        self.era = cursor.era.filter(|_| self.key.follows);
         self
     }
 
@@ -99,7 +102,14 @@ impl RawLiveRead {
             is_fallible: true,
             ..QuestionKey::default()
         };
-        Self { system: system.map_err(LiveReadError::of), key }
+        Self { system: system.map_err(LiveReadError::of), key, era: None }
+    }
+
+    /// Moves the cursor behind the rows of an answer.
+    pub(super) fn advance(&mut self, answer: &LiveAnswer) {
+        if answer.last.is_some() {
+            (self.key.after, self.era) = (answer.last.clone(), Some(answer.era));
+        }
     }
 
     /// `since` is the time after which an ask must have begun. The default is now.
@@ -120,7 +130,11 @@ impl RawLiveRead {
 impl LiveReader {
     async fn next(&mut self) -> LiveResult {
         let (last, mut since) = self.last.take().unzip();
-        let is_new = |answer: &Arc<LiveAnswer>| last.as_ref().is_none_or(|last| answer.is_news_after(last));
+        let era = self.read.era;
+        let is_restored = |answer: &LiveAnswer| era.is_some_and(|era| era != answer.era);
+        let is_new = |answer: &Arc<LiveAnswer>| {
+            is_restored(answer) || last.as_ref().is_none_or(|last| answer.is_news_after(last))
+        };
         let mut retries = if last.is_some() { UNSUPPORTED_RETRIES.0 } else { 0 };
         loop {
             let share = match self.share.take() {
@@ -135,10 +149,11 @@ impl LiveReader {
                 }
                 result => result?,
             };
-            match &answer.last {
-                Some(key) => self.read.key.after = Some(key.clone()),
-                None => self.share = Some(share),
+            if is_restored(&answer) {
+                return Err(LiveReadError::Restored);
             }
+            self.read.advance(&answer);
+            self.share = answer.last.is_none().then_some(share);
             self.last = Some((answer.clone(), ended));
             return Ok(answer);
         }

@@ -56,7 +56,7 @@ impl<T: RemoteValue> LiveRead<T> {
     /// The place after the last row that a follower has received.
     #[must_use]
     pub fn cursor(&self) -> RowCursor {
-        RowCursor { last: self.read.key.after.as_deref().map(<[u8]>::to_vec) }
+        RowCursor { last: self.read.key.after.as_deref().map(<[u8]>::to_vec), era: self.read.era }
     }
 
     /// Lets a follower begin after the [`cursor`](Self::cursor) of an earlier one, from any node.
@@ -71,7 +71,7 @@ impl<T: RemoteValue> LiveRead<T> {
             self.answers = Some(empty().boxed());
             return Err(LiveReadError::of(Cause::Decode));
         };
-        self.read.key.after = answer.last.clone().or(self.read.key.after.take());
+        self.read.advance(answer);
         Ok(value)
     }
 }
