@@ -78,6 +78,8 @@ pub use settings::settings;
 #[cfg(feature = "sim")]
 pub use sim_client::{SimClient, SimResponse};
 #[doc(hidden)]
+pub use startup::is_starting;
+#[doc(hidden)]
 pub use static_files::FileResponse;
 pub use static_files::{StaticFiles, static_file};
 pub use synod;

@@ -149,6 +149,12 @@ impl Program {
     }
 }
 
+/// Whether the node runs an `App` whose start has not finished.
+#[must_use]
+pub fn is_starting(node: &Node) -> bool {
+    node.service::<StartupGuard>().is_some_and(|guard| !guard.has_started.load(Ordering::Acquire))
+}
+
 /// How the node comes into its cluster. Without `join`, all nodes in the file found the first map unless it names the founders.
 pub(crate) fn entry(config: &NodeConfig) -> Entry {
     let mut limits = KvLimits::default();

@@ -236,7 +236,7 @@ impl Handler for RouteHandler {
         let position = match preflight.map_or_else(|| table.find(&Candidate::of(&head)), Ok) {
             Ok(position) => position,
             Err(allowed) => {
-                let (response, cause) = no_route(&shared.0, &allowed);
+                let (response, cause) = no_route(self, &shared.0, &allowed);
                 unmatched.record(response.status().as_u16(), Some(cause), Duration::ZERO);
                 self.refused(Some(&head), &facts, response.status(), cause);
                 return response;
@@ -350,12 +350,15 @@ fn rewrite(
     Ok(())
 }
 
-fn no_route(live: &LiveTable, allowed: &[&Method]) -> (Response<Body>, &'static str) {
+fn no_route(handler: &RouteHandler, live: &LiveTable, allowed: &[&Method]) -> (Response<Body>, &'static str) {
     let mut allowed: Vec<&str> = allowed.iter().map(|method| method.as_str()).collect();
     allowed.sort_unstable();
     allowed.dedup();
     let (allowed, cause) = (allowed.join(", "), "no_route");
-    let error = if let Some(obstacle) = live.source.obstacle() {
+    // A start hook may still set default routes, or has just done so.
+    let is_early = || synod_app::is_starting(&handler.node) || !handler.table().0.routes.is_empty();
+    let starting = (live.routes.is_empty() && is_early()).then_some("the node is still starting");
+    let error = if let Some(obstacle) = live.source.obstacle().or(starting) {
         ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "routes_not_loaded", obstacle)
     } else if live.routes.is_empty() {
         ProxyError::new(StatusCode::NOT_FOUND, cause, "the gateway has no routes")

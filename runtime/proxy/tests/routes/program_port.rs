@@ -44,10 +44,16 @@ fn process() {
     let app = App::new("test")
         .entity::<Lot>()
         .entity_options(EntityOptions { shards: 1, ..EntityOptions::default() });
-    let app = app
-        .feature::<Login>()
-        .feature::<Proxy>()
-        .on_start(async |node| Ok(set_default_routes(&node, ROUTES)?));
+    let app = app.feature::<Login>().feature::<Proxy>().on_start(async |node| {
+        let gateway = SocketAddr::from(([127, 0, 0, 1], node.service::<Proxy>().unwrap().address().port()));
+        eventually("the gateway waits only for this hook", async || {
+            let answer = request(gateway, "GET /page/", &[], "").await;
+            assert_eq!(answer.error(), "503 routes_not_loaded not_executed");
+            answer.json["error"] == "the node is still starting"
+        })
+        .await;
+        Ok(set_default_routes(&node, ROUTES)?)
+    });
     let app = app.files(embed_files!("tests/routes/page")).get("/page/{file:.*}", static_file);
     let app = app.post("/sign-in", trial_sign_in).get("/who", who).post("/who", who).get("/wait", wait);
     assert!(run_node(app, arguments[0].clone().into(), Arguments::parse_from(&arguments).options).is_ok());
