@@ -16,6 +16,11 @@ pub trait GatewayApp {
 impl GatewayApp for App {
     fn gateway(self, routes: &'static str) -> App {
         let app = self.feature::<Proxy>().with_gateway_ports();
-        app.on_start(async move |node| Ok(set_default_routes(&node, routes)?))
+        app.on_start(async move |node| {
+            if node.service::<Proxy>().is_none() {
+                tracing::warn!("proxy.listen is not set, so this node does not serve the gateway's routes");
+            }
+            Ok(set_default_routes(&node, routes)?)
+        })
     }
 }

@@ -13,6 +13,7 @@ use crate::auth::node_login::NodeLogin;
 use crate::document::issuer::issuer_of_section;
 use crate::login::jwt::JwtIssuer;
 use crate::login::key_sets::KeySets;
+use crate::routing::service::Routing;
 use crate::settings::SettingFault;
 
 /// Verifies the tokens of routes with `auth = "login"`, and of handlers that take [`SignedIn`](crate::SignedIn).
@@ -71,6 +72,7 @@ impl Feature for Login {
         let key_sets = KeySets::new(node.cluster()?, node.env().clone());
         let login = NodeLogin::new(settings.checked, tokens, key_sets);
         node.add_service(Arc::new(if settings.trial { login.with_trial() } else { login }));
+        Routing::find_login(&node);
         Ok(())
     }
 }

@@ -171,7 +171,13 @@ fn program_tls(
         _ if listen.app_certificate.is_some() != listen.app_key.is_some() => {
             Err(refusal("set it together with listen.app_key"))
         }
-        (None, _) | (_, None) => Ok(None),
+        (_, None) => Ok(None),
+        (None, _) => {
+            tracing::warn!(
+                "{KEY} has no effect without routes of the program: the gateway takes proxy.certificate"
+            );
+            Ok(None)
+        }
         (Some(Server::Own(_)), Some(_)) => Err(refusal("does not apply to the server of App::serve")),
         (Some(Server::Routes(_)), Some((certificate, key))) => {
             ReloadingTls::load(KEY, folder.join(certificate), folder.join(key))

@@ -49,6 +49,10 @@ impl NodeLogin {
         Self { allows_trial: true, ..self }
     }
 
+    pub(crate) const fn is_configured(&self) -> bool {
+        self.issuer.is_some() || self.tokens.is_some() || self.allows_trial
+    }
+
     pub(super) fn of(node: &Node) -> Result<Arc<Self>, ProxyError> {
         let message = "this node has no login: add App::feature::<Login>()";
         node.service().ok_or_else(|| ProxyError::new(StatusCode::SERVICE_UNAVAILABLE, "no_login", message))

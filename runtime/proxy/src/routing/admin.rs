@@ -10,6 +10,7 @@ use hyper::http::uri::Authority;
 use synod_discovery::calls::{CallOptions, ServiceClient};
 use synod_gateway::{HttpError, HttpResult, Right, Route, RouteRequest};
 
+use crate::auth::identity::Authentication;
 use crate::document::matcher::{Candidate, Mismatch};
 use crate::document::route::{ProxyRoute, WeightedTarget};
 use crate::document::target::RouteTarget;
@@ -145,7 +146,8 @@ fn rules(route: &ProxyRoute) -> Vec<(String, String)> {
     let others = [
         route.matcher.scheme.map(|scheme| format!("serves only {}", scheme.as_str())),
         route.authentication.cookie().map(|it| format!("takes the token also from the cookie {}", it.name)),
-        route.ends_with_token.then(|| "ends a stream with its token".to_owned()),
+        (route.ends_with_token && !matches!(route.authentication, Authentication::None))
+            .then(|| "ends a stream with its token".to_owned()),
         route.body_bytes_max.map(|bytes| format!("takes a body of at most {bytes} bytes")),
         route.sticky.as_ref().map(|it| format!("keeps a client on its instance by the cookie {}", it.name)),
     ];

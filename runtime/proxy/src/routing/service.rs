@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use actix_web::http::StatusCode;
@@ -21,6 +22,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use crate::auth::identity::Authentication;
+use crate::auth::node_login::NodeLogin;
 use crate::document::error::RoutesError;
 use crate::document::table::{ROUTES_DOCUMENT, RouteTable};
 use crate::login::key_sets::KeySets;
@@ -38,6 +40,7 @@ pub(crate) struct Routing {
     pub(super) tokens: Option<TokenFile>,
     inputs: Mutex<TableInputs>,
     registry: Registry,
+    has_login: AtomicBool,
 }
 
 /// The lock around it also orders changes of the table.
@@ -115,7 +118,14 @@ impl Routing {
         let key_sets = KeySets::new(node.cluster()?, node.env().clone());
         let inputs =
             TableInputs { source, stored: Arc::default(), defaults: Arc::default(), families, key_sets };
-        let routing = Arc::new(Self { tables, limiter, tokens, registry, inputs: Mutex::new(inputs) });
+        let routing = Arc::new(Self {
+            tables,
+            limiter,
+            tokens,
+            registry,
+            inputs: Mutex::new(inputs),
+            has_login: false.into(),
+        });
         routing.follow(&centre, &stored).now_or_never();
         let follower = routing.clone();
         node.cluster()?.spawn_task(async move {
@@ -130,7 +140,15 @@ impl Routing {
             }
         });
         node.add_service(routing.clone());
+        Self::find_login(node);
         Ok(routing)
+    }
+
+    /// The gateway and the login start in either order, so both call it.
+    pub(crate) fn find_login(node: &Node) {
+        if let Some((routing, login)) = node.service::<Self>().zip(node.service::<NodeLogin>()) {
+            routing.has_login.store(login.is_configured(), Ordering::Relaxed);
+        }
     }
 
     /// Default routes may lack rules that the document has, so they hold only if it is known that there is none.
@@ -185,8 +203,12 @@ impl Service for Routing {
         let needs_tokens = table.routes.iter().any(|it| matches!(it.authentication, Authentication::Token));
         let text = "a route needs tokens, and this node refuses its requests: set proxy.tokens";
         let problem = (needs_tokens && self.tokens.is_none()).then(|| Problem::new("proxy", text));
+        let needs_login = table.routes.iter().any(|it| matches!(it.authentication, Authentication::Login));
+        let text = "a route needs a login, and this node refuses its requests: set login.issuer, with the feature Login";
+        let of_login =
+            (needs_login && !self.has_login.load(Ordering::Relaxed)).then(|| Problem::new("proxy", text));
         let of_keys = table.issuers.iter().filter_map(|it| Some(Problem::new("proxy", it.problem()?)));
-        Box::pin(ready(problem.into_iter().chain(of_keys).collect()))
+        Box::pin(ready(problem.into_iter().chain(of_login).chain(of_keys).collect()))
     }
 
     fn status(&self) -> BoxFuture<'_, Option<(&'static str, Value)>> {

@@ -34,6 +34,7 @@ async fn start(gateway: &Gateway, section: &str) {
     let mut settings = toml::from_str(section).unwrap();
     Login::prepare(&mut settings, Some(gateway.directory.path())).unwrap();
     Login::start(gateway.node.clone(), settings).await.unwrap();
+    assert_eq!(format!("{:?}", gateway.node.problems().await).contains("needs a login"), section.is_empty());
 }
 
 #[test]
