@@ -82,18 +82,21 @@ impl DecodeRefusals {
     }
 
     pub(crate) fn during<T>(self, decode: impl FnOnce() -> T) -> T {
-        struct Restore(DecodeRefusals);
-        impl Drop for Restore {
-            fn drop(&mut self) {
-                self.0.replace_current();
-            }
-        }
-        let _restore = Restore(self.replace_current());
+        let _guard = self.enter();
         decode()
     }
 
-    fn replace_current(self) -> Self {
-        SCOPE.with_borrow_mut(|scope| mem::replace(&mut scope.refusals, self))
+    pub(crate) fn enter(self) -> RefusalsGuard {
+        RefusalsGuard(SCOPE.with_borrow_mut(|scope| mem::replace(&mut scope.refusals, self)))
+    }
+}
+
+/// Restores the earlier refusals.
+pub(crate) struct RefusalsGuard(DecodeRefusals);
+
+impl Drop for RefusalsGuard {
+    fn drop(&mut self) {
+        SCOPE.with_borrow_mut(|scope| scope.refusals = self.0);
     }
 }
 

@@ -87,6 +87,31 @@ impl Relay {
     }
 }
 
+/// Its `Wire` does not show the caller.
+#[derive(Wire, Serialize, Deserialize)]
+pub(crate) struct Hidden(#[wire(opaque)] Option<LotWho>);
+
+#[derive(Default, Serialize, Deserialize)]
+struct OpenKind;
+
+#[entity("open", clients)]
+impl OpenKind {
+    fn apply(&mut self, (): ()) {}
+
+    pub(crate) fn take(&self, hidden: Hidden) -> bool {
+        hidden.0.is_some()
+    }
+}
+
+struct OpenActor;
+
+#[actor("open-actor", clients)]
+impl OpenActor {
+    pub(crate) fn take(&self, hidden: Hidden) -> bool {
+        hidden.0.is_some()
+    }
+}
+
 const ROUTES: &str = r#"
 defaults.auth = "token"
 route = [
@@ -130,7 +155,9 @@ fn with_lots(test: impl AsyncFnOnce(&Gateway, &Node)) {
         let issuer =
             |name| format!("\n[jwt.{name}]\nissuer = '{name}'\naudience = 'shop'\nsecret = '{SECRET}'");
         gateway.apply(&format!("{ROUTES}{}{}", issuer("a"), issuer("b"))).await;
-        host.host_pool("lots", ["b"], Kinds::default().entity::<Lot>(), options()).await.unwrap();
+        host.host_pool("lots", ["b"], Kinds::default().entity::<Lot>().entity::<OpenKind>(), options())
+            .await
+            .unwrap();
         host.spawn("relay", || Relay).await.unwrap();
         eventually("the lot answers", async || gateway.send("GET /echo/eve", &[]).await.json == "eve").await;
         test(gateway, &host).await;
@@ -241,6 +268,15 @@ fn clients_and_gateways_of_earlier_versions_are_refused() {
         assert_eq!(who(&client).await, Err(DENIED));
         assert_eq!(who(host).await.unwrap(), "synod:token bob 1");
         assert!(matches!(client.lookup::<RelayApi>("relay").await, Err(LookupError::Denied(_))));
+        host.spawn("open", || OpenActor).await.unwrap();
+        let actor = OpenActorRef::from(client.lookup::<OpenActorApi>("open").await.unwrap());
+        let entity = client.entities_of::<OpenKind>().unwrap().get("1");
+        for (bytes, answer) in
+            [(&b"\xc0"[..], Ok(false)), (&of_bob(), Err(AskError::not_executed(Cause::Decode)))]
+        {
+            let hidden = || Hidden(decode(bytes, 1024).unwrap());
+            assert_eq!((entity.take(hidden()).await, actor.take(hidden()).await), (answer, answer));
+        }
         client.shutdown(Duration::from_secs(5)).await;
     });
 }

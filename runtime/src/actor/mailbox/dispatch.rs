@@ -27,6 +27,7 @@ use crate::actor::remote_message::RemoteMessage;
 use crate::actor::sending::local_ask::ask_encoded;
 use crate::cluster::{LinkSendError, Session, put_value};
 use crate::error::{AskError, Cause};
+use crate::scope::DecodeRefusals;
 use crate::telemetry::{TraceContext, TraceSampler, TraceSpan};
 use crate::wire::slice::slice_of_field;
 use crate::wire::{Call, Decoder, Encodable, Form, Head, Schema, SharedSlice, gather};
@@ -133,8 +134,11 @@ where
 {
     let core = around.core;
     let limit = core.settings.limits.message_bytes_max;
+    let refusals = (arrival.session.peer().role == Role::Client).then(|| DecodeRefusals::CALLERS.enter());
     // A `Deserialize` that panics is the message's fault, not the actor's.
-    let Ok(message) = decoder.decode_guarded::<M>(arrival.body, limit) else {
+    let message = decoder.decode_guarded::<M>(arrival.body, limit);
+    drop(refusals);
+    let Ok(message) = message else {
         arrival.refuse(core, AskError::not_executed(Cause::Decode));
         return Ok(());
     };

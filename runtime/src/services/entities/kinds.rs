@@ -10,6 +10,7 @@ use synod_protocols::vec_map::VecMap;
 
 use crate::actor::{Interface, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
+use crate::scope::DecodeRefusals;
 use crate::services::entities::entity::{
     Entity, EntityTurn, KIND_RULE, Live, Receive, is_kind, stored_record,
 };
@@ -40,7 +41,7 @@ pub struct Receiver<E> {
     takes_caller: bool,
     rewriter: Rewriter,
     types: CallTypes,
-    receive: fn(&mut Live<'_, E>, &mut Decoder, &Bytes, usize) -> Result<Bytes, AskError>,
+    receive: ReceiveFn<E>,
 }
 
 impl<E: Entity> Receiver<E> {
@@ -63,10 +64,11 @@ impl<E: Entity> Receiver<E> {
 fn receive<E: Receive<M>, M: RemoteMessage>(
     live: &mut Live<'_, E>,
     decoder: &mut Decoder,
+    refusals: DecodeRefusals,
     body: &Bytes,
     limit: usize,
 ) -> Result<Bytes, AskError> {
-    let message = decoder.decode_guarded(body, limit);
+    let message = refusals.during(|| decoder.decode_guarded(body, limit));
     let message: M = message.map_err(|_| AskError::not_executed(Cause::Decode))?;
     let answer = E::receive(live, message);
     let mut out = BytesMut::new();
@@ -111,7 +113,7 @@ impl Kinds {
         let messages = receivers.iter().map(|it| it.id).collect();
         let rewriters = receivers.iter().map(|it| it.rewriter).collect();
         let by_number: VecMap<_, _> =
-            receivers.into_iter().map(|it| (number_of(it.id), it.receive)).collect();
+            receivers.into_iter().map(|it| (number_of(it.id), (it.receive, it.takes_caller))).collect();
         let known = self
             .kinds
             .insert(kind.to_owned(), Arc::new(TypedKind::<E>(Arc::new(by_number), messages, rewriters)));
@@ -298,7 +300,10 @@ impl Failed {
     }
 }
 
-type ByNumber<E> = VecMap<u32, fn(&mut Live<'_, E>, &mut Decoder, &Bytes, usize) -> Result<Bytes, AskError>>;
+type ReceiveFn<E> =
+    fn(&mut Live<'_, E>, &mut Decoder, DecodeRefusals, &Bytes, usize) -> Result<Bytes, AskError>;
+/// Each with whether its message takes the caller.
+type ByNumber<E> = VecMap<u32, (ReceiveFn<E>, bool)>;
 
 struct TypedKind<E>(Arc<ByNumber<E>>, Vec<&'static str>, Vec<Rewriter>);
 
@@ -336,8 +341,12 @@ impl<E: Entity> ErasedEntity for TypedEntity<E> {
         // After a panic the entity is made anew, so nobody sees it half changed.
         let answered = match work {
             EntityWork::Message(message, body) => {
-                let receive = self.receivers.get(&message).ok_or_else(Failed::unsupported)?;
-                catch_unwind(AssertUnwindSafe(|| receive(&mut Live { state, turn }, decoder, body, limit)))
+                let (receive, takes_caller) = self.receivers.get(&message).ok_or_else(Failed::unsupported)?;
+                // An opaque field hides its caller from the check that closes the kind.
+                let refusals = DecodeRefusals { callers: !takes_caller, ..DecodeRefusals::NONE };
+                catch_unwind(AssertUnwindSafe(|| {
+                    receive(&mut Live { state, turn }, decoder, refusals, body, limit)
+                }))
             }
             EntityWork::Change(change) => {
                 catch_unwind(AssertUnwindSafe(|| change(state, turn).map_err(AskError::not_executed)))

@@ -1,7 +1,7 @@
 //! [`Principal`]: the verified identity of a caller, and its form in a message.
 //!
 //! Three rules keep clients from choosing one. A kind that takes it is closed to them. No JSON decodes as one.
-//! Nor does a signal, or the input of a workflow that took no caller when it started.
+//! Nor do bytes that a client may have written: see [`DecodeRefusals`].
 
 use std::fmt;
 
