@@ -5,7 +5,7 @@ use synod::node::RestoreOptions;
 use synod::prelude::*;
 use synod::services::backup::ClusterBackupOptions;
 use synod::services::entities::LiveReadError;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
 use crate::entities::backup::back_up;
 use crate::entities::live::rooms::{SECOND, assert_silent, kinds, next, room, room_at, watches, with_rooms};
@@ -104,7 +104,7 @@ fn a_host_forgets_a_silent_node_and_its_reads_go_on_when_it_returns() {
 
 #[test]
 fn a_node_writes_and_reads_over_slow_links() {
-    for delay in [SECOND / 3, 3 * SECOND] {
+    for delay in [SECOND / 3, 2 * SECOND] {
         with_rooms(1, async |world| {
             // A sudden change would break the links.
             for step in 1..=10 {
@@ -115,10 +115,12 @@ fn a_node_writes_and_reads_over_slow_links() {
             }
             let room = room(&world, "one");
             let mut read = room.head().live();
-            assert_eq!(timeout(16 * delay, read.next()).await, Ok(Some(Ok((0, 0)))));
-            room.post(7).deadline(16 * delay).await.unwrap();
+            assert_eq!(next(&mut read).await, (0, 0));
+            assert_eq!(world.gauge("writer", "synod_live_asks_total"), 1);
+            assert_eq!(world.gauge("writer", "synod_live_retrying_questions"), 0);
+            room.head().deadline(TIMEOUT).await.unwrap();
+            room.post(7).deadline(3 * delay).await.expect("it takes one round trip");
             assert_eq!(next(&mut read).await, (1, 7));
-            room.post(8).deadline(3 * delay).await.expect("it takes one round trip");
         });
     }
 }
