@@ -39,8 +39,13 @@ class Sandbox:
 
     def kill(self, *names: str) -> None:
         for name in names:
-            self.processes[name].kill()
-            self.processes.pop(name).wait()
+            process = self.processes.pop(name)
+            process.kill()
+            process.wait()
+
+    def ended(self) -> list[str]:
+        """The processes that ended by themselves. Other threads may start and kill some meanwhile."""
+        return [name for name, it in self.processes.copy().items() if it.poll() is not None and self.processes.get(name) is it]
 
     def attempt(self, command: str | list[str], stdin: str = "", /, **env: str) -> subprocess.CompletedProcess[str]:
         words = command.split() if isinstance(command, str) else command
@@ -60,7 +65,7 @@ class Sandbox:
     def until(self, what: str, check: Callable[[], T | None]) -> T:
         end, pause = time.monotonic() + TIMEOUT_SECONDS, 0.1
         while not (found := check()):
-            ended = [name for name, process in self.processes.items() if process.poll() is not None]
+            ended = self.ended()
             assert not ended, f"{ended} ended during the wait for {what}"
             assert time.monotonic() < end, f"waited {TIMEOUT_SECONDS} s for {what}"
             time.sleep(pause := min(pause * 1.5, 1))
@@ -91,7 +96,7 @@ def sandbox() -> Iterator[Sandbox]:
         try:
             yield box
         except BaseException:
-            for name in box.processes:
+            for name in box.processes.copy():
                 print(f"---- the end of {name}.log", *(box.folder / f"{name}.log").read_text().splitlines()[-6:], sep="\n")
             raise
         finally:
