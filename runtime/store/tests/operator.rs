@@ -9,6 +9,7 @@ mod fleet;
 #[path = "../../tests/entities/ledger.rs"]
 mod ledger;
 mod machine;
+mod rollouts;
 mod services;
 
 use std::panic::catch_unwind;

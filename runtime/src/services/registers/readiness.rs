@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use synod_protocols::paxos::registers::Standing;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::actor::ActorSystem;
 use crate::address::node_id;
@@ -18,6 +18,7 @@ use crate::services::members::Cluster;
 use crate::services::registers::founding::PROBE_KEY;
 use crate::services::registers::status::LOST_FOUNDER;
 use crate::services::registers::stores::Stores;
+use crate::services::replicated::QUORUM_GRACE;
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -25,6 +26,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) struct RegisterReadiness {
     system: ActorSystem,
     name: String,
+    started: Instant,
     is_done: AtomicBool,
 }
 
@@ -46,20 +48,28 @@ impl Service for RegisterReadiness {
 
 impl RegisterReadiness {
     pub(super) fn add(node: &Node, name: &str) {
-        let (system, name) = (node.system().clone(), name.to_owned());
-        node.add_service(Arc::new(Self { system, name, is_done: AtomicBool::new(false) }));
+        let (system, name, started) = (node.system().clone(), name.to_owned(), Instant::now());
+        node.add_service(Arc::new(Self { system, name, started, is_done: AtomicBool::new(false) }));
     }
 
-    /// Whether this node votes, or is no member.
+    /// Whether this node votes, is no member, or has only a rollout to wait for.
     async fn counts(&self) -> Option<bool> {
         let node = Node::around(&self.system)?;
         let registers = node.service::<Stores>()?.get(&self.name)?;
+        // Before the request, so that these members have had the time to answer.
+        let peers = self.system.core.links.peers();
         // Only a request tells an empty node who the members are now.
         let votes = registers.stand().await.ok()?.standing == Some(Standing::Voter);
         let answers =
             votes || timeout(PROBE_TIMEOUT, registers.get(PROBE_KEY)).await.is_ok_and(|it| it.is_ok());
         let status = registers.stand().await.ok()?;
         if status.members.nodes().any(|member| member == node.id()) {
+            if status.standing == Some(Standing::Newcomer) && status.members.epoch() == 0 {
+                // No member knows an earlier disk of this node. If all are up, a rollout has yet to give some the store.
+                let is_up = |id| peers.iter().any(|(name, is_linked)| *is_linked && node_id(name) == id);
+                let are_all_up = status.members.nodes().all(|member| member == node.id() || is_up(member));
+                return Some(are_all_up && !node.is_disk_new() && self.started.elapsed() >= QUORUM_GRACE);
+            }
             // The node may have restarted while it got its copy, which the change of members waits for.
             let had_copy = !node.is_disk_new() && !status.members.is_changing();
             let has_copy = had_copy || status.is_settled || status.members.epoch() == 0;

@@ -31,7 +31,7 @@ pub(crate) struct Availability {
 struct State {
     /// Names the shards without a leader.
     problem: Option<Problem>,
-    /// Whether one of them holds up readiness. One with data does so only for a while.
+    /// Whether one of them holds up readiness. One that is new or has data does so only for a while.
     is_blocked: bool,
     /// The groups that the placement had here at the start, once they run. Shards that move here later do not count.
     initial: Option<Arc<BTreeSet<String>>>,
@@ -84,8 +84,10 @@ pub(crate) fn monitor(replicas: Arc<LocalReplicas>) -> impl Future<Output = ()> 
                 let cause = || likely_cause(&replicas, &placement, &late);
                 let problem =
                     (!late.is_empty()).then(|| Problem::new("shards", pool.label(&explain(&late, cause()))));
+                let begun = late.iter().copied().filter(|shard| !is_new(&replicas, &placement, *shard));
+                let begun: Vec<u32> = begun.collect();
                 let is_blocked = late.iter().any(|shard| now < since[shard] + QUORUM_GRACE)
-                    || !have_entries(&replicas, &late).await;
+                    || !have_entries(&replicas, &begun).await;
                 let initial = availability
                     .state
                     .lock()
@@ -120,6 +122,15 @@ fn running_groups(replicas: &LocalReplicas, placement: &Placement) -> Option<Arc
     let groups =
         placed.map(|(shard, _)| running.contains(&shard).then(|| replicas.host.placements.pool.group(shard)));
     groups.collect::<Option<_>>().map(Arc::new)
+}
+
+/// Whether the shard has no data that this node could lack. A rollout may have yet to give the other founders its pool.
+fn is_new(replicas: &LocalReplicas, placement: &Placement, shard: u32) -> bool {
+    // Only a cluster records which shards have had a leader.
+    replicas.host.placements.cluster.is_some()
+        && !placement.shards[shard as usize].has_moved
+        && replicas.pending.get().is_none()
+        && !replicas.node.is_disk_new()
 }
 
 async fn have_entries(replicas: &LocalReplicas, shards: &[u32]) -> bool {

@@ -17,6 +17,7 @@ use crate::node::{Node, Problem, Service, Serving};
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::locator::status_on;
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::replicated::QUORUM_GRACE;
 
 /// The pause between two probes until the first one succeeds, and afterwards.
 const INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
@@ -33,20 +34,14 @@ struct Findings {
     served: Option<Instant>,
     /// The shards without a host, and since when.
     hostless: VecMap<u32, Instant>,
+    /// Whether the pool has never begun. A rollout may have yet to give it to its founders.
+    is_new: bool,
 }
 
 impl Service for HostProbe {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
-        let findings = self.0.lock();
-        // Probes of nodes that are down take a while, so the time alone shows nothing.
-        let is_late = |served: Instant| served.elapsed() >= GRACE && !findings.late().is_empty();
-        let text =
-            "this node finds no shard with a host: the hosts are starting, are down or lack their data";
-        Box::pin(ready(if findings.served.is_none_or(is_late) {
-            Err(Problem::new("shards", self.1.label(text)))
-        } else {
-            Ok(())
-        }))
+        let is_new = self.0.lock().is_new;
+        Box::pin(ready(if is_new { Ok(()) } else { self.check_served() }))
     }
 
     fn serving(&self) -> BoxFuture<'_, Result<Serving, Problem>> {
@@ -55,7 +50,7 @@ impl Service for HostProbe {
         if !own.is_empty() && own.iter().all(|replica| replica.leader.is_none()) {
             return Box::pin(ready(Err(Problem::new("shards", "none of this node's shards has a host"))));
         }
-        Box::pin(async { self.readiness().await.map(|()| Serving::Independent) })
+        Box::pin(ready(self.check_served().map(|()| Serving::Independent)))
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
@@ -72,6 +67,21 @@ impl Service for HostProbe {
     }
 }
 
+impl HostProbe {
+    fn check_served(&self) -> Result<(), Problem> {
+        let findings = self.0.lock();
+        // Probes of nodes that are down take a while, so the time alone shows nothing.
+        let is_late = |served: Instant| served.elapsed() >= GRACE && !findings.late().is_empty();
+        let text =
+            "this node finds no shard with a host: the hosts are starting, are down or lack their data";
+        if findings.served.is_none_or(is_late) {
+            Err(Problem::new("shards", self.1.label(text)))
+        } else {
+            Ok(())
+        }
+    }
+}
+
 impl Findings {
     fn late(&self) -> Vec<String> {
         let late = self.hostless.iter().filter(|(_, since)| since.elapsed() >= GRACE);
@@ -82,7 +92,7 @@ impl Findings {
 /// Reports the shards of other nodes to `node` from now on, if it is in a cluster. The future runs until it is dropped.
 pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl Future<Output = ()> + use<> {
     let probe = Arc::new(HostProbe(Mutex::default(), placements.pool.clone(), node.system().clone()));
-    let (system, own) = (node.system().clone(), node.id());
+    let (system, own, is_disk_new) = (node.system().clone(), node.id(), node.is_disk_new());
     if placements.cluster.is_some() {
         node.add_service(probe.clone());
     }
@@ -91,7 +101,7 @@ pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl 
         place.on(own).is_some_and(|it| place.moving.is_none() || !it.leaves && it.since < place.epoch)
     };
     async move {
-        let mut turn = 0;
+        let (mut turn, started) = (0, Instant::now());
         while placements.cluster.is_some() {
             let (index, placement) = placements.known();
             let others: Vec<u32> =
@@ -112,7 +122,11 @@ pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl 
                     missing.into_iter().take(FOLLOWED_MAX).map(|(since, shard)| (shard, since)).collect();
             }
             let served = is_served.then(Instant::now).or(probe.0.lock().served);
-            *probe.0.lock() = Findings { served, hostless };
+            let is_new = index != LogIndex::ZERO
+                && !is_disk_new
+                && started.elapsed() >= QUORUM_GRACE
+                && placement.shards.iter().all(|place| !place.has_moved);
+            *probe.0.lock() = Findings { served, hostless, is_new };
             sleep(if served.is_none() { INTERVALS.0 } else { INTERVALS.1 }).await;
         }
     }

@@ -1,0 +1,102 @@
+//! A rolling deploy adds a service to the program. Its first nodes have no quorum, and must not wait for the later ones.
+
+use synod::Node;
+use synod::node::Group;
+use synod::services::entities::{EntityOptions, Kinds};
+use synod::services::kv::{Call, Put};
+use tokio::time::{sleep, timeout};
+
+use crate::operator::services::Bookings;
+use crate::world::{FIVE, THREE, run, seconds, until, until_up};
+
+#[test]
+fn a_rollout_adds_registers() {
+    for names in [&THREE[..], &FIVE] {
+        let add = async |node: &Node| node.registers("limits", names).await.unwrap();
+        roll_out(names, add, async |registers| registers.get("key").await.is_ok());
+    }
+}
+
+#[test]
+fn a_rollout_adds_a_pool() {
+    for (pool, names, founders) in
+        [("default", &THREE[..], &THREE[..]), ("bookings", &FIVE, &FIVE), ("default", &FIVE, &FIVE[2..])]
+    {
+        let add = async |node: &Node| {
+            host_bookings(node, pool, founders).await;
+            node.entities_of::<Bookings>().unwrap().get("all")
+        };
+        roll_out(names, add, async |bookings| bookings.record(1).await.is_ok());
+    }
+}
+
+#[test]
+fn a_rollout_adds_a_replicated_service() {
+    for names in [&THREE[..], &FIVE] {
+        let add = async |node: &Node| node.kv_by("prices", &Group::of(names)).await.unwrap();
+        roll_out(names, add, async |map| map.put(Put::new("key", "x"), Call::default()).await.is_ok());
+    }
+}
+
+#[test]
+fn empty_registers_hold_a_rollout_while_a_member_is_down() {
+    run(1, &THREE, async |cluster| {
+        until_up(&cluster.node("a").await, THREE.len()).await;
+        cluster.partition(&["c"]);
+        cluster.restart("a");
+        let node = cluster.node("a").await;
+        node.registers("limits", THREE).await.unwrap();
+        sleep(seconds(40)).await;
+        assert_eq!(node.readiness().await.unwrap_err().service, "registers");
+        cluster.heal();
+        until("a is ready", async || node.readiness().await.is_ok()).await;
+    });
+}
+
+#[test]
+fn a_host_that_lost_its_shards_holds_a_rollout_also_after_a_restart() {
+    run(1, &FIVE, async |cluster| {
+        let host = async |name| {
+            let node = cluster.node(name).await;
+            host_bookings(&node, "default", &["c", "d", "e"]).await;
+            node
+        };
+        for node in [host("c").await, host("d").await, host("e").await] {
+            until("the host is ready", async || node.readiness().await.is_ok()).await;
+        }
+        sleep(seconds(5)).await;
+        cluster.partition(&["c", "e"]);
+        cluster.lose_disk("d");
+        cluster.restart("d");
+        host("d").await;
+        sleep(seconds(5)).await;
+        cluster.restart("d");
+        let node = host("d").await;
+        sleep(seconds(40)).await;
+        assert_eq!(node.readiness().await.unwrap_err().service, "shards");
+    });
+}
+
+async fn host_bookings(node: &Node, pool: &str, founders: &[&str]) {
+    let options = EntityOptions { shards: 2, ..EntityOptions::default() };
+    node.host_pool(pool, founders, Kinds::default().entity::<Bookings>(), options).await.unwrap();
+}
+
+/// Restarts each node with the service, once the one before is ready.
+fn roll_out<S>(names: &[&str], add: impl AsyncFn(&Node) -> S, works: impl AsyncFn(&S) -> bool) {
+    run(1, names, async |cluster| {
+        until_up(&cluster.node("a").await, names.len()).await;
+        let mut services = Vec::new();
+        for name in names {
+            cluster.restart(name);
+            let node = cluster.node(name).await;
+            services.push(add(&node).await);
+            let _late =
+                timeout(seconds(50), until("it is ready", async || node.readiness().await.is_ok())).await;
+            assert_eq!(node.readiness().await, Ok(()), "{name} of {names:?}");
+        }
+        for service in &services {
+            until("the service works", async || works(service).await).await;
+        }
+    });
+}
