@@ -144,8 +144,10 @@ fn live(process: &Process, prng: &mut Prng, before: &World, stamp: &mut u64) -> 
         }
         if prng.chance(0.2) {
             assert_eq!(found(process), issued.world(before), "what is seen");
+            // `found` has not run the reader if all keys are gone.
+            process.reader.run();
             for (wanted, read) in readings.drain(..) {
-                assert_eq!(read.recv().unwrap().unwrap(), wanted, "what was there when it was asked for");
+                assert_eq!(read.try_recv().unwrap().unwrap(), wanted, "what was there when it was asked for");
             }
         }
     }
