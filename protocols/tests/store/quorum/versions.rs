@@ -58,6 +58,8 @@ fn an_older_copy_of_a_disk_reuses_no_counter() {
         cluster.node(1).disk = copy;
         cluster.restart(1);
         cluster.partition(unreachable);
+        // Two values with one dot both stay. Only the next write would replace the one that it has not seen.
+        let context = cluster.write(1, "k", "replaced", &context);
         cluster.write(1, "k", "new", &context);
         cluster.heal();
         cluster.pass(2);
