@@ -15,7 +15,7 @@ use crate::actor::ActorSystem;
 use crate::address::node_id;
 use crate::node::{Node, Problem, ProblemKind, Service};
 use crate::services::members::Cluster;
-use crate::services::registers::founding::PROBE_KEY;
+use crate::services::registers::founding::{PROBE_KEY, StoreFounding, stores_with};
 use crate::services::registers::status::LOST_FOUNDER;
 use crate::services::registers::stores::Stores;
 use crate::services::replicated::QUORUM_GRACE;
@@ -27,13 +27,18 @@ pub(super) struct RegisterReadiness {
     system: ActorSystem,
     name: String,
     started: Instant,
+    /// It stays set while the rollout restarts the other members.
+    awaits_rollout: AtomicBool,
     is_done: AtomicBool,
 }
 
 impl Service for RegisterReadiness {
     fn readiness(&self) -> BoxFuture<'_, Result<(), Problem>> {
         Box::pin(async move {
-            if self.is_done.load(Ordering::Relaxed) || self.counts().await == Some(true) {
+            if self.is_done.load(Ordering::Relaxed) || self.is_exempt().await == Some(true) {
+                return Ok(());
+            }
+            if self.counts().await == Some(true) {
                 self.is_done.store(true, Ordering::Relaxed);
                 return Ok(());
             }
@@ -49,10 +54,30 @@ impl Service for RegisterReadiness {
 impl RegisterReadiness {
     pub(super) fn add(node: &Node, name: &str) {
         let (system, name, started) = (node.system().clone(), name.to_owned(), Instant::now());
-        node.add_service(Arc::new(Self { system, name, started, is_done: AtomicBool::new(false) }));
+        node.add_service(Arc::new(Self {
+            system,
+            name,
+            started,
+            awaits_rollout: false.into(),
+            is_done: false.into(),
+        }));
     }
 
-    /// Whether this node votes, is no member, or has only a rollout to wait for.
+    /// Whether it waits only for a rollout. That ends if a member turns out to know an earlier disk.
+    async fn is_exempt(&self) -> Option<bool> {
+        let registers = Node::around(&self.system)?.service::<Stores>()?.get(&self.name)?;
+        let awaits_rollout = self.awaits_rollout.load(Ordering::Relaxed);
+        Some(awaits_rollout && registers.stand().await.ok()?.standing == Some(Standing::Newcomer))
+    }
+
+    /// Whether the first map records the store's founding, or does not answer.
+    async fn may_have_begun(&self, node: &Node) -> bool {
+        let Ok(cluster) = node.cluster() else { return false };
+        let begun = timeout(PROBE_TIMEOUT / 2, stores_with(cluster.map(), StoreFounding::has_begun)).await;
+        !matches!(begun, Ok(Ok(names)) if !names.contains(&self.name))
+    }
+
+    /// Whether this node votes, or is no member. Also finds out whether it waits for a rollout.
     async fn counts(&self) -> Option<bool> {
         let node = Node::around(&self.system)?;
         let registers = node.service::<Stores>()?.get(&self.name)?;
@@ -64,12 +89,15 @@ impl RegisterReadiness {
             votes || timeout(PROBE_TIMEOUT, registers.get(PROBE_KEY)).await.is_ok_and(|it| it.is_ok());
         let status = registers.stand().await.ok()?;
         if status.members.nodes().any(|member| member == node.id()) {
-            if status.standing == Some(Standing::Newcomer) && status.members.epoch() == 0 {
-                // No member knows an earlier disk of this node. If all are up, a rollout has yet to give some the store.
-                let is_up = |id| peers.iter().any(|(name, is_linked)| *is_linked && node_id(name) == id);
-                let are_all_up = status.members.nodes().all(|member| member == node.id() || is_up(member));
-                return Some(are_all_up && !node.is_disk_new() && self.started.elapsed() >= QUORUM_GRACE);
-            }
+            let is_up = |id| peers.iter().any(|(name, is_linked)| *is_linked && node_id(name) == id);
+            // If all are up and none knows an earlier disk of this node, a rollout has yet to give some the store.
+            let awaits_rollout = status.standing == Some(Standing::Newcomer)
+                && status.members.epoch() == 0
+                && !node.is_disk_new()
+                && self.started.elapsed() >= QUORUM_GRACE
+                && status.members.nodes().all(|member| member == node.id() || is_up(member))
+                && (answers || !self.may_have_begun(&node).await);
+            self.awaits_rollout.fetch_or(awaits_rollout, Ordering::Relaxed);
             // The node may have restarted while it got its copy, which the change of members waits for.
             let had_copy = !node.is_disk_new() && !status.members.is_changing();
             let has_copy = had_copy || status.is_settled || status.members.epoch() == 0;

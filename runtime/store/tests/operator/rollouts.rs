@@ -7,7 +7,7 @@ use synod::services::kv::{Call, Put};
 use tokio::time::{sleep, timeout};
 
 use crate::operator::services::Bookings;
-use crate::world::{FIVE, THREE, run, seconds, until, until_up};
+use crate::world::{FIVE, FOUR, THREE, run, seconds, until, until_up};
 
 #[test]
 fn a_rollout_adds_registers() {
@@ -46,8 +46,7 @@ fn empty_registers_hold_a_rollout_while_a_member_is_down() {
         cluster.restart("a");
         let node = cluster.node("a").await;
         node.registers("limits", THREE).await.unwrap();
-        sleep(seconds(40)).await;
-        assert_eq!(node.readiness().await.unwrap_err().service, "registers");
+        assert_stays_unready(&node, "registers").await;
         cluster.heal();
         until("a is ready", async || node.readiness().await.is_ok()).await;
     });
@@ -71,10 +70,34 @@ fn a_host_that_lost_its_shards_holds_a_rollout_also_after_a_restart() {
         host("d").await;
         sleep(seconds(5)).await;
         cluster.restart("d");
-        let node = host("d").await;
-        sleep(seconds(40)).await;
-        assert_eq!(node.readiness().await.unwrap_err().service, "shards");
+        assert_stays_unready(&host("d").await, "shards").await;
     });
+}
+
+#[test]
+fn lost_registers_hold_a_rollout_while_the_other_members_do_not_run_them() {
+    run(1, &FOUR, async |cluster| {
+        let add = async |name| cluster.node(name).await.registers("limits", &FOUR[1..]).await.unwrap();
+        for registers in [add("b").await, add("c").await, add("d").await] {
+            until("the store works", async || registers.get("key").await.is_ok()).await;
+        }
+        sleep(seconds(5)).await;
+        cluster.lose_disk("d");
+        for name in ["b", "c", "d", "d"] {
+            cluster.restart(name);
+            let node = cluster.node(name).await;
+            until("it is ready", async || node.readiness().await.is_ok()).await;
+        }
+        add("d").await;
+        assert_stays_unready(&cluster.node("d").await, "registers").await;
+    });
+}
+
+async fn assert_stays_unready(node: &Node, service: &str) {
+    for _ in 0..4 {
+        sleep(seconds(10)).await;
+        assert_eq!(node.readiness().await.unwrap_err().service, service);
+    }
 }
 
 async fn host_bookings(node: &Node, pool: &str, founders: &[&str]) {
