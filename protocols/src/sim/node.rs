@@ -129,6 +129,11 @@ impl<P: Subject, A> Node<P, A> {
         self.process.as_ref().map(|process| &process.interpreter.machine)
     }
 
+    /// The process's clock at this time of the world, while the process lives.
+    pub(crate) fn local_time(&self, now: Timestamp) -> Option<Timestamp> {
+        self.process.as_ref().map(|process| process.clock.local(now))
+    }
+
     /// The application, while the process lives.
     #[must_use]
     pub fn application(&self) -> Option<&A> {

@@ -2,6 +2,7 @@
 //! holds it on disk, synced, and on the disks it names.
 //!
 //! Raft §5.3 with the rule that an acknowledgement promises durability; looks at the disks, not at what machines believe.
+//! A quorum counts only for an entry of the leader's own term (§5.4.2, Figure 8).
 
 use std::collections::BTreeMap;
 
@@ -31,6 +32,11 @@ impl<A> Invariant<Raft, A> for DurableQuorum {
         }
         let index = self.commits.last_index();
         let Some(commit) = self.commits.at(index) else { return Ok(()) };
+        if commit.entry != commit.known {
+            let details =
+                format!("commits {index} of term {} by counting in term {}", commit.entry, commit.known);
+            return Err(view.violation(NAME, details));
+        }
         let Some(machine) = view.node().machine() else { return Ok(()) };
         let membership = machine.membership();
         let held = |membership: &Membership, voter| {

@@ -13,6 +13,7 @@ mod durable_election;
 mod durable_quorum;
 mod election_safety;
 mod leader_completeness;
+mod lease_safety;
 mod log_matching;
 mod matched_is_durable;
 mod monotone;

@@ -13,6 +13,7 @@ use crate::raft::invariants::durable_election::DurableElection;
 use crate::raft::invariants::durable_quorum::DurableQuorum;
 use crate::raft::invariants::election_safety::ElectionSafety;
 use crate::raft::invariants::leader_completeness::LeaderCompleteness;
+use crate::raft::invariants::lease_safety::LeaseSafety;
 use crate::raft::invariants::log_matching::LogMatching;
 use crate::raft::invariants::matched_is_durable::MatchedIsDurable;
 use crate::raft::invariants::monotone::Monotone;
@@ -29,6 +30,7 @@ pub struct Suite {
     durable_ballot: DurableBallot,
     durable_election: DurableElection,
     election_safety: ElectionSafety,
+    lease_safety: LeaseSafety,
     one_change: OneChange,
     configuration_in_log: ConfigurationInLog,
     snapshot_configuration: SnapshotConfiguration,
@@ -43,13 +45,14 @@ pub struct Suite {
 }
 
 impl Suite {
-    fn each<A>(&mut self) -> [&mut dyn Invariant<Raft, A>; 16] {
+    fn each<A>(&mut self) -> [&mut dyn Invariant<Raft, A>; 17] {
         [
             &mut self.monotone,
             &mut self.bounds,
             &mut self.durable_ballot,
             &mut self.durable_election,
             &mut self.election_safety,
+            &mut self.lease_safety,
             &mut self.one_change,
             &mut self.configuration_in_log,
             &mut self.snapshot_configuration,
