@@ -67,6 +67,27 @@ fn a_host_without_a_vote_is_restored_alone() {
 }
 
 #[test]
+fn a_restarted_node_without_shards_waits_for_a_host_of_a_restored_pool() {
+    run_cluster(&NAMES, 5, |world| async move {
+        let (file, options) = (noted(&world).await, RestoreOptions::default());
+        let world = world.restore_apart(VOTER, &["d"], VOTER, &file, &options).await;
+        sleep(TIMEOUT).await;
+        // A new disk alone would keep the node unready.
+        world.kill("writer");
+        world.start("writer").await;
+        for _ in 0..2 {
+            sleep(TIMEOUT).await;
+            assert_eq!(world.node("writer").readiness().await.unwrap_err().service, "shards");
+        }
+        world.kill("d");
+        world.restore_disk("d", &file, &options).await;
+        world.start("d").await;
+        has_the_note(&world).await;
+        assert_eq!(world.node("writer").readiness().await, Ok(()));
+    });
+}
+
+#[test]
 fn a_backup_names_the_shards_without_a_majority() {
     run_cluster(&HOSTS, 3, |world| async move {
         world.rest().await;

@@ -146,6 +146,33 @@ fn a_finished_cluster_refuses_an_old_node() {
     });
 }
 
+/// Version 0.1.1 did not record which shards have had a leader, so these may have data elsewhere.
+#[test]
+fn shards_without_a_first_leader_hold_a_rollout_until_the_finish() {
+    async fn start_unfinished(boot: Boot) -> Result<Node, Box<dyn Error>> {
+        let node = boot.builder().found_unfinished().start().await?;
+        Cluster::found(&node, &NAMES).await?;
+        Ok(node)
+    }
+    SimCluster::run(1, &NAMES, start_unfinished, async |cluster| {
+        cluster.sleep(SETTLING).await;
+        ["a", "c"].iter().for_each(|name| cluster.restart(name));
+        let (host, caller) = (cluster.node("a").await, cluster.node("c").await);
+        let options = EntityOptions { shards: 1, ..EntityOptions::default() };
+        caller.reach_entities(["a", "b"], &options).unwrap();
+        host.host_entities(["a", "b"], Kinds::default().with::<Ledger, Ledgers>("ledger"), options)
+            .await
+            .unwrap();
+        cluster.sleep(2 * TIMEOUT).await;
+        for node in [&host, &caller] {
+            assert_eq!(node.readiness().await.unwrap_err().service, "shards", "{}", node.name());
+        }
+        host.finish_upgrade().await.unwrap();
+        cluster.sleep(SETTLING).await;
+        assert_eq!([host.readiness().await, caller.readiness().await], [Ok(()), Ok(())]);
+    });
+}
+
 #[test]
 fn a_restored_cluster_has_the_level_of_its_backup() {
     run(3, &["c"], "c", async |cluster| {

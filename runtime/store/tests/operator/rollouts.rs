@@ -31,6 +31,23 @@ fn a_rollout_adds_a_pool() {
 }
 
 #[test]
+fn a_rollout_reaches_a_caller_of_a_new_pool_before_its_hosts() {
+    let founders = &FIVE[2..];
+    let add = async |node: &Node| {
+        if founders.contains(&node.name().as_str()) {
+            host_bookings(node, "default", founders).await;
+        } else {
+            node.reach_entities(founders, &pool_options()).unwrap();
+            sleep(seconds(30)).await;
+            let problems = node.problems().await;
+            assert!(problems.iter().any(|it| it.text.contains("no shard has had a host")), "{problems:?}");
+        }
+        node.entities_of::<Bookings>().unwrap().get("all")
+    };
+    roll_out(&FIVE, add, async |bookings| bookings.record(1).await.is_ok());
+}
+
+#[test]
 fn a_rollout_adds_a_replicated_service() {
     for names in [&THREE[..], &FIVE] {
         let add = async |node: &Node| node.kv_by("prices", &Group::of(names)).await.unwrap();
@@ -101,8 +118,11 @@ async fn assert_stays_unready(node: &Node, service: &str) {
 }
 
 async fn host_bookings(node: &Node, pool: &str, founders: &[&str]) {
-    let options = EntityOptions { shards: 2, ..EntityOptions::default() };
-    node.host_pool(pool, founders, Kinds::default().entity::<Bookings>(), options).await.unwrap();
+    node.host_pool(pool, founders, Kinds::default().entity::<Bookings>(), pool_options()).await.unwrap();
+}
+
+fn pool_options() -> EntityOptions {
+    EntityOptions { shards: 2, ..EntityOptions::default() }
 }
 
 /// Restarts each node with the service, once the one before is ready.

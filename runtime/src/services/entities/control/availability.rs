@@ -126,10 +126,7 @@ fn running_groups(replicas: &LocalReplicas, placement: &Placement) -> Option<Arc
 
 /// Whether the shard has no data that this node could lack. A rollout may have yet to give the other founders its pool.
 fn is_new(replicas: &LocalReplicas, placement: &Placement, shard: u32) -> bool {
-    // Only a cluster records which shards have had a leader. Version 0.1.1 did not, and had no named pools.
-    replicas.host.placements.cluster.is_some()
-        && (replicas.host.system.is_upgrade_finished() || !replicas.host.placements.pool.is_default())
-        && !placement.shards[shard as usize].has_moved
+    replicas.host.placements.is_unfounded(&placement.shards[shard as usize])
         && replicas.pending.get().is_none()
         && !replicas.node.is_disk_new()
 }

@@ -14,12 +14,13 @@ use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
 use crate::node::{Node, Problem, Service, Serving};
+use crate::services::backup::read_pending_row;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::locator::status_on;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::replicated::QUORUM_GRACE;
 
-/// The pause between two probes until the first one succeeds, and afterwards.
+/// The pause between two probes at the start, and once one has succeeded or the pool may be new.
 const INTERVALS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 /// How long a shard may be without a host. Elections and handovers take less.
 const GRACE: Duration = Duration::from_secs(5);
@@ -54,16 +55,19 @@ impl Service for HostProbe {
     }
 
     fn problems(&self) -> BoxFuture<'_, Vec<Problem>> {
-        let late = self.0.lock().late();
-        let text = format!(
-            "shards on other nodes have no host ({}): most of their nodes are down or lack their data",
-            late.join(", ")
-        );
-        Box::pin(ready(if late.is_empty() {
-            Vec::new()
+        let findings = self.0.lock();
+        let late = findings.late();
+        let text = if !late.is_empty() {
+            format!(
+                "shards on other nodes have no host ({}): most of their nodes are down or lack their data",
+                late.join(", ")
+            )
+        } else if findings.is_new && findings.served.is_none() {
+            "no shard has had a host yet: start the nodes that host these entities".to_owned()
         } else {
-            vec![Problem::new("shards", self.1.label(&text))]
-        }))
+            return Box::pin(ready(Vec::new()));
+        };
+        Box::pin(ready(vec![Problem::new("shards", self.1.label(&text))]))
     }
 }
 
@@ -122,12 +126,13 @@ pub(crate) fn probe_hosts(node: &Node, placements: Arc<PlacementStore>) -> impl 
                     missing.into_iter().take(FOLLOWED_MAX).map(|(since, shard)| (shard, since)).collect();
             }
             let served = is_served.then(Instant::now).or(probe.0.lock().served);
-            let is_new = index != LogIndex::ZERO
-                && !is_disk_new
+            let may_be_new = !is_disk_new
                 && started.elapsed() >= QUORUM_GRACE
-                && placement.shards.iter().all(|place| !place.has_moved);
+                && placement.shards.iter().all(|place| placements.is_unfounded(place));
+            let was_new = probe.0.lock().is_new;
+            let is_new = may_be_new && (was_new || is_pool_new(&placements).await);
             *probe.0.lock() = Findings { served, hostless, is_new };
-            sleep(if served.is_none() { INTERVALS.0 } else { INTERVALS.1 }).await;
+            sleep(if served.is_none() && !may_be_new { INTERVALS.0 } else { INTERVALS.1 }).await;
         }
     }
 }
@@ -142,4 +147,15 @@ async fn has_host(system: &ActorSystem, placements: &PlacementStore, shard: u32)
         }
     }
     false
+}
+
+/// Whether the first map confirms that no backup is being restored into the pool, and that no shard has had a leader.
+async fn is_pool_new(placements: &PlacementStore) -> bool {
+    let Some(cluster) = &placements.cluster else { return false };
+    // Before the placement is read: a part stops being pending only after all its shards are marked as founded.
+    matches!(read_pending_row(cluster.map(), &placements.pool.backup_part()).await, Ok(None))
+        && placements
+            .read()
+            .await
+            .is_ok_and(|it| it.shards.iter().all(|place| placements.is_unfounded(place)))
 }

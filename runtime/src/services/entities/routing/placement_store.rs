@@ -55,6 +55,13 @@ impl PlacementStore {
         self.known().1.names(shard)
     }
 
+    /// Whether a shard is known never to have had a leader. A backup that is being restored may still have data for it.
+    pub(crate) fn is_unfounded(&self, place: &ShardPlace) -> bool {
+        // Only a cluster records which shards have had a leader. Version 0.1.1 did not, and had no named pools.
+        let Some(cluster) = &self.cluster else { return false };
+        (cluster.system().is_upgrade_finished() || !self.pool.is_default()) && !place.has_moved
+    }
+
     /// Takes an encoded placement, unless a later one is known.
     pub(crate) fn learn(&self, index: LogIndex, encoded: &[u8]) -> Result<(), PlacementError> {
         if index <= self.known().0 {
