@@ -20,6 +20,8 @@ use crate::processes::{Children, Place, choose_http, choose_quic, prepare_by};
 const GRACE: Duration = Duration::from_secs(5);
 /// How long a node may take to say how it is.
 const TIMEOUT: Duration = Duration::from_millis(400);
+/// The same for a node that may be cut off. Without a majority, its metrics wait 1.5 s for checks that time out.
+const CUT_OFF_TIMEOUT: Duration = Duration::from_secs(4);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// Few, so that snapshots are taken and sent during a run.
 const SNAPSHOT_ENTRIES: &str = "raft.snapshot_entries=1000";
@@ -35,6 +37,7 @@ pub(super) struct ChaosCluster {
     /// The arguments that select its set-up.
     workload: Vec<String>,
     agent: Agent,
+    cut_off_agent: Agent,
 }
 
 impl ChaosCluster {
@@ -74,6 +77,7 @@ impl ChaosCluster {
             binary,
             workload,
             agent: local_agent(TIMEOUT),
+            cut_off_agent: local_agent(CUT_OFF_TIMEOUT),
         })
     }
 
@@ -89,15 +93,17 @@ impl ChaosCluster {
 
     /// How a node is, if it says so in time.
     pub(super) fn status(&self, node: usize) -> Option<Status> {
-        let body = self.get(node, "/status")?;
-        let status: Status = serde_json::from_slice(body.as_bytes()).ok()?;
-        // Another process may have taken the port.
-        (status.node == self.places[node].name).then_some(status)
+        self.status_by(&self.agent, node)
+    }
+
+    /// The same, with enough time for a node that reaches no majority.
+    pub(super) fn wait_for_status(&self, node: usize) -> Option<Status> {
+        self.status_by(&self.cut_off_agent, node)
     }
 
     /// A counter of a node, by its printed name.
     pub(super) fn counter(&self, node: usize, name: &str) -> Option<u64> {
-        let metrics = self.get(node, "/metrics")?;
+        let metrics = self.get(&self.cut_off_agent, node, "/metrics")?;
         metrics.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok())
     }
 
@@ -185,9 +191,16 @@ impl ChaosCluster {
         self.children.stop();
     }
 
-    fn get(&self, node: usize, path: &'static str) -> Option<String> {
+    fn status_by(&self, agent: &Agent, node: usize) -> Option<Status> {
+        let body = self.get(agent, node, "/status")?;
+        let status: Status = serde_json::from_slice(body.as_bytes()).ok()?;
+        // Another process may have taken the port.
+        (status.node == self.places[node].name).then_some(status)
+    }
+
+    fn get(&self, agent: &Agent, node: usize, path: &'static str) -> Option<String> {
         let endpoint = Endpoint::plain(self.places[node].http);
-        let answer = attempt(&self.agent, &endpoint, &Request::read(HttpPath::new(path)), &[]).ok()?;
+        let answer = attempt(agent, &endpoint, &Request::read(HttpPath::new(path)), &[]).ok()?;
         (answer.status == 200).then(|| answer.text())
     }
 }

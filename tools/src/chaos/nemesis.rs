@@ -145,10 +145,10 @@ impl Nemesis<'_> {
     fn empty(&self, cluster: &mut ChaosCluster, node: usize) -> Result<Option<InjectionOutcome>, Failure> {
         let Ok((_, disk)) = &self.small_disk else { return Ok(None) };
         let deadline = Instant::now() + DETECTION_TIMEOUT;
-        let mut status = cluster.status(node);
+        let mut status = cluster.wait_for_status(node);
         while status.is_none() && cluster.ended(node).is_none() && Instant::now() < deadline {
             thread::sleep(POLL_INTERVAL);
-            status = cluster.status(node);
+            status = cluster.wait_for_status(node);
         }
         let committed =
             (0..cluster.nodes()).filter_map(|node| Some(cluster.status(node)?.commit_index)).max();
@@ -202,7 +202,7 @@ impl Nemesis<'_> {
                 return Ok(InjectionOutcome::found(mark, finding));
             }
             // A busy node may tell its status and not its counters: it is asked again.
-            match cluster.status(node).and_then(|_| cluster.counter(node, CORRUPTIONS)) {
+            match cluster.wait_for_status(node).and_then(|_| cluster.counter(node, CORRUPTIONS)) {
                 Some(0) => {
                     return Ok(InjectionOutcome::Unnoticed(format!(
                         "it started and counts no damage at byte {} of {}",
