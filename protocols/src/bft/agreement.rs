@@ -102,6 +102,8 @@ impl Bft {
     }
 
     fn adopt(&mut self, certificate: Certificate) {
+        debug_assert!(certificate.is_quorum_of(&self.committee), "only a quorum of this epoch certifies");
+        debug_assert!(self.is_news(&certificate), "a certificate never replaces a later one");
         self.throttle.refund_votes();
         let Some(block) = certificate.block() else {
             self.promises.nullification = Some(certificate);
@@ -125,6 +127,7 @@ impl Bft {
     /// Enters the view that the certificates show, and casts the votes that they call for.
     pub(super) fn follow_certificates(&mut self, now: Timestamp, out: &mut Outbox<Self>) {
         let (view, high, finalized) = (self.view(), self.high(), self.finalized());
+        debug_assert!(high.slot >= finalized.slot, "a final block counts as notarized");
         if view > self.round.view {
             self.doublings = (self.doublings + 1).min(DOUBLINGS_MAX);
             self.enter_view(now, out);
@@ -185,6 +188,10 @@ impl Bft {
         let sign =
             || SignedVote::new(&self.group, &*self.config.signatures, self.committee.epoch(), statement);
         let vote = self.is_voter().then(sign)?;
+        debug_assert!(
+            self.round.unsynced.iter().all(|(_, own)| Evidence::of(own, &vote).is_none()),
+            "a member never contradicts a vote that it is writing"
+        );
         self.disk.outgoing.push(vote);
         Some(vote)
     }

@@ -35,6 +35,8 @@ impl BlockChain {
                     self.gap = Some((top, wanted));
                     return;
                 };
+                debug_assert_eq!(block.slot(), wanted.slot, "a block is kept under its own id");
+                debug_assert!(!self.finals.contains_key(&wanted.slot.height), "a height becomes final once");
                 let parent = block.parent;
                 self.final_bytes += counted(&block);
                 self.finals.insert(wanted.slot.height, (wanted, block));

@@ -53,6 +53,7 @@ impl Bft {
     }
 
     fn execute_block(&mut self, block: &RequestBlock, entries: &mut Vec<Entry>) {
+        debug_assert!(self.execution.next.is_none(), "no block follows the last one of its epoch");
         self.execution.bytes += block.size();
         for request in &block.requests {
             let sessions = &mut self.execution.sessions;

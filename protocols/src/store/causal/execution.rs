@@ -55,6 +55,7 @@ impl Causal {
 
     /// Makes a write of this node, and pushes it to the others once it is durable.
     pub(super) fn originate(&mut self, update: Update, out: &mut Outbox<Self>) {
+        debug_assert_eq!(update.dot.actor, self.actor, "a node numbers only its own writes");
         let after = self.applied.clone();
         self.admitted.add(update.dot);
         self.log_and_apply(&update, out);
@@ -116,6 +117,7 @@ impl Causal {
     }
 
     fn read(&self, token: Token, key: &Bytes, mut clock: VersionVector, out: &mut Outbox<Self>) {
+        debug_assert!(self.applied.includes(&self.durable), "a write is applied before it is durable");
         let values = self.visible(self.siblings(key)).filter_map(|sibling| sibling.value.clone()).collect();
         // A key that no pending write changes has the same siblings in the durable state, so the read need not wait for the disk.
         let is_durable = self.cache.last_write(key).max(self.merge_write) <= self.durable_write;
@@ -151,6 +153,11 @@ impl Causal {
     }
 
     fn log_and_apply(&mut self, update: &Update, out: &mut Outbox<Self>) {
+        debug_assert_eq!(
+            update.dot.counter,
+            self.applied.counter(update.dot.actor) + 1,
+            "the writes of an actor are applied once, and without a gap"
+        );
         let entry = self.log.append(update.dot, update.bytes());
         let write = out.put(entry, CausalRecord::Update(update.clone()));
         self.note_write(write, update.bytes(), Some(update.dot));

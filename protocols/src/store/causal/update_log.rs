@@ -56,6 +56,7 @@ impl UpdateLog {
             self.floor.add(entry.dot);
             keys.push(entry.key());
         }
+        debug_assert!(!self.entries.is_empty() || self.bytes == 0, "the size is that of the entries");
         keys
     }
 }

@@ -162,6 +162,8 @@ impl QuorumStore {
             outlives_restarts: versions.clock.dots().len() >= EARLY_ACTORS_MAX,
         });
         let dot = Dot { actor: own.actor, counter: last_counter(own.actor) + 1 };
+        debug_assert_eq!(own.start, self.start, "an actor of an earlier start needs the replicas' check");
+        debug_assert!(!stored.versions.clock.covers(dot), "a dot names one write");
         let stamp = seen.stamp.max(versions.stamp()).next(write.wall);
         versions.replace(seen.replaced.iter().copied().chain(seen.dot));
         versions.write(&seen.clock, Sibling { dot, stamp, value: write.value });

@@ -132,6 +132,7 @@ impl QuorumStore {
         let (mut stored, write) = self.table.get(key, self.meta.valid_since());
         let before = stored.versions.clone();
         stored.versions.merge(versions, self.config.replication.conflicts);
+        debug_assert!(stored.versions.clock.includes(&before.clock), "a merge forgets no write");
         if stored.versions == before {
             return Some(write);
         }
