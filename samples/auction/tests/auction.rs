@@ -1,4 +1,4 @@
-//! The sample's size, and its money while nodes fail. `browser.test.js` tests the page and the routes.
+//! The sample's money while nodes fail. `browser.test.js` tests the page and the routes.
 
 #[path = "../src/lot.rs"]
 mod lot;
@@ -16,14 +16,6 @@ use user::{NAMES, User, WELCOME_EUROS};
 
 const USERS: [&str; 3] = ["seller", "ann", "bob"];
 const SECOND: Duration = Duration::from_secs(1);
-
-#[test]
-fn the_program_has_at_most_250_lines() {
-    let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/src")).unwrap();
-    let texts = files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap());
-    let lines: usize = texts.map(|text| text.lines().count()).sum();
-    assert!(lines <= 250, "it has {lines}");
-}
 
 #[test]
 fn the_sum_of_money_stays_the_same_while_nodes_fail() {

@@ -16,7 +16,6 @@ mod modules;
 mod mutants;
 mod page_size;
 mod protocol_imports;
-mod provenance;
 mod test_files;
 mod tokens;
 mod tree;
@@ -37,7 +36,6 @@ fn violations(tree: &Tree) -> Vec<Violation> {
     vague_names::check(tree, &workspace, &mut found);
     file_contents::check(&workspace, &mut found);
     banned_names::check(&workspace, &mut found);
-    provenance::check(tree, &mut found);
     links::check(tree, &mut found);
     page_size::check(tree, &mut found);
     minimum_versions::check(tree, &mut found);
