@@ -15,6 +15,11 @@ fn app() -> App {
         .entity_options(EntityOptions { shards: 12, ..Default::default() })
         .get("/{id}", balance)
         .post("/{id}/deposits/{key}", deposit)
+        .post("/lobbies/{at}", enter)
+        .on_start(async |node| {
+            node.spawn(format!("lobby/{}", node.name()), Lobby::default).await?;
+            Ok(())
+        })
         .post("/{id}/transfers/{to}/{key}", transfer)
         .post("/{id}/payouts/{ticket}", payout)
         .post("/{id}/bills/{key}", bill)
@@ -37,6 +42,22 @@ async fn deposit(
     let (id, key) = path.into_inner();
     let account = node.entities_of::<Account>()?.get(&id);
     Ok(Json(account.deposit(*amount).idempotent(&key).await?))
+}
+
+#[derive(Default)]
+struct Lobby(std::collections::BTreeSet<String>);
+
+#[actor("lobby")]
+impl Lobby {
+    pub fn enter(&mut self, name: String) -> Vec<String> {
+        self.0.insert(name);
+        self.0.iter().cloned().collect()
+    }
+}
+
+async fn enter(node: Data<Node>, at: Path<String>, name: String) -> HttpResult<Json<Vec<String>>> {
+    let lobby = LobbyRef::from(node.lookup(&format!("lobby/{at}")).await?);
+    Ok(Json(lobby.enter(name).await?))
 }
 
 async fn transfer(
