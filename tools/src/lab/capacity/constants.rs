@@ -1,7 +1,10 @@
 //! The measured constants of the model, and the inputs for which it is checked.
 //!
 //! The two shares come from the processor times of threads. The other costs are least-squares fits, unless a comment says otherwise.
-//! `docs/operations/sizing.md` describes the measurements.
+//!
+//! They are fitted to 48 runs on a Xeon at 2.0 GHz: `synod bench kv --measure native` or `memory`, and `synod bench entities --measure events`
+//! or `stored`. Three nodes and the client shared one or two cores (`taskset`), and a disk or a tmpfs with delayed syncs.
+//! The sync time is that of three writers at once. A preloaded library delayed the datagrams.
 
 use std::ops::RangeInclusive;
 

@@ -1,6 +1,6 @@
 //! Compares the model with measurements that its constants were not fitted to.
 //!
-//! `docs/operations/sizing.md` describes how they were taken.
+//! `constants.rs` describes how they were taken.
 
 use super::extrapolation::{unchecked_for_memory, unchecked_for_writes};
 use super::inputs::CapacityInputs;
