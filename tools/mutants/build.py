@@ -25,11 +25,12 @@ class Binary:
 class Build:
     """A copy of the tree in the empty `folder`, with each mutant behind its switch."""
 
-    def __init__(self, folder: Path, mutants: list[Mutant]) -> None:
-        self.folder = folder
+    def __init__(self, folder: Path, mutants: list[Mutant], profile: str) -> None:
+        self.folder, self.profile = folder, profile
+        built = "debug" if profile == "dev" else profile
         self.settings: list[str] = []
         # The libraries come first, so each mutated source is newer than all of them.
-        reuse_libraries(TARGET / "debug", folder / "target/debug")
+        reuse_libraries(TARGET / built, folder / "target" / built)
         copy_sources(folder)
         for file in {it.file for it in mutants}:
             source = folder / file
@@ -47,14 +48,14 @@ class Build:
     def set_optimisation(self, level: int) -> None:
         """Applies only to packages that have to be compiled again, so the others stay fresh."""
         stale = filter(self.is_stale, self.dependencies)
-        self.settings = [f"--config=profile.test.package.{name}.opt-level={level}" for name in stale]
+        self.settings = [f"--config=profile.{self.profile}.package.{name}.opt-level={level}" for name in stale]
 
     def check(self) -> None:
         self.cargo("check", "--workspace", "--lib")
 
     def binary(self, target: str) -> Binary:
         selection = ["--package", target, "--lib"] if is_package(target) else ["--workspace", "--test", target]
-        output = self.cargo("test", "--no-run", "--message-format=json-render-diagnostics", *selection)
+        output = self.cargo("test", "--no-run", f"--profile={self.profile}", "--message-format=json-render-diagnostics", *selection)
         units = [it for it in map(json.loads, output.splitlines()) if it.get("executable") and it["profile"]["test"]]
         if len(units) != 1:
             raise MutantError(f"{len(units)} test binaries are named {target}")

@@ -1,6 +1,7 @@
 """Reads mutants from their patches, and divides them into groups."""
 
 import itertools
+import random
 import re
 import subprocess
 from dataclasses import dataclass
@@ -9,6 +10,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 FOLDERS = ("protocols/tests/mutants", "runtime/tests/mutants")
 GROUP_SIZE_MIN = 30
+CHANGED_MAX = 20
 
 
 class MutantError(Exception):
@@ -90,6 +92,18 @@ def group(mutants: list[Mutant], number: int) -> list[Mutant]:
         count = max(1, len(members) // GROUP_SIZE_MIN)
         groups += (members[it * len(members) // count : (it + 1) * len(members) // count] for it in range(count))
     return groups[number % len(groups)]
+
+
+def changed(mutants: list[Mutant], commit: str, seed: int) -> list[Mutant]:
+    """Mutants whose file or patch differs from `commit`. Of too many, the seed selects neighbours, which share builds."""
+    files = subprocess.check_output(["git", "diff", "--name-only", commit], cwd=ROOT, encoding="utf-8").splitlines()
+    found = [it for it in mutants if it.file in files or str(it.patch.relative_to(ROOT)) in files]
+    # A sweep needs an optimised build.
+    short = [it for it in found if not any(test.is_long for test in it.tests)]
+    first = random.Random(seed).randint(0, max(0, len(short) - CHANGED_MAX))
+    chosen = short[first : first + CHANGED_MAX]
+    print(f"trying {len(chosen)} of the {len(found)} mutants of changed files", flush=True)
+    return chosen
 
 
 def read(patch: Path, key: str) -> Mutant:

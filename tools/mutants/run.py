@@ -12,6 +12,7 @@ One test of these lines has to fail with the mutant and pass without it. Otherwi
 """
 
 import argparse
+import random
 import signal
 import sys
 import tempfile
@@ -22,15 +23,17 @@ import patches
 import switches
 from build import TARGET, Binary, Build
 from patches import ROOT, Mutant, MutantError, Tests
-from trials import Catch, find_catch
+from trials import Catch, find_catch, in_first_tier
 
 
 def main() -> int:
     options = parse_options()
     mutants = choose(options)
+    if not mutants:
+        return 0
     TARGET.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="mutants-", dir=TARGET) as folder:
-        build = Build(Path(folder), mutants)
+        build = Build(Path(folder), mutants, "dev" if options.names or options.changed or options.draw else "sweep")
         if options.check:
             build.check()
             return 0
@@ -44,7 +47,7 @@ def main() -> int:
         caught = 0
         slow: set[Tests] = set()
         for mutant in mutants:
-            catch = try_and_report(mutant, binaries, slow)
+            catch = try_and_report(in_first_tier(mutant, binaries) if options.draw else mutant, binaries, slow)
             caught += catch is not None
             if catch and options.record:
                 mutant.record(options.key, catch.test)
@@ -57,6 +60,9 @@ def parse_options() -> argparse.Namespace:
     choice = parser.add_mutually_exclusive_group()
     choice.add_argument("names", nargs="*", default=[], metavar="NAME", help="Patches, without `.patch`. Default all.")
     choice.add_argument("--group", type=int, metavar="N", help="30 or more mutants. Consecutive N give all in turn.")
+    choice.add_argument("--changed", metavar="COMMIT", help=f"Up to {patches.CHANGED_MAX} mutants of files changed since.")
+    choice.add_argument("--draw", type=int, metavar="N", help="N random mutants, against only tests that are not slow.")
+    parser.add_argument("--seed", type=int, default=0, help="For --changed and --draw.")
     parser.add_argument("--check", action="store_true", help="Only checks that the mutants compile.")
     parser.add_argument("--record", action="store_true", help="Writes the catching test and seed into the patch.")
     model = "Runs the lines `model:`, which name model checks, instead of `by:`."
@@ -71,6 +77,10 @@ def choose(options: argparse.Namespace) -> list[Mutant]:
         for mutant in mutants:
             switches.merge((ROOT / mutant.file).read_text(), [mutant])
         return patches.group(mutants, options.group)
+    if options.changed:
+        return patches.changed(mutants, options.changed, options.seed)
+    if options.draw:
+        return random.Random(options.seed).sample(mutants, options.draw)
     if unknown := set(options.names) - {it.name for it in mutants}:
         raise MutantError(f"no such mutant: {', '.join(sorted(unknown))}")
     return [it for it in mutants if not options.names or it.name in options.names]

@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import json
 import os
 import re
 import signal
@@ -43,6 +44,7 @@ def find_catch(mutant: Mutant, binaries: dict[str, Binary], slow: set[Tests]) ->
     subject = words(f"{mutant.name} {mutant.rule} {mutant.file}")
     tests = [test for it in mutant.tests for test in select(binaries[it.target], it)]
     tests.sort(key=lambda it: (it.is_long, -len(subject & words(it.prefix))))
+    slow.update(it for it in tests if reasons(binaries[it.target])[it.prefix])
     deferred = []
     for test in tests:
         if len(tests) > 1 and test not in slow:
@@ -89,19 +91,33 @@ def words(text: str) -> set[str]:
 
 
 def select(binary: Binary, tests: Tests) -> list[Tests]:
-    """Each test by its full name. Only its full name selects an ignored test."""
-    if tests.prefix in names(binary):
+    """Each test by its full name. Only its full name selects a test that is ignored for another reason than "slow"."""
+    if tests.prefix in reasons(binary):
         return [tests]
-    found = sorted(name for name in names(binary) - names(binary, "--ignored") if name.startswith(tests.prefix))
+    found = [name for name, why in reasons(binary).items() if why in ("", "slow") and name.startswith(tests.prefix)]
     if not found:
         raise MutantError(f"`{tests}` selects no test")
     return [replace(tests, prefix=name) for name in found]
 
 
+def in_first_tier(mutant: Mutant, binaries: dict[str, Binary]) -> Mutant:
+    """The mutant with the tests that `cargo test` runs in the top modules of its own tests."""
+    modules = sorted({(it.target, it.prefix.partition("::")[0]) for it in mutant.tests})
+    tests = (
+        Tests(target, (), name)
+        for target, module in modules
+        for name, why in reasons(binaries[target]).items()
+        if not why and name.startswith(module)
+    )
+    return replace(mutant, tests=tuple(tests))
+
+
 @functools.cache
-def names(binary: Binary, *flags: str) -> set[str]:
-    listing = subprocess.check_output([binary.path, "--list", *flags], encoding="utf-8")
-    return set(re.findall(r"(?m)^(\S+): test$", listing))
+def reasons(binary: Binary) -> dict[str, str]:
+    """Each test, and why it is ignored. Only this unstable listing has that."""
+    command = [str(binary.path), "--list", "-Zunstable-options", "--format=json"]
+    lines = subprocess.check_output(command, env=os.environ | {"RUSTC_BOOTSTRAP": "1"}).splitlines()
+    return {it["name"]: it["ignore_message"] for it in map(json.loads, lines) if it["type"] == "test"}
 
 
 @functools.cache
