@@ -79,7 +79,7 @@ fn no_order_of_a_few_events_breaks_a_rule() {
 }
 
 #[test]
-#[ignore = "takes minutes to hours"]
+#[ignore = "step model_mutants: takes minutes to hours"]
 fn no_order_of_more_events_breaks_a_rule() {
     let (_, checks) = chosen(&bounds::DEEP);
     checks.for_each(|bounds| drop(check(bounds, setting("SYNOD_STATES"))));

@@ -344,7 +344,7 @@ fn chains_are_atomic_and_strictly_serializable_and_leave_no_lock() {
 }
 
 #[test]
-#[ignore = "takes half a minute"]
+#[ignore = "long: takes half a minute"]
 fn three_chains_survive_faults_and_a_restore() {
     let states = Scenario { has_backup: true, faults: 1, ..of(&["abc", "ca", "b"]) }.check().unwrap();
     println!("{states} states");

@@ -201,7 +201,7 @@ fn the_model_finds_the_fork_by_two_liars() {
 }
 
 #[test]
-#[ignore = "takes half a minute"]
+#[ignore = "long: takes half a minute"]
 fn no_order_of_events_forks_within_larger_bounds() {
     let bounds = std::env::var("SYNOD_MODEL").unwrap_or_else(|_| "1,4".to_owned());
     let (views, height) = bounds.split_once(',').expect("SYNOD_MODEL reads VIEWS,HEIGHT");

@@ -83,7 +83,7 @@ fn the_bytes_of_a_repair_follow_the_differences() {
 }
 
 #[test]
-#[ignore = "takes minutes without optimisation"]
+#[ignore = "long: takes minutes without optimisation"]
 fn the_bytes_of_a_repair_hardly_grow_with_the_keys() {
     for keys in [100_000, 1_000_000] {
         assert!(repair_bytes(keys)[1] < 100_000);

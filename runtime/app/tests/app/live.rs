@@ -99,7 +99,7 @@ fn a_follower_misses_nothing_after_its_host_has_forgotten_it() {
 }
 
 #[test]
-#[ignore = "simulates an hour"]
+#[ignore = "long: simulates an hour"]
 fn a_follower_misses_nothing_after_an_hour() {
     reconnect_after(3_600 * SECOND);
 }

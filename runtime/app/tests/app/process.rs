@@ -88,7 +88,7 @@ async fn discount(node: Data<Node>, mut prices: LiveConfig<Prices>) -> HttpResul
 }
 
 #[test]
-#[ignore = "the other tests run it as a process"]
+#[ignore = "another test runs it as a process"]
 fn program() {
     let Some(line) = child_arguments() else { return };
     let Arguments { program, config, options } = Arguments::parse_from(line);

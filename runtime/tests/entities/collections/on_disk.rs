@@ -208,7 +208,7 @@ fn rows_wait_for_the_finish_of_an_upgrade() {
 
 /// They have over 1 GiB, which the simulated disk keeps in memory.
 #[test]
-#[ignore = "takes a minute"]
+#[ignore = "long: takes a minute"]
 fn an_entity_has_a_million_rows() {
     let bytes = 1_100;
     let mut log = LogOptions::sim();

@@ -62,7 +62,7 @@ fn agrees(shop: &Shop) {
 }
 
 #[test]
-#[ignore = "needs PostgreSQL's programs; `.ci/run postgres` runs it"]
+#[ignore = "step postgres: needs PostgreSQL's programs"]
 fn each_event_counts_once_while_nodes_and_the_database_crash() {
     let root = tempfile::tempdir().unwrap();
     let folder = root.path();

@@ -23,7 +23,7 @@ struct Arguments {
 }
 
 #[test]
-#[ignore = "the other tests run it as a process"]
+#[ignore = "another test runs it as a process"]
 fn program() {
     let Some(line) = child_arguments() else { return };
     let Arguments { config, limit_s, options } = Arguments::parse_from(line);

@@ -217,7 +217,7 @@ fn what_is_found_is_a_prefix_with_everything_acknowledged() {
 }
 
 #[test]
-#[ignore = "the same with more seeds takes minutes"]
+#[ignore = "long: the same with more seeds takes minutes"]
 fn what_is_found_is_a_prefix_with_everything_acknowledged_on_many_seeds() {
     run_all(60..20_000);
 }

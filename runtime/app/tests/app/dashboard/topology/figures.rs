@@ -72,7 +72,7 @@ fn graphs_of_hundreds_of_nodes_have_the_figures_of_their_shape() {
 }
 
 #[test]
-#[ignore = "the step `networkx` of .ci/run writes its input"]
+#[ignore = "step networkx: writes its input"]
 fn networkx_has_the_same_figures() {
     #[derive(Deserialize)]
     struct Compared {
