@@ -20,6 +20,7 @@ use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::rebuild::rebuilt;
 use crate::services::entities::schemas::kind_types::{CallTypes, KindTypes};
 use crate::services::entities::settings::{EntitySettings, LiveSettings};
+use crate::services::entities::turn_failure::Failed;
 use crate::services::entities::workflows::definition::{KindWorkflows, WorkflowDefinition};
 use crate::services::entities::workflows::options::WorkflowOptions;
 use crate::services::entities::workflows::pending::ChangeFn;
@@ -279,27 +280,6 @@ pub(crate) enum EntityWork<'a> {
     Change(ChangeFn),
 }
 
-/// Why a message had no effect.
-pub(crate) struct Failed {
-    pub(crate) cause: Cause,
-    /// Whether the entity in memory may differ from what is kept.
-    pub(crate) is_torn: bool,
-    /// What the host logs, because the cause does not say it.
-    pub(crate) reason: Option<String>,
-}
-
-impl Failed {
-    /// The message has changed the entity in memory, and broke a limit.
-    pub(crate) const fn at_limit(cause: Cause, reason: String) -> Self {
-        Self { cause, is_torn: true, reason: Some(reason) }
-    }
-
-    fn unsupported() -> Self {
-        let reason = "its kind does not receive the message: use the kind's interface, or upgrade this host";
-        Self { cause: Cause::Unsupported, is_torn: false, reason: Some(reason.to_owned()) }
-    }
-}
-
 type ReceiveFn<E> =
     fn(&mut Live<'_, E>, &mut Decoder, DecodeRefusals, &Bytes, usize) -> Result<Bytes, AskError>;
 /// Each with whether its message takes the caller.
@@ -354,15 +334,15 @@ impl<E: Entity> ErasedEntity for TypedEntity<E> {
         };
         let answered = answered.unwrap_or(Err(AskError::not_executed(Cause::Panicked)));
         let is_torn = !turn.actions.is_empty() || turn.fault.is_some();
-        if let Some((cause, reason)) = turn.rows.take_fault() {
-            return Err(Failed { cause, is_torn, reason });
+        if let Some((why, reason)) = turn.rows.take_fault() {
+            return Err(Failed { why, is_torn, reason });
         }
         match (answered, turn.fault) {
             (Ok(answer), None) => Ok(answer),
-            (Ok(_), Some(cause)) => Err(Failed { cause, is_torn, reason: None }),
+            (Ok(_), Some(cause)) => Err(Failed { why: cause.into(), is_torn, reason: None }),
             (Err(error), _) => {
                 let is_torn = is_torn || error.cause == Cause::Panicked;
-                Err(Failed { cause: error.cause, is_torn, reason: None })
+                Err(Failed { why: error.cause.into(), is_torn, reason: None })
             }
         }
     }

@@ -45,6 +45,7 @@ mod shard_turn;
 mod state_version;
 mod testing;
 mod transactions;
+mod turn_failure;
 mod turn_rows;
 mod typed;
 mod unique_ids;

@@ -12,7 +12,7 @@ use synod_protocols::shard::{MessageId, OwnerEpoch};
 
 use crate::actor::ActorSystem;
 use crate::error::Cause;
-use crate::services::entities::kinds::{EntityWork, Failed, Kinds};
+use crate::services::entities::kinds::{EntityWork, Kinds};
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
@@ -21,7 +21,7 @@ use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
 use crate::services::entities::persistence::rows::table::UnreadRows;
 use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::routing::packing::EntityCall;
-pub(crate) use crate::services::entities::turn_rows::ROWS_UNREAD;
+use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::services::replicated::Replicated;
 use crate::wire::decode;
 
@@ -62,7 +62,7 @@ pub(crate) trait ShardTurn {
     fn is_locked(&self, entity: &str) -> bool;
 
     /// Wakes an entity for [`ShardTurn::run_work`].
-    fn prepare_entity(&mut self, entity: &str) -> Result<EntityReadiness, Cause>;
+    fn prepare_entity(&mut self, entity: &str) -> Result<EntityReadiness, TurnRefusal>;
 
     /// Runs work without a caller on an entity that is awake. Pass its changes to [`ShardTurn::stage_work`] at once.
     /// If the work or `check` fails, the entity is unchanged.
@@ -76,16 +76,16 @@ pub(crate) trait ShardTurn {
     /// Gives the last round with these changes.
     fn stage_work(&mut self, entity: &str, changed: Changed) -> u64;
 
-    /// Lets the entity handle a wrapped message, and replies. Gives the size of the answer.
+    /// Lets the entity handle a wrapped message, and replies.
     fn run_and_reply(
         &mut self,
         message: SideMessage<'_>,
         work: EntityWork<'_>,
         wrap: AnswerWrapper<'_>,
-    ) -> Result<usize, Unhandled>;
+    ) -> Result<CallOutcome, Unhandled>;
 
-    /// Stages the changes with the message's receipt, and replies once they are committed. Gives the size of the answer.
-    fn reply(&mut self, message: SideMessage<'_>, turn: SideTurn) -> usize;
+    /// Stages the changes with the message's receipt, and replies once they are committed.
+    fn reply(&mut self, message: SideMessage<'_>, turn: SideTurn) -> CallOutcome;
 
     /// A random number from the shard's seed.
     fn draw(&mut self) -> u64;
@@ -143,12 +143,35 @@ pub(crate) struct CallOrigin {
     pub(crate) first: u64,
 }
 
-/// Why a message was not handled.
+/// What a region has done with a message.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Unhandled {
-    /// A record or a row is on the disk. It is read when the message comes again.
-    Paged,
-    Refused(Cause),
+pub(crate) enum CallOutcome {
+    /// The answer has left, because it is true whoever owns the shard.
+    Answered,
+    /// The answer leaves after a commit, a proof of the tenure or the decision of a transaction.
+    Held {
+        /// The room that it takes in the reply to its bundle.
+        answer_bytes: usize,
+    },
+    /// An earlier copy is under way, and both get its answer.
+    Duplicate,
+    /// The region handles it again after a round, a read or the release of a lock.
+    Waiting,
+    /// Its sender has to send it again.
+    SentBack,
+}
+
+impl CallOutcome {
+    /// An answer of a few bytes at most, which does not count.
+    pub(crate) const ACKNOWLEDGED: Self = Self::Held { answer_bytes: 0 };
+
+    /// What it adds to the answers that the region holds back.
+    pub(crate) const fn held_bytes(self) -> usize {
+        match self {
+            Self::Held { answer_bytes } => answer_bytes,
+            Self::Answered | Self::Duplicate | Self::Waiting | Self::SentBack => 0,
+        }
+    }
 }
 
 /// Why work without a caller had no effect.
@@ -156,12 +179,6 @@ pub(crate) enum WorkFailure {
     /// It needs rows from the disk. Run it again after the region's next read.
     Paged,
     Failed(String),
-}
-
-impl From<Cause> for Unhandled {
-    fn from(cause: Cause) -> Self {
-        if cause == ROWS_UNREAD { Self::Paged } else { Self::Refused(cause) }
-    }
 }
 
 /// What a message does that does not touch its entity.

@@ -14,9 +14,8 @@ use crate::services::entities::persistence::change::RowUpdate;
 use crate::services::entities::persistence::rows::keys::{RowSpace, RowSpan};
 use crate::services::entities::persistence::rows::layer::RowLayer;
 use crate::services::entities::persistence::rows::scan::{RowScan, RowView, ScannedRows};
+use crate::services::entities::turn_failure::Unhandled;
 
-/// The cause of a turn that needs rows from the disk. No turn fails with it otherwise.
-pub(crate) const ROWS_UNREAD: Cause = Cause::Timeout;
 /// Maximum number of scans in a turn, and of the bytes that they give. Cached rows count too, so that tests meet the limits.
 pub(crate) const TURN_SCANS_MAX: usize = 1_000;
 const TURN_BYTES_MAX: usize = 16 << 20;
@@ -61,7 +60,7 @@ pub(crate) enum PagesRead {
 }
 
 /// Why a turn fails, and the reason that its host logs.
-pub(crate) type RowFault = (Cause, Option<String>);
+pub(crate) type RowFault = (Unhandled, Option<String>);
 
 #[derive(Default)]
 struct TurnReads {
@@ -85,10 +84,10 @@ impl TurnRows {
     }
 
     /// Sees the turn's own changes.
-    pub(crate) fn scan(&self, scan: &RowScan) -> Result<ScannedRows, Cause> {
+    pub(crate) fn scan(&self, scan: &RowScan) -> Result<ScannedRows, Unhandled> {
         let is_cleared = self.is_deleted && RowSpace::Collections.strip(&scan.span.start).is_some();
         match self.source.as_ref().filter(|_| !is_cleared) {
-            Some(source) => source.scan(&self.own, scan).ok_or(ROWS_UNREAD),
+            Some(source) => source.scan(&self.own, scan).ok_or(Unhandled::Paged),
             None => Ok(scan.in_layers(&[&self.own])),
         }
     }
@@ -97,14 +96,14 @@ impl TurnRows {
     pub(crate) fn read(&self, scan: &RowScan) -> Result<ScannedRows, RowFault> {
         let mut reads = self.reads.lock();
         reads.fault.clone().map_or(Ok(()), Err)?;
-        let found = self.scan(scan).map_err(|cause| (cause, None))?;
+        let found = self.scan(scan).map_err(|why| (why, None))?;
         reads.scans += 1;
         reads.bytes += found.rows.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
         if reads.scans > TURN_SCANS_MAX || reads.bytes > TURN_BYTES_MAX {
             let reason = format!(
                 "it reads collections more than {TURN_SCANS_MAX} times, or more than {TURN_BYTES_MAX} bytes of them: read a page in each message"
             );
-            return Err((Cause::TooLarge, Some(reason)));
+            return Err((Cause::TooLarge.into(), Some(reason)));
         }
         Ok(found)
     }
@@ -117,7 +116,7 @@ impl TurnRows {
             let reason = format!(
                 "a row would lose the stored field or variant {name:?}: run the version that wrote it, or list it in Entity::REMOVED"
             );
-            return self.fail((Cause::Decode, Some(reason)));
+            return self.fail((Cause::Decode.into(), Some(reason)));
         }
         self.own.apply(&change);
         self.changes.push(change);

@@ -127,7 +127,7 @@ pub(super) fn abandon(turn: &EntityTurn, fault: RowFault) {
 }
 
 fn fault(collection: &str, cause: Cause, reason: &str) -> RowFault {
-    (cause, Some(format!("the collection {collection:?}: {reason}")))
+    (cause.into(), Some(format!("the collection {collection:?}: {reason}")))
 }
 
 const fn is_name(mut name: &[u8]) -> bool {

@@ -16,6 +16,7 @@ use crate::driver::CreateError;
 use crate::node::{Group, Node};
 use crate::services::backup::PendingPart;
 use crate::services::entities::backup::restore::restore_shard;
+use crate::services::entities::hosting::backlog::ROUND_HEAD_BYTES;
 use crate::services::entities::hosting::region::{HostContext, RegionSettings};
 use crate::services::entities::hosting::region_spawner::RegionSpawner;
 use crate::services::entities::persistence::journal::Journal;
@@ -183,7 +184,8 @@ impl LocalReplicas {
         let founds = since == 0 && !place.has_moved && self.restore(place, shard).await;
         let mut settings = RegionSettings { shard, ..RegionSettings::default() };
         let adjust = |config: &mut Config| {
-            settings.entry_bytes_max = config.max_entry_bytes.min(config.max_uncommitted_bytes);
+            settings.round_bytes_max =
+                config.max_entry_bytes.min(config.max_uncommitted_bytes).saturating_sub(ROUND_HEAD_BYTES);
             // To the group each incarnation of a replica is another disk, so a node that erased its replica is not taken for the voter that it was.
             config.store = StoreId(config.store.0.wrapping_add(since));
             // An empty replica of a shard that exists must not found it again.

@@ -12,7 +12,8 @@ use crate::services::entities::indexes::upkeep::index_removal;
 use crate::services::entities::persistence::change::{EntityAction, size_of_all};
 use crate::services::entities::persistence::erasure::{ErasureTombstone, TOMBSTONES, erasure_of};
 use crate::services::entities::routing::erasure_messages::{AskErasures, EraseEntity, EraseReply, Erasure};
-use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
+use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
+use crate::services::entities::turn_failure::Unhandled;
 use crate::wire::encode_body;
 
 /// Room for the receipt of an erasure, beside the name of its entity.
@@ -21,8 +22,10 @@ const RECEIPT_BYTES: usize = 256;
 /// Maximum number of erasures in a page.
 pub(super) const PAGE_MAX: usize = 500;
 
-/// Gives the size of the answer.
-pub(crate) fn handle_erase(turn: &mut dyn ShardTurn, message: SideMessage<'_>) -> Result<usize, Unhandled> {
+pub(crate) fn handle_erase(
+    turn: &mut dyn ShardTurn,
+    message: SideMessage<'_>,
+) -> Result<CallOutcome, Unhandled> {
     let (shard, entity) = (turn.shard(), message.entity);
     if message.call.flags.is_foreign {
         return Err(Cause::Denied.into());

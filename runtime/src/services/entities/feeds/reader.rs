@@ -11,7 +11,6 @@ use std::sync::Arc;
 use synod_protocols::shard::OwnerEpoch;
 
 use crate::actor::ActorSystem;
-use crate::error::Cause;
 use crate::services::entities::entity::id_of;
 use crate::services::entities::feeds::messages::{EncodedChange, EncodedEntry};
 use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
@@ -29,6 +28,7 @@ use crate::services::entities::persistence::table::format::rank_of;
 use crate::services::entities::persistence::table::view::TableView;
 use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::quarantine::work::UserWork;
+use crate::services::entities::turn_failure::TurnRefusal;
 use crate::services::replicated::{Audience, LeaderRequest, Proof, Replicated, Watched};
 
 /// A batch takes no further segment, or no further state, once these have so many bytes.
@@ -253,7 +253,7 @@ impl FeedReader {
             let name = self.name_of(&id);
             match self.quarantine.admit(&name, UserWork::WAKE) {
                 Ok(_running) => entries.push(self.state_of(id, &record, saved)?),
-                Err(Cause::Cancelled) => {}
+                Err(TurnRefusal::Skipped) => {}
                 Err(_) => {
                     return Err(FeedFailure::Failed("an entity cannot wake: it is set aside".to_owned()));
                 }

@@ -24,10 +24,10 @@ impl RegionHandler<TakeCutStep> for Region {
             (CutStep::Prepare, Some(tenure)) => return self.prepare(tenure),
             (CutStep::Hold { lease_ms }, Some(_)) => {
                 self.spawn(sleep(Duration::from_millis(lease_ms)), move |region, ()| region.release(id));
-                self.holds.insert(id)
+                self.outbox.holds.insert(id)
             }
-            (CutStep::Freeze { slot }, Some(_)) => self.holds.contains(&id) && self.freeze(id, slot),
-            (CutStep::Release, tenure) => match tenure.filter(|_| self.holds.contains(&id)) {
+            (CutStep::Freeze { slot }, Some(_)) => self.outbox.holds.contains(&id) && self.freeze(id, slot),
+            (CutStep::Release, tenure) => match tenure.filter(|_| self.outbox.holds.contains(&id)) {
                 Some(tenure) => {
                     self.release(id);
                     return self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Round));
@@ -67,7 +67,7 @@ impl Region {
     }
 
     fn release(&mut self, id: u64) {
-        if self.holds.remove(&id) {
+        if self.outbox.holds.remove(&id) {
             self.go_on(Vec::new());
         }
     }

@@ -147,7 +147,7 @@ impl Region {
     ) {
         let (mut bytes, handled) = (0, self.journal.inspect(|journal| journal.receipts().last(sender)));
         if !is_keeping(sender) {
-            self.unrecorded.confirm(sender, first);
+            self.replies.unrecorded.confirm(sender, first);
         }
         self.rows.answered.remove(&sender);
         let gathered = self.backlog.bytes;
@@ -155,7 +155,7 @@ impl Region {
             let ticket = batch.ticket();
             if self.owner.tenure().is_none() || bytes > HELD_BYTES_MAX || self.is_full() {
                 ticket.answer(CallResult::Elsewhere);
-            } else if shard_of(&call.entity, self.host.options.shards) != self.shard {
+            } else if shard_of(&call.entity, self.host.options.shards) != self.settings.shard {
                 // Its sender counts another number of shards, or knows no placement keys. The entity must not exist here too.
                 ticket.answer(CallResult::Failure(AskError::not_executed(Cause::Unsupported)));
             } else if !self.host.system.is_upgrade_finished() && placement_key(&call.entity).is_some() {
@@ -165,7 +165,7 @@ impl Region {
                 // The first copy of a message may arrive after another owner has handled the second one.
                 call.flags.is_again |= call.number <= handled;
                 let letter = CallOrigin { id: MessageId { sender, number: call.number }, first };
-                bytes += self.receive(letter, ticket, call);
+                bytes += self.receive(letter, ticket, call).held_bytes();
             }
         }
         if self.locks.has_changed {
@@ -173,13 +173,13 @@ impl Region {
         } else {
             self.watch_waiting()
         }
-        self.sent_back.clear();
+        self.bundle.sent_back.clear();
         self.advance_workflows();
         let awake_bytes = self.residents.bytes();
         if self.residents.len() > self.host.awake_share() || awake_bytes > self.awake.report(awake_bytes) {
             self.evict_idle();
         }
-        let has_sends = is_keeping(sender) || self.outbox_sender.last() > 0;
+        let has_sends = is_keeping(sender) || self.outbox.sender.last() > 0;
         if has_sends && self.backlog.bytes > gathered { self.work_soon() } else { self.work() }
     }
 }

@@ -11,7 +11,7 @@ use crate::services::entities::erasure::handling::list_erasures;
 use crate::services::entities::feeds::messages::{AskFeed, FeedReply};
 use crate::services::entities::feeds::owned_feeds::{OwnedFeed, OwnedFeeds};
 use crate::services::entities::hosting::region::{Region, RegionHandler};
-use crate::services::entities::hosting::reminder_scan::ReminderScans;
+use crate::services::entities::hosting::reminder_scan::ReminderUpkeep;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::routing::erasure_messages::{AskErasures, Erasure};
@@ -50,7 +50,7 @@ impl Region {
     pub(super) fn renew_features(&mut self) {
         let (tenure, host) = (self.tenure, self.host.clone());
         self.feeds = OwnedFeeds::default();
-        self.reminder_scans = ReminderScans::default();
+        self.reminders = ReminderUpkeep::default();
         if let Some(tenure) = tenure {
             for (kind, options) in host.kinds.feeds() {
                 let feed = OwnedFeed::open(self, tenure, kind, options);
@@ -86,8 +86,8 @@ impl Region {
     #[cold]
     pub(super) fn note_erasure(&mut self, entity: &str, round: u64) {
         self.residents.remove(entity);
-        self.parked.entry(entity.into()).or_default().0 = round;
-        self.unrecorded.erase(entity.as_bytes());
+        self.park_until(entity, round);
+        self.replies.unrecorded.erase(entity.as_bytes());
         self.erased.push((entity.into(), round));
         self.host.metrics.erasures.inc();
     }

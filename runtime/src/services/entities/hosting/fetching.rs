@@ -11,7 +11,7 @@ use crate::services::entities::persistence::annotations::{counter_of, is_counter
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::table::lookup::{FetchedRecord, RecordLookup, UnreadRecord};
 use crate::services::entities::routing::packing::EntityCall;
-use crate::services::entities::shard_turn::CallOrigin;
+use crate::services::entities::shard_turn::{CallOrigin, CallOutcome};
 
 /// Bytes of records that are read for one bundle. Messages to further entities are sent again.
 const READ_BYTES_MAX: usize = 16 << 20;
@@ -29,9 +29,12 @@ impl Region {
         match self.journal.inspect(|journal| journal.table().lookup(name)) {
             RecordLookup::Known(record) => Some(record),
             // The entity may have woken up, changed and fallen asleep since the read.
-            RecordLookup::Unread(unread) => {
-                self.fetched.get(name).filter(|read| read.answers(&unread)).map(|read| read.record.clone())
-            }
+            RecordLookup::Unread(unread) => self
+                .bundle
+                .fetched
+                .get(name)
+                .filter(|read| read.answers(&unread))
+                .map(|read| read.record.clone()),
         }
     }
 
@@ -56,18 +59,20 @@ impl Region {
 
     /// Whether `fetched` lacks some of these, and not because of their size.
     pub(crate) fn needs_read(&self, unread: &UnreadRecords) -> bool {
-        let sizes = self.fetched.values().filter_map(|read| Some(read.record.as_ref()?.bytes().len()));
-        unread.iter().any(|(name, unread)| !self.fetched.get(name).is_some_and(|read| read.answers(unread)))
+        let sizes = self.bundle.fetched.values().filter_map(|read| Some(read.record.as_ref()?.bytes().len()));
+        unread
+            .iter()
+            .any(|(name, unread)| !self.bundle.fetched.get(name).is_some_and(|read| read.answers(unread)))
             && sizes.sum::<usize>() < READ_BYTES_MAX
     }
 
     /// A message needs the disk. If that is for rows, it waits here, and later ones to its entity wait behind it.
-    pub(crate) fn defer(&mut self, letter: CallOrigin, entity: &str, call: &EntityCall) {
+    pub(crate) fn defer(&mut self, letter: CallOrigin, entity: &str, call: &EntityCall) -> CallOutcome {
         if !self.rows.needs_read() || self.rows.has_failed_read() || self.rows.reading.len() >= WAITING_MAX {
             return self.send_back(letter.id, entity);
         }
         let (entity, tenure) = (EntityName::from(entity), self.tenure);
-        self.parked.entry(entity.clone()).or_default().1.push((letter, call.clone()));
+        self.parked.entry(entity.clone()).or_default().calls.push((letter, call.clone()));
         self.rows.reading.insert(entity.clone());
         self.read_then(self.unread_for(std::iter::once(call.clone())), move |region| {
             if region.tenure == tenure {
@@ -75,6 +80,7 @@ impl Region {
                 region.go_on(Vec::new());
             }
         });
+        CallOutcome::Waiting
     }
 
     /// Reads records and all wanted rows from the disk, and calls `then` while `fetched` has them.
@@ -95,9 +101,9 @@ impl Region {
             region
                 .journal
                 .inspect(|it| read.iter().for_each(|(name, read)| it.table().note_read(name, read)));
-            region.fetched.extend(read);
+            region.bundle.fetched.extend(read);
             then(region);
-            region.fetched.clear();
+            region.bundle.fetched.clear();
         });
     }
 }

@@ -6,45 +6,61 @@ use bytes::Bytes;
 use synod_protocols::shard::{Arrival, MessageId, Receipts};
 
 use crate::actor::number_of;
-use crate::error::{AskError, Cause};
-use crate::services::entities::entity::{EntityTurn, ID_BYTES_MAX, id_of, kind_of};
+use crate::error::Cause;
+use crate::services::entities::entity::{EntityTurn, kind_of};
 use crate::services::entities::erasure::reports::ErasureError;
-use crate::services::entities::hosting::receipts::{STILL_OPEN, is_keeping};
+use crate::services::entities::hosting::receipts::{STILL_OPEN, is_keeping, refused};
 use crate::services::entities::hosting::region::{HeldReply, HostContext, Region};
 use crate::services::entities::hosting::reminders::Validity;
 use crate::services::entities::hosting::reply_batch::Ticket;
-use crate::services::entities::hosting::saving::Saving;
+use crate::services::entities::hosting::side_messages::SideHandler;
 use crate::services::entities::hosting::turn::run_turn;
-use crate::services::entities::kinds::{EntityWork, Failed, IncomingMessage};
-use crate::services::entities::persistence::annotations::{count_in, counter_of};
+use crate::services::entities::kinds::{EntityWork, IncomingMessage};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::erases;
-use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, is_send_by_key};
 use crate::services::entities::quarantine::work::{UserWork, WorkSort};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, take_answer};
+use crate::services::entities::routing::transaction_messages::{
+    DECIDE, PREPARE, PREPARE_LAST, TRANSACT, TRANSACT_STEP,
+};
 use crate::services::entities::row_access::{UPGRADE_UNFINISHED, writes_rows};
-use crate::services::entities::shard_turn::{CallOrigin, Changed, ROWS_UNREAD, SideMessage, check_size};
+use crate::services::entities::shard_turn::{CallOrigin, CallOutcome, Changed, SideMessage, check_size};
+use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::telemetry::{TraceContext, TraceSpan};
 
 /// Size of a shard's undelivered messages above which a message that sends fails. Messages between entities may go on to four times as much,
 /// because only they empty outboxes.
 const OUTBOX_BYTES_MAX: usize = 64 << 20;
 
+/// Where a message goes. The first variant that applies counts.
+enum CallDispatch {
+    /// It must not overtake an earlier message to its entity that went back to its sender.
+    BehindSentBack,
+    /// It may need several entities, so the transactions decide whether it waits.
+    Transaction,
+    /// A transaction holds its entity, or its sender's earlier message waits for that.
+    Locked,
+    /// Its entity waits for a round or for rows.
+    BehindParked,
+    Feature(SideHandler),
+    Entity,
+}
+
 impl Region {
-    /// Handles a message, unless that has happened before. Gives the size of its answer.
-    pub(crate) fn receive(&mut self, letter: CallOrigin, ticket: Ticket, call: EntityCall) -> usize {
-        let Self { counter, journal, .. } = self;
+    /// Handles a message, unless that has happened before.
+    pub(crate) fn receive(&mut self, letter: CallOrigin, ticket: Ticket, call: EntityCall) -> CallOutcome {
+        let Self { replies, journal, .. } = self;
         let arrival = if call.flags.is_again {
-            journal.inspect(|journal| counter.arrive(letter.id, true, ticket, journal.receipts()))
+            journal.inspect(|journal| replies.in_flight.arrive(letter.id, true, ticket, journal.receipts()))
         } else {
-            counter.arrive(letter.id, false, ticket, &Receipts::default())
+            replies.in_flight.arrive(letter.id, false, ticket, &Receipts::default())
         };
         let (ticket, answered) = match arrival {
-            Arrival::Waits => return 0,
-            Arrival::Handle(ticket) => match self.unrecorded.find(letter.id) {
+            Arrival::Waits => return CallOutcome::Duplicate,
+            Arrival::Handle(ticket) => match self.replies.unrecorded.find(letter.id) {
                 Some(answered) => (ticket, answered.clone()),
-                None if self.unrecorded.is_past(letter.id) => (ticket, CallResult::Unknown),
+                None if self.replies.unrecorded.is_past(letter.id) => (ticket, CallResult::Unknown),
                 None => return self.handle_call(letter, Some(ticket), call),
             },
             Arrival::Answered(ticket, mut answer) => match take_answer(&mut answer) {
@@ -62,7 +78,7 @@ impl Region {
             Arrival::Late(ticket) => (ticket, CallResult::Unknown),
         };
         ticket.answer(answered);
-        0
+        CallOutcome::Answered
     }
 
     /// Handles a message, unless it has to wait for a round. `ticket` is for its answer, unless that is held already.
@@ -71,65 +87,77 @@ impl Region {
         letter: CallOrigin,
         ticket: Option<Ticket>,
         call: EntityCall,
-    ) -> usize {
+    ) -> CallOutcome {
         let Ok(name) = std::str::from_utf8(&call.entity) else {
             self.answer(letter.id, ticket, &refused(Cause::Decode));
-            return 0;
+            return CallOutcome::Answered;
         };
         if call.flags.is_foreign && !self.host.kinds.is_open(kind_of(name)) {
             self.answer(letter.id, ticket, &refused(Cause::Denied));
-            return 0;
+            return CallOutcome::Answered;
         }
-        ticket.into_iter().for_each(|ticket| self.counter.hold(letter.id, ticket));
-        if self.sent_back.contains(name) {
-            self.send_back(letter.id, name);
-            return 0;
-        }
-        if let Some(bytes) = self.handle_with_locks(SideMessage { origin: letter, entity: name, call: &call })
-        {
-            return bytes;
-        }
-        if let Some((_, waiting)) = self.parked.get_mut(name) {
-            waiting.push((letter, call));
-            return 0;
-        }
+        ticket.into_iter().for_each(|ticket| self.replies.in_flight.hold(letter.id, ticket));
         let sender = call.trace.map(TraceSpan::passing);
         let _entered = sender.as_ref().map(TraceSpan::enter);
-        if let Some(bytes) = self.handle_side_message(letter, name, &call) {
-            return bytes;
+        let message = SideMessage { origin: letter, entity: name, call: &call };
+        match self.dispatch(message) {
+            CallDispatch::BehindSentBack => self.send_back(letter.id, name),
+            CallDispatch::Transaction => self.handle_transaction(message),
+            CallDispatch::Locked => self.wait_for_lock(message),
+            CallDispatch::BehindParked => self.park(message),
+            CallDispatch::Feature(handler) => self.handle_side_message(message, handler),
+            CallDispatch::Entity => self.handle_in_entity(message),
         }
+    }
+
+    fn dispatch(&self, SideMessage { origin, entity, call }: SideMessage<'_>) -> CallDispatch {
+        match call.message {
+            _ if self.bundle.sent_back.contains(entity) => CallDispatch::BehindSentBack,
+            TRANSACT | TRANSACT_STEP | PREPARE | PREPARE_LAST | DECIDE => CallDispatch::Transaction,
+            _ if self.locks.table.blocks_message(origin.id, entity) => CallDispatch::Locked,
+            _ if self.parked.contains_key(entity) => CallDispatch::BehindParked,
+            number => Self::side_handler(number).map_or(CallDispatch::Entity, CallDispatch::Feature),
+        }
+    }
+
+    /// Puts a message behind those of a parked entity.
+    fn park(&mut self, SideMessage { origin, entity, call }: SideMessage<'_>) -> CallOutcome {
+        self.parked.get_mut(entity).expect("the entity is parked").calls.push((origin, call.clone()));
+        CallOutcome::Waiting
+    }
+
+    fn handle_in_entity(&mut self, message: SideMessage<'_>) -> CallOutcome {
+        let SideMessage { origin: letter, entity: name, call } = message;
         let began = self.host.system.core.now();
         let changed = self.residents.find(name, began).map(|it| it.changed);
         let after = changed.unwrap_or_default();
         let handled = match self.validity(letter.id, after) {
             Validity::After(round) => {
-                self.parked.insert(name.into(), (round, vec![(letter, call)]));
-                return 0;
+                self.park_until(name, round);
+                return self.park(message);
             }
             Validity::Cancelled => Ok((CallResult::Success(Bytes::new()), Changed::default())),
-            Validity::Valid => match changed.map_or_else(|| self.wake(name), |_| Ok(true)) {
-                Ok(true) => self.run(letter, name, &call),
-                Ok(false) => {
-                    self.send_back(letter.id, name);
-                    return 0;
-                }
-                Err(cause) => Err(cause),
+            Validity::Valid => match changed.map_or_else(|| self.wake(name), |_| Ok(())) {
+                Ok(()) => self.run(letter, name, call),
+                Err(Unhandled::Paged) => return self.send_back(letter.id, name),
+                Err(refusal @ Unhandled::Refused(_)) => Err(refusal),
             },
         };
         let time = self.host.system.core.now().since(began);
         self.metrics.count_message(kind_of(name), time, handled.as_ref().err().copied());
-        if matches!(handled, Err(ROWS_UNREAD)) {
-            self.defer(letter, name, &call);
-            return 0;
-        }
-        let (answer, changed) = handled.unwrap_or_else(|cause| (refused(cause), Changed::default()));
+        let (answer, changed) = match handled {
+            Ok(handled) => handled,
+            Err(Unhandled::Refused(refusal)) => (refused(refusal.cause()), Changed::default()),
+            Err(Unhandled::Paged) => return self.defer(letter, name, call),
+        };
         self.hold(letter, &call.entity, answer, changed, after)
     }
 
     /// Returns a message that needs a record on the disk, which is read when it comes again. Later ones to its entity must not overtake it.
-    pub(crate) fn send_back(&mut self, letter: MessageId, entity: &str) {
-        self.sent_back.insert(entity.into());
+    pub(crate) fn send_back(&mut self, letter: MessageId, entity: &str) -> CallOutcome {
+        self.bundle.sent_back.insert(entity.into());
         self.answer(letter, None, &CallResult::Elsewhere);
+        CallOutcome::SentBack
     }
 
     pub(crate) fn has_kind_of(&self, call: &EntityCall) -> bool {
@@ -142,9 +170,11 @@ impl Region {
         letter: CallOrigin,
         name: &str,
         call: &EntityCall,
-    ) -> Result<(CallResult, Changed), Cause> {
+    ) -> Result<(CallResult, Changed), Unhandled> {
         let ran = self.run_entity(name, EntityWork::Message(call.message, &call.body));
-        if matches!(ran, Err(Failed { cause: Cause::Cancelled, .. })) && is_keeping(letter.id.sender) {
+        if matches!(ran, Err(Failed { why: Unhandled::Refused(TurnRefusal::Skipped), .. }))
+            && is_keeping(letter.id.sender)
+        {
             self.complain(name, "a send or reminder is dropped", "an operator has skipped it");
             return Ok((CallResult::Success(Bytes::new()), Changed::default()));
         }
@@ -175,7 +205,7 @@ impl Region {
             // Its workflow is noted.
             EntityWork::Change(_) => (WorkSort::Workflow, Ok(None)),
         };
-        let _running = admitted.map_err(|cause| Failed { cause, is_torn: false, reason: None })?;
+        let _running = admitted.map_err(|it| Failed { why: it.into(), is_torn: false, reason: None })?;
         let span = TraceContext::current().and_then(|parent| self.span_of(parent, name, &work));
         let _entered = span.as_ref().map(TraceSpan::enter);
         let HostContext { system, kinds, .. } = &*self.host;
@@ -190,13 +220,13 @@ impl Region {
         let limit = system.core.settings.limits.message_bytes_max;
         let received = IncomingMessage { work, decoder: &mut self.decoder, limit };
         let indexes = if self.indexes.is_some() { kinds.indexes(kind_of(name)) } else { &[] };
-        let mut ran = run_turn(resident, received, turn, indexes, self.round_bytes_max);
+        let mut ran = run_turn(resident, received, turn, indexes, self.settings.round_bytes_max);
         self.rows.end_turn(name, sort, ran.as_mut().err());
-        if matches!(ran, Err(Failed { cause: ROWS_UNREAD, .. })) {
+        if matches!(ran, Err(Failed { why: Unhandled::Paged, .. })) {
             self.host.metrics.reruns.inc();
             return ran;
         }
-        self.handled += 1;
+        self.metrics.handled += 1;
         let (answer, changed) = ran.inspect_err(|_| span.iter().for_each(TraceSpan::record_failure))?;
         if erases(&changed.actions) && !self.host.system.is_upgrade_finished() {
             return Err(Failed::at_limit(Cause::Unsupported, ErasureError::UpgradeUnfinished.to_string()));
@@ -220,19 +250,19 @@ impl Region {
     }
 
     /// Undoes a turn that failed.
-    pub(crate) fn undo(&mut self, name: &str, Failed { cause, is_torn, reason }: Failed) -> Cause {
+    pub(crate) fn undo(&mut self, name: &str, Failed { why, is_torn, reason }: Failed) -> Unhandled {
         if let Some(reason) = reason {
             self.complain(name, "a message to an entity fails", &reason);
         }
         if is_torn {
             self.renew(name);
         }
-        cause
+        why
     }
 
     /// Whether the log and the outbox have room for what a message has changed.
     pub(crate) fn admit(&self, sender: u64, changes: &[ShardChange]) -> Result<(), Failed> {
-        check_size(size_of_all(changes), self.round_bytes_max)?;
+        check_size(size_of_all(changes), self.settings.round_bytes_max)?;
         if !changes
             .iter()
             .any(|change| matches!(change, ShardChange::Entity { deed: EntityAction::Send(_), .. }))
@@ -253,7 +283,7 @@ impl Region {
         Err(Failed::at_limit(Cause::MailboxFull, reason))
     }
 
-    /// Writes what a message changed, and holds its answer back until it is true. Gives the size of the answer.
+    /// Writes what a message changed, and holds its answer back until it is true.
     ///
     /// An answer that changes nothing waits for the round `after` and a proof of the tenure, even a failure or one that nobody reads: a replaced
     /// owner may have handled the message on an old state.
@@ -264,22 +294,22 @@ impl Region {
         answer: CallResult,
         changed: Changed,
         mut after: u64,
-    ) -> usize {
+    ) -> CallOutcome {
         self.rows.release(entity);
         let Changed { actions, state, .. } = changed;
-        let bytes = if let CallResult::Success(answer) = &answer { answer.len() } else { 0 };
+        let answer_bytes = if let CallResult::Success(answer) = &answer { answer.len() } else { 0 };
         if !actions.is_empty() {
             self.record_earlier(letter, entity);
             after =
                 self.gather_turn(std::str::from_utf8(entity).expect("it names an entity"), actions, state);
         } else if !is_keeping(letter.id.sender) {
-            self.unrecorded.add(letter.id, entity, &answer);
+            self.replies.unrecorded.add(letter.id, entity, &answer);
         } else if matches!(answer, CallResult::Success(_)) {
             // The next owner of the sender's shard may send it again long after it was answered.
             after = self.gather([self.receipt(letter, entity, &answer)]);
         }
         self.owner.handled(HeldReply { letter: letter.id, answer }, None, after);
-        bytes
+        CallOutcome::Held { answer_bytes }
     }
 
     /// Gathers the changes of a turn, and the state that replaces its events. Gives the last round that has some.
@@ -306,70 +336,17 @@ impl Region {
 
     /// Logs the first complaints, and few of the later ones.
     pub(crate) fn complain(&mut self, entity: &str, what: &str, reason: &str) {
-        self.complaints += 1;
-        if self.complaints <= 16 || self.complaints.is_multiple_of(256) {
-            let (node, count) = (self.host.system.name(), self.complaints);
+        self.metrics.complaints += 1;
+        if self.metrics.complaints <= 16 || self.metrics.complaints.is_multiple_of(256) {
+            let (node, count) = (self.host.system.name(), self.metrics.complaints);
             tracing::warn!(%node, entity, reason, count, "{what}");
         }
     }
 
     /// Answers everyone that waits for the answer to a message.
     pub(crate) fn answer(&mut self, letter: MessageId, ticket: Option<Ticket>, answered: &CallResult) {
-        for ticket in ticket.into_iter().chain(self.counter.leave_each(letter)) {
+        for ticket in ticket.into_iter().chain(self.replies.in_flight.leave_each(letter)) {
             ticket.answer(answered.clone());
         }
     }
-
-    /// Makes an entity from what is kept of it. Says whether it did: its record may be on the disk.
-    pub(crate) fn wake(&mut self, name: &str) -> Result<bool, Cause> {
-        if self.host.kinds.find(kind_of(name)).is_none() {
-            let reason = "this host has no such kind: check its spelling, or add it to the host's Kinds";
-            self.complain(name, "a message to an entity fails", reason);
-            return Err(Cause::Unsupported);
-        }
-        if id_of(name).len() > ID_BYTES_MAX {
-            return Err(Cause::TooLarge);
-        }
-        let Some(record) = self.known_record(name) else { return Ok(false) };
-        let record = record.as_ref();
-        let counter = record.filter(|record| record.read().0.is_some()).map(|_| counter_of(name));
-        let Some(counter) = counter.map_or(Some(None), |name| self.known_record(&name)) else {
-            return Ok(false);
-        };
-        self.wake_from(name, record, counter.as_ref()).map(|()| true)
-    }
-
-    /// Makes an entity from its record and its count, in place of one that is awake.
-    pub(super) fn wake_from(
-        &mut self,
-        name: &str,
-        record: Option<&EntityRecord>,
-        counter: Option<&EntityRecord>,
-    ) -> Result<(), Cause> {
-        let host = self.host.clone();
-        let (node, kind) = (host.system.name(), host.kinds.find(kind_of(name)).ok_or(Cause::Unsupported)?);
-        let _running = host.quarantine.admit(name, UserWork::WAKE).map_err(|_| Cause::Quarantined)?;
-        let entity = kind.wake(record).map_err(|reason| {
-            tracing::error!(%node, entity = name, reason, "an entity cannot wake up with this version of the program");
-            host.metrics.count_wake_failure(kind_of(name));
-            Cause::Decode
-        })?;
-        let saving = Saving::new(&*entity, record, counter.map_or(0, count_in));
-        self.residents.add(name.into(), entity, saving, self.host.system.core.now());
-        Ok(())
-    }
-
-    /// Forgets an entity in memory that may differ from what is kept of it, once that is complete.
-    pub(super) fn renew(&mut self, name: &str) {
-        let Some(resident) = self.residents.find(name, self.host.system.core.now()) else { return };
-        let changed = resident.changed;
-        self.residents.remove(name);
-        if !self.owner.is_settled(changed) {
-            self.parked.entry(name.into()).or_default().0 = changed;
-        }
-    }
-}
-
-pub(crate) const fn refused(cause: Cause) -> CallResult {
-    CallResult::Failure(AskError::not_executed(cause))
 }

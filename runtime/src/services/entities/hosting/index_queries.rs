@@ -36,7 +36,7 @@ impl Region {
         self.open_indexes();
         self.keep_awake();
         let proof = (!self.has_lease()).then(|| self.is_current());
-        Some(QueriedShard { number: self.shard, tenure, journal: self.journal.clone(), proof })
+        Some(QueriedShard { number: self.settings.shard, tenure, journal: self.journal.clone(), proof })
     }
 
     /// Only an owner refuses a query, because other nodes may run another program.

@@ -150,7 +150,7 @@ impl RegionHandler<AskPending> for Region {
         if self.owner.tenure().is_none() {
             return MessageResult(None);
         }
-        let arrived: BTreeSet<u64> = self.arrived.numbers().iter().copied().collect();
+        let arrived: BTreeSet<u64> = self.outbox.arrived.numbers().iter().copied().collect();
         let mut found = self.journal.inspect(|journal| {
             let outbox = journal.outbox();
             let mut to_it = outbox.after(0).take(SEARCHED_MAX).filter(|(number, posted)| {
@@ -179,7 +179,7 @@ impl RegionHandler<RetrySend> for Region {
         if self.owner.tenure().is_none() {
             return MessageResult(None);
         }
-        if self.arrived.numbers().contains(&number)
+        if self.outbox.arrived.numbers().contains(&number)
             || !self.journal.inspect(|it| it.outbox().contains(number))
         {
             return MessageResult(Some(SendProgress::Absent));
@@ -188,7 +188,7 @@ impl RegionHandler<RetrySend> for Region {
             return MessageResult(Some(SendProgress::OnItsWay));
         };
         if !is_poll {
-            self.outbox_sender.queues().for_each(|queue| queue.retry_now(number));
+            self.outbox.sender.queues().for_each(|queue| queue.retry_now(number));
         }
         MessageResult(Some(SendProgress::Failed { cause, attempts }))
     }
@@ -198,8 +198,11 @@ impl RegionHandler<AskFailedSends> for Region {
     type Result = MessageResult<AskFailedSends>;
 
     fn handle(&mut self, _: AskFailedSends) -> Self::Result {
-        let failed =
-            self.outbox_sender.queues().flat_map(|queue| queue.failed(self.shard, LISTED_MAX, |_| true));
+        let failed = self
+            .outbox
+            .sender
+            .queues()
+            .flat_map(|queue| queue.failed(self.settings.shard, LISTED_MAX, |_| true));
         let mut sends: Vec<_> = failed.take(LISTED_MAX).collect();
         sends.sort_by_key(|send| send.number);
         MessageResult(self.owner.tenure().map(|_| sends))
@@ -220,12 +223,12 @@ impl RegionHandler<DropSend> for Region {
         if self.journal.inspect(traffic).is_some_and(|traffic| traffic != OutboxTraffic::Send) {
             return MessageResult(SendState::OfTransaction);
         }
-        let Some(envelope) = self.outbox_sender.queues().find_map(|queue| queue.take_retrying(number)) else {
+        let Some(envelope) = self.outbox.sender.queues().find_map(|queue| queue.take_retrying(number)) else {
             return MessageResult(SendState::Undecided);
         };
         let (node, entity) = (self.host.system.name(), &*envelope.entity);
-        tracing::warn!(%node, shard = self.shard, number, entity, "an operator has dropped a send that failed");
-        self.arrived.numbers().push(number);
+        tracing::warn!(%node, shard = self.settings.shard, number, entity, "an operator has dropped a send that failed");
+        self.outbox.arrived.numbers().push(number);
         self.gather_arrived();
         self.work();
         MessageResult(SendState::Dropping)
@@ -235,9 +238,9 @@ impl RegionHandler<DropSend> for Region {
 impl Region {
     /// The last cause and the number of attempts of those of these sends that wait for a retry.
     fn failures(&self, numbers: &[u64]) -> BTreeMap<u64, (String, u32)> {
-        let queues = self.outbox_sender.queues().take_while(|_| !numbers.is_empty());
-        let failed =
-            queues.flat_map(|queue| queue.failed(self.shard, numbers.len(), |it| numbers.contains(&it)));
+        let queues = self.outbox.sender.queues().take_while(|_| !numbers.is_empty());
+        let failed = queues
+            .flat_map(|queue| queue.failed(self.settings.shard, numbers.len(), |it| numbers.contains(&it)));
         failed.map(|send| (send.number, (send.cause, send.attempts))).collect()
     }
 }

@@ -11,7 +11,8 @@ use crate::services::entities::hosting::region::Region;
 use crate::services::entities::kinds::EntityWork;
 use crate::services::entities::live::messages::{LiveAsk, LiveReply};
 use crate::services::entities::recovery_epoch::STRIDE;
-use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
+use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
+use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::turn_rows::{FollowedPage, PagesRead};
 use crate::wire::encode_body;
 
@@ -19,11 +20,9 @@ const PROOF_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Region {
     /// The answer waits like that of any read: for the entity's last change, and for a proof of the tenure.
-    pub(super) fn handle_live_ask(&mut self, message: SideMessage<'_>) -> Result<usize, Unhandled> {
+    pub(super) fn handle_live_ask(&mut self, message: SideMessage<'_>) -> Result<CallOutcome, Unhandled> {
         let (ask, entity): (LiveAsk, _) = (side_body(message.call)?, message.entity);
-        if !self.residents.contains(entity) && !self.wake(entity)? {
-            return Err(Unhandled::Paged);
-        }
+        self.ensure_awake(entity)?;
         let began = self.host.system.core.now();
         let after = self.residents.find(entity, began).map_or(0, |it| it.changed);
         let followed = ask

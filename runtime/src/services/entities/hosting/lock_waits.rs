@@ -8,36 +8,28 @@ use actix::ResponseFuture;
 use synod_protocols::shard::transaction::{ChainRank, LockClaim};
 use tokio::time::sleep;
 
-use crate::services::entities::hosting::handling::refused;
+use crate::services::entities::hosting::receipts::refused;
 use crate::services::entities::hosting::region::{HELD_BYTES_MAX, Region, RegionHandler};
 use crate::services::entities::routing::packing::CallResult;
-use crate::services::entities::routing::transaction_messages::{
-    AskIntents, DECIDE, PREPARE, PREPARE_LAST, ShardIntents, TRANSACT, TRANSACT_STEP,
-};
-use crate::services::entities::shard_turn::{Changed, SideMessage};
+use crate::services::entities::routing::transaction_messages::{AskIntents, DECIDE, ShardIntents};
+use crate::services::entities::shard_turn::{CallOutcome, Changed, SideMessage};
 use crate::services::entities::transactions::handling::{LinkContext, Transactions};
 use crate::services::entities::transactions::inspection::list_intents;
 use crate::services::entities::transactions::link_turn::{EntityLocks, LinkTurn};
-use crate::telemetry::TraceSpan;
 
 /// How often waiting messages are looked at.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Region {
-    /// Handles a message of a transaction, or lets another one wait for a lock. `None` if neither applies.
-    pub(super) fn handle_with_locks(&mut self, message: SideMessage<'_>) -> Option<usize> {
-        let SideMessage { origin, entity, call } = message;
-        if !matches!(call.message, TRANSACT | TRANSACT_STEP | PREPARE | PREPARE_LAST | DECIDE) {
-            self.locks.table.blocks_message(origin.id, entity).then_some(())?;
-            let entities = vec![entity.to_owned()];
-            self.wait(
-                message,
-                LockClaim { message: origin.id, entities, rank: ChainRank::Usual, takes_locks: false },
-            );
-            return Some(0);
-        }
-        let sender = call.trace.map(TraceSpan::passing);
-        let _entered = sender.as_ref().map(TraceSpan::enter);
+    /// Keeps a message that is no part of a transaction until its entity is unlocked.
+    pub(super) fn wait_for_lock(&mut self, message: SideMessage<'_>) -> CallOutcome {
+        let (id, entities) = (message.origin.id, vec![message.entity.to_owned()]);
+        self.wait(message, LockClaim { message: id, entities, rank: ChainRank::Usual, takes_locks: false });
+        CallOutcome::Waiting
+    }
+
+    pub(super) fn handle_transaction(&mut self, message: SideMessage<'_>) -> CallOutcome {
+        let SideMessage { origin, call, .. } = message;
         let (mut transactions, mut keys) =
             (std::mem::take(&mut self.transactions), std::mem::take(&mut self.keys));
         let handled = transactions.handle(LinkContext { turn: self, keys: &mut keys, message });
@@ -46,11 +38,7 @@ impl Region {
             self.locks.has_changed = true;
             self.with_workflows(|workflows, turn| workflows.queue_unlocked(turn));
         }
-        Some(
-            handled.unwrap_or_else(|cause| {
-                self.hold(origin, &call.entity, refused(cause), Changed::default(), 0)
-            }),
-        )
+        handled.unwrap_or_else(|cause| self.hold(origin, &call.entity, refused(cause), Changed::default(), 0))
     }
 
     pub(super) fn renew_transactions(&mut self) {
@@ -96,13 +84,13 @@ impl Region {
         self.locks.wanted.clear();
         for waiter in self.locks.table.take_waiting() {
             let (claim, addressed) = (&waiter.claim, waiter.claim.entities[0].as_str());
-            if self.sent_back.contains(addressed) || bytes > HELD_BYTES_MAX {
+            if self.bundle.sent_back.contains(addressed) || bytes > HELD_BYTES_MAX {
                 self.send_back(claim.message, addressed);
             } else if self.is_full() || self.locks.table.blocks(claim) || !self.fetch(&claim.entities, None) {
                 self.locks.table.wait(waiter);
             } else {
                 self.locks.resumed_since = Some(waiter.since);
-                bytes += self.handle_call(waiter.content.0, None, waiter.content.1);
+                bytes += self.handle_call(waiter.content.0, None, waiter.content.1).held_bytes();
             }
         }
         self.locks.resumed_since = None;

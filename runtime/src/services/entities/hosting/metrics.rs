@@ -12,7 +12,7 @@ use crate::services::entities::kinds::Kinds;
 use crate::services::entities::persistence::outbox::Outbox;
 use crate::services::entities::persistence::table::counts::SideCounts;
 use crate::services::entities::pool::PoolName;
-use crate::services::entities::turn_rows::ROWS_UNREAD;
+use crate::services::entities::turn_failure::Unhandled;
 use crate::telemetry::{
     BatchedHistogram, BatchedHistograms, Counter, CounterFamily, DurationCounts, Gauge, GaugeFamily, Labels,
 };
@@ -79,6 +79,10 @@ struct KindMetrics {
 
 /// One region's part in them.
 pub(crate) struct RegionMetrics {
+    /// How many turns have run.
+    pub(super) handled: u64,
+    /// How often an entity has met a limit or was not saved. Few of these are logged.
+    pub(super) complaints: u64,
     host: Arc<HostMetrics>,
     /// Not published yet, in the order of the host's kinds.
     seconds: Vec<DurationCounts>,
@@ -185,6 +189,8 @@ impl RegionMetrics {
         let seconds = vec![DurationCounts::default(); host.kinds.len()];
         let side = SideCounts::default();
         Self {
+            handled: 0,
+            complaints: 0,
             host,
             seconds,
             failing_sends: 0,
@@ -195,14 +201,14 @@ impl RegionMetrics {
         }
     }
 
-    pub(crate) fn count_message(&mut self, kind: &str, time: Duration, failure: Option<Cause>) {
-        if failure == Some(ROWS_UNREAD) {
+    pub(crate) fn count_message(&mut self, kind: &str, time: Duration, failure: Option<Unhandled>) {
+        if failure == Some(Unhandled::Paged) {
             return;
         }
         let position = self.host.position(kind);
         self.seconds[position].observe(time);
-        if let Some(cause) = failure {
-            let cause = CAUSES.iter().position(|it| *it == cause).unwrap_or(CAUSES.len() - 1);
+        if let Some(Unhandled::Refused(refusal)) = failure {
+            let cause = CAUSES.iter().position(|it| *it == refusal.cause()).unwrap_or(CAUSES.len() - 1);
             self.host.kinds[position].failures[cause].inc();
         }
     }

@@ -1,16 +1,17 @@
 //! Carries out the decisions of a shard's owner: writes claims and changes into the log, requests proofs, and releases answers.
 
 use synod_protocols::raft::Role;
-use synod_protocols::shard::{Ended, InFlightMessages, Verdict, Want};
+use synod_protocols::shard::{Ended, Verdict, Want};
 use tokio::task::yield_now;
 use tokio::time::sleep;
 
 use crate::services::entities::entity::EntityName;
+use crate::services::entities::hosting::backlog::Backlog;
 use crate::services::entities::hosting::region::{HELD_BYTES_MAX, HeldReply, HostContext, PAUSE, Region};
+use crate::services::entities::hosting::region_parts::{OpenReplies, RegionOutbox};
 use crate::services::entities::hosting::row_waits::RowWaits;
 use crate::services::entities::persistence::change::{ShardCommand, ShardCommandResult};
 use crate::services::entities::persistence::packed_changes::pack_changes;
-use crate::services::entities::routing::outbox_sender::OutboxSender;
 use crate::services::entities::routing::packing::CallResult;
 use crate::services::replicated::{
     Audience, Execute, LeaderReply, LeaderRequest, Proof, ReplicaCause, ReplicaError, pack, reply_in,
@@ -21,53 +22,57 @@ impl Region {
     pub(crate) fn go_on(&mut self, verdicts: Vec<Verdict<HeldReply>>) {
         self.answer_all(verdicts);
         if self.owner.id() != self.tenure {
-            self.tenure = self.owner.id();
-            self.residents.clear();
-            (self.backlog, self.unrecorded, self.redated, self.arrived) = Default::default();
-            self.parked.clear();
-            self.rows = RowWaits::new(self.journal.clone());
-            // Senders that still wait are told to ask the next owner.
-            self.counter = InFlightMessages::default();
-            let HostContext { sends, placements, .. } = &*self.host;
-            self.outbox_sender = OutboxSender::new(sends.clone(), self.shard, placements.clone());
-            self.holds.clear();
-            self.renew_features();
-            if self.tenure.is_some() {
-                self.redate();
-            }
-            tracing::debug!(node = %self.host.system.name(), shard = self.shard, tenure = ?self.tenure, "a tenure has begun or ended");
+            self.change_tenure();
         }
         self.rows.owned.settle(|round| self.owner.is_settled(round));
-        let settled = |(round, _): &(u64, Vec<_>)| self.owner.is_settled(*round);
+        self.resume_parked();
+        self.resume_waiting();
+        self.bundle.sent_back.clear();
+        self.advance_workflows();
+        self.feeds.announce(|round| self.owner.is_settled(round));
+        self.announce_changes();
+        let posted = self.outbox.sender.last();
+        self.post();
+        if self.outbox.sender.last() > posted && self.backlog.bytes > 0 {
+            self.work_soon()
+        } else {
+            self.work()
+        }
+    }
+
+    fn change_tenure(&mut self) {
+        self.tenure = self.owner.id();
+        self.residents.clear();
+        self.backlog = Backlog::default();
+        self.parked.clear();
+        self.rows = RowWaits::new(self.journal.clone());
+        self.replies = OpenReplies::default();
+        self.outbox = RegionOutbox::new(self.host.outbox_sender(self.settings.shard));
+        self.renew_features();
+        if self.tenure.is_some() {
+            self.redate();
+        }
+        tracing::debug!(node = %self.host.system.name(), shard = self.settings.shard, tenure = ?self.tenure, "a tenure has begun or ended");
+    }
+
+    /// Handles the parked messages that can go on.
+    fn resume_parked(&mut self) {
         let ready: Vec<EntityName> = self
             .parked
             .iter()
-            .filter(|(name, it)| settled(it) && !self.rows.reading.contains(*name))
+            .filter(|(name, it)| self.owner.is_settled(it.round) && !self.rows.reading.contains(*name))
             .map(|(name, _)| name.clone())
             .collect();
         for name in ready {
-            let (_, waiting) = self.parked.remove(&name).expect("it was there");
-            for (letter, call) in waiting {
+            for (letter, call) in self.parked.remove(&name).expect("it was there").calls {
                 let answered = *self.rows.answered.entry(letter.id.sender, || 0);
                 if self.is_full() || answered > HELD_BYTES_MAX {
                     self.send_back(letter.id, &name);
                 } else {
-                    let bytes = self.handle_call(letter, None, call);
+                    let bytes = self.handle_call(letter, None, call).held_bytes();
                     self.rows.answered.insert(letter.id.sender, answered + bytes);
                 }
             }
-        }
-        self.resume_waiting();
-        self.sent_back.clear();
-        self.advance_workflows();
-        self.feeds.announce(|round| self.owner.is_settled(round));
-        self.announce_changes();
-        let posted = self.outbox_sender.last();
-        self.post();
-        if self.outbox_sender.last() > posted && self.backlog.bytes > 0 {
-            self.work_soon()
-        } else {
-            self.work()
         }
     }
 
@@ -85,23 +90,23 @@ impl Region {
 
     /// Sends the messages of entities that stand in the log.
     fn post(&mut self) {
-        let Some(tenure) = self.owner.tenure().filter(|_| self.holds.is_empty()) else { return };
-        let last = self.outbox_sender.last();
+        let Some(tenure) = self.owner.tenure().filter(|_| self.outbox.holds.is_empty()) else { return };
+        let last = self.outbox.sender.last();
         let posted: Vec<_> = self.journal.inspect(|journal| {
             // The next owner may hold its outbox.
             let posted = journal.outbox().after(last).take_while(|_| journal.succession().tenure() == tenure);
             posted.map(|(number, posted)| (number, posted.clone(), journal.outbox().trace(number))).collect()
         });
         for (number, posted, trace) in posted {
-            self.arrived.watch(number, self.outbox_sender.take(number, posted, trace));
+            self.outbox.arrived.watch(number, self.outbox.sender.take(number, posted, trace));
         }
     }
 
     /// As [`Region::work`], after the other tasks of this thread. Sends come in many small bundles, which then share a round.
     pub(crate) fn work_soon(&mut self) {
-        if !std::mem::replace(&mut self.is_work_due, true) {
+        if !std::mem::replace(&mut self.progress.is_work_due, true) {
             self.spawn(yield_now(), |region, ()| {
-                region.is_work_due = false;
+                region.progress.is_work_due = false;
                 region.work();
             });
         }
@@ -109,7 +114,7 @@ impl Region {
 
     /// Does what the owner wants.
     pub(crate) fn work(&mut self) {
-        if self.is_misfit {
+        if self.progress.is_misfit {
             return;
         }
         for want in self.owner.wants() {
@@ -153,9 +158,9 @@ impl Region {
     /// Call it with each read under the lease.
     pub(super) fn keep_awake(&mut self) {
         let now = self.host.system.env().clock.lately();
-        if now.since(self.woken) > self.settings.awake_for / 2 {
+        if now.since(self.progress.woken) > self.settings.awake_for / 2 {
             // The group sees none of these reads, and would give up its lease to sleep.
-            self.woken = now;
+            self.progress.woken = now;
             self.journal.replica().wake();
         }
     }
@@ -172,8 +177,8 @@ impl Region {
 
     /// Writes a command into the log of the shard, if this node leads its group.
     fn write(&mut self, what: Ended, command: &ShardCommand) {
-        self.writes += u64::from(what == Ended::Write);
-        let number = self.writes;
+        self.progress.writes += u64::from(what == Ended::Write);
+        let number = self.progress.writes;
         let payload = pack(command).expect("bytes and numbers can be encoded");
         let (replica, execute) = (self.journal.replica().clone(), Execute { session: None, payload });
         let budget =
@@ -195,21 +200,21 @@ impl Region {
         self.spawn(writing, move |region, answer| {
             if let Err(error @ ReplicaError { cause: ReplicaCause::TooLarge { .. }, .. }) = &answer {
                 tracing::error!(
-                    node = %region.host.system.name(), shard = region.shard, %error,
+                    node = %region.host.system.name(), shard = region.settings.shard, %error,
                     "the log refuses a shard's changes, so they are dropped: raise raft.max_uncommitted_bytes"
                 );
                 let verdicts = region.owner.resign(region.names.next_u64());
                 region.go_on(verdicts);
             }
             if let Ok(Some(ShardCommandResult::OtherShards(shards))) = answer {
-                region.is_misfit = true;
+                region.progress.is_misfit = true;
                 tracing::error!(
                     node = %region.host.system.name(), shards, told = region.host.options.shards,
                     "the cluster's entities are spread over another number of shards than this program says: nothing is handled"
                 );
             }
             // A proof may have settled this round first. Ending the next round's write in its place would send that round again.
-            if what == Ended::Write && number != region.writes { region.observe() } else { region.ended(what) }
+            if what == Ended::Write && number != region.progress.writes { region.observe() } else { region.ended(what) }
         });
     }
 

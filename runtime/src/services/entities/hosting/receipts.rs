@@ -36,7 +36,9 @@ impl Region {
         let answer = match answered {
             // Shards drop answers.
             CallResult::Success(_) if is_keeping(id.sender) => packed(&CallResult::Success(Bytes::new())),
-            CallResult::Success(answer) if answer.len() > KEPT_BYTES_MAX.min(self.round_bytes_max / 4) => {
+            CallResult::Success(answer)
+                if answer.len() > KEPT_BYTES_MAX.min(self.settings.round_bytes_max / 4) =>
+            {
                 packed(&CallResult::Failure(AskError::unknown(Cause::TooLarge)))
             }
             _ => packed(answered),
@@ -46,7 +48,7 @@ impl Region {
 
     /// Writes receipts for the sender's earlier messages to an entity that `letter` changes.
     pub(crate) fn record_earlier(&mut self, letter: CallOrigin, entity: &[u8]) {
-        for (number, answered) in self.unrecorded.take(letter.id.sender, entity) {
+        for (number, answered) in self.replies.unrecorded.take(letter.id.sender, entity) {
             let earlier = CallOrigin { id: MessageId { number, ..letter.id }, ..letter };
             self.gather([self.receipt(earlier, entity, &answered)]);
         }
@@ -55,7 +57,7 @@ impl Region {
     /// Drops a shard's receipts that are kept only because earlier messages keep failing.
     pub(crate) fn drop_pinned(&mut self, sender: u64, Retrying { numbers, next }: &Retrying) {
         // A message under way may have a receipt that the journal lacks.
-        if !is_keeping(sender) || self.counter.is_waiting(sender) {
+        if !is_keeping(sender) || self.replies.in_flight.is_waiting(sender) {
             return;
         }
         let changes: Vec<ShardChange> = self.journal.inspect(|journal| {
@@ -70,8 +72,12 @@ impl Region {
             });
             kept.collect()
         });
-        if !changes.is_empty() && size_of_all(&changes) <= self.round_bytes_max {
+        if !changes.is_empty() && size_of_all(&changes) <= self.settings.round_bytes_max {
             self.gather(changes);
         }
     }
+}
+
+pub(crate) const fn refused(cause: Cause) -> CallResult {
+    CallResult::Failure(AskError::not_executed(cause))
 }

@@ -2,31 +2,29 @@
 //!
 //! [`Owner`] decides what may be said, and when. Each node that keeps the shard has a region, and only that of the group's leader owns the shard.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Weak;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use actix::MessageResult;
-use synod_protocols::Timestamp;
 use synod_protocols::prng::Prng;
 use synod_protocols::raft::Role;
-use synod_protocols::shard::{InFlightMessages, MessageId, Owner, OwnerEpoch};
+use synod_protocols::shard::{MessageId, Owner, OwnerEpoch};
 
 use crate::actor::ActorSystem;
 use crate::services::entities::entity::EntityName;
 use crate::services::entities::feeds::owned_feeds::OwnedFeeds;
-use crate::services::entities::hosting::arrived_sends::ArrivedSends;
-use crate::services::entities::hosting::backlog::{Backlog, ROUND_HEAD_BYTES};
+use crate::services::entities::hosting::backlog::Backlog;
 use crate::services::entities::hosting::guarded_cell::GuardedCell;
 use crate::services::entities::hosting::metrics::{HostMetrics, RegionMetrics};
-use crate::services::entities::hosting::region_locks::RegionLocks;
-use crate::services::entities::hosting::reminder_scan::ReminderScans;
-use crate::services::entities::hosting::reply_batch::Ticket;
+use crate::services::entities::hosting::region_parts::{
+    BundleState, OpenReplies, OwnerProgress, ParkedCalls, RegionLocks, RegionOutbox,
+};
+use crate::services::entities::hosting::reminder_scan::ReminderUpkeep;
 use crate::services::entities::hosting::resident_entities::Residents;
 use crate::services::entities::hosting::row_waits::RowWaits;
-use crate::services::entities::hosting::unrecorded_replies::Unrecorded;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
 use crate::services::entities::indexes::host::IndexHost;
 use crate::services::entities::indexes::owned::OwnedIndexes;
@@ -37,15 +35,13 @@ use crate::services::entities::options::EntityOptions;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
-use crate::services::entities::persistence::table::lookup::FetchedRecord;
 use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::recovery_epoch::STRIDE;
 use crate::services::entities::routing::messages::{AskStatus, ShardStatus};
 use crate::services::entities::routing::outbox_sender::{OutboxSender, sender_of};
-use crate::services::entities::routing::packing::{CallResult, EntityCall};
+use crate::services::entities::routing::packing::CallResult;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::shared_sender::SharedSender;
-use crate::services::entities::shard_turn::CallOrigin;
 use crate::services::entities::transactions::handling::Transactions;
 use crate::services::entities::workflows::executions::{Executions, WorkflowHost};
 use crate::services::replicated::Replicated;
@@ -82,6 +78,10 @@ pub(crate) struct HostContext {
 }
 
 impl HostContext {
+    pub(super) fn outbox_sender(&self, shard: u32) -> OutboxSender {
+        OutboxSender::new(self.sends.clone(), shard, self.placements.clone())
+    }
+
     /// How many entities of one shard may be awake.
     pub(crate) fn awake_share(&self) -> usize {
         self.options.awake_max.div_ceil(self.hosted.load(Ordering::Relaxed).max(1))
@@ -101,7 +101,8 @@ pub(crate) struct RegionSettings {
     pub(crate) shard: u32,
     /// The place of the region's actor.
     pub(crate) thread: u32,
-    pub(crate) entry_bytes_max: usize,
+    /// Maximum size of the changes in one round.
+    pub(crate) round_bytes_max: usize,
     /// How long the group stays awake without a command.
     pub(crate) awake_for: Duration,
 }
@@ -116,66 +117,40 @@ pub(crate) trait RegionHandler<M> {
 /// The region. Its actor, its tasks and the other regions of its thread reach it through `cell`.
 pub(crate) struct Region {
     pub(super) cell: Weak<GuardedCell<Self>>,
-    pub(super) shard: u32,
     pub(super) settings: RegionSettings,
-    /// When a proof by the lease last told the group to stay awake.
-    pub(super) woken: Timestamp,
     pub(super) host: Arc<HostContext>,
     pub(super) journal: Replicated<Journal>,
-    pub(super) owner: Owner<ShardChange, HeldReply>,
+    /// The sender of this shard's messages to itself, such as reminders.
+    pub(super) own_sender: u64,
     /// Draws the names of claims.
     pub(super) names: Prng,
-    /// The tenure in which the residents woke up.
+    pub(super) decoder: Decoder,
+    pub(super) metrics: RegionMetrics,
+    pub(super) awake: AwakeBytes,
+    pub(super) owner: Owner<ShardChange, HeldReply>,
+    pub(super) progress: OwnerProgress,
+    pub(super) bundle: BundleState,
+
+    /// The tenure to which all further fields belong.
     pub(super) tenure: Option<OwnerEpoch>,
     pub(super) residents: Residents,
-    pub(super) awake: AwakeBytes,
-    /// Messages to entities that wait until a round stands in the log.
-    pub(super) parked: BTreeMap<EntityName, (u64, Vec<(CallOrigin, EntityCall)>)>,
-    /// Records that were read from the disk for the bundle that is being handled.
-    pub(super) fetched: BTreeMap<EntityName, FetchedRecord>,
+    pub(super) parked: BTreeMap<EntityName, ParkedCalls>,
     pub(super) rows: RowWaits,
-    /// Entities to which a message of that bundle was sent back.
-    pub(super) sent_back: BTreeSet<EntityName>,
+    pub(super) backlog: Backlog,
     /// `None` while they are being called.
     pub(super) workflows: Option<Box<Executions>>,
+    /// Erasures that the workflows have not seen yet, each with its round.
+    pub(super) erased: Vec<(EntityName, u64)>,
     pub(super) keys: IdempotencyKeys,
     pub(super) transactions: Transactions,
     pub(super) locks: RegionLocks,
-    /// Erasures that the workflows have not seen yet, each with its round.
-    pub(super) erased: Vec<(EntityName, u64)>,
-    /// Who waits for which answer.
-    pub(super) counter: InFlightMessages<Ticket>,
-    /// Takes the messages of entities to others.
-    pub(super) outbox_sender: OutboxSender,
-    pub(super) arrived: ArrivedSends,
-    /// The cuts for which the outbox is held in this tenure: nothing more is sent, or recorded as delivered.
-    pub(super) holds: BTreeSet<u64>,
-    pub(super) backlog: Backlog,
-    /// Whether a task is about to call [`Region::work`].
-    pub(super) is_work_due: bool,
-    /// How often a round was given to the log.
-    pub(super) writes: u64,
+    pub(super) replies: OpenReplies,
+    pub(super) outbox: RegionOutbox,
+    pub(super) reminders: ReminderUpkeep,
     pub(super) feeds: OwnedFeeds,
     pub(super) watches: ShardWatches,
     /// `None` without a tenure, and until the upgrade is finished.
     pub(super) indexes: Option<OwnedIndexes>,
-    /// Maximum size of the changes in one round.
-    pub(super) round_bytes_max: usize,
-    pub(super) unrecorded: Unrecorded,
-    /// The sender of this shard's messages to itself, such as reminders.
-    pub(super) own_sender: u64,
-    /// The last round that set reminders anew for their dates.
-    pub(super) redated: u64,
-    pub(super) reminder_scans: ReminderScans,
-    /// How often an entity has met a limit or was not saved. Few of these are logged.
-    pub(super) complaints: u64,
-    pub(super) decoder: Decoder,
-    pub(super) handled: u64,
-    pub(super) metrics: RegionMetrics,
-    /// For how many ticks this node has had a tenure and not led.
-    pub(super) deposed: u32,
-    /// Whether the shards were founded with another number of them.
-    pub(super) is_misfit: bool,
 }
 
 /// An answer that is held back.
@@ -198,9 +173,8 @@ impl Region {
         let (shard, decoder) = (settings.shard, Decoder::new(host.system.core.clone()));
         Self {
             cell,
-            shard,
             settings,
-            woken: Timestamp::ZERO,
+            progress: OwnerProgress::default(),
             rows: RowWaits::new(journal.clone()),
             journal,
             owner: Owner::new(names.next_u64()),
@@ -209,34 +183,22 @@ impl Region {
             residents: Residents::default(),
             awake: AwakeBytes::new(host.budget.clone()),
             parked: BTreeMap::new(),
-            fetched: BTreeMap::new(),
-            sent_back: BTreeSet::new(),
+            bundle: BundleState::default(),
             workflows: Some(Box::new(Executions::new(host.workflows.clone()))),
             keys: IdempotencyKeys::default(),
             transactions: Transactions::default(),
             locks: RegionLocks::default(),
             erased: Vec::new(),
-            counter: InFlightMessages::default(),
-            outbox_sender: OutboxSender::new(host.sends.clone(), shard, host.placements.clone()),
-            arrived: ArrivedSends::default(),
-            holds: BTreeSet::new(),
+            replies: OpenReplies::default(),
+            outbox: RegionOutbox::new(host.outbox_sender(shard)),
             backlog: Backlog::default(),
-            is_work_due: false,
-            writes: 0,
             feeds: OwnedFeeds::default(),
             watches,
             indexes: None,
-            round_bytes_max: settings.entry_bytes_max.saturating_sub(ROUND_HEAD_BYTES),
-            unrecorded: Unrecorded::default(),
             own_sender: sender_of(shard, shard),
-            redated: 0,
-            reminder_scans: ReminderScans::default(),
-            complaints: 0,
+            reminders: ReminderUpkeep::default(),
             decoder,
-            handled: 0,
             metrics: RegionMetrics::new(host.metrics.clone()),
-            deposed: 0,
-            is_misfit: false,
             host,
         }
     }
@@ -274,13 +236,12 @@ impl Region {
 
     /// Call it once a second.
     pub(crate) fn tick(&mut self) {
-        if !self.arrived.numbers().is_empty() && self.owner.tenure().is_some() {
+        if !self.outbox.arrived.numbers().is_empty() && self.owner.tenure().is_some() {
             self.gather_arrived();
             self.work();
         }
-        if self.outbox_sender.is_outdated() {
-            let HostContext { sends, placements, .. } = &*self.host;
-            self.outbox_sender = OutboxSender::new(sends.clone(), self.shard, placements.clone());
+        if self.outbox.sender.is_outdated() {
+            self.outbox.sender = self.host.outbox_sender(self.settings.shard);
             self.go_on(Vec::new());
         }
         if self.with_workflows(Executions::tick) {
@@ -288,16 +249,17 @@ impl Region {
         }
         self.with_keys(|keys, turn| keys.tick(turn));
         self.evict_idle();
-        self.rows.tick(self.parked.values().flat_map(|(_, calls)| calls).map(|(origin, _)| origin.id.sender));
+        self.rows.tick(self.parked.values().flat_map(|it| &it.calls).map(|(origin, _)| origin.id.sender));
         self.tick_feeds();
         self.prove_for_watches();
         self.open_indexes();
         self.scan_reminders();
         self.publish_metrics();
-        self.unrecorded.sweep(|sender| self.counter.is_waiting(sender));
+        self.replies.unrecorded.sweep(|sender| self.replies.in_flight.is_waiting(sender));
         let owner = &self.owner;
-        self.deposed = if owner.id().is_some() && owner.tenure().is_none() { self.deposed + 1 } else { 0 };
-        if self.deposed >= DEPOSED_TICKS_MAX || self.counter.senders() > SENDERS_MAX {
+        self.progress.deposed =
+            if owner.id().is_some() && owner.tenure().is_none() { self.progress.deposed + 1 } else { 0 };
+        if self.progress.deposed >= DEPOSED_TICKS_MAX || self.replies.in_flight.senders() > SENDERS_MAX {
             let name = self.names.next_u64();
             let verdicts = self.owner.resign(name);
             self.go_on(verdicts);
@@ -307,8 +269,8 @@ impl Region {
     fn publish_metrics(&mut self) {
         self.metrics
             .publish_transactions(std::mem::take(&mut self.transactions.decided), self.locks.table.locked());
-        let Self { metrics, journal, owner, outbox_sender, .. } = self;
-        let failing = outbox_sender.queues().map(|queue| queue.retrying_count()).sum();
+        let Self { metrics, journal, owner, outbox, .. } = self;
+        let failing = outbox.sender.queues().map(|queue| queue.retrying_count()).sum();
         journal.inspect(|journal| metrics.publish(owner.tenure().map(|_| journal.outbox()), failing));
         metrics.publish_workflows(owner.tenure().map(|_| journal.inspect(|it| it.table().counts().side())));
     }
@@ -348,14 +310,14 @@ impl RegionHandler<AskStatus> for Region {
         let count = |journal: &mut Journal| (journal.len(), journal.outbox().len());
         let (entities, sending) = self.journal.inspect(count);
         MessageResult(ShardStatus {
-            shard: self.shard,
+            shard: self.settings.shard,
             host,
-            nodes: self.host.placements.nodes(self.shard),
+            nodes: self.host.placements.nodes(self.settings.shard),
             awake: self.residents.len() as u64,
             entities: entities as u64,
-            handled: self.handled,
+            handled: self.metrics.handled,
             sending: sending as u64,
-            moves: self.host.placements.known().1.shards[self.shard as usize].epoch % STRIDE,
+            moves: self.host.placements.known().1.shards[self.settings.shard as usize].epoch % STRIDE,
             applied: self.journal.query_stale(()).1.0,
         })
     }

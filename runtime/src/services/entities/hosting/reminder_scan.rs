@@ -22,9 +22,11 @@ pub(super) const LATENESS_MAX: Duration = Duration::from_secs(1);
 /// About how many bytes one step reads.
 const STEP_BYTES: usize = 128 << 10;
 
-/// The scans of one tenure.
+/// What one tenure has done to keep reminders on time.
 #[derive(Default)]
-pub(crate) struct ReminderScans {
+pub(crate) struct ReminderUpkeep {
+    /// The last round that set reminders anew for their dates.
+    pub(super) redated: u64,
     pub(super) has_seen_far: bool,
     /// When the last scan ended.
     pub(super) ended: Option<Timestamp>,
@@ -47,7 +49,7 @@ pub(super) struct ReminderScan {
 /// The records of reminders that are due soon, where the scan continues, and whether it skipped unreadable ones.
 pub(super) type ScanStep = (Vec<(String, FarReminder)>, Option<String>, bool);
 
-impl ReminderScans {
+impl ReminderUpkeep {
     /// Call it with all changes that the owner gathers.
     pub(crate) fn note(&mut self, changes: &[ShardChange]) {
         for change in changes {

@@ -33,7 +33,7 @@ impl Region {
         if letter.sender != self.own_sender {
             return Validity::Valid;
         }
-        let round = changed.max(self.redated);
+        let round = changed.max(self.reminders.redated);
         match self.journal.inspect(|journal| journal.outbox().is_cancelled(letter.number)) {
             Some(true) => Validity::Cancelled,
             Some(false) if !self.owner.is_settled(round) => Validity::After(round),
@@ -60,8 +60,8 @@ impl Region {
         });
         for (entity, action) in late {
             let changes: Vec<ShardChange> = changes_of(&entity, action).collect();
-            if size_of_all(&changes) <= self.round_bytes_max {
-                self.redated = self.gather(changes);
+            if size_of_all(&changes) <= self.settings.round_bytes_max {
+                self.reminders.redated = self.gather(changes);
             }
         }
     }
@@ -69,7 +69,7 @@ impl Region {
     /// Begins a scan if one is due, or takes its next step.
     pub(super) fn scan_reminders(&mut self) {
         let Some(tenure) = self.owner.tenure().filter(|_| !self.is_full()) else { return };
-        let Some(scan) = &mut self.reminder_scans.running else { return self.begin_scan() };
+        let Some(scan) = &mut self.reminders.running else { return self.begin_scan() };
         if scan.is_reading || !self.owner.is_settled(scan.round) {
             return;
         }
@@ -88,36 +88,36 @@ impl Region {
     }
 
     fn begin_scan(&mut self) {
-        let (system, scans) = (&self.host.system, &self.reminder_scans);
+        let (system, scans) = (&self.host.system, &self.reminders);
         let (is_marked, count) =
             self.journal.inspect(|it| (it.far_marked().is_some(), it.outbox().reminder_count()));
-        let may_mark = || system.is_upgrade_finished() && self.round_bytes_max >= 2 * FAR_BYTES_MAX;
+        let may_mark = || system.is_upgrade_finished() && self.settings.round_bytes_max >= 2 * FAR_BYTES_MAX;
         let interval = if scans.has_skipped { RETRY_DELAY } else { INTERVAL };
         if (is_marked || (scans.has_seen_far && count >= REMINDERS_MIN && may_mark()))
             && scans.ended.is_none_or(|ended| system.core.now().since(ended) >= interval)
         {
             let began_ms = system.env().clock.wall().as_millis() as u64;
             let round = self.gather([far_mark()]);
-            self.reminder_scans.has_skipped = false;
-            self.reminder_scans.running = Some(ReminderScan { round, began_ms, ..ReminderScan::default() });
+            self.reminders.has_skipped = false;
+            self.reminders.running = Some(ReminderScan { round, began_ms, ..ReminderScan::default() });
             self.work();
         }
     }
 
     fn end_step(&mut self, step: Option<ScanStep>) {
-        let Some(scan) = self.reminder_scans.running.take().filter(|_| self.owner.tenure().is_some()) else {
+        let Some(scan) = self.reminders.running.take().filter(|_| self.owner.tenure().is_some()) else {
             return;
         };
         let (found, last, has_skipped) = step.unwrap_or((Vec::new(), None, true));
-        self.reminder_scans.has_skipped |= has_skipped;
+        self.reminders.has_skipped |= has_skipped;
         for (record, reminder) in found.into_iter().filter(|(record, _)| !scan.is_outdated(record)) {
             self.gather([reminder.load(record)]);
         }
         if last.is_some() {
-            self.reminder_scans.running = Some(ReminderScan { last, is_reading: false, ..scan });
+            self.reminders.running = Some(ReminderScan { last, is_reading: false, ..scan });
             self.scan_reminders();
         } else {
-            self.reminder_scans.ended = Some(self.host.system.core.now());
+            self.reminders.ended = Some(self.host.system.core.now());
         }
         self.work();
     }

@@ -10,13 +10,13 @@ impl Region {
         &mut self,
         changes: impl AsRef<[ShardChange]> + IntoIterator<Item = ShardChange>,
     ) -> u64 {
-        self.reminder_scans.note(changes.as_ref());
+        self.reminders.note(changes.as_ref());
         self.indexes.iter().for_each(|indexes| indexes.note(changes.as_ref()));
         let size = size_of_all(changes.as_ref());
         let Backlog { rounds, bytes, last } = &mut self.backlog;
         // The backlog's last round is the open one, because rounds go to the log in order.
         let round = match rounds.back_mut() {
-            Some((round, gathered)) if *gathered + size <= self.round_bytes_max => {
+            Some((round, gathered)) if *gathered + size <= self.settings.round_bytes_max => {
                 *gathered += size;
                 *round
             }
@@ -37,10 +37,10 @@ impl Region {
 
     /// Adds the messages of entities that were answered, unless a cut holds the outbox.
     pub(crate) fn gather_arrived(&mut self) {
-        if !self.holds.is_empty() {
+        if !self.outbox.holds.is_empty() {
             return;
         }
-        for number in std::mem::take(self.arrived.numbers()) {
+        for number in std::mem::take(self.outbox.arrived.numbers()) {
             self.gather([ShardChange::Arrived(number)]);
         }
     }

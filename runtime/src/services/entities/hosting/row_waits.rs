@@ -10,7 +10,6 @@ use synod_protocols::vec_map::VecMap;
 
 use crate::error::Cause;
 use crate::services::entities::entity::EntityName;
-use crate::services::entities::kinds::Failed;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::rows::layer::RowLayer;
@@ -18,7 +17,8 @@ use crate::services::entities::persistence::rows::scan::RowScan;
 use crate::services::entities::persistence::rows::table::{FetchedBlocks, UnreadRows};
 use crate::services::entities::quarantine::work::WorkSort;
 use crate::services::entities::row_access::{OwnerRows, add_changes};
-use crate::services::entities::turn_rows::{FollowedPage, ROWS_UNREAD, TURN_SCANS_MAX, TurnRows};
+use crate::services::entities::turn_failure::{Failed, Unhandled};
+use crate::services::entities::turn_rows::{FollowedPage, TURN_SCANS_MAX, TurnRows};
 use crate::services::replicated::Replicated;
 
 /// Beyond so many pinned bytes, the turns that began to wait last give up their blocks.
@@ -84,7 +84,7 @@ impl RowWaits {
     /// Notes the rows that a failed turn needs. If it has needed too many, it fails for good.
     pub(super) fn end_turn(&mut self, entity: &str, work: WorkSort, failed: Option<&mut Failed>) {
         let missed = self.owned.take_missed();
-        let Some(failed) = failed.filter(|failed| failed.cause == ROWS_UNREAD) else {
+        let Some(failed) = failed.filter(|failed| failed.why == Unhandled::Paged) else {
             let own = self.waits.iter_mut().filter(|it| it.turn.1 == Some(work) && *it.turn.0 == *entity);
             return own.for_each(|wait| (wait.has_run, wait.idle_ticks) = (true, 0));
         };
@@ -93,7 +93,7 @@ impl RowWaits {
         if self.waits[at].scans.len() > TURN_MAX.0 || self.waits[at].bytes > TURN_MAX.1 {
             self.waits.remove(at);
             let reason = "it reads other rows from the disk each time it runs: take the keys from its message or its state";
-            (failed.cause, failed.reason) = (Cause::TooLarge, Some(reason.to_owned()));
+            (failed.why, failed.reason) = (Cause::TooLarge.into(), Some(reason.to_owned()));
         }
     }
 

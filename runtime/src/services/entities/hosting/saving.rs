@@ -7,9 +7,10 @@ use bytes::Bytes;
 
 use crate::error::Cause;
 use crate::services::entities::entity::EVENT_BYTES_MAX;
-use crate::services::entities::kinds::{ErasedEntity, Failed};
+use crate::services::entities::kinds::ErasedEntity;
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::turn_failure::Failed;
 
 /// After how many events, or bytes of them, the state is saved in their place.
 const INTERVAL: (u32, usize) = (100, 256 << 10);

@@ -6,7 +6,7 @@ use crate::actor::number_of;
 use crate::error::Cause;
 use crate::services::entities::entity::{ID_BYTES_MAX, id_of};
 use crate::services::entities::erasure::handling::handle_erase;
-use crate::services::entities::hosting::handling::refused;
+use crate::services::entities::hosting::receipts::refused;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::idempotency::messages::KeyedMessage;
 use crate::services::entities::live::messages::LIVE_ASK;
@@ -15,8 +15,9 @@ use crate::services::entities::persistence::side_records::{EXPIRE, SideRecord};
 use crate::services::entities::routing::erasure_messages::EraseEntity;
 use crate::services::entities::routing::packing::EntityCall;
 use crate::services::entities::shard_turn::{
-    CallOrigin, Changed, ShardTurn, SideMessage, SideTurn, Unhandled, side_body,
+    CallOutcome, Changed, ShardTurn, SideMessage, SideTurn, side_body,
 };
+use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::workflows::delivery::handle_step_ask;
 use crate::services::entities::workflows::messages::{StepAsk, WorkflowRequest};
 use crate::wire::WireId;
@@ -27,15 +28,12 @@ const KEYED: u32 = number_of(KeyedMessage::ID);
 const ERASE: u32 = number_of(EraseEntity::ID);
 const EXPIRY: u32 = number_of(EXPIRE);
 
+pub(super) type SideHandler = fn(&mut Region, SideMessage<'_>) -> Result<CallOutcome, Unhandled>;
+
 impl Region {
-    /// Handles the message if it is such a one, and gives the size of its answer.
-    pub(crate) fn handle_side_message(
-        &mut self,
-        letter: CallOrigin,
-        name: &str,
-        call: &EntityCall,
-    ) -> Option<usize> {
-        let handle: fn(&mut Self, SideMessage<'_>) -> Result<usize, Unhandled> = match call.message {
+    /// The feature that handles the messages with this number. `None` if the entity does.
+    pub(super) fn side_handler(message: u32) -> Option<SideHandler> {
+        Some(match message {
             REQUEST => |region, message| region.with_workflows(|it, turn| it.handle_request(turn, message)),
             STEP_ASK => |region, message| handle_step_ask(region, message),
             KEYED => |region, message| region.with_keys(|keys, turn| keys.handle(turn, message)),
@@ -43,20 +41,24 @@ impl Region {
             LIVE_ASK => Self::handle_live_ask,
             EXPIRY => Self::expire_record,
             _ => return None,
-        };
-        let is_named = name.contains('/') && id_of(name).len() <= ID_BYTES_MAX;
-        let message = SideMessage { origin: letter, entity: name, call };
-        Some(match if is_named { handle(self, message) } else { Err(Cause::TooLarge.into()) } {
-            Ok(bytes) => bytes,
-            Err(Unhandled::Paged) => {
-                self.defer(letter, name, call);
-                0
-            }
-            Err(Unhandled::Refused(cause)) => {
-                let after = self.backlog.last;
-                self.hold(letter, &call.entity, refused(cause), Changed::default(), after)
-            }
         })
+    }
+
+    pub(super) fn handle_side_message(
+        &mut self,
+        message: SideMessage<'_>,
+        handle: SideHandler,
+    ) -> CallOutcome {
+        let SideMessage { origin, entity, call } = message;
+        let is_named = entity.contains('/') && id_of(entity).len() <= ID_BYTES_MAX;
+        match if is_named { handle(self, message) } else { Err(Cause::TooLarge.into()) } {
+            Ok(outcome) => outcome,
+            Err(Unhandled::Paged) => self.defer(origin, entity, call),
+            Err(Unhandled::Refused(refusal)) => {
+                let after = self.backlog.last;
+                self.hold(origin, &call.entity, refused(refusal.cause()), Changed::default(), after)
+            }
+        }
     }
 
     /// The side records that handling a message reads.
@@ -73,7 +75,7 @@ impl Region {
         names.unwrap_or_default()
     }
 
-    fn expire_record(&mut self, message: SideMessage<'_>) -> Result<usize, Unhandled> {
+    fn expire_record(&mut self, message: SideMessage<'_>) -> Result<CallOutcome, Unhandled> {
         let is_own = message.origin.id.sender == self.own_sender;
         let record = std::str::from_utf8(&message.call.body).ok().filter(|_| is_own);
         let name = record.ok_or(Cause::Denied)?.to_owned();

@@ -21,7 +21,7 @@ impl RegionHandler<AskReplica> for Region {
 
     fn handle(&mut self, _: AskReplica) -> Self::Result {
         let (journal, node) = (self.journal.clone(), Node::around(&self.host.system));
-        let service = self.host.placements.pool.group(self.shard);
+        let service = self.host.placements.pool.group(self.settings.shard);
         let is_impaired =
             Some(self.host.budget.is_blocked() || journal.inspect(|it| it.records().is_damaged()));
         // A group that sleeps does not notice what it has lost.

@@ -4,10 +4,9 @@ use bytes::Bytes;
 use synod_protocols::shard::MessageId;
 use synod_protocols::shard::transaction::{LockClaim, LockWaiter, OutboxTraffic};
 
-use crate::error::Cause;
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::hosting::region::{HeldReply, Region};
-use crate::services::entities::kinds::{EntityWork, Failed};
+use crate::services::entities::kinds::EntityWork;
 use crate::services::entities::persistence::annotations::counter_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::erases;
@@ -17,8 +16,9 @@ use crate::services::entities::persistence::table::lookup::RecordLookup;
 use crate::services::entities::routing::packing::CallResult;
 use crate::services::entities::routing::shard_queue::ShardQueue;
 use crate::services::entities::routing::transaction_messages::TransactionCall;
-use crate::services::entities::shard_turn::{CallOrigin, Changed, ROWS_UNREAD, SideMessage, Unhandled};
+use crate::services::entities::shard_turn::{CallOrigin, Changed, SideMessage};
 use crate::services::entities::transactions::link_turn::{EntityLocks, LinkTurn, TentativeTurn};
+use crate::services::entities::turn_failure::{Failed, Unhandled};
 
 impl LinkTurn for Region {
     fn pool(&self) -> &str {
@@ -54,9 +54,7 @@ impl LinkTurn for Region {
         earlier: &mut Vec<TentativeTurn>,
     ) -> Result<Bytes, Unhandled> {
         let (name, began) = (call.entity.as_str(), self.host.system.core.now());
-        if !self.residents.contains(name) && !self.wake(name)? {
-            return Err(Unhandled::Paged);
-        }
+        self.ensure_awake(name)?;
         let own = earlier.iter().filter(|turn| turn.entity == name);
         self.rows.assume(&Vec::from_iter(own.flat_map(|turn| turn.changed.actions.iter().cloned())));
         let event_number = self.residents.find(name, began).map_or(0, |it| it.saving.event_number());
@@ -70,19 +68,23 @@ impl LinkTurn for Region {
         if let Some(changed) = changed {
             let mut turn = TentativeTurn { entity: name.to_owned(), event_number, changed };
             if let Some(before) = earlier.iter_mut().rfind(|it| it.entity == name) {
-                carry_state(std::mem::take(&mut before.changed.state), &mut turn, self.round_bytes_max);
+                carry_state(
+                    std::mem::take(&mut before.changed.state),
+                    &mut turn,
+                    self.settings.round_bytes_max,
+                );
             }
             earlier.push(turn);
         }
-        if answer != Err(ROWS_UNREAD) {
+        if answer != Err(Unhandled::Paged) {
             let time = self.host.system.core.now().since(began);
             self.metrics.count_message(kind_of(name), time, answer.as_ref().err().copied());
         }
-        Ok(answer?)
+        answer
     }
 
     fn is_unreachable(&self, call: &TransactionCall) -> bool {
-        let queue = self.outbox_sender.queue_to(&call.entity, OutboxTraffic::Prepare(call.rank()));
+        let queue = self.outbox.sender.queue_to(&call.entity, OutboxTraffic::Prepare(call.rank()));
         queue.is_some_and(ShardQueue::is_unreachable)
     }
 
@@ -91,8 +93,8 @@ impl LinkTurn for Region {
         turns.iter().for_each(|turn| self.roll_back(&turn.entity));
     }
 
-    fn admit_sends(&self, sender: u64, changes: &[ShardChange]) -> Result<(), Cause> {
-        self.admit(sender, changes).map_err(|failed| failed.cause)
+    fn admit_sends(&self, sender: u64, changes: &[ShardChange]) -> Result<(), Unhandled> {
+        self.admit(sender, changes).map_err(|failed| failed.why)
     }
 
     fn stage_turns(&mut self, mut turns: Vec<TentativeTurn>, further: Vec<ShardChange>) -> u64 {
@@ -109,7 +111,7 @@ impl LinkTurn for Region {
             self.residents.note_change(&entity, round, self.host.system.env().clock.lately());
             // It has slept since its turn, and must not wake from a record that lacks it.
             if !self.residents.contains(&entity) {
-                self.parked.entry(entity.into()).or_default().0 = round;
+                self.park_until(&entity, round);
             }
         }
         erased.iter().for_each(|entity| self.note_erasure(entity, round));
@@ -154,9 +156,12 @@ impl Region {
     fn staged_record(&self, journal: &Journal, name: &str) -> Option<Option<EntityRecord>> {
         let mut record = match journal.records().lookup(name) {
             RecordLookup::Known(record) => Some(record),
-            RecordLookup::Unread(unread) => {
-                self.fetched.get(name).filter(|read| read.answers(&unread)).map(|read| read.record.clone())
-            }
+            RecordLookup::Unread(unread) => self
+                .bundle
+                .fetched
+                .get(name)
+                .filter(|read| read.answers(&unread))
+                .map(|read| read.record.clone()),
         };
         for change in self.owner.unapplied(journal.succession()) {
             match change {

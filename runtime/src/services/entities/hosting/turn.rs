@@ -13,11 +13,12 @@ use crate::services::entities::hosting::resident_entities::Resident;
 use crate::services::entities::hosting::saving::Save;
 use crate::services::entities::indexes::definition::IndexDefinition;
 use crate::services::entities::indexes::upkeep::index_turn;
-use crate::services::entities::kinds::{Failed, IncomingMessage};
+use crate::services::entities::kinds::IncomingMessage;
 use crate::services::entities::persistence::annotations::{changes_of, set_count, trace_of_sends};
 use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::erasure::erasure_of;
 use crate::services::entities::shard_turn::{Changed, check_size};
+use crate::services::entities::turn_failure::Failed;
 use crate::telemetry::TraceContext;
 
 /// Maximum size of the events, rows, sends and reminders of one message.

@@ -6,7 +6,6 @@ use actix::ResponseFuture;
 use bytes::Bytes;
 use synod_protocols::shard::OwnerEpoch;
 
-use crate::error::Cause;
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::hosting::region::Region;
 use crate::services::entities::kinds::EntityWork;
@@ -17,22 +16,23 @@ use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
 use crate::services::entities::persistence::rows::table::UnreadRows;
 use crate::services::entities::routing::packing::CallResult;
 use crate::services::entities::shard_turn::{
-    AnswerWrapper, Changed, EntityReadiness, ROWS_UNREAD, ShardContext, ShardTurn, SideMessage, SideTurn,
-    Unhandled, WorkCheck, WorkFailure,
+    AnswerWrapper, CallOutcome, Changed, EntityReadiness, ShardContext, ShardTurn, SideMessage, SideTurn,
+    WorkCheck, WorkFailure,
 };
+use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::replicated::{LeaderRequest, Proof};
 
 impl ShardTurn for Region {
     fn shard(&self) -> ShardContext<'_> {
         ShardContext {
-            number: self.shard,
+            number: self.settings.shard,
             shards: self.host.options.shards,
             system: &self.host.system,
             kinds: &self.host.kinds,
             journal: &self.journal,
             pages: &self.host.pages,
             quarantine: &self.host.quarantine,
-            round_bytes_max: self.round_bytes_max,
+            round_bytes_max: self.settings.round_bytes_max,
         }
     }
 
@@ -80,15 +80,18 @@ impl ShardTurn for Region {
         self.locks.table.is_locked(entity)
     }
 
-    fn prepare_entity(&mut self, entity: &str) -> Result<EntityReadiness, Cause> {
+    fn prepare_entity(&mut self, entity: &str) -> Result<EntityReadiness, TurnRefusal> {
         if self.is_locked(entity) {
             return Ok(EntityReadiness::Locked);
         }
-        if let Some((round, _)) = self.parked.get(entity).filter(|(round, _)| !self.is_settled(*round)) {
-            return Ok(EntityReadiness::After(*round));
+        if let Some(parked) = self.parked.get(entity).filter(|parked| !self.is_settled(parked.round)) {
+            return Ok(EntityReadiness::After(parked.round));
         }
-        let is_awake = self.residents.contains(entity) || self.wake(entity)?;
-        Ok(if is_awake { EntityReadiness::Awake } else { EntityReadiness::Paged })
+        match self.ensure_awake(entity) {
+            Ok(()) => Ok(EntityReadiness::Awake),
+            Err(Unhandled::Paged) => Ok(EntityReadiness::Paged),
+            Err(Unhandled::Refused(refusal)) => Err(refusal),
+        }
     }
 
     fn run_work(
@@ -103,11 +106,12 @@ impl ShardTurn for Region {
             Ok((result, changed))
         });
         ran.map_err(|mut failed| {
-            let reason = failed.reason.take().unwrap_or_else(|| failed.cause.to_string());
-            if self.undo(entity, failed) == ROWS_UNREAD {
-                WorkFailure::Paged
-            } else {
-                WorkFailure::Failed(reason)
+            let reason = failed.reason.take();
+            match self.undo(entity, failed) {
+                Unhandled::Paged => WorkFailure::Paged,
+                Unhandled::Refused(refusal) => {
+                    WorkFailure::Failed(reason.unwrap_or_else(|| refusal.cause().to_string()))
+                }
             }
         })
     }
@@ -121,10 +125,8 @@ impl ShardTurn for Region {
         SideMessage { origin, entity, call }: SideMessage<'_>,
         work: EntityWork<'_>,
         wrap: AnswerWrapper<'_>,
-    ) -> Result<usize, Unhandled> {
-        if !self.residents.contains(entity) && !self.wake(entity)? {
-            return Err(Unhandled::Paged);
-        }
+    ) -> Result<CallOutcome, Unhandled> {
+        self.ensure_awake(entity)?;
         let began = self.host.system.core.now();
         let ran = self.run_entity(entity, work).and_then(|(answer, mut changed)| {
             let (answer, further) = wrap(answer)?;
@@ -141,7 +143,7 @@ impl ShardTurn for Region {
         Ok(self.hold(origin, &call.entity, answer, changed, 0))
     }
 
-    fn reply(&mut self, SideMessage { origin, call, .. }: SideMessage<'_>, turn: SideTurn) -> usize {
+    fn reply(&mut self, SideMessage { origin, call, .. }: SideMessage<'_>, turn: SideTurn) -> CallOutcome {
         let (answer, mut actions) = (CallResult::Success(turn.answer), turn.changes);
         if !actions.is_empty() {
             actions.push(self.receipt(origin, &call.entity, &answer));

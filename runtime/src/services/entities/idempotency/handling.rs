@@ -12,7 +12,8 @@ use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{
     SideRecord, is_label, kept_for, kept_until_reminder,
 };
-use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
+use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
+use crate::services::entities::turn_failure::Unhandled;
 use crate::wire::{decode, encode_body};
 
 /// Maximum size of an answer that is kept.
@@ -26,12 +27,12 @@ pub(crate) struct IdempotencyKeys {
 }
 
 impl IdempotencyKeys {
-    /// Gives the size of the answer. A message that fails stores nothing, so its key stays free.
+    /// A message that fails stores nothing, so its key stays free.
     pub(crate) fn handle(
         &mut self,
         turn: &mut dyn ShardTurn,
         keyed: SideMessage<'_>,
-    ) -> Result<usize, Unhandled> {
+    ) -> Result<CallOutcome, Unhandled> {
         let KeyedMessage { key, message, body } = side_body(keyed.call)?;
         if !is_label(&key) {
             return Err(Cause::Decode.into());
@@ -59,7 +60,7 @@ impl IdempotencyKeys {
         let bytes_max = KEPT_BYTES_MAX.min(turn.shard().round_bytes_max / 4);
         let kept_ms = millis(turn.shard().kinds.keys_kept());
         let keep = if turn.shard().system.is_upgrade_finished() { kept_for } else { kept_until_reminder };
-        let bytes = turn.run_and_reply(keyed, EntityWork::Message(message, &body), &mut |answer| {
+        let outcome = turn.run_and_reply(keyed, EntityWork::Message(message, &body), &mut |answer| {
             kept.answer = Some(answer.clone()).filter(|answer| answer.len() <= bytes_max);
             let request = (!kept.request.is_empty()).then(|| ShardChange::Entity {
                 name: record.clone(),
@@ -69,7 +70,7 @@ impl IdempotencyKeys {
             Ok((encode_body(&KeyedReply::Answer(answer)), changes.collect()))
         })?;
         self.staged.insert(record, (turn.last_round(), kept));
-        Ok(bytes)
+        Ok(outcome)
     }
 
     /// This round stores the answer to a key.

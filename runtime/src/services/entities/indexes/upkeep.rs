@@ -7,11 +7,11 @@ use std::any::Any;
 use crate::services::entities::entity::kind_of;
 use crate::services::entities::indexes::definition::IndexDefinition;
 use crate::services::entities::indexes::layout::IndexRows;
-use crate::services::entities::kinds::Failed;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::erasure::TOMBSTONES;
 use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};
-use crate::services::entities::shard_turn::{ShardTurn, Unhandled};
+use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::turn_failure::{Failed, Unhandled};
 use crate::services::entities::turn_rows::TurnRows;
 
 /// `state` is that after the turn. `rows` is `None` if the entity had no record before it, and so no keys.
@@ -36,7 +36,7 @@ pub(crate) fn index_turn(
         match rows.map(|rows| rows.scan(&RowScan::of_key(&index.list(entity)))).transpose() {
             Ok(stored) => changes.extend(index.replace(entity, list_in(&stored.unwrap_or_default()), &keys)),
             // The further scans let one read fetch the lists of all indexes.
-            Err(cause) => result = Err(Failed { cause, is_torn: true, reason: None }),
+            Err(why) => result = Err(Failed { why, is_torn: true, reason: None }),
         }
     }
     result

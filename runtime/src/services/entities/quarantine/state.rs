@@ -10,10 +10,10 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::{Notify, watch};
 
 use crate::actor::{ActorSystem, number_of};
-use crate::error::Cause;
 use crate::services::entities::quarantine::list::{ENTRIES_MAX, SetAsideState, SetAsideWork, WorkList};
 use crate::services::entities::quarantine::thread_slot::{RunningWork, ThreadSlots};
 use crate::services::entities::quarantine::work::UserWork;
+use crate::services::entities::turn_failure::TurnRefusal;
 use crate::services::rows::{Rows, RowsError};
 use crate::storage::Disk;
 
@@ -71,12 +71,12 @@ impl WorkQuarantine {
         }
     }
 
-    /// Notes the work for the watchdog, if it may run. The error is `Cancelled` for skipped work, and otherwise `Quarantined`.
-    pub(crate) fn admit(&self, entity: &str, work: UserWork<'_>) -> Result<Option<RunningWork>, Cause> {
+    /// Notes the work for the watchdog, if it may run.
+    pub(crate) fn admit(&self, entity: &str, work: UserWork<'_>) -> Result<Option<RunningWork>, TurnRefusal> {
         match self.state_of(entity, work) {
             None | Some(SetAsideState::Suspected) => Ok(self.enter(entity, work)),
-            Some(SetAsideState::SetAside) => Err(Cause::Quarantined),
-            Some(SetAsideState::Skipped) => Err(Cause::Cancelled),
+            Some(SetAsideState::SetAside) => Err(TurnRefusal::SetAside),
+            Some(SetAsideState::Skipped) => Err(TurnRefusal::Skipped),
         }
     }
 

@@ -28,6 +28,7 @@ use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::rows::layer::RowLayer;
 use crate::services::entities::state_version::untagged;
 use crate::services::entities::testing::sent_message::SentMessage;
+use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::turn_rows::TurnRows;
 use crate::services::entities::typed::{EntityKind, HostedEntity};
 use crate::services::entities::unique_ids::UniqueIds;
@@ -329,7 +330,8 @@ impl<E: Entity> TestEntity<E> {
                     let woken = wake(&self.kinds, &self.journal, &self.name);
                     self.resident = woken.unwrap_or_else(|error| panic!("{error}"));
                 }
-                return Err(AskError::not_executed(failed.cause));
+                let Unhandled::Refused(refusal) = failed.why else { unreachable!("all rows are in memory") };
+                return Err(AskError::not_executed(refusal.cause()));
             }
         };
         for change in &changed.actions {

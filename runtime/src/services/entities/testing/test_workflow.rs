@@ -20,13 +20,14 @@ use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::routing::transaction_messages::TRANSACT_STEP;
 use crate::services::entities::testing::sent_message::SentMessage;
 use crate::services::entities::testing::test_entity::TestEntity;
+use crate::services::entities::turn_failure::TurnRefusal;
 use crate::services::entities::typed::HostedEntity;
 use crate::services::entities::workflows::definition::KindWorkflows;
 use crate::services::entities::workflows::error::{CallError, WorkflowError};
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, VALUE_BYTES_MAX};
 use crate::services::entities::workflows::handle::WorkflowStatus;
 use crate::services::entities::workflows::history::{WorkflowEnd, WorkflowHistory};
-use crate::services::entities::workflows::messages::{StepAsk, UNDECIDED, WorkflowOperation};
+use crate::services::entities::workflows::messages::{StepAsk, WorkflowOperation};
 use crate::services::entities::workflows::name::WorkflowName;
 use crate::services::entities::workflows::pending::StepPhase;
 use crate::services::entities::workflows::resources::KindResources;
@@ -251,8 +252,8 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
     fn request(&mut self, operation: WorkflowOperation) -> Result<(), WorkflowError> {
         match self.act(|execution, env| execution.apply(operation, env)) {
             Ok(reply) => reply.into_result(),
-            Err(UNDECIDED) => Err(WorkflowError::TooLate),
-            Err(cause) => Err(AskError::not_executed(cause).into()),
+            Err(TurnRefusal::Undecided) => Err(WorkflowError::TooLate),
+            Err(refusal) => Err(AskError::not_executed(refusal.cause()).into()),
         }
     }
 

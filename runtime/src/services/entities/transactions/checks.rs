@@ -4,8 +4,8 @@ use crate::error::Cause;
 use crate::services::entities::entity::{ID_BYTES_MAX, is_kind, kind_of};
 use crate::services::entities::pools::Pools;
 use crate::services::entities::routing::transaction_messages::{MESSAGES_MAX, TransactionCall};
-use crate::services::entities::shard_turn::Unhandled;
 use crate::services::entities::transactions::link_turn::LinkTurn;
+use crate::services::entities::turn_failure::Unhandled;
 
 /// Whether calls from a peer can be a chain that begins at `entity`. One that returned to an entity would wait for its own lock.
 pub(super) fn is_chain(calls: &[TransactionCall], entity: &str) -> bool {

@@ -19,7 +19,7 @@ use crate::services::entities::routing::transaction_messages::{
     REQUEST_BYTES_MAX, REQUEST_MARK, TRANSACT, TRANSACT_STEP, TransactionChain, TransactionKey,
     TransactionReply, TransactionRequest,
 };
-use crate::services::entities::shard_turn::{CallOrigin, SideMessage, SideTurn, side_body};
+use crate::services::entities::shard_turn::{CallOrigin, CallOutcome, SideMessage, SideTurn, side_body};
 use crate::services::entities::transactions::checks::{check_pool, is_chain};
 use crate::services::entities::transactions::intent::{Intent, IntentId, TransactionCaller, redate};
 use crate::services::entities::transactions::kept_reply::stage_with_key;
@@ -89,8 +89,8 @@ impl Transactions {
         transactions
     }
 
-    /// Gives the size of the answer. The sender of a prepare repeats it after an error, so all that can fail for good is a vote.
-    pub(crate) fn handle(&mut self, context: LinkContext<'_>) -> Result<usize, Cause> {
+    /// The sender of a prepare repeats it after an error, so all that can fail for good is a vote.
+    pub(crate) fn handle(&mut self, context: LinkContext<'_>) -> Result<CallOutcome, Cause> {
         let SideMessage { origin, entity, call } = context.message;
         if call.message == TRANSACT {
             let request = call.body.strip_prefix(REQUEST_MARK).ok_or(Cause::Denied)?;
@@ -98,12 +98,12 @@ impl Transactions {
                 None => {
                     return self.begin(context, request, TransactionCaller::Ask(origin.id, origin.first));
                 }
-                Some(ChainProgress::Awaited(_)) => return Ok(0),
+                Some(ChainProgress::Awaited(_)) => return Ok(CallOutcome::Duplicate),
                 Some(ChainProgress::Polled) => CallResult::Undecided,
                 Some(ChainProgress::Decided(reply, _)) => CallResult::Success(reply.clone()),
             };
             context.turn.answer_now(origin.id, &answer);
-            return Ok(0);
+            return Ok(CallOutcome::Answered);
         }
         if call.flags.is_foreign {
             return Err(Cause::Denied);
@@ -141,7 +141,7 @@ impl Transactions {
         context: LinkContext<'_>,
         request: &[u8],
         caller: TransactionCaller,
-    ) -> Result<usize, Cause> {
+    ) -> Result<CallOutcome, Cause> {
         let shard = context.turn.shard();
         if !shard.system.may_write_rows() {
             return Ok(context.reject(&caller, &TransactionReply::Unavailable));
@@ -171,7 +171,7 @@ impl Transactions {
         context: LinkContext<'_>,
         chain: TransactionChain,
         caller: Option<TransactionCaller>,
-    ) -> Result<usize, Cause> {
+    ) -> Result<CallOutcome, Cause> {
         if !is_chain(&chain.calls, context.message.entity) || chain.holders.len() >= MESSAGES_MAX {
             return Err(Cause::Decode);
         }
@@ -184,7 +184,7 @@ impl Transactions {
             }
             Err(LinkObstacle::Wait) => {
                 context.turn.wait(context.message, link.claim);
-                return Ok(0);
+                return Ok(CallOutcome::Waiting);
             }
         };
         Ok(match link.place().step(vote) {
@@ -204,13 +204,13 @@ impl Transactions {
         })
     }
 
-    /// Stores the intent and passes the transaction on, in one round. Gives the room that its answer may take.
+    /// Stores the intent and passes the transaction on, in one round.
     fn prepare(
         &mut self,
         context: LinkContext<'_>,
         link: ChainLink,
         caller: Option<TransactionCaller>,
-    ) -> usize {
+    ) -> CallOutcome {
         let LinkContext { turn, message: SideMessage { origin, entity, .. }, .. } = context;
         let ChainLink { mut chain, claim, key, turns, .. } = link;
         let id = (chain.id, chain.holders.len() as u8);
@@ -238,8 +238,9 @@ impl Transactions {
         self.hold(turn, id, HeldIntent { stored, turns, bytes });
         if is_acknowledged {
             turn.answer_after(origin.id, Bytes::new(), round);
+            return CallOutcome::ACKNOWLEDGED;
         }
-        if is_acknowledged { 0 } else { ANSWERS_BYTES_MAX }
+        CallOutcome::Held { answer_bytes: ANSWERS_BYTES_MAX }
     }
 
     fn hold(&mut self, turn: &mut dyn LinkTurn, id: IntentId, intent: HeldIntent) {
@@ -253,7 +254,11 @@ impl Transactions {
     }
 
     /// It runs no handler and reads no disk, so it neither fails nor waits. A copy finds no intent, so it needs no receipt.
-    fn apply_decision(&mut self, context: LinkContext<'_>, decision: IntentDecision) -> Result<usize, Cause> {
+    fn apply_decision(
+        &mut self,
+        context: LinkContext<'_>,
+        decision: IntentDecision,
+    ) -> Result<CallOutcome, Cause> {
         let (LinkContext { turn, keys, message }, id) = (context, (decision.id, decision.link));
         let Some(HeldIntent { stored, mut turns, bytes }) = self.intents.remove(&id) else {
             if self.has_unreadable {
@@ -261,7 +266,7 @@ impl Transactions {
             }
             check_pool(turn, message.entity)?;
             turn.answer_after(message.origin.id, encode_body(&false), turn.last_round());
-            return Ok(0);
+            return Ok(CallOutcome::ACKNOWLEDGED);
         };
         self.bytes -= bytes;
         if !decision.is_commit {
@@ -282,13 +287,13 @@ impl Transactions {
             turn.answer_now(request, &CallResult::Success(answer.clone()));
             self.requests.insert(request, ChainProgress::Decided(answer, round));
         }
-        Ok(0)
+        Ok(CallOutcome::ACKNOWLEDGED)
     }
 }
 
 impl LinkContext<'_> {
-    /// Ends the chain. Gives the size of the answer.
-    fn decide(self, link: ChainLink, step: LinkStep, caller: Option<TransactionCaller>) -> usize {
+    /// Ends the chain.
+    fn decide(self, link: ChainLink, step: LinkStep, caller: Option<TransactionCaller>) -> CallOutcome {
         let (Self { turn, keys, message }, ChainLink { chain, claim, key, turns, .. }) = (self, link);
         let reply = chain.refusal.unwrap_or_else(|| TransactionReply::done(chain.answers));
         let (answer, mut changes) = reply_to(caller.as_ref(), message.entity, &reply);
@@ -297,7 +302,7 @@ impl LinkContext<'_> {
             let body = encode_body(&IntentDecision { id: chain.id, link, is_commit, reply });
             changes.push(send(message.entity, OutboxMessage { to, message: DECIDE, body }));
         }
-        let (kept, bytes) = (key.and_then(|key| key.keep(&reply)), answer.len());
+        let (kept, answer_bytes) = (key.and_then(|key| key.keep(&reply)), answer.len());
         if turns.is_empty() && changes.is_empty() && kept.is_none() {
             return turn.reply(message, SideTurn { answer, changes, after: turn.last_round() });
         }
@@ -305,11 +310,11 @@ impl LinkContext<'_> {
         turn.record_reads(message.origin, &claim.entities);
         let round = stage_with_key(turn, keys, (turns, changes), kept);
         turn.answer_after(message.origin.id, answer, round);
-        bytes
+        CallOutcome::Held { answer_bytes }
     }
 
     /// Answers a request that begins no chain.
-    fn reject(self, caller: &TransactionCaller, reply: &TransactionReply) -> usize {
+    fn reject(self, caller: &TransactionCaller, reply: &TransactionReply) -> CallOutcome {
         let (answer, changes) = reply_to(Some(caller), self.message.entity, reply);
         self.turn.reply(self.message, SideTurn { answer, changes, after: 0 })
     }

@@ -14,8 +14,9 @@ use crate::services::entities::persistence::side_records::{SideRecord, kept_for}
 use crate::services::entities::routing::transaction_messages::{
     TRANSACT, TransactionChain, TransactionKey, TransactionReply,
 };
-use crate::services::entities::shard_turn::{ShardTurn, Unhandled};
+use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::transactions::link_turn::{LinkTurn, TentativeTurn};
+use crate::services::entities::turn_failure::Unhandled;
 use crate::wire::{decode, encode_body};
 
 /// Marks a reply that a client may read. That of a member may hold answers of closed kinds.

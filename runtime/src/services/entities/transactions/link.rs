@@ -11,9 +11,10 @@ use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::routing::transaction_messages::{
     ANSWERS_BYTES_MAX, TransactionCall, TransactionChain, TransactionKey, TransactionReply,
 };
-use crate::services::entities::shard_turn::{ShardTurn, Unhandled};
+use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::transactions::checks::check_known;
 use crate::services::entities::transactions::link_turn::{LinkTurn, TentativeTurn};
+use crate::services::entities::turn_failure::Unhandled;
 
 /// Maximum size of the intents of a shard, beside the last one.
 const INTENTS_BYTES_MAX: usize = 32 << 20;
@@ -138,7 +139,7 @@ impl ChainLink {
             }
             if let Some(last) = self.turns.last() {
                 let admitted = turn.admit_sends(self.claim.message.sender, &last.changed.actions);
-                admitted.map_err(|cause| refused(call.failure(cause)))?;
+                admitted.map_err(|it| obstacle(LinkVote::Refused, call, it))?;
             }
         }
         Ok(())
@@ -152,6 +153,6 @@ pub(super) fn now_ms(turn: &dyn ShardTurn) -> u64 {
 fn obstacle(vote: LinkVote, call: &TransactionCall, unhandled: Unhandled) -> LinkObstacle {
     match unhandled {
         Unhandled::Paged => LinkObstacle::Wait,
-        Unhandled::Refused(cause) => LinkObstacle::Vote(vote, call.failure(cause)),
+        Unhandled::Refused(refusal) => LinkObstacle::Vote(vote, call.failure(refusal.cause())),
     }
 }

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use synod_protocols::shard::MessageId;
 use synod_protocols::shard::transaction::{LockClaim, LockTable};
 
-use crate::error::Cause;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::routing::packing::{CallResult, EntityCall};
 use crate::services::entities::routing::transaction_messages::TransactionCall;
-use crate::services::entities::shard_turn::{CallOrigin, Changed, ShardTurn, SideMessage, Unhandled};
+use crate::services::entities::shard_turn::{CallOrigin, Changed, ShardTurn, SideMessage};
+use crate::services::entities::turn_failure::Unhandled;
 
 pub(crate) type EntityLocks = LockTable<String, (CallOrigin, EntityCall)>;
 
@@ -46,7 +46,7 @@ pub(crate) trait LinkTurn: ShardTurn {
     fn discard(&mut self, turns: Vec<TentativeTurn>);
 
     /// Whether the outbox has room for the sends among these changes.
-    fn admit_sends(&self, sender: u64, changes: &[ShardChange]) -> Result<(), Cause>;
+    fn admit_sends(&self, sender: u64, changes: &[ShardChange]) -> Result<(), Unhandled>;
 
     /// Stages turns and further changes in one round. Gives the last round with any of it.
     fn stage_turns(&mut self, turns: Vec<TentativeTurn>, further: Vec<ShardChange>) -> u64;

@@ -14,7 +14,8 @@ use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::is_label;
 use crate::services::entities::quarantine::work::UserWork;
 use crate::services::entities::routing::packing::EntityCall;
-use crate::services::entities::shard_turn::{ShardTurn, SideMessage, SideTurn, Unhandled, side_body};
+use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
+use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
 use crate::services::entities::workflows::error::{StepError, shortened};
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, request_to};
 use crate::services::entities::workflows::executions::Executions;
@@ -33,12 +34,12 @@ const EXECUTIONS_MAX: usize = 65_536;
 const REFUSALS_MAX: usize = 32;
 
 impl Executions {
-    /// Applies a request. Gives the size of its answer.
+    /// Applies a request.
     pub(crate) fn handle_request(
         &mut self,
         turn: &mut dyn ShardTurn,
         request: SideMessage<'_>,
-    ) -> Result<usize, Unhandled> {
+    ) -> Result<CallOutcome, Unhandled> {
         let SideMessage { entity, call, .. } = request;
         let WorkflowRequest { id, operation } = side_body(call)?;
         check_request(turn, &id, &operation, call)?;
@@ -56,14 +57,14 @@ impl Executions {
         };
         // Starts and signals run code of the program.
         if running.is_err() && (parent.is_some() || subject.is_some()) {
-            return Err(Cause::Quarantined.into());
+            return Err(TurnRefusal::SetAside.into());
         }
         let mut execution = self.take_execution(turn, &name)?;
         let reply = match &mut execution {
             Some(execution) => execution.apply(operation, &env),
             // Its sender may not know the kind's pool yet.
             None if host.kinds.find(name.kind()).is_none() => return Err(Cause::Unsupported.into()),
-            None => self.create(turn, &name, operation, &env).map(|created| {
+            None => self.create(turn, &name, operation, &env).map_err(TurnRefusal::Error).map(|created| {
                 execution = created.map(Box::new);
                 execution.as_ref().map_or(WorkflowReply::NotFound, |_| WorkflowReply::Accepted)
             }),
@@ -75,7 +76,8 @@ impl Executions {
         let is_from_handler = request.origin.id.sender >= MessageId::KEEPING;
         let reply = match (reply.map(WorkflowReply::into_result), parent, subject) {
             (refusal @ (Ok(Err(_)) | Err(_)), Some(parent), _) => {
-                let cause = refusal.map_or_else(|cause| cause.to_string(), |_| "its id is taken".to_owned());
+                let cause =
+                    refusal.map_or_else(|it| it.cause().to_string(), |_| "its id is taken".to_owned());
                 let ParentStep { entity: to, id, nonce, step } = *parent;
                 let answer = Err(shortened(format!("{entity} cannot start the child: {cause}")));
                 let refusal = request_to(&to, &id, WorkflowOperation::Reply { nonce, step, answer });
@@ -89,7 +91,7 @@ impl Executions {
             }
             _ => reply,
         };
-        let bytes =
+        let outcome =
             reply.map(|reply| turn.reply(request, SideTurn { answer: encode_body(&reply), changes, after }));
         if let Some(mut execution) = execution {
             if is_changed {
@@ -98,7 +100,7 @@ impl Executions {
             }
             self.put(execution);
         }
-        Ok(bytes?)
+        Ok(outcome?)
     }
 
     /// The workflow that a request makes where there is none.
@@ -162,7 +164,10 @@ impl Executions {
 }
 
 /// Lets an entity handle a workflow's message, and sends the answer or the failure back with its changes.
-pub(crate) fn handle_step_ask(turn: &mut dyn ShardTurn, ask: SideMessage<'_>) -> Result<usize, Unhandled> {
+pub(crate) fn handle_step_ask(
+    turn: &mut dyn ShardTurn,
+    ask: SideMessage<'_>,
+) -> Result<CallOutcome, Unhandled> {
     let SideMessage { entity: name, call, .. } = ask;
     if call.flags.is_foreign {
         return Err(Cause::Denied.into());
@@ -183,8 +188,9 @@ pub(crate) fn handle_step_ask(turn: &mut dyn ShardTurn, ask: SideMessage<'_>) ->
     });
     match handled {
         // Its sender repeats an ask that is set aside, so the step uses up no attempts.
-        Ok(_) | Err(Unhandled::Paged | Unhandled::Refused(Cause::Quarantined)) => handled,
-        Err(Unhandled::Refused(cause)) => {
+        Ok(_) | Err(Unhandled::Paged | Unhandled::Refused(TurnRefusal::SetAside)) => handled,
+        Err(Unhandled::Refused(refusal)) => {
+            let cause = refusal.cause();
             let changes = reply(Err(shortened(format!("{name} cannot handle the message: {cause}"))));
             Ok(turn.reply(ask, SideTurn { changes, ..SideTurn::default() }))
         }

@@ -15,10 +15,11 @@ use crate::services::entities::persistence::side_records::is_label;
 use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::pools::Pools;
 use crate::services::entities::routing::locator::ShardLocator;
+use crate::services::entities::turn_failure::TurnRefusal;
 use crate::services::entities::workflows::error::{StepError, WorkflowError};
 use crate::services::entities::workflows::history::WorkflowEnd;
 use crate::services::entities::workflows::messages::{
-    AwaitReply, AwaitWorkflow, UNDECIDED, WorkflowOperation, WorkflowRequest,
+    AwaitReply, AwaitWorkflow, WorkflowOperation, WorkflowRequest,
 };
 
 /// How long one request waits for the end. The caller then learns whether the node still owns the shard.
@@ -110,7 +111,8 @@ impl RawWorkflow {
                 deadline.saturating_sub(began.elapsed()),
             );
             match self.clone().deadline(left).request(signal).await {
-                Err(WorkflowError::Ask(error)) if error == AskError::not_executed(UNDECIDED) => {}
+                Err(WorkflowError::Ask(error))
+                    if error == AskError::not_executed(TurnRefusal::Undecided.cause()) => {}
                 answer => return answer,
             }
             // The last attempt needs time for its answer.

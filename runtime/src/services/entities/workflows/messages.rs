@@ -5,12 +5,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
-use crate::error::Cause;
 use crate::services::entities::workflows::error::WorkflowError;
 use crate::services::entities::workflows::history::{ParentStep, WorkflowEnd};
-
-/// Refuses a signal whose step was dropped, while another step runs. A loop may enter it again, so its sender repeats it.
-pub(crate) const UNDECIDED: Cause = Cause::Cancelled;
 
 /// Changes a workflow of the receiving entity. Outboxes store it by position, so add variants and fields only at the end.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]

@@ -2,7 +2,7 @@
 
 use synod_protocols::Outcome;
 
-use crate::error::Cause;
+use crate::services::entities::turn_failure::TurnRefusal;
 use crate::services::entities::workflows::error::StepError;
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, PROGRAM_CHANGED};
 use crate::services::entities::workflows::history::{HistoryEntry, WorkflowEnd};
@@ -15,7 +15,7 @@ impl Execution {
         &mut self,
         operation: WorkflowOperation,
         env: &ExecutionEnv<'_>,
-    ) -> Result<WorkflowReply, Cause> {
+    ) -> Result<WorkflowReply, TurnRefusal> {
         self.history.run.now_ms = env.now_ms;
         let history = &self.history;
         match operation {

@@ -8,14 +8,13 @@ use synod_protocols::Outcome;
 use synod_protocols::shard::OwnerEpoch;
 
 use crate::error::Cause;
-use crate::services::entities::kinds::{EntityWork, Failed};
+use crate::services::entities::kinds::EntityWork;
 use crate::services::entities::persistence::change::size_of_all;
 use crate::services::entities::persistence::erasure::erases;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::quarantine::work::{PAUSE_REASON, UserWork};
-use crate::services::entities::shard_turn::{
-    Changed, EntityReadiness, ShardTurn, Unhandled, WorkFailure, check_size,
-};
+use crate::services::entities::shard_turn::{Changed, EntityReadiness, ShardTurn, WorkFailure, check_size};
+use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
 use crate::services::entities::workflows::error::CallError;
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, VALUE_BYTES_MAX};
 use crate::services::entities::workflows::executions::{Executions, WorkflowHost};
@@ -99,7 +98,7 @@ impl Executions {
         let open = turn.record(&name.record(SideRecord::Open))?;
         let record = if open.is_some() { open } else { turn.record(&name.record(SideRecord::Ended))? };
         let Some(record) = record else { return Ok(None) };
-        let history = WorkflowHistory::read(&record).ok_or(Unhandled::Refused(Cause::Decode))?;
+        let history = WorkflowHistory::read(&record).ok_or(Cause::Decode)?;
         let mut execution = Execution::load(name.clone(), history, record.unsaved().0 as usize);
         execution.is_runnable = is_marked_runnable(turn, name);
         Ok(Some(Box::new(execution)))
@@ -136,8 +135,8 @@ impl Executions {
             }
             Ok(None) => {}
             Err(Unhandled::Paged) => self.unread.push(name.clone()),
-            Err(Unhandled::Refused(cause)) => tracing::error!(
-                node = %self.host.system.name(), entity = name.entity(), id = name.id(), %cause,
+            Err(Unhandled::Refused(refusal)) => tracing::error!(
+                node = %self.host.system.name(), entity = name.entity(), id = name.id(), cause = %refusal.cause(),
                 "a workflow cannot be read, and waits for the shard's next host: upgrade or restart this node"
             ),
         }
@@ -161,10 +160,9 @@ impl Executions {
                         }
                     }
                     Ok(false) => return execution.postpone(step),
-                    Err(Cause::Quarantined) => return self.set_aside(turn, execution),
-                    Err(cause) => {
-                        execution.pause(format!("step {step:?}: its entity cannot wake up: {cause}"))
-                    }
+                    Err(TurnRefusal::SetAside) => return self.set_aside(turn, execution),
+                    Err(refusal) => execution
+                        .pause(format!("step {step:?}: its entity cannot wake up: {}", refusal.cause())),
                 },
                 ExecutionNeed::Nothing => return,
             }
@@ -194,7 +192,7 @@ impl Executions {
     }
 
     /// Whether the workflow's entity is awake. If not, the workflow is advanced again once it can wake.
-    fn prepare_entity(&mut self, turn: &mut dyn ShardTurn, name: &WorkflowName) -> Result<bool, Cause> {
+    fn prepare_entity(&mut self, turn: &mut dyn ShardTurn, name: &WorkflowName) -> Result<bool, TurnRefusal> {
         let entity = name.entity();
         match turn.prepare_entity(entity)? {
             EntityReadiness::Awake => return Ok(true),

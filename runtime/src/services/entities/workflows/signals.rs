@@ -5,9 +5,10 @@ use bytes::Bytes;
 use crate::address::stable_hash;
 use crate::error::Cause;
 use crate::services::entities::idempotency::fingerprint::fingerprint;
+use crate::services::entities::turn_failure::TurnRefusal;
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
 use crate::services::entities::workflows::history::{HistoryEntry, WorkflowHistory};
-use crate::services::entities::workflows::messages::{UNDECIDED, WorkflowReply};
+use crate::services::entities::workflows::messages::WorkflowReply;
 use crate::services::entities::workflows::pending::StepAction;
 use crate::services::entities::workflows::step_record::{StepChange, StepRecord, StepState};
 use crate::services::entities::workflows::task::TaskPoll;
@@ -16,13 +17,13 @@ use crate::services::entities::workflows::task::TaskPoll;
 const EARLY_SIGNALS_MAX: usize = 64;
 
 impl Execution {
-    /// Accepts a value exactly if it counts, or still can. [`UNDECIDED`] says that this is not known yet.
+    /// Accepts a value exactly if it counts, or still can. [`TurnRefusal::Undecided`] says that this is not known yet.
     pub(super) fn signal(
         &mut self,
         step: String,
         value: Bytes,
         env: &ExecutionEnv<'_>,
-    ) -> Result<WorkflowReply, Cause> {
+    ) -> Result<WorkflowReply, TurnRefusal> {
         let (history, options) = (&self.history, &env.workflows.options);
         let repeat =
             |first, other| Ok(if first == fingerprint(&value) { WorkflowReply::Accepted } else { other });
@@ -43,7 +44,7 @@ impl Execution {
             StepState::Done(..) | StepState::Due(_) => return Ok(WorkflowReply::TooLate),
             // A loop may enter the step again after the one that runs.
             _ if record.trail.is_dropped && history.steps.values().any(|step| is_running(step, self)) => {
-                return Err(UNDECIDED);
+                return Err(TurnRefusal::Undecided);
             }
             _ if record.trail.is_dropped => return Ok(WorkflowReply::TooLate),
             StepState::Waiting(_) => history.bytes > options.bytes_max,
@@ -95,7 +96,7 @@ impl Execution {
         step: &str,
         value: &Bytes,
         env: &ExecutionEnv<'_>,
-    ) -> Result<WorkflowReply, Cause> {
+    ) -> Result<WorkflowReply, TurnRefusal> {
         let is_paused = self.history.paused.is_some();
         if self.task.is_none()
             && (!is_paused || matches!(self.history.state_of(step), StepState::Waiting(_)))
@@ -109,7 +110,7 @@ impl Execution {
         match steps.as_ref().and_then(|steps| steps.by_name.get(step)).map(|step| &step.action) {
             Some(StepAction::Signal(_, check)) => {
                 let checked = self.history.signal_refusals().during(|| check(value));
-                checked.map(|()| WorkflowReply::Accepted).map_err(|_| Cause::Decode)
+                checked.map(|()| WorkflowReply::Accepted).map_err(|_| TurnRefusal::Error(Cause::Decode))
             }
             Some(_) => Ok(WorkflowReply::TooLate),
             None => Ok(WorkflowReply::Accepted),

@@ -1,0 +1,68 @@
+//! Makes entities from their records, and parks those whose record lacks a change that is not committed yet.
+
+use crate::error::Cause;
+use crate::services::entities::entity::{ID_BYTES_MAX, id_of, kind_of};
+use crate::services::entities::hosting::region::{HostContext, Region};
+use crate::services::entities::hosting::saving::Saving;
+use crate::services::entities::persistence::annotations::{count_in, counter_of};
+use crate::services::entities::persistence::record::EntityRecord;
+use crate::services::entities::quarantine::work::UserWork;
+use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
+
+impl Region {
+    pub(super) fn ensure_awake(&mut self, name: &str) -> Result<(), Unhandled> {
+        if self.residents.contains(name) { Ok(()) } else { self.wake(name) }
+    }
+
+    /// Makes an entity from what is kept of it.
+    pub(super) fn wake(&mut self, name: &str) -> Result<(), Unhandled> {
+        if self.host.kinds.find(kind_of(name)).is_none() {
+            let reason = "this host has no such kind: check its spelling, or add it to the host's Kinds";
+            self.complain(name, "a message to an entity fails", reason);
+            return Err(Cause::Unsupported.into());
+        }
+        if id_of(name).len() > ID_BYTES_MAX {
+            return Err(Cause::TooLarge.into());
+        }
+        let record = self.record(name)?;
+        let has_count = record.as_ref().is_some_and(|record| record.read().0.is_some());
+        let counter = if has_count { self.record(&counter_of(name))? } else { None };
+        self.wake_from(name, record.as_ref(), counter.as_ref())
+    }
+
+    /// Makes an entity from its record and its count, in place of one that is awake.
+    pub(super) fn wake_from(
+        &mut self,
+        name: &str,
+        record: Option<&EntityRecord>,
+        counter: Option<&EntityRecord>,
+    ) -> Result<(), Unhandled> {
+        let host = self.host.clone();
+        let (node, kind) = (host.system.name(), host.kinds.find(kind_of(name)).ok_or(Cause::Unsupported)?);
+        let _running = host.quarantine.admit(name, UserWork::WAKE).map_err(|_| TurnRefusal::SetAside)?;
+        let entity = kind.wake(record).map_err(|reason| {
+            tracing::error!(%node, entity = name, reason, "an entity cannot wake up with this version of the program");
+            host.metrics.count_wake_failure(kind_of(name));
+            Cause::Decode
+        })?;
+        let saving = Saving::new(&*entity, record, counter.map_or(0, count_in));
+        self.residents.add(name.into(), entity, saving, self.host.system.core.now());
+        Ok(())
+    }
+
+    /// Forgets an entity in memory that may differ from what is kept of it, once that is complete.
+    pub(super) fn renew(&mut self, name: &str) {
+        let Some(resident) = self.residents.find(name, self.host.system.core.now()) else { return };
+        let changed = resident.changed;
+        self.residents.remove(name);
+        if !self.owner.is_settled(changed) {
+            self.park_until(name, changed);
+        }
+    }
+
+    /// Messages to the entity wait until this round is settled.
+    pub(super) fn park_until(&mut self, name: &str, round: u64) {
+        self.parked.entry(name.into()).or_default().round = round;
+    }
+}
