@@ -12,6 +12,7 @@ use serde::de::DeserializeOwned;
 use crate::actor::{Accepts, RemoteMessage, number_of};
 use crate::error::Cause;
 use crate::scope::{AnyNode, DecodeGuard};
+use crate::services::entities::name::{EntityName, id_of, name_of};
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
@@ -22,9 +23,6 @@ use crate::wire::{Form, Unwritten, decode, encode_within, widen_header};
 
 /// Maximum size of an encoded event, and of the encoded state of an entity, in bytes. One message may change three times as much.
 pub const EVENT_BYTES_MAX: usize = 1 << 20;
-
-/// Maximum length of an entity's id in bytes.
-pub(crate) const ID_BYTES_MAX: usize = 1024;
 
 /// A state with a name, of which the cluster keeps one.
 ///
@@ -151,9 +149,6 @@ impl EntityTurn {
         }
     }
 }
-
-/// The kind and the id of an entity, as `kind/id`.
-pub(crate) type EntityName = Arc<str>;
 
 impl<E: Entity> Live<'_, E> {
     /// Lets an event happen: the state has changed when this returns, and the change is kept.
@@ -318,34 +313,6 @@ impl<E> Deref for Live<'_, E> {
 /// Rounds up, so that no reminder comes early.
 pub(crate) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
-}
-
-/// The name of an entity, if it can have one.
-pub(crate) fn name_of(kind: &str, id: &str) -> Option<String> {
-    (id.len() <= ID_BYTES_MAX && is_kind(kind)).then(|| format!("{kind}/{id}"))
-}
-
-/// The same, or the rule that it breaks.
-pub(crate) fn checked_name(kind: &str, id: &str) -> Result<String, String> {
-    name_of(kind, id).ok_or_else(|| format!("an id has at most {ID_BYTES_MAX} bytes, and {KIND_RULE}"))
-}
-
-pub(crate) const KIND_RULE: &str = "a kind has 1 to 63 letters, digits, dots, hyphens and underscores";
-
-/// It may end with `@` and the name of its placement key.
-pub(crate) fn is_kind(kind: &str) -> bool {
-    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-    kind.len() <= 63 && kind.splitn(2, '@').all(|part| !part.is_empty() && part.bytes().all(is_allowed))
-}
-
-/// The id in a name.
-pub(crate) fn id_of(name: &str) -> &str {
-    name.split_once('/').map_or("", |(_, id)| id)
-}
-
-/// The kind in a name.
-pub(crate) fn kind_of(name: &str) -> &str {
-    name.split_once('/').map_or(name, |(kind, _)| kind)
 }
 
 /// The bytes of a value that is to be stored, and the value that they read back as.

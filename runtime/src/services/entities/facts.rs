@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use crate::node::{CopySet, Node};
 use crate::services::entities::pool::{PLACEMENT_KEY, PoolName};
-use crate::services::entities::pools::Pools;
+use crate::services::entities::routing::pools::Pools;
 use crate::services::kv::{Consistency, Range};
 use crate::wire::decode;
 

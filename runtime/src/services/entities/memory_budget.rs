@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use crate::env::Env;
-use crate::services::entities::kinds::Kinds;
+use crate::services::entities::kinds::registry::Kinds;
 
 /// The budget of a process without a memory limit.
 const DEFAULT_BYTES: usize = 256 << 20;

@@ -7,6 +7,14 @@
 //! The placement stands in the first map (`routing`). On each host, `control` starts and erases replicas and changes their voters.
 //!
 //! A cluster may have several pools of shards, each with its own hosts and kinds. [`Pools`] takes a message to the pool of its kind.
+//!
+//! The modules form layers, and each imports only from its own and earlier ones:
+//!
+//! 1. `persistence` stores a shard, and `entity` and `workflow_steps` are what a program's code calls.
+//! 2. `kinds` has a program's declarations, and `messages` what nodes send each other.
+//! 3. `routing` reaches a shard from any node, and `shard_turn` reaches it on its host.
+//! 4. The features use those two: `feeds`, `idempotency`, `transactions`, `indexes`, `workflows`, `live`, `admin` and `erasure`.
+//! 5. `hosting` calls the features, and `control` and `node` start it.
 
 mod admin;
 mod backup;
@@ -15,28 +23,29 @@ mod control;
 mod entity;
 mod erasure;
 mod error;
-mod exposure;
 mod facts;
 mod feeds;
-mod handle;
 mod hosting;
 mod idempotency;
 mod indexes;
+mod json;
 mod keys;
 mod kinds;
 mod live;
 mod memory_budget;
+mod messages;
+mod name;
 mod node;
 mod options;
 mod persistence;
 mod placement_key;
 mod pool;
-mod pools;
 mod principal;
 mod quarantine;
 mod rebuild;
 mod recovery;
 mod recovery_epoch;
+mod repetition;
 mod routing;
 mod row_access;
 mod schemas;
@@ -50,12 +59,12 @@ mod turn_rows;
 mod typed;
 mod unique_ids;
 mod unique_values;
+mod workflow_steps;
 mod workflows;
 
 pub use admin::failed_sends::FailedSends;
 pub use admin::feed_pages::FeedPage;
-#[doc(hidden)]
-pub use admin::json::json_of;
+pub use admin::open_transactions::{Resolution, ResolveError};
 pub use admin::plan::{PlannedMove, PlannedNode, ShardPlan};
 pub use admin::reports::{
     CollectionReport, EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage,
@@ -69,50 +78,56 @@ pub(crate) use backup::cut::EntityBackup;
 pub use collections::collection::Collection;
 pub use collections::page::{ParseRowCursorError, RowCursor, RowPage};
 pub use collections::range::RowRange;
-pub(crate) use entity::checked_name;
 pub use entity::{EVENT_BYTES_MAX, Entity, Live, Receive};
 pub use erasure::reports::{ErasureError, ErasurePage, PurgeReport};
 pub use error::PlacementError;
 pub(crate) use facts::placed_shards;
 pub use feeds::batch::{FeedBatch, FeedChange, FeedItem};
-pub use feeds::offset::{FeedOffset, ParseOffsetError, ResetReason};
+pub use feeds::offset::{FeedOffset, ParseOffsetError};
 pub use feeds::projection::Projection;
-pub use handle::Entities;
 pub use idempotency::calls::IdempotencyError;
-pub use indexes::definition::EntityIndex;
-#[doc(hidden)]
-pub use indexes::definition::IndexDefinition;
-pub use indexes::error::IndexError;
 pub use indexes::page::{IndexCursor, IndexEntry, IndexPage};
 pub use indexes::query::IndexQuery;
 #[doc(hidden)]
 pub use indexes::raw_query::RawIndexQuery;
-pub use keys::typed::{KeyLike, KeyTuple};
 #[doc(hidden)]
-pub use kinds::Receiver;
-pub use kinds::{Kinds, Reaches};
+pub use json::json_of;
+pub use keys::typed::{KeyLike, KeyTuple};
+pub use kinds::index_definition::EntityIndex;
+#[doc(hidden)]
+pub use kinds::index_definition::IndexDefinition;
+#[doc(hidden)]
+pub use kinds::registry::Receiver;
+pub use kinds::registry::{Kinds, Reaches};
+#[doc(hidden)]
+pub use kinds::workflow_definition::WorkflowDefinition;
 #[doc(hidden)]
 pub use live::answer::LiveAnswer;
 pub use live::error::LiveReadError;
 #[doc(hidden)]
 pub use live::raw_read::RawLiveRead;
 pub use live::typed_read::LiveRead;
+pub use messages::admin::FailedSend;
+pub use messages::admin::KindSummary;
+pub use messages::erasure::Erasure;
+pub use messages::feeds::ResetReason;
+#[doc(hidden)]
+pub use messages::gateway::GatewayAccess;
+pub use messages::index_error::IndexError;
+pub use messages::placement::ShardStatus;
+pub use messages::transactions::OpenTransaction;
+pub use messages::workflow_inspection::{WorkflowState, WorkflowSummary};
+pub(crate) use name::checked_name;
 pub use options::EntityOptions;
 pub(crate) use pool::{PLACEMENT_KEY, PoolName};
-pub use pools::Pools;
 #[doc(hidden)]
 pub use principal::CallerField;
 pub use principal::Principal;
 pub use quarantine::list::{SetAsideState, SetAsideWork};
 pub use recovery::coordinator::WithoutReplica;
 pub use recovery::verdict::{LostShard, ShardFate, SurvivingReplica};
-pub use routing::admin_messages::KindSummary;
-pub use routing::erasure_messages::Erasure;
-#[doc(hidden)]
-pub use routing::gateway_messages::GatewayAccess;
-pub use routing::messages::{FailedSend, ShardStatus};
-pub use routing::transaction_messages::OpenTransaction;
-pub use routing::workflow_messages::{WorkflowState, WorkflowSummary};
+pub use routing::handle::Entities;
+pub use routing::pools::Pools;
 pub use state_version::StateVersion;
 pub use testing::sent_message::SentMessage;
 pub use testing::test_entity::{StoredStateError, TestEntity};
@@ -120,14 +135,11 @@ pub use testing::test_transaction::TestTransaction;
 pub use testing::test_workflow::TestWorkflow;
 pub use transactions::calls::Transaction;
 pub use transactions::error::{RefusedMessage, TransactionError};
-pub use transactions::inspection::{Resolution, ResolveError};
 pub use transactions::typed::Transactable;
 pub use typed::{EntitiesOf, EntityKind, HostedEntity};
 pub use unique_values::{Unique, UniqueError};
-pub use workflows::context::Workflow;
-#[doc(hidden)]
-pub use workflows::definition::WorkflowDefinition;
-pub use workflows::error::{CallError, StepError, WorkflowError};
+pub use workflow_steps::context::Workflow;
+pub use workflow_steps::error::{CallError, StepError, WorkflowError};
+pub use workflow_steps::options::{RetryPolicy, WorkflowOptions};
 pub use workflows::handle::{RawWorkflow, WorkflowStatus};
-pub use workflows::options::{RetryPolicy, WorkflowOptions};
 pub use workflows::typed::{WorkflowCall, WorkflowHandle, WorkflowSignal};

@@ -23,25 +23,27 @@ use crate::services::entities::control::purge_schedule::PurgeSchedule;
 use crate::services::entities::control::reconfiguration::reconfigure;
 use crate::services::entities::control::stored_problems::StoredProblems;
 use crate::services::entities::control::table_upkeep::TableUpkeep;
-use crate::services::entities::entity::checked_name;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::feeds::registry::Projections;
-use crate::services::entities::handle::Entities;
 use crate::services::entities::hosting::metrics::HostMetrics;
 use crate::services::entities::hosting::region::HostContext;
 use crate::services::entities::indexes::host::IndexHost;
-use crate::services::entities::kinds::Kinds;
+use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::live::questions::LiveQuestions;
 use crate::services::entities::memory_budget::MemoryBudget;
+use crate::services::entities::messages::interfaces::PLACEMENT_SERVER;
+use crate::services::entities::name::checked_name;
 use crate::services::entities::options::EntityOptions;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::pool::PoolName;
-use crate::services::entities::pools::Pools;
 use crate::services::entities::quarantine::state::WorkQuarantine;
-use crate::services::entities::routing::messages::PLACEMENT_SERVER;
+use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::placement_follower::follow;
 use crate::services::entities::routing::placement_server::PlacementServer;
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::routing::shared_sender::SharedSender;
+use crate::services::entities::schemas::cache::SchemaCache;
 use crate::services::entities::unique_ids::UniqueIds;
 use crate::services::entities::workflows::executions::WorkflowHost;
 use crate::services::error::ServiceError;
@@ -65,6 +67,15 @@ struct HostResources {
 impl Service for HostResources {}
 
 impl Node {
+    /// Reaches the entities of all pools without hosting any. It needs no founders or options, and may be called again.
+    ///
+    /// A member enters its [`Cluster`] first. A client needs the address of one host of any pool.
+    pub fn reach_pools(&self) -> Arc<Pools> {
+        let pools = Pools::of(self.system()).unwrap_or_else(|| self.start_pools());
+        pools.feature_or_init(|| LiveQuestions::start(self));
+        pools
+    }
+
     /// Hosts entities of these kinds. Every host calls this after each start, with the same founders, kinds and number of shards.
     ///
     /// The shards begin on the `founders`. In a [`Cluster`], which the node has to enter first, they follow the members that host entities from
@@ -126,7 +137,7 @@ impl Node {
         let pools = self.reach_pools();
         let _starting = pools.starting.lock().await;
         self.check_undeclared(&placements.pool)?;
-        pools.schemas.hosted.lock().extend(kinds.routable_types());
+        SchemaCache::of(&pools).hosted.lock().extend(kinds.routable_types());
         let resources = self.host_resources(&pools, store).await?;
         let kinds = kinds.with_settings(UniqueIds::new(self.env().seed, name));
         Projections::host(self, &kinds);
@@ -264,7 +275,11 @@ impl Node {
             budget: resources.upkeep.budget.clone(),
             metrics,
             workflows,
-            watches: self.reach_pools().live.get().map(|live| live.watches.clone()).unwrap_or_default(),
+            watches: self
+                .reach_pools()
+                .feature::<LiveQuestions>()
+                .map(|live| live.watches.clone())
+                .unwrap_or_default(),
             sends: SharedSender::new(self.system()),
             hosted: AtomicUsize::new(0),
             quarantine: resources.quarantine.clone(),

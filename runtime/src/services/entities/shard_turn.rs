@@ -12,7 +12,7 @@ use synod_protocols::shard::{MessageId, OwnerEpoch};
 
 use crate::actor::ActorSystem;
 use crate::error::Cause;
-use crate::services::entities::kinds::{EntityWork, Kinds};
+use crate::services::entities::kinds::registry::{EntityWork, Kinds};
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;

@@ -7,10 +7,11 @@ use std::time::{Duration, SystemTime};
 use crate::actor::{Accepts, ActorRef, ActorSystem, Interface, Invocation, RemoteMessage};
 use crate::error::Cause;
 use crate::node::Node;
-use crate::services::entities::entity::{Entity, Live, Receive, id_of, kind_of};
-use crate::services::entities::indexes::definition::IndexDefinition;
-use crate::services::entities::kinds::{Kinds, Reaches};
-use crate::services::entities::workflows::definition::WorkflowDefinition;
+use crate::services::entities::entity::{Entity, Live, Receive};
+use crate::services::entities::kinds::index_definition::IndexDefinition;
+use crate::services::entities::kinds::registry::{Kinds, Reaches};
+use crate::services::entities::kinds::workflow_definition::WorkflowDefinition;
+use crate::services::entities::name::{id_of, kind_of};
 use crate::services::error::ServiceError;
 
 /// A kind of entities, as callers see it. `#[entity]` implements it for the entity and for its interface.

@@ -13,11 +13,11 @@ use tokio::time::{Instant, sleep};
 use crate::actor::ActorRef;
 use crate::error::{AskError, Cause};
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
-use crate::services::entities::handle::Entities;
+use crate::services::entities::messages::admin::{AskFailedSends, DropSend, FailedSend, SendState};
+use crate::services::entities::messages::interfaces::ShardApi;
+use crate::services::entities::messages::placement::ShardStatus;
+use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::locator::RegionRef;
-use crate::services::entities::routing::messages::{
-    AskFailedSends, DropSend, FailedSend, SendState, ShardApi, ShardStatus,
-};
 
 /// How long a host may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(1);

@@ -8,13 +8,15 @@ use synod_macros::boxed;
 use tokio::time::Instant;
 
 use crate::actor::ActorRef;
-use crate::services::entities::admin::json::json_of;
 use crate::services::entities::admin::reports::InspectError;
-use crate::services::entities::entity::checked_name;
-use crate::services::entities::feeds::messages::{AskFeed, EncodedChange, EncodedEntry, FeedReply};
-use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
-use crate::services::entities::handle::Entities;
-use crate::services::entities::routing::messages::ShardApi;
+use crate::services::entities::feeds::offset::FeedOffset;
+use crate::services::entities::json::json_of;
+use crate::services::entities::messages::feeds::{
+    AskFeed, EncodedChange, EncodedEntry, FeedReply, ResetReason,
+};
+use crate::services::entities::messages::interfaces::ShardApi;
+use crate::services::entities::name::checked_name;
+use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::state_version::untagged;
 
 /// How long a host waits for news in one request.

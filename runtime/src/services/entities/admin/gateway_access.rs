@@ -7,8 +7,8 @@ use std::time::Duration;
 use futures_util::{StreamExt, stream};
 use synod_macros::boxed;
 
-use crate::services::entities::handle::Entities;
-use crate::services::entities::routing::gateway_messages::{AskGatewayAccess, GatewayAccess};
+use crate::services::entities::messages::gateway::{AskGatewayAccess, GatewayAccess};
+use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::locator::RegionRef;
 
 /// Maximum number of hosts that are asked at a time. All have the same kinds, except during a deploy.

@@ -9,20 +9,20 @@ use actix::ResponseFuture;
 use bytes::Bytes;
 use serde_json::{Value, json};
 
-use crate::services::entities::admin::json::json_of;
 use crate::services::entities::admin::workflow_reports::{StepReport, WorkflowReport};
-use crate::services::entities::entity::id_of;
+use crate::services::entities::json::json_of;
+use crate::services::entities::messages::workflow_inspection::{
+    AskWorkflow, AskWorkflows, ShardWorkflows, StoredWorkflow, WorkflowState, WorkflowSummary,
+};
+use crate::services::entities::name::id_of;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::persistence::table::view::TableView;
-use crate::services::entities::routing::workflow_messages::{
-    AskWorkflow, AskWorkflows, ShardWorkflows, StoredWorkflow, WorkflowState, WorkflowSummary,
-};
 use crate::services::entities::shard_turn::ShardTurn;
+use crate::services::entities::workflow_steps::history::{WorkflowEnd, WorkflowHistory};
+use crate::services::entities::workflow_steps::name::WorkflowName;
+use crate::services::entities::workflow_steps::step_record::{StepRecord, StepState};
 use crate::services::entities::workflows::executions::Executions;
-use crate::services::entities::workflows::history::{WorkflowEnd, WorkflowHistory};
-use crate::services::entities::workflows::name::WorkflowName;
-use crate::services::entities::workflows::step_record::{StepRecord, StepState};
 use crate::services::entities::workflows::task::WorkflowTask;
 
 /// Maximum number of workflows that one answer looks at, and that it lists.

@@ -12,21 +12,21 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::actor::{Accepts, ActorRef, RemoteMessage, RemoteValue, number_of};
 use crate::error::Cause;
-use crate::services::entities::admin::json::json_of;
 use crate::services::entities::admin::reports::{
     CollectionReport, EntityReport, IdPage, InspectError, KindList, MessageContent, PendingMessage,
     RetryOutcome, ScheduledReminder,
 };
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
-use crate::services::entities::entity::checked_name;
-use crate::services::entities::handle::Entities;
+use crate::services::entities::json::json_of;
 use crate::services::entities::keys::json::key_to_json;
-use crate::services::entities::placement_key::shard_of;
-use crate::services::entities::routing::admin_messages::{
+use crate::services::entities::messages::admin::{
     AskEntity, AskIds, AskKinds, AskPending, KindSummary, MessageExcerpt, RetrySend, SendProgress,
     ShardSends, StoredCollection, StoredReminder,
 };
-use crate::services::entities::routing::messages::ShardApi;
+use crate::services::entities::messages::interfaces::ShardApi;
+use crate::services::entities::name::checked_name;
+use crate::services::entities::placement_key::shard_of;
+use crate::services::entities::routing::handle::Entities;
 
 /// Maximum number of ids in a page.
 pub(crate) const PAGE_MAX: usize = 1_000;

@@ -5,7 +5,7 @@ pub(crate) mod feed_pages;
 mod gateway_access;
 pub(crate) mod inspected_workflows;
 pub(crate) mod inspection;
-pub(crate) mod json;
+pub(crate) mod open_transactions;
 pub(crate) mod plan;
 pub(crate) mod reports;
 pub(crate) mod set_aside;

@@ -10,7 +10,7 @@ use synod_transport::PeerName;
 
 use crate::address::node_id;
 use crate::services::entities::error::PlacementError;
-use crate::services::entities::handle::Entities;
+use crate::services::entities::routing::handle::Entities;
 
 /// What moves, and where the shards are afterwards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::error::Cause;
-use crate::services::entities::routing::admin_messages::KindSummary;
+use crate::services::entities::messages::admin::KindSummary;
 
 /// The kinds of entities.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

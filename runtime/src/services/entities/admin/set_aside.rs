@@ -8,13 +8,13 @@ use tokio::time::sleep;
 
 use crate::node::Node;
 use crate::services::entities::admin::workflow_inspection::WorkflowQuery;
-use crate::services::entities::entity::{checked_name, is_kind};
-use crate::services::entities::handle::Entities;
+use crate::services::entities::messages::workflow_inspection::WorkflowState;
+use crate::services::entities::name::{checked_name, is_kind};
 use crate::services::entities::quarantine::list::{DAY_MS, ENTRIES_MAX, SetAsideState, SetAsideWork};
 use crate::services::entities::quarantine::state::WorkQuarantine;
 use crate::services::entities::quarantine::work::{ALL, PAUSE_REASON, UserWork, WorkSort};
-use crate::services::entities::routing::workflow_messages::WorkflowState;
-use crate::services::entities::workflows::error::WorkflowError;
+use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::workflow_steps::error::WorkflowError;
 use crate::services::rows::RowsError;
 
 /// How long a host without a vote may take to read a change of the list.

@@ -13,14 +13,14 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::actor::{EntityEnvelope, EntityRouter, number_of};
 use crate::error::{AskError, Cause};
-use crate::services::entities::entity::{is_kind, name_of};
-use crate::services::entities::handle::Entities;
-use crate::services::entities::live::messages::LIVE_ASK;
-use crate::services::entities::pools::Pools;
-use crate::services::entities::routing::gateway_messages::GatewayAccess;
+use crate::services::entities::messages::gateway::GatewayAccess;
+use crate::services::entities::messages::live::LIVE_ASK;
+use crate::services::entities::messages::placement::ShardStatus;
+use crate::services::entities::messages::transactions::TRANSACT;
+use crate::services::entities::name::{is_kind, name_of};
+use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::locator::status_on;
-use crate::services::entities::routing::messages::ShardStatus;
-use crate::services::entities::routing::transaction_messages::TRANSACT;
+use crate::services::entities::routing::pools::Pools;
 use crate::telemetry::TraceContext;
 
 /// How many shards are asked at a time.

@@ -9,14 +9,14 @@ use synod_macros::boxed;
 
 use crate::address::stable_hash;
 use crate::services::entities::admin::reports::InspectError;
-use crate::services::entities::entity::checked_name;
-use crate::services::entities::handle::Entities;
+use crate::services::entities::messages::workflow_inspection::{AskHistory, HistoryPart};
+use crate::services::entities::name::checked_name;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::placement_key::shard_of;
-use crate::services::entities::routing::workflow_messages::{AskHistory, HistoryPart};
+use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::shard_turn::ShardTurn;
-use crate::services::entities::workflows::history::WorkflowHistory;
+use crate::services::entities::workflow_steps::history::WorkflowHistory;
 
 /// Maximum size of one answer.
 const PART_BYTES: usize = 512 << 10;

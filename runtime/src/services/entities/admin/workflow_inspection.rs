@@ -11,14 +11,14 @@ use crate::services::entities::admin::inspection::PAGE_MAX;
 use crate::services::entities::admin::reports::InspectError;
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
 use crate::services::entities::admin::workflow_reports::{WorkflowPage, WorkflowReport};
-use crate::services::entities::entity::checked_name;
-use crate::services::entities::handle::Entities;
-use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
-use crate::services::entities::placement_key::shard_of;
-use crate::services::entities::routing::workflow_messages::{
+use crate::services::entities::messages::workflow_inspection::{
     AskWorkflow, AskWorkflows, WorkflowState, WorkflowSummary,
 };
-use crate::services::entities::workflows::error::WorkflowError;
+use crate::services::entities::name::checked_name;
+use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
+use crate::services::entities::placement_key::shard_of;
+use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::workflow_steps::error::WorkflowError;
 
 /// Which workflows a page has. By default, the first ones of any kind that have not ended.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::services::entities::routing::workflow_messages::WorkflowSummary;
+use crate::services::entities::messages::workflow_inspection::WorkflowSummary;
 
 /// Some workflows of a pool.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

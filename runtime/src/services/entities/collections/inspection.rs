@@ -5,10 +5,10 @@ use std::io;
 use bytes::Bytes;
 
 use crate::services::entities::collections::stored_form::{row_key, split_row_key};
+use crate::services::entities::messages::admin::StoredCollection;
 use crate::services::entities::persistence::rows::block::SortedRow;
 use crate::services::entities::persistence::rows::keys::RowSpan;
 use crate::services::entities::persistence::rows::scan::{RowScan, RowView};
-use crate::services::entities::routing::admin_messages::StoredCollection;
 use crate::services::entities::state_version::untagged;
 
 const COLLECTIONS_MAX: usize = 20;

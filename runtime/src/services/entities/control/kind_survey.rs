@@ -6,9 +6,9 @@ use futures_util::{StreamExt, stream};
 use synod_protocols::shard::Placement;
 
 use crate::actor::ActorSystem;
+use crate::services::entities::messages::placement::AskStoredKinds;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::locator::RegionRef;
-use crate::services::entities::routing::messages::AskStoredKinds;
 
 /// How many shards are asked at a time.
 const CONCURRENT_MAX: usize = 64;

@@ -17,9 +17,9 @@ use crate::node::{Node, Problem, Service};
 use crate::services::entities::control::local_replicas::LocalReplicas;
 use crate::services::entities::control::purge::purge;
 use crate::services::entities::erasure::calls::{TIMEOUT, disk_of, hosts_of};
-use crate::services::entities::kinds::Kinds;
+use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::messages::erasure::{AskErasureStamp, PurgeDisk};
 use crate::services::entities::persistence::erasure::last_erasure;
-use crate::services::entities::routing::erasure_messages::{AskErasureStamp, PurgeDisk};
 use crate::services::entities::routing::placement_server::PlacementServer;
 use crate::telemetry::Counter;
 

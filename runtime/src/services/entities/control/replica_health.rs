@@ -5,8 +5,9 @@ use std::time::Duration;
 use crate::actor::ActorRef;
 use crate::error::Cause;
 use crate::services::entities::control::local_replicas::LocalReplicas;
+use crate::services::entities::messages::interfaces::ShardApi;
+use crate::services::entities::messages::recovery::{AskReplica, VerifySnapshot};
 use crate::services::entities::routing::locator::RegionRef;
-use crate::services::entities::routing::messages::{AskReplica, ShardApi, VerifySnapshot};
 
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a host may take to read a shard's snapshot.

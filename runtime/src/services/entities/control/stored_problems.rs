@@ -7,10 +7,10 @@ use synod_protocols::raft::Role;
 
 use crate::node::{Problem, Service};
 use crate::services::entities::control::local_replicas::LocalReplicas;
-use crate::services::entities::entity::kind_of;
+use crate::services::entities::messages::transactions::OpenTransaction;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::placement_key::{changed_placement, shard_of};
-use crate::services::entities::pools::Pools;
-use crate::services::entities::routing::transaction_messages::OpenTransaction;
+use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::transactions::inspection::open_in;
 
 /// Failovers and the hold of a backup take less.

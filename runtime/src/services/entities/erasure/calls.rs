@@ -12,13 +12,14 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 use crate::actor::{ActorRef, ActorSystem, EntityTarget};
 use crate::error::Cause;
 use crate::services::entities::admin::reports::InspectError;
-use crate::services::entities::entity::{checked_name, millis};
+use crate::services::entities::entity::millis;
 use crate::services::entities::erasure::handling::PAGE_MAX;
 use crate::services::entities::erasure::reports::{ErasureError, ErasurePage, PurgeReport};
-use crate::services::entities::handle::Entities;
+use crate::services::entities::messages::erasure::{AskErasures, EraseEntity, EraseReply, PurgeDisk};
+use crate::services::entities::messages::interfaces::{HostDiskApi, PLACEMENT_SERVER};
+use crate::services::entities::name::checked_name;
 use crate::services::entities::placement_key::shard_of;
-use crate::services::entities::routing::erasure_messages::{AskErasures, EraseEntity, EraseReply, PurgeDisk};
-use crate::services::entities::routing::messages::{HostDiskApi, PLACEMENT_SERVER};
+use crate::services::entities::routing::handle::Entities;
 
 /// How many shards are listed at a time.
 const CONCURRENT_MAX: usize = 16;

@@ -5,13 +5,14 @@ use std::time::UNIX_EPOCH;
 use actix::ResponseFuture;
 
 use crate::error::Cause;
-use crate::services::entities::entity::{id_of, kind_of, millis};
+use crate::services::entities::entity::millis;
 use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
 use crate::services::entities::indexes::upkeep::index_removal;
+use crate::services::entities::messages::erasure::{AskErasures, EraseEntity, EraseReply, Erasure};
+use crate::services::entities::name::{id_of, kind_of};
 use crate::services::entities::persistence::change::{EntityAction, size_of_all};
 use crate::services::entities::persistence::erasure::{ErasureTombstone, TOMBSTONES, erasure_of};
-use crate::services::entities::routing::erasure_messages::{AskErasures, EraseEntity, EraseReply, Erasure};
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
 use crate::services::entities::turn_failure::Unhandled;
 use crate::wire::encode_body;

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::error::AskError;
-use crate::services::entities::routing::erasure_messages::Erasure;
+use crate::services::entities::messages::erasure::Erasure;
 
 /// Why an erasure failed. Only after [`ErasureError::Ask`] may it have taken effect.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

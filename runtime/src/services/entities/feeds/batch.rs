@@ -3,8 +3,8 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crate::services::entities::entity::Entity;
-use crate::services::entities::feeds::messages::{EncodedChange, EncodedEntry};
-use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
+use crate::services::entities::feeds::offset::FeedOffset;
+use crate::services::entities::messages::feeds::{EncodedChange, EncodedEntry, ResetReason};
 use crate::services::entities::rebuild::event_of;
 use crate::wire::decode;
 

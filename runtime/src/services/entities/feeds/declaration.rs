@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use synod_protocols::vec_map::VecMap;
 
-use crate::services::entities::entity::kind_of;
-use crate::services::entities::kinds::Kinds;
+use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::settings::EntitySettings;
 
 const DEFAULT_BYTES: u64 = 256 << 20;

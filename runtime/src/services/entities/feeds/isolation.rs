@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::services::entities::feeds::messages::{EncodedChange, EncodedEntry};
 use crate::services::entities::feeds::offset::FeedOffset;
 use crate::services::entities::feeds::reader::{EncodedBatch, FeedFailure, FeedReader};
+use crate::services::entities::messages::feeds::{EncodedChange, EncodedEntry};
 use crate::services::entities::quarantine::list::SetAsideState;
 use crate::services::entities::quarantine::work::{UserWork, WorkSort};
 

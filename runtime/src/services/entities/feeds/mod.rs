@@ -7,7 +7,6 @@ pub(crate) mod batch;
 pub(crate) mod declaration;
 mod gathering;
 mod isolation;
-pub(crate) mod messages;
 pub(crate) mod offset;
 pub(crate) mod owned_feeds;
 pub(crate) mod projection;

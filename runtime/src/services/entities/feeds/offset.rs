@@ -1,10 +1,9 @@
-//! A reader's place in the feed of one shard, and the reasons for which it begins again.
+//! A reader's place in the feed of one shard.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
-use synod_macros::Wire;
 
 /// A reader's place in the feed of one kind in one shard. Store it as text. Offsets have no order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,37 +25,11 @@ pub struct FeedOffset {
 #[non_exhaustive]
 pub struct ParseOffsetError;
 
-/// Why a reader has to drop what it has of a shard, and begin from the states.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
-#[serde(rename_all = "snake_case")]
-#[non_exhaustive]
-pub enum ResetReason {
-    /// It has no offset.
-    New,
-    /// The feed has dropped events that it has not read.
-    Behind,
-    /// Its offset belongs to another history: the shard was restored or recovered, or the offset is of another feed.
-    Restored,
-    /// A program without the feed hosted the shard for a while.
-    Interrupted,
-}
-
 impl FeedOffset {
     /// Whether further states follow. Until then, the reader lacks some entities of the shard.
     #[must_use]
     pub const fn is_copying(&self) -> bool {
         self.copied.is_some()
-    }
-}
-
-impl ResetReason {
-    pub(crate) const fn as_str(self) -> &'static str {
-        match self {
-            Self::New => "new",
-            Self::Behind => "behind",
-            Self::Restored => "restored",
-            Self::Interrupted => "interrupted",
-        }
     }
 }
 

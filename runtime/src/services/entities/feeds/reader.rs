@@ -11,11 +11,11 @@ use std::sync::Arc;
 use synod_protocols::shard::OwnerEpoch;
 
 use crate::actor::ActorSystem;
-use crate::services::entities::entity::id_of;
-use crate::services::entities::feeds::messages::{EncodedChange, EncodedEntry};
-use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
+use crate::services::entities::feeds::offset::FeedOffset;
 use crate::services::entities::feeds::records::{FeedHead, offset_name, read_entry};
-use crate::services::entities::kinds::Kinds;
+use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::messages::feeds::{EncodedChange, EncodedEntry, ResetReason};
+use crate::services::entities::name::id_of;
 use crate::services::entities::persistence::annotations::{count_in, counter_of};
 use crate::services::entities::persistence::erasure::without_erased;
 use crate::services::entities::persistence::feed_segments::{

@@ -15,9 +15,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use bytes::{Buf, BufMut, Bytes};
 use serde::{Deserialize, Serialize};
 
-use crate::services::entities::entity::{id_of, kind_of};
-use crate::services::entities::feeds::messages::{EncodedChange, EncodedEntry};
-use crate::services::entities::feeds::offset::ResetReason;
+use crate::services::entities::messages::feeds::{EncodedChange, EncodedEntry, ResetReason};
+use crate::services::entities::name::{id_of, kind_of};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::feed_segments::{FEEDS, segment_name};
 use crate::services::entities::persistence::table::view::TableView;

@@ -11,10 +11,10 @@ use synod_protocols::vec_map::VecMap;
 
 use crate::actor::ActorSystem;
 use crate::node::{Node, Problem, Service};
-use crate::services::entities::entity::is_kind;
 use crate::services::entities::feeds::offset::FeedOffset;
 use crate::services::entities::feeds::projection::{ErasedProjection, Projection};
-use crate::services::entities::kinds::Kinds;
+use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::name::is_kind;
 use crate::services::error::ServiceError;
 use crate::telemetry::{Counter, CounterFamily, GaugeFamily};
 

@@ -16,11 +16,12 @@ use crate::env::spawn_boxed;
 use crate::retry::{Backoff, Pauses};
 use crate::services::entities::feeds::gathering::BatchGathering;
 use crate::services::entities::feeds::isolation::{BatchSize, work_of};
-use crate::services::entities::feeds::offset::{FeedOffset, ResetReason};
+use crate::services::entities::feeds::offset::FeedOffset;
 use crate::services::entities::feeds::projection::SinkFuture;
 use crate::services::entities::feeds::reader::{FeedFailure, FeedReader};
 use crate::services::entities::feeds::records::offset_name;
 use crate::services::entities::feeds::registry::{AddedProjection, ShardProgress};
+use crate::services::entities::messages::feeds::ResetReason;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::quarantine::work::{UserWork, WorkSort};
 

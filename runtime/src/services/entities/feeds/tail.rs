@@ -11,8 +11,8 @@ use synod_protocols::raft::Restoration;
 use synod_protocols::shard::OwnershipHistory;
 
 use crate::address::stable_hash;
-use crate::services::entities::feeds::offset::ResetReason;
 use crate::services::entities::feeds::records::FeedHead;
+use crate::services::entities::messages::feeds::ResetReason;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::feed_segments::{segment_name, segments_of, span_of};
 use crate::services::entities::persistence::journal::Journal;

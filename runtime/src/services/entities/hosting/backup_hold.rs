@@ -12,8 +12,8 @@ use crate::services::StateMachine;
 use crate::services::backup::Exports;
 use crate::services::entities::backup::export::export;
 use crate::services::entities::hosting::region::{Region, RegionHandler};
+use crate::services::entities::messages::backup::{CutStep, TakeCutStep};
 use crate::services::entities::persistence::change::ShardCommand;
-use crate::services::entities::routing::messages::{CutStep, TakeCutStep};
 use crate::services::replicated::{Audience, Execute, LeaderRequest, Proof, pack};
 
 impl RegionHandler<TakeCutStep> for Region {

@@ -7,13 +7,13 @@ use bytes::{Bytes, BytesMut};
 use synod_protocols::shard::MessageId;
 
 use crate::error::{AskError, Cause};
-use crate::services::entities::entity::kind_of;
 use crate::services::entities::hosting::fetching::UnreadRecords;
 use crate::services::entities::hosting::receipts::is_keeping;
 use crate::services::entities::hosting::region::{HELD_BYTES_MAX, Region, RegionHandler};
 use crate::services::entities::hosting::reply_batch::{FinishedBundles, ReplyBatch};
+use crate::services::entities::messages::delivery::{Deliver, DeliverForClient, DeliverReply};
+use crate::services::entities::name::kind_of;
 use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, placement_key, shard_of};
-use crate::services::entities::routing::messages::{Deliver, DeliverForClient, DeliverReply};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, put_answer, take_call};
 use crate::services::entities::shard_turn::CallOrigin;
 use crate::telemetry::TraceSampler;

@@ -6,21 +6,21 @@ use actix::ResponseFuture;
 
 use crate::services::entities::admin::inspected_workflows::{list_workflows, show_workflow};
 use crate::services::entities::admin::workflow_export::history_part;
-use crate::services::entities::entity::kind_of;
 use crate::services::entities::erasure::handling::list_erasures;
-use crate::services::entities::feeds::messages::{AskFeed, FeedReply};
 use crate::services::entities::feeds::owned_feeds::{OwnedFeed, OwnedFeeds};
 use crate::services::entities::hosting::region::{Region, RegionHandler};
 use crate::services::entities::hosting::reminder_scan::ReminderUpkeep;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
-use crate::services::entities::persistence::side_records::SideRecord;
-use crate::services::entities::routing::erasure_messages::{AskErasures, Erasure};
-use crate::services::entities::routing::workflow_messages::{
+use crate::services::entities::messages::erasure::{AskErasures, Erasure};
+use crate::services::entities::messages::feeds::{AskFeed, FeedReply};
+use crate::services::entities::messages::workflow_inspection::{
     AskHistory, AskWorkflow, AskWorkflows, HistoryPart, ShardWorkflows, StoredWorkflow,
 };
+use crate::services::entities::messages::workflows::{AwaitForClient, AwaitReply, AwaitWorkflow};
+use crate::services::entities::name::kind_of;
+use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::workflows::executions::Executions;
-use crate::services::entities::workflows::messages::{AwaitForClient, AwaitReply, AwaitWorkflow};
 
 impl Region {
     pub(super) fn with_workflows<T>(

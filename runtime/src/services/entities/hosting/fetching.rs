@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use tokio::time::sleep;
 
-use crate::services::entities::entity::EntityName;
 use crate::services::entities::hosting::region::{PAUSE, Region};
 use crate::services::entities::hosting::row_waits::read_blocks;
+use crate::services::entities::name::EntityName;
 use crate::services::entities::persistence::annotations::{counter_of, is_counter};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::table::lookup::{FetchedRecord, RecordLookup, UnreadRecord};

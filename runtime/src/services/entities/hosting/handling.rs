@@ -7,7 +7,7 @@ use synod_protocols::shard::{Arrival, MessageId, Receipts};
 
 use crate::actor::number_of;
 use crate::error::Cause;
-use crate::services::entities::entity::{EntityTurn, kind_of};
+use crate::services::entities::entity::EntityTurn;
 use crate::services::entities::erasure::reports::ErasureError;
 use crate::services::entities::hosting::receipts::{STILL_OPEN, is_keeping, refused};
 use crate::services::entities::hosting::region::{HeldReply, HostContext, Region};
@@ -15,15 +15,16 @@ use crate::services::entities::hosting::reminders::Validity;
 use crate::services::entities::hosting::reply_batch::Ticket;
 use crate::services::entities::hosting::side_messages::SideHandler;
 use crate::services::entities::hosting::turn::run_turn;
-use crate::services::entities::kinds::{EntityWork, IncomingMessage};
+use crate::services::entities::kinds::registry::{EntityWork, IncomingMessage};
+use crate::services::entities::messages::transactions::{
+    DECIDE, PREPARE, PREPARE_LAST, TRANSACT, TRANSACT_STEP,
+};
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::erases;
 use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, is_send_by_key};
 use crate::services::entities::quarantine::work::{UserWork, WorkSort};
 use crate::services::entities::routing::packing::{CallResult, EntityCall, take_answer};
-use crate::services::entities::routing::transaction_messages::{
-    DECIDE, PREPARE, PREPARE_LAST, TRANSACT, TRANSACT_STEP,
-};
 use crate::services::entities::row_access::{UPGRADE_UNFINISHED, writes_rows};
 use crate::services::entities::shard_turn::{CallOrigin, CallOutcome, Changed, SideMessage, check_size};
 use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};

@@ -7,10 +7,10 @@ use actix::ResponseFuture;
 
 use crate::services::entities::hosting::delivery::CallSource;
 use crate::services::entities::hosting::region::Region;
-use crate::services::entities::indexes::error::IndexError;
-use crate::services::entities::indexes::messages::{AskIndex, IndexReply};
 use crate::services::entities::indexes::owned::OwnedIndexes;
 use crate::services::entities::indexes::reading::{IndexRead, QueriedShard};
+use crate::services::entities::messages::index_error::IndexError;
+use crate::services::entities::messages::indexes::{AskIndex, IndexReply};
 use crate::services::entities::shard_turn::{ShardTurn, TurnAccess};
 
 impl Region {

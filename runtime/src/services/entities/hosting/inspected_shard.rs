@@ -14,9 +14,14 @@ use synod_protocols::shard::transaction::OutboxTraffic;
 
 use crate::services::entities::admin::inspection::PAGE_MAX;
 use crate::services::entities::collections::inspection::stored_collections;
-use crate::services::entities::entity::{id_of, kind_of};
 use crate::services::entities::hosting::region::{HostContext, Region, RegionHandler};
 use crate::services::entities::indexes::layout::stored_index_keys;
+use crate::services::entities::messages::admin::{
+    AskEntity, AskFailedSends, AskIds, AskKinds, AskPending, DropSend, KindSummary, MessageExcerpt,
+    RetrySend, SendProgress, SendState, ShardIds, ShardSends, StoredEntity, StoredReminder, StoredSend,
+};
+use crate::services::entities::messages::transactions::traffic_of;
+use crate::services::entities::name::{id_of, kind_of};
 use crate::services::entities::persistence::far_reminders::FarReminder;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::outbox::OutboxMessage;
@@ -26,12 +31,6 @@ use crate::services::entities::persistence::side_records::{FAR_REMINDERS, split_
 use crate::services::entities::persistence::table::lookup::RecordLookup;
 use crate::services::entities::persistence::table::view::TableView;
 use crate::services::entities::quarantine::work::UserWork;
-use crate::services::entities::routing::admin_messages::{
-    AskEntity, AskIds, AskKinds, AskPending, KindSummary, MessageExcerpt, RetrySend, SendProgress, ShardIds,
-    ShardSends, StoredEntity, StoredReminder, StoredSend,
-};
-use crate::services::entities::routing::messages::{AskFailedSends, DropSend, SendState};
-use crate::services::entities::routing::transaction_messages::traffic_of;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::transactions::inspection::holder_of;
 use crate::services::replicated::Replicated;

@@ -6,10 +6,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::timeout;
 
-use crate::services::entities::entity::kind_of;
 use crate::services::entities::hosting::region::Region;
-use crate::services::entities::kinds::EntityWork;
-use crate::services::entities::live::messages::{LiveAsk, LiveReply};
+use crate::services::entities::kinds::registry::EntityWork;
+use crate::services::entities::messages::live::{LiveAsk, LiveReply};
+use crate::services::entities::name::kind_of;
 use crate::services::entities::recovery_epoch::STRIDE;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
 use crate::services::entities::turn_failure::Unhandled;

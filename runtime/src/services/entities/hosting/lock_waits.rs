@@ -10,8 +10,8 @@ use tokio::time::sleep;
 
 use crate::services::entities::hosting::receipts::refused;
 use crate::services::entities::hosting::region::{HELD_BYTES_MAX, Region, RegionHandler};
+use crate::services::entities::messages::transactions::{AskIntents, DECIDE, ShardIntents};
 use crate::services::entities::routing::packing::CallResult;
-use crate::services::entities::routing::transaction_messages::{AskIntents, DECIDE, ShardIntents};
 use crate::services::entities::shard_turn::{CallOutcome, Changed, SideMessage};
 use crate::services::entities::transactions::handling::{LinkContext, Transactions};
 use crate::services::entities::transactions::inspection::list_intents;

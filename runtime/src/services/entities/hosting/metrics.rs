@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::error::Cause;
 use crate::node::{Node, Service};
 use crate::services::entities::hosting::workflow_gauges::WorkflowGauges;
-use crate::services::entities::kinds::Kinds;
+use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::persistence::outbox::Outbox;
 use crate::services::entities::persistence::table::counts::SideCounts;
 use crate::services::entities::pool::PoolName;

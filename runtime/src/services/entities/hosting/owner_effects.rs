@@ -5,11 +5,11 @@ use synod_protocols::shard::{Ended, Verdict, Want};
 use tokio::task::yield_now;
 use tokio::time::sleep;
 
-use crate::services::entities::entity::EntityName;
 use crate::services::entities::hosting::backlog::Backlog;
-use crate::services::entities::hosting::region::{HELD_BYTES_MAX, HeldReply, HostContext, PAUSE, Region};
+use crate::services::entities::hosting::region::{HELD_BYTES_MAX, HeldReply, PAUSE, Region};
 use crate::services::entities::hosting::region_parts::{OpenReplies, RegionOutbox};
 use crate::services::entities::hosting::row_waits::RowWaits;
+use crate::services::entities::name::EntityName;
 use crate::services::entities::persistence::change::{ShardCommand, ShardCommandResult};
 use crate::services::entities::persistence::packed_changes::pack_changes;
 use crate::services::entities::routing::packing::CallResult;

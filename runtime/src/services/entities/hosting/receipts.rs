@@ -5,9 +5,9 @@ use synod_protocols::shard::MessageId;
 
 use crate::error::{AskError, Cause};
 use crate::services::entities::hosting::region::Region;
+use crate::services::entities::messages::delivery::Retrying;
 use crate::services::entities::persistence::change::{ShardChange, size_of_all};
 use crate::services::entities::persistence::erasure::packed_for;
-use crate::services::entities::routing::messages::Retrying;
 use crate::services::entities::routing::packing::CallResult;
 use crate::services::entities::shard_turn::CallOrigin;
 

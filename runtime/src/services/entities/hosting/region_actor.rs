@@ -18,13 +18,12 @@ use crate::services::entities::hosting::delivery::CallSource;
 use crate::services::entities::hosting::guarded_cell::GuardedCell;
 use crate::services::entities::hosting::region::{HostContext, Region, RegionHandler, RegionSettings};
 use crate::services::entities::hosting::thread_regions::ThreadRegions;
-use crate::services::entities::indexes::messages::{AskIndex, AskIndexForClient, IndexReply};
-use crate::services::entities::live::messages::{FiredWatches, PollWatches};
+use crate::services::entities::messages::delivery::{BundleAnswers, BundleRequest, BundleRequestOfClient};
+use crate::services::entities::messages::indexes::{AskIndex, AskIndexForClient, IndexReply};
+use crate::services::entities::messages::interfaces::{ClientShardApi, ShardApi};
+use crate::services::entities::messages::live::{FiredWatches, PollWatches};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::paging::page_out;
-use crate::services::entities::routing::messages::{
-    BundleAnswers, BundleRequest, BundleRequestOfClient, ClientShardApi, ShardApi,
-};
 use crate::services::replicated::Replicated;
 
 /// Without its region, a node that leads would host nothing.

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_protocols::Timestamp;
 use synod_protocols::shard::InFlightMessages;
 
-use crate::services::entities::entity::EntityName;
 use crate::services::entities::hosting::arrived_sends::ArrivedSends;
 use crate::services::entities::hosting::reply_batch::Ticket;
 use crate::services::entities::hosting::unrecorded_replies::Unrecorded;
+use crate::services::entities::name::EntityName;
 use crate::services::entities::persistence::table::lookup::FetchedRecord;
 use crate::services::entities::routing::outbox_sender::OutboxSender;
 use crate::services::entities::routing::packing::EntityCall;

@@ -13,8 +13,8 @@ use crate::services::entities::hosting::region::{HostContext, RegionSettings};
 use crate::services::entities::hosting::region_actor::RegionActor;
 use crate::services::entities::hosting::thread_regions::ThreadRegions;
 use crate::services::entities::live::watches::ThreadWatches;
+use crate::services::entities::messages::interfaces::ShardApi;
 use crate::services::entities::persistence::journal::Journal;
-use crate::services::entities::routing::messages::ShardApi;
 use crate::services::replicated::Replicated;
 use crate::telemetry::Gauge;
 

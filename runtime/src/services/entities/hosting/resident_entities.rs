@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use synod_protocols::Timestamp;
 
-use crate::services::entities::entity::EntityName;
 use crate::services::entities::hosting::saving::Saving;
-use crate::services::entities::kinds::ErasedEntity;
+use crate::services::entities::kinds::registry::ErasedEntity;
+use crate::services::entities::name::EntityName;
 
 /// About how much memory an awake entity takes beside its name and its state.
 const RESIDENT_BYTES: usize = 320;

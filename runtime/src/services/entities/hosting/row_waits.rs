@@ -9,7 +9,7 @@ use std::sync::Arc;
 use synod_protocols::vec_map::VecMap;
 
 use crate::error::Cause;
-use crate::services::entities::entity::EntityName;
+use crate::services::entities::name::EntityName;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::rows::layer::RowLayer;

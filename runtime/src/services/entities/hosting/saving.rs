@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::error::Cause;
 use crate::services::entities::entity::EVENT_BYTES_MAX;
-use crate::services::entities::kinds::ErasedEntity;
+use crate::services::entities::kinds::registry::ErasedEntity;
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::turn_failure::Failed;

@@ -4,22 +4,22 @@
 
 use crate::actor::number_of;
 use crate::error::Cause;
-use crate::services::entities::entity::{ID_BYTES_MAX, id_of};
 use crate::services::entities::erasure::handling::handle_erase;
 use crate::services::entities::hosting::receipts::refused;
 use crate::services::entities::hosting::region::Region;
-use crate::services::entities::idempotency::messages::KeyedMessage;
-use crate::services::entities::live::messages::LIVE_ASK;
+use crate::services::entities::messages::erasure::EraseEntity;
+use crate::services::entities::messages::idempotency::KeyedMessage;
+use crate::services::entities::messages::live::LIVE_ASK;
+use crate::services::entities::messages::workflows::{StepAsk, WorkflowRequest};
+use crate::services::entities::name::{ID_BYTES_MAX, id_of};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{EXPIRE, SideRecord};
-use crate::services::entities::routing::erasure_messages::EraseEntity;
 use crate::services::entities::routing::packing::EntityCall;
 use crate::services::entities::shard_turn::{
     CallOutcome, Changed, ShardTurn, SideMessage, SideTurn, side_body,
 };
 use crate::services::entities::turn_failure::Unhandled;
 use crate::services::entities::workflows::delivery::handle_step_ask;
-use crate::services::entities::workflows::messages::{StepAsk, WorkflowRequest};
 use crate::wire::WireId;
 
 const REQUEST: u32 = number_of(WorkflowRequest::ID);

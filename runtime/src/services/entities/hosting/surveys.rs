@@ -5,13 +5,12 @@ use std::future::ready;
 use actix::ResponseFuture;
 
 use crate::node::Node;
-use crate::services::entities::entity::kind_of;
 use crate::services::entities::hosting::region::{Region, RegionHandler};
+use crate::services::entities::messages::gateway::{AskGatewayAccess, GatewayAccess};
+use crate::services::entities::messages::placement::AskStoredKinds;
+use crate::services::entities::messages::recovery::{AskReplica, ReplicaReport, VerifySnapshot};
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::journal::Journal;
-use crate::services::entities::routing::gateway_messages::{AskGatewayAccess, GatewayAccess};
-use crate::services::entities::routing::messages::{
-    AskReplica, AskStoredKinds, ReplicaReport, VerifySnapshot,
-};
 use crate::services::offline::term_at;
 use crate::services::replicated::{Audience, LeaderRequest, Proof};
 use crate::storage::SnapshotCheck;

@@ -15,7 +15,7 @@ use crate::services::entities::hosting::region::Region;
 use crate::services::entities::hosting::reply_batch::{FinishedBundles, ReplyBatch};
 use crate::services::entities::indexes::reading::QueriedShard;
 use crate::services::entities::live::watches::ThreadWatches;
-use crate::services::entities::routing::messages::{BundleAnswers, BundleRequest};
+use crate::services::entities::messages::delivery::{BundleAnswers, BundleRequest};
 use crate::services::entities::routing::packing::{
     BUNDLES_MAX, CallResult, ShardBundle, put_bundle_answers, take_bundle, take_call,
 };

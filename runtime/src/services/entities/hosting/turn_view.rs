@@ -6,9 +6,9 @@ use actix::ResponseFuture;
 use bytes::Bytes;
 use synod_protocols::shard::OwnerEpoch;
 
-use crate::services::entities::entity::kind_of;
 use crate::services::entities::hosting::region::Region;
-use crate::services::entities::kinds::EntityWork;
+use crate::services::entities::kinds::registry::EntityWork;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::rows::layer::RowLayer;

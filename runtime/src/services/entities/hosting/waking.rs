@@ -1,9 +1,9 @@
 //! Makes entities from their records, and parks those whose record lacks a change that is not committed yet.
 
 use crate::error::Cause;
-use crate::services::entities::entity::{ID_BYTES_MAX, id_of, kind_of};
-use crate::services::entities::hosting::region::{HostContext, Region};
+use crate::services::entities::hosting::region::Region;
 use crate::services::entities::hosting::saving::Saving;
+use crate::services::entities::name::{ID_BYTES_MAX, id_of, kind_of};
 use crate::services::entities::persistence::annotations::{count_in, counter_of};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::quarantine::work::UserWork;

@@ -6,11 +6,11 @@ use bytes::{Bytes, BytesMut};
 
 use crate::actor::{Accepts, EntityTarget, Invocation, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
-use crate::services::entities::entity::{is_kind, name_of};
-use crate::services::entities::handle::Entities;
-use crate::services::entities::idempotency::messages::{KeyedMessage, KeyedReply};
+use crate::services::entities::messages::gateway::GatewayAccess;
+use crate::services::entities::messages::idempotency::{KeyedMessage, KeyedReply};
+use crate::services::entities::name::{is_kind, name_of};
 use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
-use crate::services::entities::routing::gateway_messages::GatewayAccess;
+use crate::services::entities::routing::handle::Entities;
 use crate::wire::{Decoder, Form, encode};
 
 /// Why a message with an idempotency key has no answer.

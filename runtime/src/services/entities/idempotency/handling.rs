@@ -3,15 +3,16 @@
 use std::collections::BTreeMap;
 
 use crate::error::Cause;
-use crate::services::entities::entity::{kind_of, millis};
-use crate::services::entities::idempotency::equivalence::{is_repetition, kept_request};
-use crate::services::entities::idempotency::fingerprint::fingerprint;
-use crate::services::entities::idempotency::messages::{KeptAnswer, KeyedMessage, KeyedReply};
-use crate::services::entities::kinds::EntityWork;
+use crate::services::entities::entity::millis;
+use crate::services::entities::kinds::registry::EntityWork;
+use crate::services::entities::messages::idempotency::{KeptAnswer, KeyedMessage, KeyedReply};
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::{
     SideRecord, is_label, kept_for, kept_until_reminder,
 };
+use crate::services::entities::repetition::equivalence::{is_repetition, kept_request};
+use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
 use crate::services::entities::turn_failure::Unhandled;
 use crate::wire::{decode, encode_body};

@@ -12,11 +12,11 @@ use std::time::Duration;
 use synod_protocols::shard::{CommitStatus, OwnerEpoch};
 use tokio::time::sleep;
 
-use crate::services::entities::entity::kind_of;
 use crate::services::entities::indexes::comparison::{ComparedStep, KeyComparison};
 use crate::services::entities::indexes::host::{BackfillProgress, HostedIndex, IndexHost};
 use crate::services::entities::indexes::layout::{IndexHead, IndexPhase, IndexRows, touches};
 use crate::services::entities::indexes::upkeep::state_change;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::rows::keys::RowSpan;

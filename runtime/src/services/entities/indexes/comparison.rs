@@ -4,10 +4,10 @@ use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use crate::services::entities::indexes::definition::EncodedKeys;
 use crate::services::entities::indexes::host::HostedIndex;
 use crate::services::entities::indexes::layout::count_of;
-use crate::services::entities::kinds::Kinds;
+use crate::services::entities::kinds::index_definition::EncodedKeys;
+use crate::services::entities::kinds::registry::Kinds;
 use crate::services::entities::persistence::change::{ShardChange, size_of_all};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;

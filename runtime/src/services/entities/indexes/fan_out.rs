@@ -8,11 +8,11 @@ use futures_util::stream::{self, FuturesUnordered};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::error::Cause;
-use crate::services::entities::handle::Entities;
-use crate::services::entities::indexes::error::IndexError;
-use crate::services::entities::indexes::messages::{
+use crate::services::entities::messages::index_error::IndexError;
+use crate::services::entities::messages::indexes::{
     AskIndex, AskIndexForClient, FoundEntries, IndexReply, IndexSelection,
 };
+use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::locator::{OwningThread, RegionRef, ShardLocator};
 
 /// How long a host may take before the owners of its shards are looked for again.

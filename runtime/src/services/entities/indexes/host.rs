@@ -10,9 +10,9 @@ use parking_lot::Mutex;
 use synod_protocols::vec_map::VecMap;
 
 use crate::node::{Node, Problem, ProblemKind, Service};
-use crate::services::entities::indexes::definition::IndexDefinition;
 use crate::services::entities::indexes::layout::{IndexPhase, IndexRows};
-use crate::services::entities::kinds::Kinds;
+use crate::services::entities::kinds::index_definition::IndexDefinition;
+use crate::services::entities::kinds::registry::Kinds;
 use crate::telemetry::{Gauge, GaugeFamily};
 
 pub(crate) struct IndexHost {

@@ -7,9 +7,9 @@ use std::io;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::services::entities::entity::{id_of, kind_of};
-use crate::services::entities::indexes::definition::IndexDefinition;
 use crate::services::entities::keys::parts::{END, split_key};
+use crate::services::entities::kinds::index_definition::IndexDefinition;
+use crate::services::entities::name::{id_of, kind_of};
 use crate::services::entities::persistence::change::{RowUpdate, ShardChange};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::rows::keys::{RowSpace, RowSpan};

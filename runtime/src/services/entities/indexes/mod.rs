@@ -5,12 +5,9 @@
 
 mod backfill;
 mod comparison;
-pub(crate) mod definition;
-pub(crate) mod error;
 mod fan_out;
 pub(crate) mod host;
 pub(crate) mod layout;
-pub(crate) mod messages;
 pub(crate) mod owned;
 pub(crate) mod page;
 pub(crate) mod query;

@@ -5,9 +5,9 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::services::entities::indexes::error::IndexError;
 use crate::services::entities::keys::json::{from_hex, to_hex};
 use crate::services::entities::keys::parts::split_key;
+use crate::services::entities::messages::index_error::IndexError;
 
 /// Some entries of an index, sorted by key and then by id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

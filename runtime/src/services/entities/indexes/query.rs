@@ -8,15 +8,15 @@ use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::services::entities::indexes::definition::EntityIndex;
-use crate::services::entities::indexes::error::IndexError;
 use crate::services::entities::indexes::layout::entry_of;
-use crate::services::entities::indexes::messages::KeyBound;
 use crate::services::entities::indexes::page::{IndexCursor, IndexPage};
 use crate::services::entities::indexes::raw_query::RawIndexQuery;
 use crate::services::entities::keys::decoding::decode_key;
 use crate::services::entities::keys::encoding::encode_key;
 use crate::services::entities::keys::typed::{KeyLike, KeyTuple};
+use crate::services::entities::kinds::index_definition::EntityIndex;
+use crate::services::entities::messages::index_error::IndexError;
+use crate::services::entities::messages::indexes::KeyBound;
 use crate::services::entities::typed::{EntitiesOf, EntityKind};
 
 /// A query of an index with keys of type `K`. Await it for one [`IndexPage`], which has every write that was acknowledged before.

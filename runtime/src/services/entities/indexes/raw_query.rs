@@ -8,14 +8,14 @@ use serde_json::Value;
 use tokio::time::{Instant, timeout_at};
 
 use crate::actor::ActorSystem;
-use crate::services::entities::handle::Entities;
-use crate::services::entities::indexes::error::IndexError;
 use crate::services::entities::indexes::fan_out::FanOut;
-use crate::services::entities::indexes::messages::{IndexSelection, KeyBound};
 use crate::services::entities::indexes::page::{IndexCursor, IndexEntry, IndexPage};
 use crate::services::entities::keys::json::{key_from_json, key_to_json};
 use crate::services::entities::keys::parts::{KeyError, split_key};
-use crate::services::entities::pools::Pools;
+use crate::services::entities::messages::index_error::IndexError;
+use crate::services::entities::messages::indexes::{IndexSelection, KeyBound};
+use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::routing::pools::Pools;
 use crate::services::replicated::DEADLINE;
 
 const DEFAULT_LIMIT: u32 = 100;

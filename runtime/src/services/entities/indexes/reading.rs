@@ -11,13 +11,13 @@ use synod_protocols::shard::OwnerEpoch;
 use tokio::time::timeout;
 
 use crate::services::entities::indexes::backfill::wait_until;
-use crate::services::entities::indexes::error::IndexError;
 use crate::services::entities::indexes::host::{HostedIndex, IndexHost};
 use crate::services::entities::indexes::layout::{IndexRows, touches};
-use crate::services::entities::indexes::messages::{
+use crate::services::entities::keys::parts::text_prefix;
+use crate::services::entities::messages::index_error::IndexError;
+use crate::services::entities::messages::indexes::{
     AskIndex, FoundEntries, IndexReply, IndexSelection, KeyBound,
 };
-use crate::services::entities::keys::parts::text_prefix;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::pages::Pages;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};

@@ -4,9 +4,9 @@
 
 use std::any::Any;
 
-use crate::services::entities::entity::kind_of;
-use crate::services::entities::indexes::definition::IndexDefinition;
 use crate::services::entities::indexes::layout::IndexRows;
+use crate::services::entities::kinds::index_definition::IndexDefinition;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::erasure::TOMBSTONES;
 use crate::services::entities::persistence::rows::scan::{RowScan, ScannedRows};

@@ -4,8 +4,8 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 
-use crate::services::entities::admin::json::json_of;
 use crate::services::entities::collections::page::RowCursor;
+use crate::services::entities::json::json_of;
 use crate::services::entities::live::error::LiveReadError;
 use crate::services::entities::turn_rows::PagesRead;
 use crate::telemetry::Gauge;

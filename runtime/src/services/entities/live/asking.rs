@@ -11,16 +11,16 @@ use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use crate::actor::EntityEnvelope;
 use crate::error::Cause;
 use crate::retry::Backoff;
-use crate::services::entities::entity::kind_of;
-use crate::services::entities::handle::Entities;
 use crate::services::entities::live::answer::LiveAnswer;
 use crate::services::entities::live::error::LiveReadError;
-use crate::services::entities::live::messages::{LIVE_ASK, LiveAsk, LiveReply, WatchId};
 use crate::services::entities::live::polling::polled_queue;
 use crate::services::entities::live::questions::{
     FinishedAsk, LiveQuestion, LiveQuestions, PolledQueue, QuestionKey,
 };
-use crate::services::entities::pools::Pools;
+use crate::services::entities::messages::live::{LIVE_ASK, LiveAsk, LiveReply, WatchId};
+use crate::services::entities::name::kind_of;
+use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::routing::pools::Pools;
 use crate::wire::{decode, encode_body};
 
 /// Minimum time between two asks, so that a busy entity or many new readers cause few.

@@ -7,7 +7,6 @@
 pub(crate) mod answer;
 mod asking;
 pub(crate) mod error;
-pub(crate) mod messages;
 mod polling;
 pub(crate) mod questions;
 pub(crate) mod raw_read;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tokio::time::sleep;
 
-use crate::services::entities::handle::Entities;
-use crate::services::entities::live::messages::{BATCH_MAX, POLL_WAIT, PollWatches};
 use crate::services::entities::live::questions::{LiveQuestions, PolledQueue};
+use crate::services::entities::messages::live::{BATCH_MAX, POLL_WAIT, PollWatches};
 use crate::services::entities::placement_key::shard_of;
+use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::locator::RegionRef;
 
 /// How long a host may be silent before all its questions are asked again.

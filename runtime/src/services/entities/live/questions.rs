@@ -15,9 +15,9 @@ use tokio::sync::{Notify, SetOnce};
 
 use crate::error::Cause;
 use crate::node::{Node, Service};
-use crate::services::entities::entity::EntityName;
 use crate::services::entities::live::answer::{LiveAnswer, LiveMemory};
 use crate::services::entities::live::error::LiveReadError;
+use crate::services::entities::name::EntityName;
 use crate::telemetry::{Counter, Gauge};
 
 /// About what a reader takes beside its message, and a question with its task.

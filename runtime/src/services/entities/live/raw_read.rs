@@ -10,13 +10,13 @@ use tokio::time::{Instant, sleep};
 use crate::actor::{ActorSystem, EntityTarget, TRANSIENT, number_of};
 use crate::error::Cause;
 use crate::services::entities::collections::page::RowCursor;
-use crate::services::entities::entity::{ID_BYTES_MAX, id_of, name_of};
-use crate::services::entities::handle::Entities;
 use crate::services::entities::live::answer::LiveAnswer;
 use crate::services::entities::live::asking::{ASK_INTERVAL, keep_current};
 use crate::services::entities::live::error::LiveReadError;
-use crate::services::entities::live::questions::{LiveResult, QuestionKey, QuestionShare};
-use crate::services::entities::pools::Pools;
+use crate::services::entities::live::questions::{LiveQuestions, LiveResult, QuestionKey, QuestionShare};
+use crate::services::entities::name::{ID_BYTES_MAX, id_of, name_of};
+use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::routing::pools::Pools;
 
 /// Maximum size of the encoded message.
 const BODY_BYTES_MAX: usize = 16 << 10;
@@ -116,7 +116,7 @@ impl RawLiveRead {
     fn join(&self, since: Option<u64>) -> Result<QuestionShare, LiveReadError> {
         let (system, unreachable) = (self.system.clone()?, LiveReadError::of(Cause::Unreachable));
         let pools = Pools::of(&system).ok_or(unreachable)?;
-        let all = pools.live.get().ok_or(unreachable)?.clone();
+        let all = pools.feature::<LiveQuestions>().ok_or(unreachable)?;
         let (share, is_new) = all.join(&self.key, since.unwrap_or_else(|| all.tick()))?;
         if is_new {
             system

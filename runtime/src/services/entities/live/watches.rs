@@ -10,8 +10,8 @@ use synod_protocols::vec_map::VecMap;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
-use crate::services::entities::entity::EntityName;
-use crate::services::entities::live::messages::{BATCH_MAX, FiredWatches, POLL_WAIT, PollWatches, WatchId};
+use crate::services::entities::messages::live::{BATCH_MAX, FiredWatches, POLL_WAIT, PollWatches, WatchId};
+use crate::services::entities::name::EntityName;
 use crate::telemetry::Gauge;
 
 /// Maximum memory for the watches and queues of one thread.

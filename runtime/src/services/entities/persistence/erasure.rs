@@ -11,7 +11,7 @@ use synod_protocols::shard::{MessageId, Receipts};
 use synod_protocols::{LogIndex, LogTime};
 
 use crate::error::{AskError, Cause};
-use crate::services::entities::entity::kind_of;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::annotations::{count_in, counter_of};
 use crate::services::entities::persistence::call_result::{CallResult, put_answer, take_answer};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};

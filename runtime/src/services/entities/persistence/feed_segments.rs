@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use crate::services::entities::entity::kind_of;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::table::view::TableView;
 use crate::wire::decode;

@@ -6,6 +6,7 @@ pub(crate) mod change;
 pub(crate) mod erasure;
 pub(crate) mod far_reminders;
 pub(crate) mod feed_segments;
+mod framing;
 pub(crate) mod journal;
 pub(crate) mod outbox;
 pub(crate) mod packed_changes;

@@ -11,14 +11,13 @@ use synod_protocols::shard::{OwnershipHistory, Receipts};
 use crate::services::Frozen;
 use crate::services::entities::persistence::erasure::without_erased;
 use crate::services::entities::persistence::feed_segments::split_segment;
+use crate::services::entities::persistence::framing::{invalid, read_number, read_part, write_part};
 use crate::services::entities::persistence::outbox::{Outbox, ReminderNotes};
 use crate::services::entities::persistence::rows::block::write_blocks;
 use crate::services::entities::persistence::rows::file::RowSection;
 use crate::services::entities::persistence::rows::keys::{RowOrder, RowSpan};
 use crate::services::entities::persistence::rows::scan::{RowScan, RowView};
-use crate::services::entities::persistence::table::format::{
-    TableRow, invalid, read_number, read_part, write_part,
-};
+use crate::services::entities::persistence::table::format::TableRow;
 use crate::services::entities::persistence::table::view::TableView;
 use crate::wire::{Form, decode, encode, encode_body};
 

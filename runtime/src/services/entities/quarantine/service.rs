@@ -11,8 +11,8 @@ use synod_macros::boxed;
 use tokio::time::{sleep, timeout};
 
 use crate::node::{Node, Problem, Service};
-use crate::services::entities::entity::kind_of;
-use crate::services::entities::kinds::Kinds;
+use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::quarantine::list::{SetAsideState, SetAsideWork};
 use crate::services::entities::quarantine::state::{WatchedKind, WorkQuarantine};
 use crate::services::entities::quarantine::watchdog;

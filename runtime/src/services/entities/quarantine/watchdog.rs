@@ -9,7 +9,7 @@ use std::sync::{Arc, Weak};
 use std::thread;
 use std::time::Duration;
 
-use crate::services::entities::entity::kind_of;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::quarantine::abort_signal::AbortDelay;
 use crate::services::entities::quarantine::list::SetAsideWork;
 use crate::services::entities::quarantine::state::WorkQuarantine;

@@ -14,13 +14,14 @@ use tokio::time::timeout;
 use crate::address::node_id;
 use crate::services::entities::backup::cut::read_placements;
 use crate::services::entities::error::PlacementError;
+use crate::services::entities::messages::interfaces::{HostDiskApi, PLACEMENT_SERVER};
+use crate::services::entities::messages::recovery::{
+    AskReplica, AskStoredReplica, ReplicaReport, VerifySnapshot,
+};
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::recovery::verdict::{LostShard, PoolSurvey, Reports, ShardFate, has_majority};
 use crate::services::entities::recovery_epoch::{STRIDE, ShardRecovery};
 use crate::services::entities::routing::locator::RegionRef;
-use crate::services::entities::routing::messages::{
-    AskReplica, AskStoredReplica, HostDiskApi, PLACEMENT_SERVER, ReplicaReport, VerifySnapshot,
-};
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::kv::{Consistency, Read};
 use crate::services::members::Cluster;

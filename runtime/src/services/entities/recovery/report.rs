@@ -3,8 +3,8 @@
 use actix::{Context, Handler, ResponseFuture};
 
 use crate::node::Node;
+use crate::services::entities::messages::recovery::{AskStoredReplica, ReplicaReport};
 use crate::services::entities::pool::PoolName;
-use crate::services::entities::routing::messages::{AskStoredReplica, ReplicaReport};
 use crate::services::entities::routing::placement_server::PlacementServer;
 use crate::services::offline::end_at_rest;
 

@@ -8,8 +8,8 @@ use synod_protocols::quorum::Tally;
 use synod_protocols::raft::Membership;
 use synod_protocols::shard::Placement;
 
+use crate::services::entities::messages::recovery::ReplicaReport;
 use crate::services::entities::recovery_epoch::{ShardRecovery, is_recovering};
-use crate::services::entities::routing::messages::ReplicaReport;
 
 /// A shard that cannot elect a leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,7 @@ use tokio::time::Instant;
 
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::error::{AskError, Cause, Outcome};
-use crate::services::entities::routing::messages::Retrying;
+use crate::services::entities::messages::delivery::Retrying;
 use crate::services::entities::routing::packing::{CallFlags, call_bytes, put_call, put_traces};
 
 /// A message on its way.

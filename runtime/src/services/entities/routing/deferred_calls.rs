@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::services::entities::entity::EntityName;
+use crate::services::entities::name::EntityName;
 use crate::services::entities::routing::call_bundle::Queued;
 
 /// The delay before they are sent again.

@@ -11,13 +11,14 @@ use tokio::time::{sleep, timeout};
 use crate::actor::{ActorRef, ActorSystem, EntityTarget};
 use crate::error::AskError;
 use crate::retry::{Backoff, Pauses};
-use crate::services::entities::pool::PoolName;
-use crate::services::entities::routing::messages::{
-    AskStatus, BundleAnswers, BundleRequest, BundleRequestOfClient, ClientShardApi, Deliver,
-    DeliverForClient, DeliverReply, ShardApi, ShardStatus,
+use crate::services::entities::messages::delivery::{
+    BundleAnswers, BundleRequest, BundleRequestOfClient, Deliver, DeliverForClient, DeliverReply,
 };
+use crate::services::entities::messages::interfaces::{ClientShardApi, ShardApi};
+use crate::services::entities::messages::placement::{AskStatus, ShardStatus};
+use crate::services::entities::messages::workflows::{AwaitForClient, AwaitReply, AwaitWorkflow};
+use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::placement_store::PlacementStore;
-use crate::services::entities::workflows::messages::{AwaitForClient, AwaitReply, AwaitWorkflow};
 
 /// The first pause between two nodes, and the longest.
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(5), Duration::from_millis(100));

@@ -1,22 +1,18 @@
 //! Finds the owner of a shard, and sends it the messages for its entities.
 
-pub(crate) mod admin_messages;
 pub(crate) mod call_bundle;
 mod deferred_calls;
 pub(crate) mod directory;
-pub(crate) mod erasure_messages;
-pub(crate) mod gateway_messages;
+pub(crate) mod handle;
 pub(crate) mod locator;
-pub(crate) mod messages;
 pub(crate) mod outbox_sender;
 pub(crate) mod packing;
 pub(crate) mod placement_follower;
 pub(crate) mod placement_server;
 pub(crate) mod placement_store;
 pub(crate) mod pool_sender;
+pub(crate) mod pools;
 pub(crate) mod routes;
 pub(crate) mod shard_queue;
 pub(crate) mod shard_task;
 pub(crate) mod shared_sender;
-pub(crate) mod transaction_messages;
-pub(crate) mod workflow_messages;

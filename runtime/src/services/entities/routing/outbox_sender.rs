@@ -20,14 +20,14 @@ use tokio::time::Instant;
 use crate::actor::EntityEnvelope;
 use crate::address::stable_hash;
 use crate::error::AskError;
-use crate::services::entities::entity::kind_of;
+use crate::services::entities::messages::transactions::traffic_of;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::placement_key::shard_of;
-use crate::services::entities::pools::Pools;
 use crate::services::entities::routing::placement_store::PlacementStore;
+use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::routing::shard_queue::ShardQueue;
 use crate::services::entities::routing::shared_sender::{RoutedQueue, SharedSender};
-use crate::services::entities::routing::transaction_messages::traffic_of;
 use crate::telemetry::TraceContext;
 
 /// Longer than any cluster waits.

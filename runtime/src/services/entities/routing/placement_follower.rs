@@ -10,9 +10,8 @@ use tokio::time::{sleep, timeout};
 use crate::actor::ActorSystem;
 use crate::retry::Backoff;
 use crate::services::entities::error::PlacementError;
-use crate::services::entities::routing::messages::{
-    AskPlacement, AskPoolPlacement, PLACEMENT_SERVER, PlacementApi, PlacementReply,
-};
+use crate::services::entities::messages::interfaces::{PLACEMENT_SERVER, PlacementApi};
+use crate::services::entities::messages::placement::{AskPlacement, AskPoolPlacement, PlacementReply};
 use crate::services::entities::routing::placement_store::PlacementStore;
 
 /// The first pause between two questions, and the longest.

@@ -6,12 +6,12 @@ use actix::{Actor, Context, Handler, MessageResult};
 use synod_protocols::LogIndex;
 
 use crate::address::node_id;
-use crate::services::entities::pool::PoolName;
-use crate::services::entities::pools::Pools;
-use crate::services::entities::routing::messages::{
-    AskPlacement, AskPoolPlacement, AskPools, HostDiskApi, PlacementApi, PlacementReply,
+use crate::services::entities::messages::interfaces::{HostDiskApi, PlacementApi, SchemaApi};
+use crate::services::entities::messages::placement::{
+    AskPlacement, AskPoolPlacement, AskPools, PlacementReply,
 };
-use crate::services::entities::schemas::kind_types::SchemaApi;
+use crate::services::entities::pool::PoolName;
+use crate::services::entities::routing::pools::Pools;
 use crate::wire::encode_body;
 
 /// Runs on each host, and answers for all pools.

@@ -7,9 +7,9 @@ use tokio::time::Instant;
 
 use crate::actor::EntityEnvelope;
 use crate::error::Cause;
-use crate::services::entities::entity::kind_of;
-use crate::services::entities::handle::Entities;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::pool::PoolName;
+use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::shard_queue::WAITING_MAX;
 
 /// The routing table of a node.

@@ -13,9 +13,10 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::actor::{ActorSystem, EntityEnvelope};
 use crate::error::{AskError, Cause};
+use crate::services::entities::messages::admin::FailedSend;
+use crate::services::entities::messages::delivery::Retrying;
 use crate::services::entities::routing::call_bundle::{CallBundle, Queued};
 use crate::services::entities::routing::deferred_calls::{DEFERRAL, DeferredCalls};
-use crate::services::entities::routing::messages::{FailedSend, Retrying};
 use crate::services::entities::routing::packing::{CallResult, TRACED_MAX, take_answer};
 
 /// Maximum number of messages that wait, and of their bytes.

@@ -6,9 +6,9 @@ use bytes::BytesMut;
 use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
+use crate::services::entities::messages::delivery::{Deliver, DeliverReply};
 use crate::services::entities::routing::call_bundle::CallBundle;
 use crate::services::entities::routing::locator::ShardLocator;
-use crate::services::entities::routing::messages::{Deliver, DeliverReply};
 use crate::services::entities::routing::shard_queue::ShardQueue;
 
 /// How long a sender without messages keeps what it knows of an owner.

@@ -7,7 +7,8 @@ use serde_json::Value;
 use synod_protocols::vec_map::VecMap;
 use tokio::time::Instant;
 
-use crate::services::entities::schemas::kind_types::KindTypes;
+use crate::services::entities::kinds::kind_types::KindTypes;
+use crate::services::entities::routing::pools::Pools;
 
 /// As many as the routes of a gateway can name.
 const KINDS_MAX: usize = 400;
@@ -29,6 +30,10 @@ pub(super) struct FetchedSchemas {
 }
 
 impl SchemaCache {
+    pub(crate) fn of(pools: &Pools) -> Arc<Self> {
+        pools.feature_or_init(Arc::default)
+    }
+
     pub(super) fn slot(&self, kind: &str) -> Arc<SchemaSlot> {
         let (mut fetched, kind) = (self.fetched.lock(), kind.to_owned());
         if fetched.len() == KINDS_MAX && !fetched.contains_key(&kind) {

@@ -10,11 +10,13 @@ use serde_json::Value;
 use synod_macros::boxed;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::services::entities::admin::json::json_of;
-use crate::services::entities::pools::Pools;
-use crate::services::entities::routing::messages::PLACEMENT_SERVER;
+use crate::services::entities::json::json_of;
+use crate::services::entities::kinds::kind_types::SCHEMA_BYTES_MAX;
+use crate::services::entities::messages::gateway::AskSchemas;
+use crate::services::entities::messages::interfaces::{PLACEMENT_SERVER, SchemaApi};
 use crate::services::entities::routing::placement_server::PlacementServer;
-use crate::services::entities::schemas::kind_types::{AskSchemas, SCHEMA_BYTES_MAX, SchemaApi};
+use crate::services::entities::routing::pools::Pools;
+use crate::services::entities::schemas::cache::SchemaCache;
 use crate::wire::FieldError;
 
 /// How long a node keeps using schemas, or the lack of them, before it asks again.
@@ -30,7 +32,7 @@ impl Pools {
     #[doc(hidden)]
     #[boxed]
     pub async fn json_schemas(&self, kind: &str) -> Option<Arc<Value>> {
-        let slot = self.schemas.slot(kind);
+        let slot = SchemaCache::of(self).slot(kind);
         let mut known = slot.lock().await;
         if known.at.is_none_or(|at| at.elapsed() >= MAX_AGE) {
             if let Some(schemas) = self.fetch_schemas(kind).await {
@@ -86,6 +88,6 @@ impl Handler<AskSchemas> for PlacementServer {
     type Result = Option<String>;
 
     fn handle(&mut self, AskSchemas(kind): AskSchemas, _: &mut Context<Self>) -> Option<String> {
-        self.0.schemas.hosted.lock().get(&kind)?.text(&kind)
+        SchemaCache::of(&self.0).hosted.lock().get(&kind)?.text(&kind)
     }
 }

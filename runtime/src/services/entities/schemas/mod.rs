@@ -2,4 +2,3 @@
 
 pub(crate) mod cache;
 mod fetching;
-pub(crate) mod kind_types;

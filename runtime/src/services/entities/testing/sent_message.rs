@@ -3,7 +3,8 @@
 use std::fmt;
 
 use crate::actor::{Accepts, Invocation, RemoteMessage, number_of};
-use crate::services::entities::entity::{encoded, id_of, kind_of};
+use crate::services::entities::entity::encoded;
+use crate::services::entities::name::{id_of, kind_of};
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::typed::EntityKind;
 use crate::wire::decode;

@@ -14,13 +14,14 @@ use synod_protocols::{LogIndex, LogTime, Timestamp};
 use crate::actor::{Accepts, ActorRef, Invocation, Limits, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
 use crate::services::entities::collections::collection::Collection;
-use crate::services::entities::entity::{Entity, EntityName, EntityTurn, Receive, checked_name, kind_of};
+use crate::services::entities::entity::{Entity, EntityTurn, Receive};
 use crate::services::entities::hosting::resident_entities::Resident;
 use crate::services::entities::hosting::saving::Saving;
 use crate::services::entities::hosting::turn::run_turn;
-use crate::services::entities::indexes::definition::EntityIndex;
 use crate::services::entities::keys::decoding::decode_key;
-use crate::services::entities::kinds::{EntityWork, IncomingMessage, Kinds, Reaches};
+use crate::services::entities::kinds::index_definition::EntityIndex;
+use crate::services::entities::kinds::registry::{EntityWork, IncomingMessage, Kinds, Reaches};
+use crate::services::entities::name::{EntityName, checked_name, kind_of};
 use crate::services::entities::persistence::annotations::{count_in, counter_of, set_count};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange, ShardCommand};
 use crate::services::entities::persistence::journal::Journal;
@@ -323,17 +324,15 @@ impl<E: Entity> TestEntity<E> {
         let (decoder, limit) = (&mut Decoder::new(Arc::new(())), Limits::default().message_bytes_max);
         let call = IncomingMessage { work, decoder, limit };
         let indexes = self.kinds.indexes(kind_of(&self.name));
-        let (answer, changed) = match run_turn(&mut self.resident, call, turn, indexes, usize::MAX) {
-            Ok(ran) => ran,
-            Err(failed) => {
-                if failed.is_torn {
-                    let woken = wake(&self.kinds, &self.journal, &self.name);
-                    self.resident = woken.unwrap_or_else(|error| panic!("{error}"));
-                }
-                let Unhandled::Refused(refusal) = failed.why else { unreachable!("all rows are in memory") };
-                return Err(AskError::not_executed(refusal.cause()));
+        let ran = run_turn(&mut self.resident, call, turn, indexes, usize::MAX);
+        let (answer, changed) = ran.map_err(|failed| {
+            if failed.is_torn {
+                let woken = wake(&self.kinds, &self.journal, &self.name);
+                self.resident = woken.unwrap_or_else(|error| panic!("{error}"));
             }
-        };
+            let Unhandled::Refused(refusal) = failed.why else { unreachable!("all rows are in memory") };
+            AskError::not_executed(refusal.cause())
+        })?;
         for change in &changed.actions {
             if let ShardChange::Entity { deed: EntityAction::Event(event), .. } = change {
                 self.events.push(decode(untagged(event).1, usize::MAX).expect("persist has read it back"));

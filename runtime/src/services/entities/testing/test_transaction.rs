@@ -7,8 +7,8 @@ use bytes::Bytes;
 use crate::actor::RemoteMessage;
 use crate::error::{AskError, Cause};
 use crate::services::entities::entity::Entity;
-use crate::services::entities::kinds::EntityWork;
-use crate::services::entities::routing::transaction_messages::{
+use crate::services::entities::kinds::registry::EntityWork;
+use crate::services::entities::messages::transactions::{
     ANSWERS_BYTES_MAX, TRANSACT_STEP, TransactionCall, TransactionReply, TransactionRequest,
 };
 use crate::services::entities::testing::test_entity::TestEntity;
@@ -16,7 +16,7 @@ use crate::services::entities::testing::test_workflow::TestWorkflow;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::transactions::typed::{Transactable, TransactionAnswers, TransactionCalls};
 use crate::services::entities::typed::HostedEntity;
-use crate::services::entities::workflows::error::CallError;
+use crate::services::entities::workflow_steps::error::CallError;
 use crate::wire::decode;
 
 /// The entities of a transaction in a unit test: `TestTransaction::new().with(&mut ann).with(&mut bob).run(messages)`.

@@ -12,14 +12,15 @@ use crate::actor::{ActorSystem, Core, EntityEnvelope};
 use crate::error::{AskError, Cause};
 use crate::node::Node;
 use crate::scope::AnyNode;
-use crate::services::entities::entity::{kind_of, millis};
-use crate::services::entities::handle::Entities;
-use crate::services::entities::persistence::side_records::is_label;
-use crate::services::entities::placement_key::shard_of;
-use crate::services::entities::pools::Pools;
-use crate::services::entities::routing::transaction_messages::{
+use crate::services::entities::entity::millis;
+use crate::services::entities::messages::transactions::{
     LIMIT_MAX_MS, REQUEST_MARK, TRANSACT, TransactionCall, TransactionReply,
 };
+use crate::services::entities::name::kind_of;
+use crate::services::entities::persistence::side_records::is_label;
+use crate::services::entities::placement_key::shard_of;
+use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::transactions::typed::{Transactable, TransactionAnswers, TransactionCalls};
 use crate::telemetry::TraceContext;

@@ -1,9 +1,9 @@
 //! The checks of a shard before it runs a link. A transaction that passes cannot get stuck at a kind that no pool has.
 
 use crate::error::Cause;
-use crate::services::entities::entity::{ID_BYTES_MAX, is_kind, kind_of};
-use crate::services::entities::pools::Pools;
-use crate::services::entities::routing::transaction_messages::{MESSAGES_MAX, TransactionCall};
+use crate::services::entities::messages::transactions::{MESSAGES_MAX, TransactionCall};
+use crate::services::entities::name::{ID_BYTES_MAX, is_kind, kind_of};
+use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::transactions::link_turn::LinkTurn;
 use crate::services::entities::turn_failure::Unhandled;
 

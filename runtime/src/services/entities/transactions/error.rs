@@ -7,9 +7,9 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use synod_protocols::Outcome;
 
 use crate::error::{AskError, Cause};
-use crate::services::entities::admin::json::json_of;
+use crate::services::entities::json::json_of;
+use crate::services::entities::messages::transactions::TransactionReply;
 use crate::services::entities::persistence::side_records::LABEL_RULE;
-use crate::services::entities::routing::transaction_messages::TransactionReply;
 use crate::wire::{decode, encode_body};
 
 /// Why a transaction has no answers. No entity has changed, unless [`TransactionError::outcome`] is unknown.

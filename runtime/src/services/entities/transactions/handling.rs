@@ -9,24 +9,23 @@ use synod_protocols::shard::transaction::{LOCK_WAIT, LinkStep, LinkVote};
 
 use crate::error::Cause;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
+use crate::services::entities::messages::transactions::{
+    ANSWERS_BYTES_MAX, DECIDE, IntentDecision, LIMIT_MAX_MS, MESSAGES_MAX, PREPARE, PREPARE_LAST,
+    REQUEST_BYTES_MAX, REQUEST_MARK, TRANSACT, TRANSACT_STEP, TransactionChain, TransactionKey,
+    TransactionReply, TransactionRequest,
+};
+use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation, request_to};
 use crate::services::entities::persistence::annotations::trace_of_sends;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::side_records::is_label;
 use crate::services::entities::routing::packing::CallResult;
-use crate::services::entities::routing::transaction_messages::{
-    ANSWERS_BYTES_MAX, DECIDE, IntentDecision, LIMIT_MAX_MS, MESSAGES_MAX, PREPARE, PREPARE_LAST,
-    REQUEST_BYTES_MAX, REQUEST_MARK, TRANSACT, TRANSACT_STEP, TransactionChain, TransactionKey,
-    TransactionReply, TransactionRequest,
-};
 use crate::services::entities::shard_turn::{CallOrigin, CallOutcome, SideMessage, SideTurn, side_body};
 use crate::services::entities::transactions::checks::{check_pool, is_chain};
 use crate::services::entities::transactions::intent::{Intent, IntentId, TransactionCaller, redate};
 use crate::services::entities::transactions::kept_reply::stage_with_key;
 use crate::services::entities::transactions::link::{ChainLink, LinkObstacle, now_ms};
 use crate::services::entities::transactions::link_turn::{LinkTurn, TentativeTurn};
-use crate::services::entities::workflows::execution::request_to;
-use crate::services::entities::workflows::messages::{StepAsk, WorkflowOperation};
 use crate::telemetry::TraceContext;
 use crate::wire::{decode, encode_body};
 

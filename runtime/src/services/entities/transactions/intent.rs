@@ -8,14 +8,14 @@ use synod_protocols::shard::MessageId;
 
 use crate::services::entities::feeds::declaration::has_feed;
 use crate::services::entities::feeds::records::entry_for;
-use crate::services::entities::kinds::Kinds;
+use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::messages::transactions::TransactionKey;
 use crate::services::entities::persistence::annotations::date_in;
 use crate::services::entities::persistence::change::{EntityAction, RowUpdate, ShardChange};
 use crate::services::entities::persistence::feed_segments::kind_of_segment;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::packed_changes::{pack_changes, unpack_changes};
 use crate::services::entities::persistence::rows::keys::{RowSpace, RowSpan};
-use crate::services::entities::routing::transaction_messages::TransactionKey;
 use crate::services::entities::shard_turn::Changed;
 use crate::services::entities::transactions::link_turn::TentativeTurn;
 use crate::wire::{decode, encode_body};

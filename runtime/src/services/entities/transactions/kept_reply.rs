@@ -6,14 +6,14 @@ use crate::actor::number_of;
 use crate::address::stable_hash;
 use crate::error::Cause;
 use crate::services::entities::entity::millis;
-use crate::services::entities::idempotency::fingerprint::fingerprint;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
-use crate::services::entities::idempotency::messages::KeptAnswer;
-use crate::services::entities::persistence::change::ShardChange;
-use crate::services::entities::persistence::side_records::{SideRecord, kept_for};
-use crate::services::entities::routing::transaction_messages::{
+use crate::services::entities::messages::idempotency::KeptAnswer;
+use crate::services::entities::messages::transactions::{
     TRANSACT, TransactionChain, TransactionKey, TransactionReply,
 };
+use crate::services::entities::persistence::change::ShardChange;
+use crate::services::entities::persistence::side_records::{SideRecord, kept_for};
+use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::transactions::link_turn::{LinkTurn, TentativeTurn};
 use crate::services::entities::turn_failure::Unhandled;

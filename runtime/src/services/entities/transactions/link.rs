@@ -4,13 +4,14 @@ use synod_protocols::shard::MessageId;
 use synod_protocols::shard::transaction::{LinkPlace, LinkVote, LockClaim, is_expired, link_length};
 
 use crate::error::Cause;
-use crate::services::entities::entity::{kind_of, millis};
+use crate::services::entities::entity::millis;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
-use crate::services::entities::persistence::change::size_of_all;
-use crate::services::entities::placement_key::shard_of;
-use crate::services::entities::routing::transaction_messages::{
+use crate::services::entities::messages::transactions::{
     ANSWERS_BYTES_MAX, TransactionCall, TransactionChain, TransactionKey, TransactionReply,
 };
+use crate::services::entities::name::kind_of;
+use crate::services::entities::persistence::change::size_of_all;
+use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::transactions::checks::check_known;
 use crate::services::entities::transactions::link_turn::{LinkTurn, TentativeTurn};

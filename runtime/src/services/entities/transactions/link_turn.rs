@@ -4,9 +4,9 @@ use bytes::Bytes;
 use synod_protocols::shard::MessageId;
 use synod_protocols::shard::transaction::{LockClaim, LockTable};
 
+use crate::services::entities::messages::transactions::TransactionCall;
 use crate::services::entities::persistence::change::ShardChange;
 use crate::services::entities::routing::packing::{CallResult, EntityCall};
-use crate::services::entities::routing::transaction_messages::TransactionCall;
 use crate::services::entities::shard_turn::{CallOrigin, Changed, ShardTurn, SideMessage};
 use crate::services::entities::turn_failure::Unhandled;
 

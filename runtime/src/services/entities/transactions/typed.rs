@@ -8,11 +8,11 @@ use synod_protocols::shard::transaction::chain_order;
 use crate::actor::{Accepts, Core, EntityTarget, Invocation, RemoteMessage, number_of};
 use crate::error::Cause;
 use crate::scope::AnyNode;
-use crate::services::entities::entity::{id_of, kind_of, name_of};
-use crate::services::entities::placement_key::shard_of;
-use crate::services::entities::routing::transaction_messages::{
+use crate::services::entities::messages::transactions::{
     MESSAGES_MAX, REQUEST_BYTES_MAX, TransactionCall, TransactionRequest,
 };
+use crate::services::entities::name::{id_of, kind_of, name_of};
+use crate::services::entities::placement_key::shard_of;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::typed::EntityKind;
 use crate::wire::{Decoder, Encodable, Form, Wire, encode_body, encode_erased};

@@ -2,14 +2,14 @@
 
 use bytes::Bytes;
 
+use crate::services::entities::messages::workflows::{WorkflowOperation, request_to};
 use crate::services::entities::persistence::annotations::trace_of_sends;
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::side_records::SideRecord;
-use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, request_to};
-use crate::services::entities::workflows::history::{HistoryEntry, ParentStep};
-use crate::services::entities::workflows::messages::WorkflowOperation;
-use crate::services::entities::workflows::pending::WorkflowStart;
-use crate::services::entities::workflows::step_record::{StepChange, StepState};
+use crate::services::entities::workflow_steps::history::{HistoryEntry, ParentStep};
+use crate::services::entities::workflow_steps::pending::WorkflowStart;
+use crate::services::entities::workflow_steps::step_record::{StepChange, StepState};
+use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
 
 /// How long older results wait for an inserted child. It may never end without them.
 const INSERTED_CHILD_WAIT_MS: u64 = 10_000;

@@ -10,12 +10,13 @@ use serde::de::DeserializeOwned;
 use synod_protocols::Outcome;
 
 use crate::actor::{Interface, RemoteMessage};
-use crate::services::entities::entity::{Entity, checked_name, id_of, kind_of, stored};
+use crate::services::entities::entity::{Entity, stored};
+use crate::services::entities::name::{checked_name, id_of, kind_of};
 use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
-use crate::services::entities::workflows::awaited::pause;
-use crate::services::entities::workflows::context::Workflow;
-use crate::services::entities::workflows::error::StepError;
-use crate::services::entities::workflows::pending::{
+use crate::services::entities::workflow_steps::awaited::pause;
+use crate::services::entities::workflow_steps::context::Workflow;
+use crate::services::entities::workflow_steps::error::StepError;
+use crate::services::entities::workflow_steps::pending::{
     CancelMode, MARKER_PREFIX, Observation, StepAction, WorkflowStart,
 };
 use crate::services::entities::workflows::typed::{WorkflowCall, WorkflowSignal};

@@ -4,12 +4,12 @@ use bytes::Bytes;
 use synod_protocols::Outcome;
 
 use crate::services::entities::persistence::outbox::OutboxMessage;
-use crate::services::entities::workflows::error::{CallError, StepError, shortened};
-use crate::services::entities::workflows::history::WorkflowHistory;
-use crate::services::entities::workflows::pending::{
+use crate::services::entities::workflow_steps::error::{CallError, StepError, shortened};
+use crate::services::entities::workflow_steps::history::WorkflowHistory;
+use crate::services::entities::workflow_steps::pending::{
     CancelMode, PendingStep, PendingSteps, StepAction, StepPhase, StepTimer, WorkflowStart,
 };
-use crate::services::entities::workflows::step_record::{StepRecord, StepResult, StepState};
+use crate::services::entities::workflow_steps::step_record::{StepRecord, StepResult, StepState};
 
 #[derive(Debug)]
 pub(crate) enum StepDecision {

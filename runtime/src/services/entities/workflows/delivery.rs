@@ -6,24 +6,27 @@ use synod_protocols::shard::MessageId;
 
 use crate::actor::number_of;
 use crate::error::Cause;
-use crate::services::entities::entity::{kind_of, millis};
-use crate::services::entities::idempotency::fingerprint::fingerprint;
-use crate::services::entities::kinds::EntityWork;
+use crate::services::entities::entity::millis;
+use crate::services::entities::kinds::registry::EntityWork;
+use crate::services::entities::messages::workflows::{
+    StepAsk, WorkflowOperation, WorkflowReply, WorkflowRequest, request_to,
+};
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::annotations::changes_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::side_records::is_label;
 use crate::services::entities::quarantine::work::UserWork;
+use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::routing::packing::EntityCall;
 use crate::services::entities::shard_turn::{CallOutcome, ShardTurn, SideMessage, SideTurn, side_body};
 use crate::services::entities::turn_failure::{TurnRefusal, Unhandled};
-use crate::services::entities::workflows::error::{StepError, shortened};
-use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, request_to};
-use crate::services::entities::workflows::executions::Executions;
-use crate::services::entities::workflows::history::{ParentStep, RunRecord, WorkflowEnd, WorkflowHistory};
-use crate::services::entities::workflows::messages::{
-    StepAsk, WorkflowOperation, WorkflowReply, WorkflowRequest,
+use crate::services::entities::workflow_steps::error::{StepError, shortened};
+use crate::services::entities::workflow_steps::history::{
+    ParentStep, RunRecord, WorkflowEnd, WorkflowHistory,
 };
-use crate::services::entities::workflows::name::WorkflowName;
+use crate::services::entities::workflow_steps::name::WorkflowName;
+use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
+use crate::services::entities::workflows::executions::Executions;
 use crate::services::entities::workflows::scheduler::{check_value, value_bytes_max};
 use crate::telemetry::TraceContext;
 use crate::wire::{WireId, decode, encode_body};

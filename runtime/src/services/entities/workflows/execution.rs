@@ -9,28 +9,29 @@ use std::sync::Arc;
 use bytes::Bytes;
 use synod_protocols::Outcome;
 
-use crate::actor::number_of;
 use crate::scope::AnyNode;
 use crate::services::entities::entity::millis;
+use crate::services::entities::kinds::workflow_definition::{KindWorkflows, WorkflowFuture};
+use crate::services::entities::messages::workflows::{WorkflowOperation, request_to};
 use crate::services::entities::persistence::annotations::changes_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::erasure::AT_ERASURE;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::side_records::{SideRecord, kept_for, kept_until_reminder};
 use crate::services::entities::settings::EntitySettings;
-use crate::services::entities::workflows::definition::{KindWorkflows, WorkflowFuture};
-use crate::services::entities::workflows::error::{StepError, shortened};
-use crate::services::entities::workflows::history::{HistoryEntry, ParentStep, WorkflowEnd, WorkflowHistory};
-use crate::services::entities::workflows::messages::{WorkflowOperation, WorkflowRequest};
-use crate::services::entities::workflows::name::WorkflowName;
-use crate::services::entities::workflows::options::RetryPolicy;
-use crate::services::entities::workflows::pending::{PendingSteps, TaskScope};
-use crate::services::entities::workflows::resources::KindResources;
-use crate::services::entities::workflows::step_record::{StepChange, StepResult, StepState};
+use crate::services::entities::workflow_steps::error::{StepError, shortened};
+use crate::services::entities::workflow_steps::history::{
+    HistoryEntry, ParentStep, WorkflowEnd, WorkflowHistory,
+};
+use crate::services::entities::workflow_steps::name::WorkflowName;
+use crate::services::entities::workflow_steps::options::RetryPolicy;
+use crate::services::entities::workflow_steps::pending::{PendingSteps, TaskScope};
+use crate::services::entities::workflow_steps::resources::KindResources;
+use crate::services::entities::workflow_steps::step_record::{StepChange, StepResult, StepState};
+use crate::services::entities::workflow_steps::wakers::{ReadyWorkflows, WakeFlag};
 use crate::services::entities::workflows::task::WorkflowTask;
-use crate::services::entities::workflows::wakers::{ReadyWorkflows, WakeFlag};
 use crate::telemetry::{TraceContext, TraceSpan};
-use crate::wire::{WireId, encode_body};
+use crate::wire::encode_body;
 
 /// Maximum size of a workflow's arguments, of a message that it sends, of a signal, and of any result.
 pub(crate) const VALUE_BYTES_MAX: usize = 256 << 10;
@@ -367,12 +368,6 @@ impl Execution {
     pub(super) fn change(&mut self, record: SideRecord, action: EntityAction) {
         self.changes.extend(changes_of(&self.name.record(record), action));
     }
-}
-
-/// A request as an outbox stores it.
-pub(crate) fn request_to(entity: &str, id: &str, operation: WorkflowOperation) -> OutboxMessage {
-    let body = encode_body(&WorkflowRequest { id: id.to_owned(), operation });
-    OutboxMessage { to: entity.to_owned(), message: number_of(WorkflowRequest::ID), body }
 }
 
 /// It begins with no number, which would make its cancellation look like the date of a reminder.

@@ -9,12 +9,12 @@ use tokio::sync::oneshot;
 
 use crate::actor::ActorSystem;
 use crate::node::Node;
-use crate::services::entities::kinds::Kinds;
+use crate::services::entities::kinds::registry::Kinds;
+use crate::services::entities::workflow_steps::history::WorkflowEnd;
+use crate::services::entities::workflow_steps::name::WorkflowName;
+use crate::services::entities::workflow_steps::resources::{FailingSteps, KindResources};
+use crate::services::entities::workflow_steps::wakers::ReadyWorkflows;
 use crate::services::entities::workflows::execution::Execution;
-use crate::services::entities::workflows::history::WorkflowEnd;
-use crate::services::entities::workflows::name::WorkflowName;
-use crate::services::entities::workflows::resources::{FailingSteps, KindResources};
-use crate::services::entities::workflows::wakers::ReadyWorkflows;
 use crate::telemetry::{Counter, CounterFamily};
 
 /// What the workflows of all shards of one pool on a node share.

@@ -9,18 +9,19 @@ use tokio::time::{Instant, sleep};
 
 use crate::actor::{ActorSystem, EntityTarget};
 use crate::error::{AskError, Cause};
-use crate::services::entities::entity::{kind_of, millis, name_of};
-use crate::services::entities::handle::Entities;
-use crate::services::entities::persistence::side_records::is_label;
-use crate::services::entities::placement_key::shard_of;
-use crate::services::entities::pools::Pools;
-use crate::services::entities::routing::locator::ShardLocator;
-use crate::services::entities::turn_failure::TurnRefusal;
-use crate::services::entities::workflows::error::{StepError, WorkflowError};
-use crate::services::entities::workflows::history::WorkflowEnd;
-use crate::services::entities::workflows::messages::{
+use crate::services::entities::entity::millis;
+use crate::services::entities::messages::workflows::{
     AwaitReply, AwaitWorkflow, WorkflowOperation, WorkflowRequest,
 };
+use crate::services::entities::name::{kind_of, name_of};
+use crate::services::entities::persistence::side_records::is_label;
+use crate::services::entities::placement_key::shard_of;
+use crate::services::entities::routing::handle::Entities;
+use crate::services::entities::routing::locator::ShardLocator;
+use crate::services::entities::routing::pools::Pools;
+use crate::services::entities::turn_failure::TurnRefusal;
+use crate::services::entities::workflow_steps::error::{StepError, WorkflowError};
+use crate::services::entities::workflow_steps::history::WorkflowEnd;
 
 /// How long one request waits for the end. The caller then learns whether the node still owns the shard.
 const POLL_INTERVAL: Duration = Duration::from_secs(3);

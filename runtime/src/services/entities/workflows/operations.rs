@@ -2,12 +2,12 @@
 
 use synod_protocols::Outcome;
 
+use crate::services::entities::messages::workflows::{WorkflowOperation, WorkflowReply};
 use crate::services::entities::turn_failure::TurnRefusal;
-use crate::services::entities::workflows::error::StepError;
+use crate::services::entities::workflow_steps::error::StepError;
+use crate::services::entities::workflow_steps::history::{HistoryEntry, WorkflowEnd};
+use crate::services::entities::workflow_steps::step_record::{StepChange, StepResult, StepState};
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, PROGRAM_CHANGED};
-use crate::services::entities::workflows::history::{HistoryEntry, WorkflowEnd};
-use crate::services::entities::workflows::messages::{WorkflowOperation, WorkflowReply};
-use crate::services::entities::workflows::step_record::{StepChange, StepResult, StepState};
 
 impl Execution {
     /// Repeating an operation changes nothing more.

@@ -6,9 +6,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crate::services::entities::workflows::history::WorkflowHistory;
-use crate::services::entities::workflows::pending::{MARKER_PREFIX, Observation, PendingSteps, PollState};
-use crate::services::entities::workflows::step_record::{ReplayRank, StepRecord, StepState};
+use crate::services::entities::workflow_steps::history::WorkflowHistory;
+use crate::services::entities::workflow_steps::pending::{
+    MARKER_PREFIX, Observation, PendingSteps, PollState,
+};
+use crate::services::entities::workflow_steps::step_record::{ReplayRank, StepRecord, StepState};
 
 #[derive(Default)]
 pub(super) struct Replay {

@@ -8,18 +8,18 @@ use synod_protocols::Outcome;
 use synod_protocols::shard::OwnerEpoch;
 
 use crate::error::Cause;
-use crate::services::entities::kinds::EntityWork;
+use crate::services::entities::kinds::registry::EntityWork;
 use crate::services::entities::persistence::change::size_of_all;
 use crate::services::entities::persistence::erasure::erases;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::quarantine::work::{PAUSE_REASON, UserWork};
 use crate::services::entities::shard_turn::{Changed, EntityReadiness, ShardTurn, WorkFailure, check_size};
 use crate::services::entities::turn_failure::{Failed, TurnRefusal, Unhandled};
-use crate::services::entities::workflows::error::CallError;
+use crate::services::entities::workflow_steps::error::CallError;
+use crate::services::entities::workflow_steps::history::WorkflowHistory;
+use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, VALUE_BYTES_MAX};
 use crate::services::entities::workflows::executions::{Executions, WorkflowHost};
-use crate::services::entities::workflows::history::WorkflowHistory;
-use crate::services::entities::workflows::name::WorkflowName;
 use crate::services::entities::workflows::stepping::ExecutionNeed;
 use crate::telemetry::TraceSpan;
 

@@ -4,13 +4,13 @@ use bytes::Bytes;
 
 use crate::address::stable_hash;
 use crate::error::Cause;
-use crate::services::entities::idempotency::fingerprint::fingerprint;
+use crate::services::entities::messages::workflows::WorkflowReply;
+use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::services::entities::turn_failure::TurnRefusal;
+use crate::services::entities::workflow_steps::history::{HistoryEntry, WorkflowHistory};
+use crate::services::entities::workflow_steps::pending::StepAction;
+use crate::services::entities::workflow_steps::step_record::{StepChange, StepRecord, StepState};
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv};
-use crate::services::entities::workflows::history::{HistoryEntry, WorkflowHistory};
-use crate::services::entities::workflows::messages::WorkflowReply;
-use crate::services::entities::workflows::pending::StepAction;
-use crate::services::entities::workflows::step_record::{StepChange, StepRecord, StepState};
 use crate::services::entities::workflows::task::TaskPoll;
 
 /// Maximum number of signals that a workflow holds without waiting for them.

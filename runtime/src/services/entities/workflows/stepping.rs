@@ -6,22 +6,22 @@ use synod_protocols::prng::Prng;
 
 use crate::actor::number_of;
 use crate::services::entities::entity::millis;
+use crate::services::entities::messages::transactions::{TRANSACT_STEP, TransactionReply};
+use crate::services::entities::messages::workflows::StepAsk;
 use crate::services::entities::persistence::annotations::trace_of_sends;
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::side_records::SideRecord;
 use crate::services::entities::placement_key::{KEYS_NEED_UPGRADE, placement_key};
-use crate::services::entities::routing::transaction_messages::{TRANSACT_STEP, TransactionReply};
-use crate::services::entities::workflows::decision::{StepDecision, StepStart, cancel_for, decide};
-use crate::services::entities::workflows::error::{CallError, StepError};
-use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, PROGRAM_CHANGED};
-use crate::services::entities::workflows::history::{HistoryEntry, WorkflowEnd};
-use crate::services::entities::workflows::messages::StepAsk;
-use crate::services::entities::workflows::pending::{
+use crate::services::entities::workflow_steps::error::{CallError, StepError};
+use crate::services::entities::workflow_steps::history::{HistoryEntry, WorkflowEnd};
+use crate::services::entities::workflow_steps::pending::{
     ChangeFn, StepAction, StepPhase, StepTimer, WorkflowStart,
 };
+use crate::services::entities::workflow_steps::step_record::{StepChange, StepResult};
+use crate::services::entities::workflows::decision::{StepDecision, StepStart, cancel_for, decide};
+use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, PROGRAM_CHANGED};
 use crate::services::entities::workflows::replay::ReplayNote;
-use crate::services::entities::workflows::step_record::{StepChange, StepResult};
 use crate::services::entities::workflows::task::TaskPoll;
 use crate::telemetry::TraceSpan;
 use crate::wire::{WireId, encode_body};

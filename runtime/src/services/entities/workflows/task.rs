@@ -12,13 +12,13 @@ use futures_util::FutureExt;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::unconstrained;
 
-use crate::services::entities::workflows::definition::WorkflowFuture;
-use crate::services::entities::workflows::history::WorkflowHistory;
-use crate::services::entities::workflows::pending::{
+use crate::services::entities::kinds::workflow_definition::WorkflowFuture;
+use crate::services::entities::workflow_steps::history::WorkflowHistory;
+use crate::services::entities::workflow_steps::pending::{
     CallPermit, PendingStep, PollState, SharedScope, StepPhase,
 };
+use crate::services::entities::workflow_steps::step_record::{ReplayRank, StepResult, StepState};
 use crate::services::entities::workflows::replay::Replay;
-use crate::services::entities::workflows::step_record::{ReplayRank, StepResult, StepState};
 
 /// How often a function that wakes itself is polled before others get their turn.
 const POLLS_MAX: usize = 16;

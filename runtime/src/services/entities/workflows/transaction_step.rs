@@ -2,18 +2,17 @@
 
 use synod_protocols::Outcome;
 
-use crate::services::entities::entity::{Entity, kind_of, millis};
+use crate::services::entities::entity::{Entity, millis};
+use crate::services::entities::messages::transactions::{TRANSACT_STEP, TransactionCall, TransactionReply};
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::outbox::OutboxMessage;
-use crate::services::entities::pools::Pools;
-use crate::services::entities::routing::transaction_messages::{
-    TRANSACT_STEP, TransactionCall, TransactionReply,
-};
+use crate::services::entities::routing::pools::Pools;
 use crate::services::entities::transactions::error::TransactionError;
 use crate::services::entities::transactions::typed::{Transactable, TransactionAnswers, TransactionCalls};
-use crate::services::entities::workflows::awaited::pause;
-use crate::services::entities::workflows::context::Workflow;
-use crate::services::entities::workflows::error::StepError;
-use crate::services::entities::workflows::pending::{StepAction, StepPolicy, TaskScope};
+use crate::services::entities::workflow_steps::awaited::pause;
+use crate::services::entities::workflow_steps::context::Workflow;
+use crate::services::entities::workflow_steps::error::StepError;
+use crate::services::entities::workflow_steps::pending::{StepAction, StepPolicy, TaskScope};
 
 /// Lets `?` end a workflow at an aborted transaction. If a handler refused with a text, that text is the reason.
 impl From<TransactionError> for StepError {

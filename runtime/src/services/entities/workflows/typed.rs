@@ -10,15 +10,14 @@ use serde::Serialize;
 
 use crate::actor::{ActorRef, Interface, RemoteMessage};
 use crate::error::{AskError, Cause};
-use crate::services::entities::entity::{
-    Entity, EntityName, EntityTurn, Live, encoded, id_of, kind_of, name_of, stored,
-};
+use crate::services::entities::entity::{Entity, EntityTurn, Live, encoded, stored};
+use crate::services::entities::messages::workflows::{WorkflowOperation, request_to};
+use crate::services::entities::name::{EntityName, id_of, kind_of, name_of};
 use crate::services::entities::persistence::change::EntityAction;
 use crate::services::entities::persistence::side_records::is_label;
-use crate::services::entities::workflows::error::WorkflowError;
-use crate::services::entities::workflows::execution::{VALUE_BYTES_MAX, request_to};
+use crate::services::entities::workflow_steps::error::WorkflowError;
+use crate::services::entities::workflows::execution::VALUE_BYTES_MAX;
 use crate::services::entities::workflows::handle::{RawWorkflow, WorkflowStatus};
-use crate::services::entities::workflows::messages::WorkflowOperation;
 use crate::wire::Decoder;
 
 /// A workflow with its entity and arguments, which has not started. The client of an entity gives it for each `async fn`.

@@ -8,6 +8,9 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 
 use crate::actor::number_of;
+use crate::services::entities::messages::workflows::{
+    AwaitReply, AwaitWorkflow, WorkflowOperation, WorkflowRequest,
+};
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::persistence::outbox::OutboxMessage;
@@ -16,12 +19,9 @@ use crate::services::entities::persistence::side_records::{SideRecord, is_label}
 use crate::services::entities::persistence::table::lookup::RecordLookup;
 use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::transactions::intent::intents_where;
+use crate::services::entities::workflow_steps::history::WorkflowHistory;
+use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::services::entities::workflows::executions::Executions;
-use crate::services::entities::workflows::history::WorkflowHistory;
-use crate::services::entities::workflows::messages::{
-    AwaitReply, AwaitWorkflow, WorkflowOperation, WorkflowRequest,
-};
-use crate::services::entities::workflows::name::WorkflowName;
 use crate::services::replicated::Replicated;
 use crate::wire::{WireId, decode};
 

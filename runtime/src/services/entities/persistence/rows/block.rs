@@ -6,9 +6,9 @@ use std::io;
 
 use bytes::Bytes;
 
+use crate::services::entities::persistence::framing::{invalid, write_part};
 use crate::services::entities::persistence::packed_changes::{put, take_bytes, take_number};
 use crate::services::entities::persistence::rows::keys::RowSpan;
-use crate::services::entities::persistence::table::format::{invalid, write_part};
 
 /// Maximum size of the keys and values in a block with several rows, and their number.
 const BLOCK_BYTES: usize = 16 << 10;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::services::entities::persistence::framing::{invalid, read_part};
 use crate::services::entities::persistence::rows::block::RowBlock;
 use crate::services::entities::persistence::rows::keys::RowSpan;
-use crate::services::entities::persistence::table::format::{invalid, read_part};
 use crate::storage::{SnapshotContent, SnapshotFile};
 
 /// A larger block was never written by us.

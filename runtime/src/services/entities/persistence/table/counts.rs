@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use crate::services::entities::entity::kind_of;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::annotations::is_counter;
 use crate::services::entities::persistence::side_records::{
     FAR_REMINDERS, SideRecord, entity_of, split_owner,

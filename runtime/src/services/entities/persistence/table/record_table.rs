@@ -7,11 +7,12 @@ use std::io::{self, BufRead};
 use std::ops::Deref;
 use std::sync::Arc;
 
+use crate::services::entities::persistence::framing::read_number;
 use crate::services::entities::persistence::pages::RecordPage;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::table::counts::RecordCounts;
 use crate::services::entities::persistence::table::format::{
-    BUCKETS, RecordExpiry, TableRow, bucket_of, is_expired, is_pinned, read_number,
+    BUCKETS, RecordExpiry, TableRow, bucket_of, is_expired, is_pinned,
 };
 use crate::services::entities::persistence::table::lookup::{FetchedRecord, UnreadRecord};
 use crate::services::entities::persistence::table::slot::{InFile, SlotUsage, TableSlot};

@@ -9,13 +9,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::services::entities::persistence::framing::{invalid, read_number};
 use crate::services::entities::persistence::pages::RecordPage;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::rows::file::{RowBlockPlace, RowFile, RowSection};
 use crate::services::entities::persistence::table::counts::RecordCounts;
 use crate::services::entities::persistence::table::filter::NameFilter;
 use crate::services::entities::persistence::table::format::{
-    NameHash, RecordExpiry, TableRow, bucket_of, invalid, is_pinned, read_number,
+    NameHash, RecordExpiry, TableRow, bucket_of, is_pinned,
 };
 use crate::storage::{SnapshotContent, SnapshotFile};
 use crate::wire::{decode, encode_body};

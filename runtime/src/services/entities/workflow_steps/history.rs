@@ -10,10 +10,10 @@ use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
 use crate::scope::DecodeRefusals;
-use crate::services::entities::idempotency::equivalence::kept_request;
 use crate::services::entities::persistence::record::EntityRecord;
-use crate::services::entities::workflows::error::StepError;
-use crate::services::entities::workflows::step_record::{
+use crate::services::entities::repetition::equivalence::kept_request;
+use crate::services::entities::workflow_steps::error::StepError;
+use crate::services::entities::workflow_steps::step_record::{
     ReplayRank, StepChange, StepRecord, StepState, StepTrail,
 };
 use crate::wire::{decode, encode_body};

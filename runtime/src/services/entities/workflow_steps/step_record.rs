@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_protocols::Outcome;
 
-use crate::services::entities::workflows::error::StepError;
+use crate::services::entities::workflow_steps::error::StepError;
 
 /// The encoded value of a step, or its error. A sleep and a signal that did not come have no bytes.
 pub(crate) type StepResult = Result<Bytes, StepError>;
@@ -101,7 +101,7 @@ pub(crate) enum StepChange {
 }
 
 impl StepRecord {
-    pub(super) const EMPTY: &'static Self = &Self {
+    pub(crate) const EMPTY: &'static Self = &Self {
         state: StepState::Open,
         failures: 0,
         failure: None,
@@ -140,7 +140,7 @@ impl StepRecord {
         }
     }
 
-    pub(super) fn apply(&mut self, change: StepChange, position: u64, now_ms: u64) {
+    pub(crate) fn apply(&mut self, change: StepChange, position: u64, now_ms: u64) {
         let (arrival, trail) = (self.arrival(), &mut self.trail);
         match change {
             StepChange::Waiting(due_ms) => self.state = StepState::Waiting(due_ms),

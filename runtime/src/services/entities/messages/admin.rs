@@ -139,3 +139,46 @@ pub(crate) enum SendProgress {
     OnItsWay,
     Failed { cause: String, attempts: u32 },
 }
+
+/// Asks the host of a shard for the sends that fail. `None` if the node is not the host.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<Vec<FailedSend>>")]
+#[wire(id = "synod.entities.FailedSends")]
+pub(crate) struct AskFailedSends;
+
+/// A `send` or reminder that its receiver could not handle, and that is repeated.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+#[non_exhaustive]
+pub struct FailedSend {
+    /// The shard of the entity that sent it.
+    pub shard: u32,
+    /// Its number in that shard.
+    pub number: u64,
+    /// The receiver, as `kind/id`.
+    pub entity: String,
+    /// Why the last attempt failed, such as `panicked`.
+    pub cause: String,
+    /// How often it has failed since the shard's host began.
+    pub attempts: u32,
+}
+
+/// Asks the host of a shard to give up a send that fails.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "SendState")]
+#[wire(id = "synod.entities.DropSend")]
+pub(crate) struct DropSend {
+    pub(crate) number: u64,
+}
+
+/// How that send stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub(crate) enum SendState {
+    /// The shard's log does not have it as undelivered.
+    Absent,
+    /// This request has dropped it, and the log does not say so yet.
+    Dropping,
+    /// Ask again: it is on its way, or the node is not the host.
+    Undecided,
+    /// It belongs to a transaction, which would lose a part without it.
+    OfTransaction,
+}

@@ -17,17 +17,17 @@ use crate::scope::AnyNode;
 use crate::services::entities::entity::EntityTurn;
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::settings::EntitySettings;
-use crate::services::entities::workflows::error::CallError;
-use crate::services::entities::workflows::history::WorkflowHistory;
-use crate::services::entities::workflows::name::WorkflowName;
-use crate::services::entities::workflows::options::RetryPolicy;
-use crate::services::entities::workflows::resources::KindResources;
-use crate::services::entities::workflows::step_record::{StepResult, StepState};
-use crate::services::entities::workflows::wakers::WakeFlag;
+use crate::services::entities::workflow_steps::error::CallError;
+use crate::services::entities::workflow_steps::history::WorkflowHistory;
+use crate::services::entities::workflow_steps::name::WorkflowName;
+use crate::services::entities::workflow_steps::options::RetryPolicy;
+use crate::services::entities::workflow_steps::resources::KindResources;
+use crate::services::entities::workflow_steps::step_record::{StepResult, StepState};
+use crate::services::entities::workflow_steps::wakers::WakeFlag;
 use crate::telemetry::{TraceContext, TraceSpan};
 
 /// How the names of the steps begin that store `Workflow::patched`.
-pub(super) const MARKER_PREFIX: &str = "patched: ";
+pub(crate) const MARKER_PREFIX: &str = "patched: ";
 
 /// Changes the state of an entity, and gives the encoded result.
 pub(crate) type ChangeFn = Box<dyn FnOnce(&mut dyn Any, &mut EntityTurn) -> Result<Bytes, Cause>>;
@@ -188,7 +188,7 @@ pub(crate) enum StepPhase {
 
 impl TaskScope {
     /// `None` in the test kit.
-    pub(super) fn system(&self) -> Option<ActorSystem> {
+    pub(crate) fn system(&self) -> Option<ActorSystem> {
         self.node.clone().downcast().ok().map(ActorSystem::around)
     }
 
@@ -214,7 +214,7 @@ impl TaskScope {
 
 impl PendingSteps {
     /// For a function that begins.
-    pub(super) fn of(history: &WorkflowHistory, doubtful_before: u64) -> Self {
+    pub(crate) fn of(history: &WorkflowHistory, doubtful_before: u64) -> Self {
         let steps = || history.steps.values();
         let is_cancel_skipped = steps().any(|step| {
             matches!(&step.state, StepState::Done(_, Err(error)) if error.is_cancelled())
@@ -234,7 +234,7 @@ impl PendingSteps {
     }
 
     /// Whether a step that is entered now gets a cancel.
-    pub(super) const fn is_cancellable(&self, mode: CancelMode) -> bool {
+    pub(crate) const fn is_cancellable(&self, mode: CancelMode) -> bool {
         match mode {
             CancelMode::Lenient => !self.has_taken_cancel && !self.is_cancel_skipped,
             CancelMode::Strict => true,
@@ -243,14 +243,14 @@ impl PendingSteps {
     }
 
     /// Whether the last result is of a step with this cause, or of one that followed from such a step.
-    pub(super) fn descends_from(&self, cause: usize) -> bool {
+    pub(crate) fn descends_from(&self, cause: usize) -> bool {
         let mut chain =
             std::iter::successors(self.causes.last(), |later| self.causes.get(later.checked_sub(1)?));
         chain.find(|it| **it <= cause) == Some(&cause)
     }
 
     /// The step stalls unless the function polls it before it waits again.
-    pub(super) fn wake(&mut self, name: String) {
+    pub(crate) fn wake(&mut self, name: String) {
         let Some(step) = self.by_name.get_mut(&name) else { return };
         step.polling = PollState::Woken;
         step.waker.take().into_iter().for_each(Waker::wake);
@@ -260,12 +260,12 @@ impl PendingSteps {
 
 impl PendingStep {
     /// Lets it wait for the execution again.
-    pub(super) fn withdraw(&mut self) {
+    pub(crate) fn withdraw(&mut self) {
         (self.phase, self.permit) = (StepPhase::Idle, CallPermit::default());
     }
 
     /// Whether it has an effect under way, whose result comes without a timer or a signal.
-    pub(super) fn is_running(&self, state: &StepState) -> bool {
+    pub(crate) fn is_running(&self, state: &StepState) -> bool {
         match self.phase {
             StepPhase::Uncommitted(_) | StepPhase::Allowed | StepPhase::Running | StepPhase::Attempted(_) => {
                 self.polling != PollState::Stalled

@@ -17,7 +17,7 @@ use crate::wire::JsonTypeFn;
 /// Maximum number of indexes of a kind.
 pub(crate) const INDEXES_MAX: usize = 16;
 /// Maximum size of an encoded key.
-pub(super) const KEY_BYTES_MAX: usize = 1 << 10;
+pub(crate) const KEY_BYTES_MAX: usize = 1 << 10;
 /// Maximum number of an entity's keys in one index, and of their bytes.
 const KEYS_MAX: (usize, usize) = (256, 16 << 10);
 
@@ -37,11 +37,11 @@ pub trait EntityIndex: 'static {
 #[derive(Clone)]
 pub struct IndexDefinition {
     pub(crate) name: &'static str,
-    pub(super) version: u32,
+    pub(crate) version: u32,
     /// The hash of its version and its method's source.
-    pub(super) source: u64,
+    pub(crate) source: u64,
     /// The hash of the name of the entity's type. It tells the programs of one simulation apart.
-    pub(super) entity_type: u64,
+    pub(crate) entity_type: u64,
     pub(crate) key_type: JsonTypeFn,
     keys: Arc<KeyFn>,
     convert: fn(&[u8]) -> Result<Vec<u8>, KeyError>,
@@ -98,7 +98,7 @@ impl IndexDefinition {
     }
 
     /// The stored form of the first parts of a key, as a caller has given them.
-    pub(super) fn converted(&self, prefix: &[u8]) -> Result<Vec<u8>, KeyError> {
+    pub(crate) fn converted(&self, prefix: &[u8]) -> Result<Vec<u8>, KeyError> {
         let convert = self.convert;
         catch_unwind(|| convert(prefix)).unwrap_or_else(|_| Err(KeyError("reading it panicked".to_owned())))
     }

@@ -1,25 +1,14 @@
-//! The types of a kind, and the message by which a member asks a host for their schemas.
+//! The types of a kind, and their JSON schemas.
 
 use std::sync::OnceLock;
 
-use actix::Message;
-use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use synod_macros::interface;
 
 use crate::actor::RemoteMessage;
 use crate::wire::{JsonDirection, JsonTypeFn, SchemaBuilder, Wire};
 
 /// Maximum size of the schemas of one kind.
-pub(super) const SCHEMA_BYTES_MAX: usize = 512 << 10;
-
-/// Asks for the schemas of a kind, as JSON. `None` if the host lacks the kind, or no route may reach it.
-#[derive(Message, Serialize, Deserialize, synod_macros::Wire)]
-#[rtype(result = "Option<String>")]
-#[wire(id = "synod.entities.Schemas")]
-pub(crate) struct AskSchemas(pub(super) String);
-
-interface!(pub(crate) SchemaApi = "synod.entities.schemas" { AskSchemas });
+pub(crate) const SCHEMA_BYTES_MAX: usize = 512 << 10;
 
 /// A message, or the one that starts a workflow, with its answer.
 #[derive(Clone, Copy)]
@@ -47,8 +36,8 @@ impl KindTypes {
         Self { calls, indexes, text: OnceLock::new() }
     }
 
-    /// The answer to [`AskSchemas`].
-    pub(super) fn text(&self, kind: &str) -> Option<String> {
+    /// The schemas as JSON, unless they are too large.
+    pub(crate) fn text(&self, kind: &str) -> Option<String> {
         let write = || {
             let text = self.schemas().to_string();
             if text.len() > SCHEMA_BYTES_MAX {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::services::entities::entity::kind_of;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::side_records::{SideRecord, split_owner};
 
 /// An entity's name and a workflow's id, as `kind/id`, a line feed and that id.

@@ -1,4 +1,4 @@
-//! The message by which the API gateway learns how it may call a kind. Clients cannot send it.
+//! The messages by which the API gateway learns how it may call a kind, and its schemas. Clients cannot send them.
 
 use actix::Message;
 use serde::{Deserialize, Serialize};
@@ -32,3 +32,9 @@ impl GatewayAccess {
         matches!(self, Self::Outsider)
     }
 }
+
+/// Asks for the schemas of a kind, as JSON. `None` if the host lacks the kind, or no route may reach it.
+#[derive(Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "Option<String>")]
+#[wire(id = "synod.entities.Schemas")]
+pub(crate) struct AskSchemas(pub(crate) String);

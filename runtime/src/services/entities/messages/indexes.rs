@@ -5,8 +5,8 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
-use crate::services::entities::indexes::definition::KEY_BYTES_MAX;
-use crate::services::entities::indexes::error::IndexError;
+use crate::services::entities::kinds::index_definition::KEY_BYTES_MAX;
+use crate::services::entities::messages::index_error::IndexError;
 
 /// Maximum number of entries in a page. With the limits of keys and ids, a page has at most 2 MiB.
 const LIMIT_MAX: u32 = 1_000;
@@ -18,7 +18,7 @@ const LIMIT_MAX: u32 = 1_000;
 pub(crate) struct AskIndex {
     pub(crate) shards: Vec<u32>,
     /// How many shards the caller takes the pool to have.
-    pub(super) shard_count: u32,
+    pub(crate) shard_count: u32,
     pub(crate) selection: IndexSelection,
 }
 
@@ -32,24 +32,24 @@ pub(crate) struct AskIndexForClient(pub(crate) AskIndex);
 #[derive(Clone, Debug, Default, Serialize, Deserialize, Wire)]
 pub(crate) struct IndexSelection {
     pub(crate) kind: String,
-    pub(super) index: String,
+    pub(crate) index: String,
     /// `None` from a caller without types.
-    pub(super) version: Option<u32>,
+    pub(crate) version: Option<u32>,
     /// The first parts of each key. `starts_with` and the bounds apply to the parts after them.
-    pub(super) prefix: Bytes,
-    pub(super) starts_with: Option<String>,
-    pub(super) start: Option<KeyBound>,
-    pub(super) end: Option<KeyBound>,
-    pub(super) after: Option<Bytes>,
-    pub(super) is_descending: bool,
-    pub(super) limit: u32,
+    pub(crate) prefix: Bytes,
+    pub(crate) starts_with: Option<String>,
+    pub(crate) start: Option<KeyBound>,
+    pub(crate) end: Option<KeyBound>,
+    pub(crate) after: Option<Bytes>,
+    pub(crate) is_descending: bool,
+    pub(crate) limit: u32,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]
 pub(crate) struct KeyBound {
-    pub(super) parts: Bytes,
+    pub(crate) parts: Bytes,
     /// Whether the keys that begin with these parts are in the range.
-    pub(super) is_included: bool,
+    pub(crate) is_included: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, Wire)]
@@ -69,14 +69,14 @@ pub(crate) struct IndexReply {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, Wire)]
 pub(crate) struct FoundEntries {
     /// The first ones in the query's order. One more than the limit shows that another page follows.
-    pub(super) entries: Vec<Bytes>,
+    pub(crate) entries: Vec<Bytes>,
     /// The source of the index that gave them.
-    pub(super) source: Option<u64>,
-    pub(super) error: Option<IndexError>,
+    pub(crate) source: Option<u64>,
+    pub(crate) error: Option<IndexError>,
 }
 
 impl IndexSelection {
-    pub(super) fn check_limits(&self) -> Result<(), IndexError> {
+    pub(crate) fn check_limits(&self) -> Result<(), IndexError> {
         let bounds = self.start.iter().chain(&self.end).map(|bound| bound.parts.len());
         let mut sizes = bounds.chain([self.prefix.len()]).chain(self.starts_with.as_ref().map(String::len));
         if !(1..=LIMIT_MAX).contains(&self.limit) {
@@ -95,7 +95,7 @@ impl IndexSelection {
 
 impl FoundEntries {
     /// Adds the answer of other shards.
-    pub(super) fn merge(&mut self, other: Self, selection: &IndexSelection) {
+    pub(crate) fn merge(&mut self, other: Self, selection: &IndexSelection) {
         if self.source.zip(other.source).is_some_and(|(own, other)| own != other) {
             self.fail(IndexError::MixedVersions);
         }

@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use crate::node::{Problem, ProblemKind, Service};
-use crate::services::entities::workflows::name::WorkflowName;
+use crate::services::entities::workflow_steps::name::WorkflowName;
 use crate::telemetry::Counter;
 
 /// About how much memory the functions take that stay in memory while they wait.
@@ -21,12 +21,12 @@ const REPORTED_ATTEMPT_MIN: u32 = 8;
 const REPORTED_FOR: Duration = Duration::from_secs(70);
 
 /// Reports the kinds of one pool whose steps keep failing.
-pub(super) struct FailingSteps(pub(super) Vec<(String, Arc<KindResources>)>);
+pub(crate) struct FailingSteps(pub(crate) Vec<(String, Arc<KindResources>)>);
 
 pub(crate) struct KindResources {
-    pub(super) calls: Arc<Semaphore>,
+    pub(crate) calls: Arc<Semaphore>,
     /// A permit for each byte.
-    pub(super) cache: Arc<Semaphore>,
+    pub(crate) cache: Arc<Semaphore>,
     failures: Counter,
     /// The second in which a failure was last logged.
     logged_at: AtomicU64,
@@ -55,7 +55,7 @@ impl KindResources {
     }
 
     /// Counts a failed attempt, and logs at most one a second.
-    pub(super) fn count_failure(
+    pub(crate) fn count_failure(
         &self,
         name: &WorkflowName,
         step: &str,

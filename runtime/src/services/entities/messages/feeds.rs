@@ -5,8 +5,6 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
-use crate::services::entities::feeds::offset::ResetReason;
-
 /// Asks for the batch after an offset, and waits so long for one that is not empty. `None` if the node is not the shard's host.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "Option<FeedReply>")]
@@ -43,4 +41,30 @@ pub(crate) enum EncodedChange {
     State(Bytes),
     Event(Bytes),
     Deleted,
+}
+
+/// Why a reader has to drop what it has of a shard, and begin from the states.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum ResetReason {
+    /// It has no offset.
+    New,
+    /// The feed has dropped events that it has not read.
+    Behind,
+    /// Its offset belongs to another history: the shard was restored or recovered, or the offset is of another feed.
+    Restored,
+    /// A program without the feed hosted the shard for a while.
+    Interrupted,
+}
+
+impl ResetReason {
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::New => "new",
+            Self::Behind => "behind",
+            Self::Restored => "restored",
+            Self::Interrupted => "interrupted",
+        }
+    }
 }

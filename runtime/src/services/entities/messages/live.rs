@@ -13,9 +13,9 @@ use crate::services::entities::turn_rows::PagesRead;
 /// The number of a [`LiveAsk`]. Release 8216cee refuses it, and runs no method.
 pub(crate) const LIVE_ASK: u32 = number_of("synod.entities.Live");
 /// How long a host holds a [`PollWatches`] while nothing changes.
-pub(super) const POLL_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const POLL_WAIT: Duration = Duration::from_secs(1);
 /// Maximum number of questions in a poll, and in its reply.
-pub(super) const BATCH_MAX: usize = 16_384;
+pub(crate) const BATCH_MAX: usize = 16_384;
 
 /// Wraps a message to an entity. The host answers it only if it changes nothing, and sets a watch in the same turn.
 #[derive(Serialize, Deserialize)]
@@ -31,9 +31,9 @@ pub(crate) struct LiveAsk {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct WatchId {
     /// The random name of the reader's process.
-    pub(super) process: u64,
+    pub(crate) process: u64,
     /// That process never uses it again.
-    pub(super) question: u64,
+    pub(crate) question: u64,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -55,16 +55,16 @@ pub(crate) enum LiveReply {
 #[rtype(result = "Option<FiredWatches>")]
 #[wire(id = "synod.entities.PollWatches")]
 pub(crate) struct PollWatches {
-    pub(super) process: u64,
-    pub(super) queue: u64,
+    pub(crate) process: u64,
+    pub(crate) queue: u64,
     /// The `position` of the last reply. The host keeps later entries, so a lost or late poll takes none away.
-    pub(super) position: u64,
+    pub(crate) position: u64,
     /// Questions that have no reader any more.
-    pub(super) dropped: Vec<u64>,
+    pub(crate) dropped: Vec<u64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, Wire)]
 pub(crate) struct FiredWatches {
-    pub(super) questions: Vec<u64>,
-    pub(super) position: u64,
+    pub(crate) questions: Vec<u64>,
+    pub(crate) position: u64,
 }

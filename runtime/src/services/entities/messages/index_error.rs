@@ -42,7 +42,7 @@ pub enum IndexError {
 }
 
 impl IndexError {
-    pub(super) fn invalid(reason: impl ToString) -> Self {
+    pub(crate) fn invalid(reason: impl ToString) -> Self {
         Self::Invalid(reason.to_string())
     }
 }

@@ -5,8 +5,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use synod_macros::Wire;
 
-use crate::services::entities::workflows::error::WorkflowError;
-use crate::services::entities::workflows::history::{ParentStep, WorkflowEnd};
+use crate::actor::number_of;
+use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::workflow_steps::error::WorkflowError;
+use crate::services::entities::workflow_steps::history::{ParentStep, WorkflowEnd};
+use crate::wire::{WireId, encode_body};
 
 /// Changes a workflow of the receiving entity. Outboxes store it by position, so add variants and fields only at the end.
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
@@ -140,4 +143,10 @@ pub(crate) enum AwaitReply {
     Running,
     Paused,
     Ended(WorkflowEnd),
+}
+
+/// A request as an outbox stores it.
+pub(crate) fn request_to(entity: &str, id: &str, operation: WorkflowOperation) -> OutboxMessage {
+    let body = encode_body(&WorkflowRequest { id: id.to_owned(), operation });
+    OutboxMessage { to: entity.to_owned(), message: number_of(WorkflowRequest::ID), body }
 }

@@ -17,16 +17,14 @@ use tokio::time::{sleep, timeout};
 use crate::actor::{ActorSystem, EntityEnvelope, EntityRouter};
 use crate::error::AskError;
 use crate::node::{Node, Service};
-use crate::services::entities::entity::kind_of;
-use crate::services::entities::handle::Entities;
-use crate::services::entities::live::questions::LiveQuestions;
+use crate::services::entities::messages::placement::PoolListing;
+use crate::services::entities::name::kind_of;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::directory::{LISTING_TIMEOUT, listing_in, listing_on_host};
-use crate::services::entities::routing::messages::PoolListing;
+use crate::services::entities::routing::handle::Entities;
 use crate::services::entities::routing::placement_follower::follow;
 use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::entities::routing::routes::KindRoutes;
-use crate::services::entities::schemas::cache::SchemaCache;
 use crate::services::members::Cluster;
 
 /// How often the directory is read while messages wait for it, and otherwise.
@@ -35,7 +33,6 @@ const POLL_INTERVALS: (Duration, Duration) = (Duration::from_millis(50), Duratio
 /// All pools of shards of a cluster, as one node reaches them. [`Node::reach_pools`] gives it.
 pub struct Pools {
     pub(crate) system: ActorSystem,
-    pub(crate) schemas: SchemaCache,
     cluster: Option<Cluster>,
     /// The default pool, and whether it is the only one. Messages then take no lock.
     sole: (OnceLock<Arc<Entities>>, AtomicBool),
@@ -46,34 +43,24 @@ pub struct Pools {
     turn: AtomicUsize,
     /// `None` once the node shuts down.
     tasks: Mutex<Option<Vec<AbortHandle>>>,
-    /// Set once these are the pools of their node, so that its metrics are registered once.
-    pub(crate) live: OnceLock<Arc<LiveQuestions>>,
+    /// What features keep for each node, one value of each type.
+    features: Mutex<Vec<Arc<dyn Any + Send + Sync>>>,
     /// Held while the node begins to host a pool.
     pub(crate) starting: tokio::sync::Mutex<()>,
 }
 
 impl Node {
-    /// Reaches the entities of all pools without hosting any. It needs no founders or options, and may be called again.
-    ///
-    /// A member enters its [`Cluster`] first. A client needs the address of one host of any pool.
-    pub fn reach_pools(&self) -> Arc<Pools> {
-        let pools = Pools::of(self.system()).unwrap_or_else(|| self.start_pools());
-        pools.live.get_or_init(|| LiveQuestions::start(self));
-        pools
-    }
-
-    fn start_pools(&self) -> Arc<Pools> {
+    pub(crate) fn start_pools(&self) -> Arc<Pools> {
         let system = self.system();
         let pools = Arc::new(Pools {
             system: system.clone(),
-            schemas: SchemaCache::default(),
             cluster: self.cluster().ok(),
             sole: Default::default(),
             routes: RwLock::default(),
             wanted: Notify::new(),
             turn: AtomicUsize::new(0),
             tasks: Mutex::new(Some(Vec::new())),
-            live: OnceLock::new(),
+            features: Mutex::default(),
             starting: tokio::sync::Mutex::default(),
         });
         if system.core.entity_router.set(Arc::downgrade(&pools) as Weak<dyn EntityRouter>).is_err() {
@@ -141,6 +128,21 @@ impl Pools {
     pub(crate) fn of(system: &ActorSystem) -> Option<Arc<Self>> {
         let router: Arc<dyn Any + Send + Sync> = system.core.entity_router.get()?.upgrade()?;
         router.downcast().ok()
+    }
+
+    /// The state that a feature keeps on this node, if it has made one.
+    pub(crate) fn feature<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
+        find_state(&self.features.lock())
+    }
+
+    /// The same, and the first call makes it. `make` must not ask for the state of a feature.
+    pub(crate) fn feature_or_init<T: Any + Send + Sync>(&self, make: impl FnOnce() -> Arc<T>) -> Arc<T> {
+        let mut features = self.features.lock();
+        find_state(&features).unwrap_or_else(|| {
+            let state = make();
+            features.push(state.clone());
+            state
+        })
     }
 
     /// As [`Pools::of_kind`], without reading the directory if there is only one pool.
@@ -335,4 +337,8 @@ impl Entities {
     pub async fn pool_of(&self, kind: &str) -> Option<Arc<Self>> {
         Pools::of(self.system())?.of_kind(kind).await
     }
+}
+
+fn find_state<T: Any + Send + Sync>(states: &[Arc<dyn Any + Send + Sync>]) -> Option<Arc<T>> {
+    states.iter().find_map(|state| state.clone().downcast().ok())
 }

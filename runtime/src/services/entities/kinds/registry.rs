@@ -11,19 +11,18 @@ use synod_protocols::vec_map::VecMap;
 use crate::actor::{Interface, RemoteMessage, number_of};
 use crate::error::{AskError, Cause};
 use crate::scope::DecodeRefusals;
-use crate::services::entities::entity::{
-    Entity, EntityTurn, KIND_RULE, Live, Receive, is_kind, stored_record,
-};
-use crate::services::entities::exposure::Exposures;
-use crate::services::entities::indexes::definition::{INDEXES_MAX, IndexDefinition};
+use crate::services::entities::entity::{Entity, EntityTurn, Live, Receive, stored_record};
+use crate::services::entities::kinds::exposure::Exposures;
+use crate::services::entities::kinds::index_definition::{INDEXES_MAX, IndexDefinition};
+use crate::services::entities::kinds::kind_types::{CallTypes, KindTypes};
+use crate::services::entities::kinds::workflow_definition::{KindWorkflows, WorkflowDefinition};
+use crate::services::entities::name::{KIND_RULE, is_kind};
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::rebuild::rebuilt;
-use crate::services::entities::schemas::kind_types::{CallTypes, KindTypes};
 use crate::services::entities::settings::{EntitySettings, LiveSettings};
 use crate::services::entities::turn_failure::Failed;
-use crate::services::entities::workflows::definition::{KindWorkflows, WorkflowDefinition};
-use crate::services::entities::workflows::options::WorkflowOptions;
-use crate::services::entities::workflows::pending::ChangeFn;
+use crate::services::entities::workflow_steps::options::WorkflowOptions;
+use crate::services::entities::workflow_steps::pending::ChangeFn;
 use crate::wire::{Decoder, Form, Rewriter, Schema, encode};
 
 /// An interface all of whose messages the entity `E` receives. `interface!` implements it.

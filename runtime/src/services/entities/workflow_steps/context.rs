@@ -17,12 +17,13 @@ use tokio::time::timeout;
 
 use crate::actor::{Accepts, Invocation, RemoteMessage, number_of};
 use crate::scope::{AnyNode, DecodeRefusals};
-use crate::services::entities::entity::{Entity, Live, checked_name, id_of, kind_of, millis, stored};
+use crate::services::entities::entity::{Entity, Live, millis, stored};
+use crate::services::entities::name::{checked_name, id_of, kind_of};
 use crate::services::entities::persistence::outbox::OutboxMessage;
-use crate::services::entities::workflows::awaited::{AwaitedStep, pause};
-use crate::services::entities::workflows::error::{CallError, StepError};
-use crate::services::entities::workflows::options::RetryPolicy;
-use crate::services::entities::workflows::pending::{
+use crate::services::entities::workflow_steps::awaited::{AwaitedStep, pause};
+use crate::services::entities::workflow_steps::error::{CallError, StepError};
+use crate::services::entities::workflow_steps::options::RetryPolicy;
+use crate::services::entities::workflow_steps::pending::{
     CancelMode, ChangeFn, SharedScope, StepAction, StepPolicy, StepTimer,
 };
 use crate::telemetry::TraceSpan;
@@ -61,8 +62,8 @@ use crate::wire::{DecodeError, Decoder};
 /// }
 /// ```
 pub struct Workflow<E> {
-    pub(super) scope: SharedScope,
-    pub(super) policy: StepPolicy,
+    pub(crate) scope: SharedScope,
+    pub(crate) policy: StepPolicy,
     entity: PhantomData<fn() -> E>,
 }
 
@@ -225,7 +226,7 @@ impl<E> Workflow<E> {
         }
     }
 
-    pub(super) fn enter(&self, name: String, action: StepAction) -> AwaitedStep<'_> {
+    pub(crate) fn enter(&self, name: String, action: StepAction) -> AwaitedStep<'_> {
         AwaitedStep::enter(&self.scope, name, action, self.policy)
     }
 }

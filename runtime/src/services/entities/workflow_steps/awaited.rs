@@ -11,24 +11,24 @@ use serde::de::DeserializeOwned;
 
 use crate::scope::{DecodeGuard, DecodeRefusals};
 use crate::services::entities::persistence::side_records::{LABEL_RULE, is_label};
-use crate::services::entities::workflows::error::{CallError, StepError};
-use crate::services::entities::workflows::pending::{
+use crate::services::entities::workflow_steps::error::{CallError, StepError};
+use crate::services::entities::workflow_steps::pending::{
     CallPermit, Observation, PendingStep, PollState, SharedScope, StepAction, StepPhase, StepPolicy,
     StepTrace,
 };
-use crate::services::entities::workflows::step_record::StepResult;
-use crate::services::entities::workflows::wakers::CallWaker;
+use crate::services::entities::workflow_steps::step_record::StepResult;
+use crate::services::entities::workflow_steps::wakers::CallWaker;
 use crate::telemetry::TraceContext;
 use crate::wire::decode;
 
 /// A step for as long as the function awaits it.
-pub(super) struct AwaitedStep<'a> {
+pub(crate) struct AwaitedStep<'a> {
     scope: &'a SharedScope,
-    pub(super) name: String,
+    pub(crate) name: String,
 }
 
 impl<'a> AwaitedStep<'a> {
-    pub(super) fn enter(
+    pub(crate) fn enter(
         scope: &'a SharedScope,
         name: String,
         action: StepAction,
@@ -62,15 +62,15 @@ impl<'a> AwaitedStep<'a> {
         Self { scope, name }
     }
 
-    pub(super) fn result(&self) -> impl Future<Output = StepResult> {
+    pub(crate) fn result(&self) -> impl Future<Output = StepResult> {
         poll_fn(|context| self.poll_result(context))
     }
 
-    pub(super) async fn value<T: DeserializeOwned>(self) -> Result<T, StepError> {
+    pub(crate) async fn value<T: DeserializeOwned>(self) -> Result<T, StepError> {
         Ok(self.decoded(&self.result().await?, DecodeRefusals::NONE).await)
     }
 
-    pub(super) async fn decoded<T: DeserializeOwned>(&self, bytes: &[u8], refusals: DecodeRefusals) -> T {
+    pub(crate) async fn decoded<T: DeserializeOwned>(&self, bytes: &[u8], refusals: DecodeRefusals) -> T {
         let mut node = Some(self.scope.node.clone());
         let bound = DecodeGuard::enter(&mut node, None);
         let value = refusals.during(|| decode(bytes, usize::MAX));
@@ -85,7 +85,7 @@ impl<'a> AwaitedStep<'a> {
     }
 
     /// Ready once an attempt may begin, with the waker for it. `None` once the step has a result.
-    pub(super) fn poll_permit(&self, context: &Context<'_>) -> Poll<Option<Waker>> {
+    pub(crate) fn poll_permit(&self, context: &Context<'_>) -> Poll<Option<Waker>> {
         self.poll(context, |step| {
             if matches!(step.phase, StepPhase::Offered(_)) {
                 return Poll::Ready(None);
@@ -104,7 +104,7 @@ impl<'a> AwaitedStep<'a> {
     }
 
     /// Call it before each poll of an attempt. One that had stalled goes on even without a permit, because it may have its result.
-    pub(super) fn poll_attempt(&self, context: &Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_attempt(&self, context: &Context<'_>) -> Poll<()> {
         self.poll(context, |step| {
             if step.permit.held.is_none() {
                 step.permit.held = self.scope.resources.calls.clone().try_acquire_owned().ok();
@@ -113,7 +113,7 @@ impl<'a> AwaitedStep<'a> {
         })
     }
 
-    pub(super) fn attempted(&self, result: Result<Bytes, CallError>) {
+    pub(crate) fn attempted(&self, result: Result<Bytes, CallError>) {
         let mut steps = self.scope.steps.borrow_mut();
         if let Some(step) = steps.by_name.get_mut(&self.name) {
             (step.phase, step.permit) = (StepPhase::Attempted(result), CallPermit::default());
@@ -169,7 +169,7 @@ impl Drop for AwaitedStep<'_> {
 }
 
 /// Pauses the workflow, which drops its function.
-pub(super) async fn pause<T>(scope: &SharedScope, step: &str, reason: &str) -> T {
+pub(crate) async fn pause<T>(scope: &SharedScope, step: &str, reason: &str) -> T {
     scope.steps.borrow_mut().fault.get_or_insert(format!("step {step:?}: {reason}"));
     pending().await
 }

@@ -9,14 +9,14 @@ use synod_protocols::vec_map::VecMap;
 
 use crate::actor::RemoteMessage;
 use crate::services::entities::entity::{Entity, stored};
-use crate::services::entities::idempotency::equivalence::is_repetition;
-use crate::services::entities::schemas::kind_types::CallTypes;
-use crate::services::entities::workflows::context::{Workflow, decode_foreign};
-use crate::services::entities::workflows::error::StepError;
-use crate::services::entities::workflows::history::WorkflowHistory;
-use crate::services::entities::workflows::options::WorkflowOptions;
-use crate::services::entities::workflows::pending::SharedScope;
-use crate::services::entities::workflows::step_record::StepResult;
+use crate::services::entities::kinds::kind_types::CallTypes;
+use crate::services::entities::repetition::equivalence::is_repetition;
+use crate::services::entities::workflow_steps::context::{Workflow, decode_foreign};
+use crate::services::entities::workflow_steps::error::StepError;
+use crate::services::entities::workflow_steps::history::WorkflowHistory;
+use crate::services::entities::workflow_steps::options::WorkflowOptions;
+use crate::services::entities::workflow_steps::pending::SharedScope;
+use crate::services::entities::workflow_steps::step_record::StepResult;
 use crate::wire::{DecodeError, Rewriter, Schema};
 
 /// A function that runs. It gives its result, or the reason why that cannot be stored.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use crate::services::entities::idempotency::fingerprint::fingerprint;
+use crate::services::entities::repetition::fingerprint::fingerprint;
 use crate::wire::{
     Edit, Rewriter, Rewritten, check_names_within, check_nesting, edited, entries, is_map, parts, rename,
     text,

@@ -8,7 +8,7 @@ use std::task::Wake;
 use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 
-use crate::services::entities::workflows::name::WorkflowName;
+use crate::services::entities::workflow_steps::name::WorkflowName;
 
 /// The workflows of a shard that can go on.
 #[derive(Default)]
@@ -20,21 +20,21 @@ pub(crate) struct ReadyWorkflows {
 
 pub(crate) struct WakeFlag {
     name: WorkflowName,
-    pub(super) is_woken: AtomicBool,
-    pub(super) is_queued: AtomicBool,
+    pub(crate) is_woken: AtomicBool,
+    pub(crate) is_queued: AtomicBool,
     /// The calls whose permit or attempt can go on.
-    pub(super) calls: Mutex<Vec<String>>,
+    pub(crate) calls: Mutex<Vec<String>>,
     ready: Arc<ReadyWorkflows>,
 }
 
 /// Wakes a call by way of its task, which then sees whether the function still polls it.
-pub(super) struct CallWaker {
-    pub(super) step: String,
-    pub(super) task: Arc<WakeFlag>,
+pub(crate) struct CallWaker {
+    pub(crate) step: String,
+    pub(crate) task: Arc<WakeFlag>,
 }
 
 impl WakeFlag {
-    pub(super) fn new(name: WorkflowName, ready: Arc<ReadyWorkflows>) -> Arc<Self> {
+    pub(crate) fn new(name: WorkflowName, ready: Arc<ReadyWorkflows>) -> Arc<Self> {
         Arc::new(Self { name, is_woken: true.into(), is_queued: true.into(), calls: Mutex::default(), ready })
     }
 }

@@ -1,0 +1,29 @@
+//! The message by which a backup leads the shards through a consistent cut.
+
+use actix::Message;
+use serde::{Deserialize, Serialize};
+use synod_macros::Wire;
+
+/// Asks the owner of a shard for its next step in the cut `id`. The answer is `false` if it is not the owner, or the cut is void.
+#[derive(Clone, Copy, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "bool")]
+#[wire(id = "synod.entities.CutStep")]
+pub(crate) struct TakeCutStep {
+    pub(crate) id: u64,
+    pub(crate) step: CutStep,
+}
+
+/// The steps of a consistent cut, in order.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize, Wire)]
+pub(crate) enum CutStep {
+    Prepare,
+    /// Holds the outbox, for so long at most.
+    Hold {
+        lease_ms: u64,
+    },
+    /// Keeps a copy of the journal as this export of the node.
+    Freeze {
+        slot: u64,
+    },
+    Release,
+}

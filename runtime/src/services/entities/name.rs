@@ -1,0 +1,37 @@
+//! The name of an entity, `kind/id`, and the rules for its two parts.
+
+use std::sync::Arc;
+
+/// Maximum length of an entity's id in bytes.
+pub(crate) const ID_BYTES_MAX: usize = 1024;
+
+/// The kind and the id of an entity, as `kind/id`.
+pub(crate) type EntityName = Arc<str>;
+
+/// The name of an entity, if it can have one.
+pub(crate) fn name_of(kind: &str, id: &str) -> Option<String> {
+    (id.len() <= ID_BYTES_MAX && is_kind(kind)).then(|| format!("{kind}/{id}"))
+}
+
+/// The same, or the rule that it breaks.
+pub(crate) fn checked_name(kind: &str, id: &str) -> Result<String, String> {
+    name_of(kind, id).ok_or_else(|| format!("an id has at most {ID_BYTES_MAX} bytes, and {KIND_RULE}"))
+}
+
+pub(crate) const KIND_RULE: &str = "a kind has 1 to 63 letters, digits, dots, hyphens and underscores";
+
+/// It may end with `@` and the name of its placement key.
+pub(crate) fn is_kind(kind: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+    kind.len() <= 63 && kind.splitn(2, '@').all(|part| !part.is_empty() && part.bytes().all(is_allowed))
+}
+
+/// The id in a name.
+pub(crate) fn id_of(name: &str) -> &str {
+    name.split_once('/').map_or("", |(_, id)| id)
+}
+
+/// The kind in a name.
+pub(crate) fn kind_of(name: &str) -> &str {
+    name.split_once('/').map_or(name, |(kind, _)| kind)
+}
