@@ -8,9 +8,9 @@ use bytes::Bytes;
 use thiserror::Error;
 
 use crate::log::SessionTag;
-use crate::raft::election::successor_error::SuccessorError;
-use crate::raft::membership::configuration::{Duty, MembersError};
+use crate::raft::configuration::{Duty, MembersError};
 use crate::raft::status::Status;
+use crate::raft::successor_error::SuccessorError;
 use crate::types::{LogIndex, LogTime, NodeId, Outcome};
 
 /// A request; its token gets exactly one [`Reply`].

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use thiserror::Error;
 
-use crate::raft::membership::configuration::{MembersError, Membership, check};
+use crate::raft::configuration::{MembersError, Membership, check};
 use crate::types::{LogIndex, NodeId, StoreId};
 
 /// The settings of one Raft machine. Start from [`Config::lan`], [`Config::wan`] or [`Config::sim`].

@@ -7,13 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{Hash, Hasher};
 
 use crate::log::{Body, Entry, MemoryLog};
-use crate::raft::election::pre_vote_rounds::PreVoteRounds;
-use crate::raft::election::takeover::Takeover;
-use crate::raft::election::votes::Votes;
+use crate::raft::configuration::Membership;
 use crate::raft::leader_state::{Leadership, Reads};
-use crate::raft::membership::configuration::Membership;
 use crate::raft::message::Epoch;
 use crate::raft::state::{Applying, Load, Loan, Raft, RoleState, SnapshotState, Timer};
+use crate::raft::tracker::pre_vote_rounds::PreVoteRounds;
+use crate::raft::tracker::takeover::Takeover;
+use crate::raft::tracker::votes::Votes;
 use crate::types::{NodeId, Timestamp, WriteId};
 
 /// A timer that is set, whatever its deadline.

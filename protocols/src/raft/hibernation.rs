@@ -23,8 +23,8 @@ use crate::raft::hibernation_state::SleepState;
 use crate::raft::message::Message;
 use crate::raft::replication::follower::LeaderHeader;
 use crate::raft::replication::leader::ReplyHeader;
-use crate::raft::replication::progress::{Progress, ReplicationMode};
 use crate::raft::state::{Raft, RoleState, Timer};
+use crate::raft::tracker::progress::{Progress, ReplicationMode};
 use crate::types::{NodeId, Timestamp};
 
 impl Raft {

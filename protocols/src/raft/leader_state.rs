@@ -5,12 +5,12 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::log::Body;
+use crate::raft::configuration::{Duty, Member, Membership};
 use crate::raft::hibernation_state::IdlePeriod;
-use crate::raft::membership::configuration::{Duty, Member, Membership};
 use crate::raft::message::Epoch;
-use crate::raft::read::lease_promises::Lease;
-use crate::raft::replication::log_growth::Growth;
-use crate::raft::replication::progress::Progress;
+use crate::raft::tracker::lease_promises::Lease;
+use crate::raft::tracker::log_growth::Growth;
+use crate::raft::tracker::progress::Progress;
 use crate::types::{LogIndex, NodeId, StoreId, Timestamp, Token};
 use crate::vec_map::VecMap;
 

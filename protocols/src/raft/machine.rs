@@ -11,7 +11,6 @@ use crate::raft::election::campaign::{Campaign, Candidate};
 use crate::raft::election::catch_up::LogSlice;
 use crate::raft::hibernation::SleepAck;
 use crate::raft::message::Message;
-use crate::raft::read::lease_promises::HeartbeatAck;
 use crate::raft::read::read_index::Proof;
 use crate::raft::record::Record;
 use crate::raft::replication::follower::LeaderHeader;
@@ -19,6 +18,7 @@ use crate::raft::replication::leader::ReplyHeader;
 use crate::raft::snapshot::lending::LendRequest;
 use crate::raft::state::{Raft, RoleState, Timer};
 use crate::raft::status::{Event, Rejection};
+use crate::raft::tracker::lease_promises::HeartbeatAck;
 use crate::types::{LogIndex, NodeId, Timestamp, Token, WriteId};
 
 impl Protocol for Raft {

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::log::{Entries, Position, SnapshotMeta};
-use crate::raft::membership::configuration::Voice;
+use crate::raft::configuration::Voice;
 use crate::types::{LogIndex, NodeId, Term};
 
 /// Names one replication of one leader to one peer, so that an answer to an earlier one moves nothing. Unique within a term.

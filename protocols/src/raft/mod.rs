@@ -10,6 +10,7 @@
 
 mod command;
 mod config;
+mod configuration;
 mod election;
 mod fingerprint;
 mod hibernation;
@@ -34,16 +35,18 @@ pub mod simulation;
 mod snapshot;
 mod state;
 mod status;
+mod successor_error;
 #[cfg(test)]
 mod tests;
+mod tracker;
 
 pub use command::{Command, Refusal, Reply};
 pub use config::{Config, ConfigError};
-pub use election::successor_error::SuccessorError;
+pub use configuration::{Duty, Member, MembersError, Membership, Voice};
 pub use fingerprint::{Alarm, Naming};
-pub use membership::configuration::{Duty, Member, MembersError, Membership, Voice};
 pub use message::{AppendResult, Epoch, Message};
 pub use record::Record;
 pub use restoration::Restoration;
 pub use state::Raft;
 pub use status::{Event, Flaw, Rejection, Role, Status};
+pub use successor_error::SuccessorError;

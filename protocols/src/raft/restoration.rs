@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 
 use crate::log::{Position, SnapshotMeta};
+use crate::raft::configuration::{Duty, Member, Membership};
 use crate::raft::election::term_limit::out_of_reach;
-use crate::raft::membership::configuration::{Duty, Member, Membership};
 use crate::raft::record::Record;
 use crate::types::{LogIndex, LogTime, NodeId, StoreId, Term};
 

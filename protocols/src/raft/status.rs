@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use thiserror::Error;
 
-use crate::raft::membership::configuration::Membership;
+use crate::raft::configuration::Membership;
 use crate::types::{LogIndex, NodeId, StoreId, Term};
 
 /// What part a machine plays.

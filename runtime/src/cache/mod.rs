@@ -8,6 +8,7 @@ mod loading;
 mod local;
 mod options;
 mod refresh;
+mod removal;
 mod statistics;
 mod sweeper;
 mod time;
@@ -20,6 +21,6 @@ pub use backed::{BackedCache, BackingStore, CacheWriteError, WriteBehind, WriteM
 pub use builder::CacheBuilder;
 pub use error::LoadError;
 pub use local::Cache;
+pub use removal::RemovalCause;
 pub use statistics::CacheStatistics;
 pub use synod_protocols::cache::Eviction;
-pub use table::removal::RemovalCause;

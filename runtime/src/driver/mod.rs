@@ -16,14 +16,17 @@ mod effects;
 mod handle;
 mod host;
 mod hosting;
+mod inbox;
 mod input_queue;
 mod input_queues;
+mod keys;
 mod machine_instance;
 mod machines;
 mod meters;
 mod network;
 mod panic_guard;
 mod snapshot;
+mod snapshot_jobs;
 mod start;
 mod state;
 #[cfg(test)]

@@ -4,7 +4,9 @@
 //! It registers with [`Node::add_service`](crate::Node::add_service). `docs/internals/adding-a-feature.md` lists the steps for a new one.
 
 pub mod backup;
+pub(crate) mod backup_parts;
 pub mod caches;
+mod cluster_facts;
 mod disk_monitor;
 pub mod entities;
 mod error;
@@ -17,13 +19,16 @@ pub mod members;
 pub mod names;
 #[doc(hidden)]
 pub mod offline;
+mod queue_error;
 pub mod queues;
 pub mod registers;
 pub mod replicated;
+pub(crate) mod row_requests;
 pub mod rows;
 pub mod singletons;
 mod standard;
 mod state_machine;
+pub(crate) mod stopped_replica;
 pub mod topics;
 pub mod transient;
 pub mod verdict;

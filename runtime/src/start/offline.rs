@@ -15,10 +15,9 @@ use crate::services::StateMachine;
 use crate::services::groups::Listed;
 use crate::services::kv::{Answer, Map, Query};
 use crate::services::members::{belongs_to, check_owner, remembered_members};
-use crate::services::offline::{
-    self, AtRest, OfflineFault, RestoreOptions, query_at_rest, restore_parts, state_at_rest,
-};
+use crate::services::offline::{self, AtRest, OfflineFault, RestoreOptions, restore_parts, state_at_rest};
 use crate::services::replicated::member_names;
+use crate::services::stopped_replica::at_rest::query_at_rest;
 use crate::start::production::entropy;
 use crate::start::resting_fault::{RestingFault, refused};
 use crate::start::restored::{LOG, Restored, claim, parent};

@@ -8,6 +8,7 @@ mod disk;
 mod incarnation;
 mod keys;
 mod log;
+mod log_options;
 mod page;
 mod real_disk;
 mod removed;

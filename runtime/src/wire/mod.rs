@@ -3,8 +3,6 @@
 //! Knows nothing of actors. Compact arrays are for peers with the same schema, named maps for all others; who has which is
 //! told by manifests.
 
-mod declaration;
-mod deserializer;
 mod encoding;
 mod envelope;
 mod fields;
@@ -15,7 +13,6 @@ mod json_schema;
 mod load;
 mod manifest;
 pub mod slice;
-mod tokens;
 
 pub(crate) use encoding::codec::{
     Encodable, encode_body, encode_erased, encode_framed, encode_within, gather,

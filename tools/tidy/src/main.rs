@@ -52,7 +52,7 @@ fn violations(tree: &Tree) -> Vec<Violation> {
         protocol_imports::check(member, &edges, &mut found);
         hosting_imports::check(member, &edges, &mut found);
         file_cycles::check(&edges, &mut found);
-        module_cycles::check(member, &edges, &mut found);
+        module_cycles::check(&edges, &mut found);
     }
     found.sort();
     found.dedup();

@@ -1,4 +1,4 @@
-//! Top-level modules of a crate, folders and files, must import each other without cycles.
+//! The modules in each folder of a crate, folders and files, must import each other without cycles.
 //!
 //! `lib.rs` and `prelude.rs` may name all of them. A `mod.rs` may re-export a type that moved up.
 
@@ -6,31 +6,39 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::file_cycles::{is_node, shortest};
 use crate::imports::Edge;
-use crate::workspace::{Member, Violation};
+use crate::workspace::Violation;
 
-/// Reports every import between two top-level modules that is part of a cycle, with the shortest way back.
-pub(crate) fn check(member: &Member, edges: &[Edge], found: &mut Vec<Violation>) {
+/// The one folder in which only cycles of files are refused. `Core` owns parts of its subfolders, whose other parts use `Core`.
+const EXEMPT: &str = "runtime/src/actor";
+
+/// Reports every import between two siblings that is part of a cycle, with the shortest way back.
+pub(crate) fn check(edges: &[Edge], found: &mut Vec<Violation>) {
     let mut graph: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
     let mut imports = Vec::new();
     for edge in edges.iter().filter(|edge| is_node(&edge.from) && is_node(&edge.to)) {
-        let (from, to) = (top(member, &edge.from), top(member, &edge.to));
-        if from != to && from != "prelude" {
+        let siblings = ancestors(&edge.from).zip(ancestors(&edge.to)).find(|(from, to)| from != to);
+        if let Some((from, to)) = siblings
+            && !from.ends_with("/src/prelude")
+            && from.rsplit_once('/').is_some_and(|(folder, _)| folder != EXEMPT)
+        {
             graph.entry(from).or_default().insert(to);
             imports.push((edge, from, to));
         }
     }
     for (edge, from, to) in imports {
-        if let Some(way) = shortest(&graph, to, from) {
-            let what = format!("imports {}, which leads back: {}", edge.to, way.join(" -> "));
+        let is_reported =
+            |it: &Violation| it.rule == "file-cycle" && it.path == edge.from && it.line == edge.line;
+        if let Some(way) = shortest(&graph, to, from).filter(|_| !found.iter().any(is_reported)) {
+            let names: Vec<&str> = way.iter().filter_map(|module| module.rsplit('/').next()).collect();
+            let what = format!("imports {}, which leads back: {}", edge.to, names.join(" -> "));
             found.push(Violation::new(&edge.from, edge.line, "module-cycle", what));
         }
     }
 }
 
-/// The top-level module that a file belongs to.
-fn top<'a>(member: &Member, path: &'a str) -> &'a str {
-    let inside = &path[member.folder.len() + "/src/".len()..];
-    inside.split('/').next().unwrap_or(inside).trim_end_matches(".rs")
+/// The paths of the modules that a file belongs to, from the outermost to its own.
+fn ancestors(file: &str) -> impl Iterator<Item = &str> {
+    file.match_indices('/').map(|(at, _)| &file[..at]).chain([file.trim_end_matches(".rs")])
 }
 
 #[cfg(test)]
@@ -67,6 +75,20 @@ mod tests {
              actors -> links",
         ];
         assert_eq!(found, wanted);
+    }
+
+    #[test]
+    fn the_same_holds_inside_a_folder() {
+        let found = lines(&[
+            ("links/mod.rs", "//! Links.\nmod requests;\nmod session;\npub use session::Session;"),
+            ("links/session.rs", "//! Session.\nuse super::requests::table::Table;\npub struct Session;"),
+            ("links/requests/mod.rs", "//! Requests.\nmod reply;\npub mod table;"),
+            ("links/requests/table.rs", "//! Table.\npub struct Table;"),
+            ("links/requests/reply.rs", "//! Reply.\nuse crate::links::Session;"),
+        ]);
+        assert_eq!(found.len(), 2, "{found:?}");
+        assert!(found[0].ends_with("leads back: session -> requests"), "{found:?}");
+        assert!(found[1].ends_with("leads back: requests -> session"), "{found:?}");
     }
 
     #[test]

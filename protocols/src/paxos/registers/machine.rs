@@ -3,11 +3,11 @@
 use bytes::Bytes;
 
 use crate::paxos::registers::config::Config;
-use crate::paxos::registers::maintenance::state::Purpose;
 use crate::paxos::registers::message::{Command, Event, Message, Refusal, Reply};
-use crate::paxos::registers::proposer::pending_operations::{KeyOperation, PendingOperations, Task};
 use crate::paxos::registers::record::Record;
 use crate::paxos::registers::state::Registers;
+use crate::paxos::registers::tracker::maintenance::Purpose;
+use crate::paxos::registers::tracker::pending_operations::{KeyOperation, PendingOperations, Task};
 use crate::protocol::{Input, Outbox, Protocol, Recovered};
 use crate::types::{NodeId, Outcome, Timestamp, Token};
 

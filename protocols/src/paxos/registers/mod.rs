@@ -24,6 +24,7 @@ mod state;
 mod status;
 #[cfg(test)]
 mod tests;
+mod tracker;
 
 pub use cell::{Cell, Change, Condition, Register};
 pub use config::Config;

@@ -7,11 +7,11 @@ use crate::protocol::Outbox;
 use crate::quorum::Tally;
 use crate::raft::command::Refusal;
 use crate::raft::config::Config;
-use crate::raft::election::votes::Votes;
-use crate::raft::membership::configuration::{Membership, Voice};
-use crate::raft::membership::removal_backoff::RemovalBackoff;
+use crate::raft::configuration::{Membership, Voice};
 use crate::raft::message::Message;
 use crate::raft::state::{Raft, RoleState, Timer};
+use crate::raft::tracker::removal_backoff::RemovalBackoff;
+use crate::raft::tracker::votes::Votes;
 use crate::types::{NodeId, Term, Timestamp};
 
 impl Raft {

@@ -44,11 +44,11 @@ use crate::log::{Entries, Position};
 use crate::protocol::Outbox;
 use crate::quorum::Tally;
 use crate::raft::config::Config;
-use crate::raft::election::pre_vote_rounds::{FAILED_ROUNDS, PreVoteRounds};
 use crate::raft::message::{AppendResult, Message};
 use crate::raft::replication::follower::is_ordered;
 use crate::raft::state::{Load, Raft, RoleState};
 use crate::raft::status::Rejection;
+use crate::raft::tracker::pre_vote_rounds::{FAILED_ROUNDS, PreVoteRounds};
 use crate::types::{LogIndex, NodeId, Term, Timestamp};
 
 impl Raft {

@@ -15,11 +15,11 @@
 
 use crate::protocol::Outbox;
 use crate::quorum::Tally;
-use crate::raft::election::votes::Votes;
-use crate::raft::membership::configuration::{Duty, Voice};
+use crate::raft::configuration::{Duty, Voice};
 use crate::raft::message::Message;
-use crate::raft::replication::progress::ReplicationMode;
 use crate::raft::state::{Raft, RoleState, Timer};
+use crate::raft::tracker::progress::ReplicationMode;
+use crate::raft::tracker::votes::Votes;
 use crate::types::{NodeId, Term, Timestamp};
 
 /// For how many election timeouts a leader is left in peace at first.

@@ -6,13 +6,13 @@ use crate::log::Position;
 use crate::protocol::Outbox;
 use crate::quorum::Tally;
 use crate::raft::command::{Refusal, Reply};
+use crate::raft::configuration::Duty;
 use crate::raft::election::campaign::Campaign;
-use crate::raft::election::successor_error::SuccessorError;
 use crate::raft::leader_state::Leadership;
-use crate::raft::membership::configuration::Duty;
 use crate::raft::message::Message;
-use crate::raft::replication::progress::Progress;
 use crate::raft::state::{Handover, Raft, RoleState, Timer};
+use crate::raft::successor_error::SuccessorError;
+use crate::raft::tracker::progress::Progress;
 use crate::types::{NodeId, Term, Timestamp, Token};
 
 impl Leadership {

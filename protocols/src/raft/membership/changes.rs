@@ -9,14 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::log::{Body, Entry};
 use crate::protocol::Outbox;
 use crate::raft::command::{Refusal, Reply};
+use crate::raft::configuration::{Duty, Member, MembersError, Membership, Voice, check};
 use crate::raft::leader_state::{Leadership, Postponed, Stranger};
-use crate::raft::membership::configuration::{Duty, Member, MembersError, Membership, Voice, check};
-use crate::raft::membership::history::Configurations;
 use crate::raft::membership::next_step::Knowledge;
 use crate::raft::message::Message;
-use crate::raft::replication::progress::{Progress, ReplicationMode};
 use crate::raft::state::{Raft, RoleState};
 use crate::raft::status::Event;
+use crate::raft::tracker::configurations::Configurations;
+use crate::raft::tracker::progress::{Progress, ReplicationMode};
 use crate::types::{LogIndex, NodeId, StoreId, Timestamp, Token};
 use crate::vec_map::VecMap;
 

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use crate::raft::membership::configuration::{Duty, Member, Membership, check};
+use crate::raft::configuration::{Duty, Member, Membership, check};
 use crate::types::{NodeId, StoreId};
 use crate::vec_map::VecMap;
 

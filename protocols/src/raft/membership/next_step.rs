@@ -6,7 +6,7 @@
 //! The steps: whoever lost its disk leaves first; whoever is missing is added without a voice; when the future voters, witnesses
 //! among them, were heard and have caught up, both sets decide together; when that is committed, the new set alone.
 
-use crate::raft::membership::configuration::{Duty, Member, MembersError, Membership, check, voting};
+use crate::raft::configuration::{Duty, Member, MembersError, Membership, check, voting};
 use crate::types::{NodeId, StoreId};
 use crate::vec_map::VecMap;
 

@@ -1,5 +1,4 @@
 //! Linearizable reads, by ReadIndex or under a lease.
 
 pub(crate) mod lease;
-pub(crate) mod lease_promises;
 pub(crate) mod read_index;

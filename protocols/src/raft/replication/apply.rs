@@ -8,8 +8,8 @@ use crate::log::{Entries, Entry};
 use crate::protocol::Outbox;
 use crate::raft::command::{Refusal, Reply};
 use crate::raft::record::Record;
-use crate::raft::snapshot::retained_tail::Tail;
 use crate::raft::state::{Applying, Load, Raft, Timer};
+use crate::raft::tracker::retained_tail::Tail;
 use crate::types::{LogIndex, LogTime, RequestId, Timestamp};
 
 /// How much the application is given at once. Not what a message may carry: however small that is, a backlog that is read back

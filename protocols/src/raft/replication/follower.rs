@@ -5,8 +5,8 @@
 use crate::log::{Body, Entries, Entry, Position};
 use crate::protocol::Outbox;
 use crate::raft::command::Refusal;
+use crate::raft::configuration::Membership;
 use crate::raft::membership::changes::configurations_of;
-use crate::raft::membership::configuration::Membership;
 use crate::raft::message::{AppendResult, Epoch, Message};
 use crate::raft::state::Raft;
 use crate::raft::status::{Event, Rejection};

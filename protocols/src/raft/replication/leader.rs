@@ -4,14 +4,14 @@
 
 use crate::log::{Body, Entry, Position};
 use crate::protocol::Outbox;
+use crate::raft::configuration::Voice;
 use crate::raft::leader_state::Leadership;
-use crate::raft::membership::configuration::Voice;
 use crate::raft::message::{AppendResult, Epoch};
-use crate::raft::read::lease_promises::HeartbeatAck;
 use crate::raft::replication::peer_sender::PeerSender;
-use crate::raft::replication::progress::Progress;
 use crate::raft::state::{Load, Raft, RoleState, Timer};
 use crate::raft::status::Rejection;
+use crate::raft::tracker::lease_promises::HeartbeatAck;
+use crate::raft::tracker::progress::Progress;
 use crate::types::{LogIndex, NodeId, SessionId, Timestamp};
 
 impl Raft {

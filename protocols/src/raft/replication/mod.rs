@@ -3,10 +3,7 @@
 pub(crate) mod apply;
 pub(crate) mod follower;
 pub(crate) mod leader;
-pub(crate) mod log_growth;
 pub(crate) mod peer_sender;
-pub(crate) mod pending_proposals;
-pub(crate) mod progress;
 pub(crate) mod proposals;
 pub(crate) mod ticks;
 pub(crate) mod witness;

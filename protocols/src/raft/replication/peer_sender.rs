@@ -5,10 +5,10 @@
 use crate::log::{Entries, Entry, MemoryLog, Position, SnapshotMeta};
 use crate::protocol::Outbox;
 use crate::raft::config::Config;
-use crate::raft::membership::history::Configurations;
 use crate::raft::message::Message;
-use crate::raft::replication::progress::{Progress, ReplicationMode};
 use crate::raft::state::Raft;
+use crate::raft::tracker::configurations::Configurations;
+use crate::raft::tracker::progress::{Progress, ReplicationMode};
 use crate::types::{LogIndex, LogTime, NodeId, Term, Timestamp};
 
 /// What a leader needs to speak.

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use crate::log::{Body, SessionTag};
 use crate::protocol::Outbox;
 use crate::raft::command::Refusal;
-use crate::raft::replication::pending_proposals::PendingProposal;
 use crate::raft::state::{Raft, RoleState};
+use crate::raft::tracker::pending_proposals::PendingProposal;
 use crate::types::{Timestamp, Token};
 
 impl Raft {

@@ -5,14 +5,14 @@
 
 use crate::log::{MemoryLog, SnapshotMeta};
 use crate::protocol::Outbox;
+use crate::raft::configuration::{Duty, Member, Membership};
 use crate::raft::leader_state::Leadership;
-use crate::raft::membership::configuration::{Duty, Member, Membership};
 use crate::raft::message::AppendResult;
 use crate::raft::record::Record;
 use crate::raft::replication::follower::LeaderHeader;
-use crate::raft::replication::progress::Progress;
 use crate::raft::state::{Raft, RoleState};
 use crate::raft::status::Rejection;
+use crate::raft::tracker::progress::Progress;
 use crate::types::{LogIndex, LogTime, NodeId, Timestamp};
 use crate::vec_map::VecMap;
 

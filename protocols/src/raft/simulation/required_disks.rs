@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use crate::quorum::{Joint, Tally};
-use crate::raft::membership::configuration::voting;
+use crate::raft::configuration::voting;
 use crate::raft::state::RoleState;
 use crate::raft::{Member, Membership, Raft};
 use crate::sim::{Holder, Lists, World};

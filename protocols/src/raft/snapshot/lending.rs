@@ -9,8 +9,8 @@ use crate::quorum::Tally;
 use crate::raft::leader_state::Leadership;
 use crate::raft::message::{Epoch, Message};
 use crate::raft::replication::follower::LeaderHeader;
-use crate::raft::replication::progress::{Progress, ReplicationMode};
 use crate::raft::state::{Loan, Raft, RoleState};
+use crate::raft::tracker::progress::{Progress, ReplicationMode};
 use crate::types::{LogIndex, NodeId, Timestamp};
 
 /// For whom a snapshot is asked, and which attempt that is.

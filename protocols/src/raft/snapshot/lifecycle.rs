@@ -8,12 +8,12 @@ use crate::log::{MemoryLog, SnapshotMeta};
 use crate::protocol::Outbox;
 use crate::raft::command::{Refusal, Reply};
 use crate::raft::config::Config;
-use crate::raft::membership::configuration::Membership;
+use crate::raft::configuration::Membership;
 use crate::raft::message::{AppendResult, Message};
 use crate::raft::replication::follower::LeaderHeader;
-use crate::raft::replication::progress::Progress;
 use crate::raft::state::{Raft, RoleState, SnapshotState};
 use crate::raft::status::{Event, Rejection};
+use crate::raft::tracker::progress::Progress;
 use crate::types::{LogIndex, LogTime, NodeId, Timestamp, Token};
 
 /// How many times the entries after which a snapshot is taken are applied at most before a large one is written again.

@@ -2,4 +2,3 @@
 
 pub(crate) mod lending;
 pub(crate) mod lifecycle;
-pub(crate) mod retained_tail;

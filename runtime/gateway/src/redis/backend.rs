@@ -10,9 +10,9 @@ use synod::services::kv::Kv;
 use tokio::time::{Instant, sleep};
 
 use crate::auth::authenticator::{Authenticator, Caller};
-use crate::redis::broker::Broker;
 use crate::redis::keyspace::scope::Scope;
 use crate::redis::protocol::refusal::Refusal;
+use crate::redis::pubsub::broker::Broker;
 use crate::redis::script::Scripts;
 use crate::redis::storage::cache_database::CacheDatabase;
 use crate::redis::storage::database::{DEADLINE, Database};

@@ -3,9 +3,10 @@
 //! The `listener` accepts a `client`, whose requests `protocol` parses. The `commands` on keys are plain functions on a view of the `keyspace`.
 //! `storage` reads what they need and commits what they write. The `broker` carries the messages of `pubsub` between nodes.
 
+mod all_databases;
 mod backend;
-mod broker;
 mod client;
+mod command_table;
 mod commands;
 mod cursors;
 mod interpreters;
@@ -13,6 +14,7 @@ mod keyspace;
 mod listener;
 mod protocol;
 mod pubsub;
+mod scan;
 mod script;
 mod storage;
 

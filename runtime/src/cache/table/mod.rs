@@ -4,7 +4,6 @@ pub(crate) mod expiry;
 pub(crate) mod invalidation;
 pub(crate) mod lifespan;
 pub(crate) mod reading;
-pub(crate) mod removal;
 pub(crate) mod row;
 pub(crate) mod segment;
 pub(crate) mod shadow;

@@ -14,13 +14,13 @@ use synod_protocols::cache::Reporting;
 use synod_protocols::prng::Prng;
 
 use super::lifespan::Lifespan;
-use super::removal::{Removals, RemovedEntry};
 use super::row::{RowFinder, StoredValue};
 use super::segment::Segment;
 use super::spinning;
 use crate::cache::RemovalCause;
 use crate::cache::loading::LoadLock;
 use crate::cache::options::LocalCacheOptions;
+use crate::cache::removal::{Removals, RemovedEntry};
 use crate::cache::statistics::Stripes;
 
 /// The content of a cache.

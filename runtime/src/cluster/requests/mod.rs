@@ -4,4 +4,3 @@ pub(crate) mod cancelled;
 pub(crate) mod link_deadlines;
 pub(crate) mod pending;
 pub(crate) mod reply;
-pub(crate) mod reply_future;

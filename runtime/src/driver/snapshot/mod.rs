@@ -2,7 +2,6 @@
 
 pub(crate) mod frozen;
 pub(crate) mod installation;
-pub(crate) mod jobs;
 pub(crate) mod thaw;
 pub(crate) mod throttle;
 pub(crate) mod transfer;

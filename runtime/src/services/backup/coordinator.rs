@@ -1,9 +1,8 @@
 //! Takes a backup of the whole cluster: reads one part after the other from the members, and encodes them as a stream.
 
 use std::collections::BTreeSet;
-use std::fmt;
-use std::io;
 use std::time::Duration;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use futures_util::StreamExt;
@@ -14,10 +13,10 @@ use tokio::time::{Instant, sleep};
 use crate::error::Cause;
 use crate::node::{BackupError, Node};
 use crate::retry::Backoff;
-use crate::services::backup::exports::Exports;
 use crate::services::backup::listing::{PartListing, PartSource, ambiguous, is_linked, list};
-use crate::services::backup::messages::{ExportPiece, OpenExport};
-use crate::services::backup::remote_export::{RemoteExports, server};
+use crate::services::backup_parts::exports::Exports;
+use crate::services::backup_parts::messages::{ExportPiece, OpenExport};
+use crate::services::backup_parts::remote_export::{RemoteExports, server};
 use crate::storage::{ArchiveEncoder, ArchiveHeader, SectionHeader};
 
 /// The pauses between two rounds of the nodes that know a part.

@@ -7,9 +7,9 @@ use futures_util::future::join_all;
 
 use crate::address::MachineId;
 use crate::node::{BackupError, KV, Node};
-use crate::services::backup::messages::ListParts;
-use crate::services::backup::pending::pending_parts;
-use crate::services::backup::remote_export::server;
+use crate::services::backup_parts::messages::ListParts;
+use crate::services::backup_parts::pending::pending_parts;
+use crate::services::backup_parts::remote_export::server;
 use crate::services::groups::listed_groups;
 use crate::services::kv::KvError;
 use crate::services::members::{Cluster, MemberState, holders_of_services};

@@ -4,11 +4,7 @@
 //! service. `offline` writes such a file into the directories of a new cluster.
 
 mod coordinator;
-mod exports;
 mod listing;
-mod messages;
-mod pending;
-mod remote_export;
 mod restore_monitor;
 mod restored_part;
 mod restored_replica;
@@ -18,7 +14,4 @@ pub use crate::storage::{
     ArchiveContents, ArchiveHeader, ArchivePart, ArchiveReader, RestoredPart, is_archive,
 };
 pub use coordinator::{ClusterBackup, ClusterBackupOptions};
-pub(crate) use exports::Exports;
-pub(crate) use pending::{PendingPart, pending_part, pending_parts, read_pending_row, restore_rows};
-pub(crate) use remote_export::RemoteExports;
 pub(crate) use restore_monitor::RestoreMonitor;

@@ -10,8 +10,8 @@ use tokio::time::{Instant, sleep};
 use crate::actor::ActorSystem;
 use crate::node::{Node, Problem, Service};
 use crate::retry::Backoff;
-use crate::services::backup::pending::{finish, pending_parts, read_pending_row};
 use crate::services::backup::restored_part::RESTORE_AGAIN;
+use crate::services::backup_parts::pending::{finish, pending_parts, read_pending_row};
 use crate::services::kv::Kv;
 use crate::storage::Store;
 

@@ -3,7 +3,7 @@
 use synod_macros::boxed;
 
 use crate::node::{BackupError, Node};
-use crate::services::backup::pending::{PendingPart, pending_part};
+use crate::services::backup_parts::pending::{PendingPart, pending_part};
 use crate::storage::RestoredPart;
 
 /// What to do about nodes that were not restored like the others. Emptying voters one by one would cost the first map its majority.

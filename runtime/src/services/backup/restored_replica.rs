@@ -9,8 +9,8 @@ use crate::address::MachineId;
 use crate::node::Node;
 use crate::services::error::ServiceError;
 use crate::services::hosting::members_by_id;
-use crate::services::offline::{is_unused, restore_state};
 use crate::services::replicated::{Group, part_of_service};
+use crate::services::stopped_replica::restore::{is_unused, restore_state};
 
 impl Node {
     /// Puts the state on the disk of a founder whose replica has not begun. Witnesses are no members of the restored group until they are added.

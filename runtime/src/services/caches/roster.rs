@@ -15,7 +15,7 @@ use crate::address::node_id;
 use crate::services::caches::engine::CacheEngine;
 use crate::services::kv::{CACHE_KEYS, Consistency, KvCause, KvError, VALUE_LIMIT};
 use crate::services::members::Cluster;
-use crate::services::rows::compare_and_set;
+use crate::services::row_requests::compare_and_set;
 use crate::wire::{Form, decode, encode};
 
 /// The time between two reads of the roster: a sixth of the lease, so that the lease outlasts an election.

@@ -14,14 +14,13 @@ use synod_protocols::raft::Restoration;
 use synod_protocols::{LogIndex, StoreId};
 use synod_transport::PeerName;
 
-use crate::node::Founders;
-use crate::node::KV;
+use crate::node::{Founders, KV};
 use crate::services::groups::error::GroupError;
 use crate::services::kv::{
     Call, Compare, Consistency, Expect, KeyValue, Kv, KvCause, KvError, Operation, Put, PutOutcome, Txn,
     Versioned,
 };
-use crate::services::rows;
+use crate::services::row_requests;
 use crate::wire::{Form, decode, encode};
 
 const LISTED: &str = "synod/groups/listed/";
@@ -192,7 +191,7 @@ impl Directory {
 
     /// All rows below `prefix`, with what follows it in their keys.
     async fn rows(&self, prefix: &str) -> Result<Vec<(String, KeyValue)>, KvError> {
-        let rows = rows::list(&self.first, prefix).await?;
+        let rows = row_requests::list(&self.first, prefix).await?;
         Ok(rows.into_iter().map(|row| (row.key[prefix.len()..].to_owned(), row)).collect())
     }
 }

@@ -9,10 +9,10 @@ use synod_protocols::raft::Restoration;
 use synod_transport::PeerName;
 
 use crate::address::{MachineId, node_id};
-use crate::services::backup::read_pending_row;
+use crate::services::backup_parts::pending::read_pending_row;
 use crate::services::kv::{Call, Consistency, Expect, Kv, KvError, Put, Range, Read};
 use crate::services::replicated::FoundingRecords;
-use crate::services::rows::list;
+use crate::services::row_requests::list;
 
 /// A row's key goes on with a number for the service and its founders, and the node's name. Its value is empty.
 pub(crate) const FOUNDER_KEYS: &str = "synod/names/founders/";

@@ -11,9 +11,10 @@ use tokio::sync::watch;
 
 use crate::actor::ActorSystem;
 use crate::node::{Founders, Node, Problem, Profile, Service};
-use crate::services::backup::Exports;
+use crate::services::backup_parts::exports::Exports;
 use crate::services::error::ServiceError;
 use crate::services::kv::{Consistency, Kv, KvError};
+use crate::services::members::facts_server::serve_facts;
 use crate::services::members::founded_services::FoundedServices;
 use crate::services::members::founding::prepare_for;
 use crate::services::members::local_view::LocalView;
@@ -31,7 +32,6 @@ use crate::services::members::tasks::prober::{host, watch_over};
 use crate::services::members::tasks::repair::repair;
 use crate::services::members::view::View;
 use crate::services::replicated::Replicas;
-use crate::services::verdict::serve_facts;
 
 /// The cluster of a node. Clones are the same.
 ///

@@ -6,6 +6,7 @@
 
 mod broadcast;
 mod departure;
+pub(crate) mod facts_server;
 mod founded_services;
 mod founding;
 mod handle;
@@ -15,7 +16,6 @@ mod local_view;
 mod maintenance;
 mod messages;
 mod problems;
-mod register_stores;
 mod repair;
 mod rows;
 mod saved_members;

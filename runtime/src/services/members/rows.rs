@@ -10,7 +10,7 @@ use crate::services::kv::{
 };
 use crate::services::members::view::{ClusterMember, View};
 use crate::services::replicated::DEADLINE;
-use crate::services::rows::compare_and_set;
+use crate::services::row_requests::compare_and_set;
 use crate::wire::{Form, decode, encode};
 
 /// Maximum size of a member, in bytes.

@@ -17,7 +17,7 @@ use crate::services::members::labels::write_level;
 use crate::services::members::tasks::identification::{IDENTITY_KEY, IdentityRow, read_or_propose};
 use crate::services::members::view::MemberState;
 use crate::services::replicated::DEADLINE;
-use crate::services::rows::compare_and_set;
+use crate::services::row_requests::compare_and_set;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Maximum wait for the members to confirm the new level.

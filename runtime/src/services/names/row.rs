@@ -4,7 +4,7 @@ use bytes::BytesMut;
 
 use crate::actor::{ActorRef, ActorSystem, Interface};
 use crate::services::kv::{Consistency, Kv, KvError};
-use crate::services::rows;
+use crate::services::row_requests;
 use crate::wire::{Form, decode, encode};
 
 /// The rows of names that one actor has.
@@ -60,7 +60,7 @@ impl NameLocation {
             return Ok(row.and_then(|row| actor(system, &row.value)).into_iter().collect());
         }
         let prefix = self.prefix();
-        let rows = rows::list(map, &prefix).await?;
+        let rows = row_requests::list(map, &prefix).await?;
         // The name of another group may begin with this one and a slash.
         let own = rows.iter().filter(|row| !row.key[prefix.len()..].contains('/'));
         Ok(own.filter_map(|row| actor(system, &row.value)).collect())

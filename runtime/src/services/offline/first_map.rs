@@ -8,12 +8,12 @@ use crate::address::MachineId;
 use crate::driver::Host;
 use crate::services::groups::Listed;
 use crate::services::kv::{Answer, Command, KeyValue, Map, Operation, Query, Range, Txn};
-use crate::services::offline::at_rest::Replayed;
-use crate::services::offline::error::OfflineFault;
-use crate::services::offline::restore::put;
 use crate::services::replicated::pack;
 use crate::services::rows::prefix_of;
 use crate::services::state_machine::StateMachine;
+use crate::services::stopped_replica::at_rest::Replayed;
+use crate::services::stopped_replica::error::OfflineFault;
+use crate::services::stopped_replica::restore::put;
 use crate::storage::Store;
 use crate::wire::decode;
 

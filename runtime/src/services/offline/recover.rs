@@ -21,9 +21,9 @@ use crate::services::entities::PLACEMENT_KEY;
 use crate::services::groups::{FOUNDED, Listed};
 use crate::services::kv::{KeyValue, MEMBER_KEYS, Map, Operation};
 use crate::services::members::{ClusterMember, FOUNDER_KEYS, IDENTITY_KEY, MemberState};
-use crate::services::offline::at_rest::{Replayed, replay};
-use crate::services::offline::error::OfflineFault;
 use crate::services::offline::first_map::{change, groups, place, rows};
+use crate::services::stopped_replica::at_rest::{Replayed, replay};
+use crate::services::stopped_replica::error::OfflineFault;
 use crate::storage::{RecoverError, Store};
 use crate::wire::{Form, decode, encode};
 

@@ -2,8 +2,8 @@
 
 use synod_protocols::NodeId;
 
-use crate::services::offline::error::OfflineFault;
 use crate::services::registers::StoreRecords;
+use crate::services::stopped_replica::error::OfflineFault;
 use crate::storage::{Keys, WriteFault};
 
 /// Makes `node` the only member of the store `name`, with versions beyond the lost ones. A disk that has nothing of the store stays as it is.

@@ -18,14 +18,14 @@ use synod_transport::PeerName;
 use crate::address::{MachineId, node_id, stable_hash};
 use crate::driver::Host;
 use crate::node::{Founders, KV};
-use crate::services::backup::restore_rows;
+use crate::services::backup_parts::pending::restore_rows;
 use crate::services::entities::PoolName;
 use crate::services::groups::{Listed, is_of_group};
 use crate::services::kv::Map;
-use crate::services::offline::at_rest::Replayed;
 use crate::services::offline::first_map::{change, groups, place, ring_stores};
-use crate::services::offline::restore::{open_state, restoration_of, restore_state};
 use crate::services::replicated::{ReplicaHost, SharedReplica, part_of_service, service_of_part};
+use crate::services::stopped_replica::at_rest::Replayed;
+use crate::services::stopped_replica::restore::{open_state, restoration_of, restore_state};
 use crate::storage::{
     ArchiveHeader, ArchivePart, ArchiveReader, BackupFault, BackupHeader, SectionHeader, Store, is_archive,
 };

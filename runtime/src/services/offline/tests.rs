@@ -12,13 +12,14 @@ use synod_protocols::session::SessionLimits;
 use synod_protocols::{ClientId, LogIndex, LogTime, NodeId, Protocol, Recovered, Term};
 use synod_transport::PeerName;
 
-use super::{AtRest, MapFate, OfflineFault, Remains, query_at_rest, recover, restore, state_at_rest, survey};
+use super::{AtRest, MapFate, OfflineFault, Remains, recover, restore, state_at_rest, survey};
 use crate::address::{MachineId, node_id};
 use crate::driver::{Host, encode_records};
 use crate::node::Founders;
 use crate::services::groups::Listed;
 use crate::services::kv::{Answer, Command, Expect, Map, Put, Query, Txn};
 use crate::services::replicated::{ReplicaHost, SharedReplica, pack};
+use crate::services::stopped_replica::at_rest::query_at_rest;
 use crate::storage::{
     BackupHeader, BackupReader, DamagedLog, Disk, LogOptions, OpenStore, SimDisk, Store, Worker, Write,
     write_backup,

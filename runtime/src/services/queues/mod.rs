@@ -7,7 +7,6 @@
 mod catalog;
 mod delivered;
 mod end;
-mod error;
 mod host;
 mod meters;
 mod node;
@@ -16,8 +15,8 @@ mod options;
 mod receiver;
 mod sender;
 
+pub use crate::services::queue_error::{QueueError, SendError};
 pub use delivered::Delivered;
-pub use error::{QueueError, SendError};
 pub(crate) use node::Queues;
 pub use options::{ReceiverOptions, SenderOptions};
 pub use receiver::{ReceiveError, ReliableReceiver};

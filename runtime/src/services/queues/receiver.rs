@@ -12,9 +12,9 @@ use tokio::time::timeout;
 
 use crate::address::stable_hash;
 use crate::driver::CommandError;
+use crate::services::queue_error::QueueError;
 use crate::services::queues::delivered::Delivered;
 use crate::services::queues::end::{PendingDelivery, QueueEnd};
-use crate::services::queues::error::QueueError;
 use crate::services::queues::options::ReceiverOptions;
 use crate::wire::{DecodeError, Decoder};
 

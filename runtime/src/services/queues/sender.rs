@@ -12,8 +12,8 @@ use synod_protocols::delivery::{Command, Refusal, Reply, Sequence, StreamId};
 use tokio::sync::SemaphorePermit;
 
 use crate::driver::CommandError;
+use crate::services::queue_error::{QueueError, SendError};
 use crate::services::queues::end::QueueEnd;
-use crate::services::queues::error::{QueueError, SendError};
 use crate::services::queues::options::SenderOptions;
 use crate::wire::{DecodeError, Form, check_nesting, decode, encode};
 

@@ -7,7 +7,7 @@ use synod_protocols::paxos::registers::Registers as Machines;
 use crate::actor::ActorSystem;
 use crate::address::MachineId;
 use crate::node::{BackupError, BackupPart, Node, Service};
-use crate::services::backup::read_pending_row;
+use crate::services::backup_parts::pending::read_pending_row;
 use crate::services::kv::Kv;
 use crate::services::registers::export::{PART_PREFIX, StoreExport};
 use crate::services::registers::founding::{StoreFounding, stores_with};

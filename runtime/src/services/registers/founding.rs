@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use crate::services::kv::{Consistency, Kv, KvCause, KvError, Read};
 use crate::services::registers::handle::Registers;
-use crate::services::rows::{compare_and_set, list};
+use crate::services::row_requests::{compare_and_set, list};
 use crate::wire::{decode, encode_body};
 
 /// Below the prefix of groups, whose rows a recovery carries over.

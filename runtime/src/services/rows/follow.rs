@@ -12,9 +12,9 @@ use crate::address::stable_hash;
 use crate::retry::Backoff;
 use crate::services::kv::{Consistency, KvError, RANGE_BYTES, Range};
 use crate::services::members::Cluster;
+use crate::services::row_requests::PAGE;
 use crate::services::rows::error::RowsError;
 use crate::services::rows::long_poll::{self, EncodedRow, PollReply, PollRows};
-use crate::services::rows::requests::PAGE;
 
 /// The pauses after polls and lists that failed.
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(50), Duration::from_secs(1));

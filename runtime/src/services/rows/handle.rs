@@ -18,12 +18,12 @@ use crate::services::error::ServiceError;
 use crate::services::kv::{Consistency, KeyValue};
 use crate::services::members::Cluster;
 use crate::services::replicated::DEADLINE;
+use crate::services::row_requests::{list, write_if_unchanged};
 use crate::services::rows::error::RowsError;
 use crate::services::rows::follow::{RowChange, follow};
 use crate::services::rows::leadership;
 use crate::services::rows::long_poll::EncodedRow;
 use crate::services::rows::prefix::prefix_of;
-use crate::services::rows::requests::{list, write_if_unchanged};
 use crate::services::rows::watch::watch;
 use crate::wire::{Form, decode, encode};
 

@@ -9,7 +9,6 @@ mod handle;
 mod leadership;
 mod long_poll;
 mod prefix;
-mod requests;
 mod watch;
 
 pub(crate) use changes::Changes;
@@ -19,4 +18,3 @@ pub(crate) use follow::follow;
 pub use handle::Rows;
 pub(crate) use long_poll::EncodedRow;
 pub(crate) use prefix::prefix_of;
-pub(crate) use requests::{compare_and_set, list};

@@ -9,8 +9,8 @@ use tokio::time::sleep;
 use crate::retry::Backoff;
 use crate::services::kv::KeyValue;
 use crate::services::members::Cluster;
+use crate::services::row_requests::list;
 use crate::services::rows::changes::Changes;
-use crate::services::rows::requests::list;
 
 /// The pauses after reads that failed.
 const BACKOFF: Backoff = Backoff::between(Duration::from_millis(100), Duration::from_secs(1));

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_protocols::vec_map::VecMap;
 
 use crate::node::{CopySet, CopyState, ProblemKind};
-use crate::services::verdict::cluster_facts::{ClusterFacts, Contact, SurveyedNode};
+use crate::services::cluster_facts::{ClusterFacts, Contact, SurveyedNode};
 
 /// All that is known about one replicated thing.
 #[derive(Clone, Debug, Default)]

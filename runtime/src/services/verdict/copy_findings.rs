@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use synod_protocols::vec_map::VecMap;
 
 use crate::node::{CopyState, ProblemKind};
-use crate::services::verdict::cluster_facts::{ClusterFacts, SurveyedNode};
+use crate::services::cluster_facts::{ClusterFacts, SurveyedNode};
 use crate::services::verdict::copies::CopyCondition::{self, Absent, BadDisk, Reported, Silent, Unknown};
 use crate::services::verdict::copies::MergedSet;
 use crate::services::verdict::finding::{Finding, listed};

@@ -4,7 +4,7 @@ use serde::Serialize;
 use synod_protocols::vec_map::VecMap;
 
 use crate::node::ProblemKind;
-use crate::services::verdict::cluster_facts::{ClusterFacts, Contact, SurveyedNode};
+use crate::services::cluster_facts::{ClusterFacts, Contact, SurveyedNode};
 use crate::services::verdict::copies::{CopyCondition, MergedSet, merge};
 use crate::services::verdict::copy_findings::{members, of_copies, subject};
 use crate::services::verdict::finding::{Finding, listed};

@@ -4,18 +4,15 @@
 //! [`Node::verdict`](crate::Node::verdict) collects those of all members, and a function without I/O judges them.
 //! A missing fact is unknown, and never counts as well. Nodes send facts only when they are asked.
 
-mod cluster_facts;
 mod copies;
 mod copy_findings;
 mod finding;
 mod gauges;
 mod judgement;
 mod node_findings;
-mod server;
 mod survey;
 
-pub use cluster_facts::ClusterFacts;
+pub use crate::services::cluster_facts::ClusterFacts;
 pub use finding::Finding;
 pub(crate) use gauges::show_verdict;
 pub use judgement::{Absence, Verdict};
-pub(crate) use server::serve_facts;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use synod_protocols::vec_map::VecMap;
 
 use crate::node::ProblemKind;
-use crate::services::verdict::cluster_facts::{ClusterFacts, Contact, SurveyedNode};
+use crate::services::cluster_facts::{ClusterFacts, Contact, SurveyedNode};
 use crate::services::verdict::copies::MergedSet;
 use crate::services::verdict::finding::{Finding, listed, with_verb};
 

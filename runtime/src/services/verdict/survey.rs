@@ -14,11 +14,11 @@ use crate::actor::ActorSystem;
 use crate::address::node_id;
 use crate::error::{AskError, Cause};
 use crate::node::{CopySet, Node, Service};
+use crate::services::cluster_facts::{ClusterFacts, Contact, NodeFacts, SurveyedNode};
 use crate::services::entities::placed_shards;
+use crate::services::members::facts_server::{ACTOR, AskFacts, FactsApi, wall_ms};
 use crate::services::members::{ClusterStatus, MemberState};
-use crate::services::verdict::cluster_facts::{ClusterFacts, Contact, NodeFacts, SurveyedNode};
 use crate::services::verdict::judgement::Verdict;
-use crate::services::verdict::server::{ACTOR, AskFacts, FactsApi, wall_ms};
 
 /// How long a member may take to answer. Its services get three quarters of that.
 const TIMEOUT: Duration = Duration::from_millis(2_800);

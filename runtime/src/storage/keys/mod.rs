@@ -13,6 +13,7 @@ mod handle;
 mod header;
 mod maintenance;
 mod memory;
+mod moved;
 mod open;
 mod options;
 mod record;

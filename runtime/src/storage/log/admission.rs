@@ -8,9 +8,9 @@ use synod_protocols::LogIndex;
 use crate::address::MachineId;
 use crate::storage::log::engine::{Engine, reserve};
 use crate::storage::log::fault::WriteFault;
-use crate::storage::log::options::Write;
 use crate::storage::log::record::{LogRecord, LogRecordKind, SEGMENT_HEADER};
 use crate::storage::log::segment::{largest_body, limit};
+use crate::storage::log_options::Write;
 
 impl Engine {
     /// Appends a batch if it may be appended and there is room for all of it; otherwise says why not, and nothing is appended.

@@ -14,12 +14,12 @@ use crate::address::MachineId;
 use crate::storage::disk::{Disk, DiskFile};
 use crate::storage::log::counters::LogCounters;
 use crate::storage::log::index::Index;
-use crate::storage::log::options::LogOptions;
 use crate::storage::log::record::{LogRecord, LogRecordKind, SEGMENT_HEADER, Seal, SegmentHeader};
 use crate::storage::log::segment::{
     SegmentFile, Spare, directory, limit, marks_limit, segment_path, spare_path,
 };
 use crate::storage::log::slot::RecordSlot;
+use crate::storage::log_options::LogOptions;
 
 /// Keep no more memory than this between commits.
 const BUFFER_KEPT: usize = 4 << 20;

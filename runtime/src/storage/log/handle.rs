@@ -9,9 +9,9 @@ use tokio::sync::oneshot;
 
 use crate::address::MachineId;
 use crate::storage::log::fault::{LogFailure, ReadFault, WriteFault};
-use crate::storage::log::options::{OpenReport, RecoveredLog, Write};
 use crate::storage::log::shared::{CommitBatch, SharedLog};
 use crate::storage::log::startup::open::OpenedLog;
+use crate::storage::log_options::{OpenReport, RecoveredLog, Write};
 use crate::storage::worker::Worker;
 
 /// A log that is open; clones share it. Nothing here blocks.

@@ -17,7 +17,7 @@ mod entries;
 mod fault;
 mod handle;
 mod index;
-mod options;
+mod opener;
 mod read;
 mod reclaim;
 mod record;
@@ -28,8 +28,8 @@ mod startup;
 #[cfg(test)]
 mod tests;
 
+pub use crate::storage::log_options::{DamagedLog, LogOptions, OpenReport, RecoveredLog, SetAside, Write};
 pub use fault::{LogFailure, OpenError, ReadFault, WriteFault};
 pub use handle::Log;
-pub use options::{DamagedLog, LogOptions, OpenReport, RecoveredLog, SetAside, Write};
-pub(super) use startup::opener::LogOpener;
+pub(super) use opener::LogOpener;
 pub(super) use startup::repair::Beside;

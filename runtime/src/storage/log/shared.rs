@@ -13,9 +13,9 @@ use tokio::sync::watch;
 use crate::address::MachineId;
 use crate::storage::log::engine::Engine;
 use crate::storage::log::fault::{JobFault, LogFailure, ReadFault, WriteFault};
-use crate::storage::log::options::{RecoveredLog, Write};
 use crate::storage::log::segment::{largest_body, segment_path};
 use crate::storage::log::startup::open::OpenedLog;
+use crate::storage::log_options::{RecoveredLog, Write};
 use crate::storage::worker::Worker;
 
 /// Hears what became of a batch.

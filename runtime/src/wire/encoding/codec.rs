@@ -12,8 +12,8 @@ use super::codec_error::{DecodeError, EncodeError, Unwritten};
 use super::exact::{Exact, LEFT_OUT};
 use super::gather::{Gathered, Gatherer, ValueSink, ValueWriter};
 use super::scan::check;
-use crate::wire::declaration::Declaration;
-use crate::wire::deserializer::ValueReader;
+use crate::wire::encoding::declaration::Declaration;
+use crate::wire::encoding::deserializer::ValueReader;
 use crate::wire::form::Form;
 
 /// What a value may take in memory for each byte that the longest one may have. Honest ones take less for those that they have: a small number

@@ -2,12 +2,15 @@
 
 pub(crate) mod codec;
 pub(crate) mod codec_error;
+pub(crate) mod declaration;
 pub(crate) mod decoder;
+pub(crate) mod deserializer;
 pub(crate) mod exact;
 pub(crate) mod gather;
 pub(crate) mod hollow;
 pub(crate) mod probe;
 pub(crate) mod renamed_fields;
 pub(crate) mod scan;
+pub(crate) mod tokens;
 pub(crate) mod unknown_fields;
 pub(crate) mod wide_header;

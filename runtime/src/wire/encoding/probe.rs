@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 
 use super::codec::{decode_declared, encode, encode_body};
 use super::scan::parts;
-use crate::wire::declaration::Declaration;
+use crate::wire::encoding::declaration::Declaration;
 use crate::wire::form::Form;
 
 /// Maximum memory of a value that is probed, in bytes.

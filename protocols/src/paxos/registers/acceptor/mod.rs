@@ -1,5 +1,3 @@
-//! The acceptor's side of registers: its answers, its cache and its pending writes.
+//! The acceptor's side of registers: its answers to proposers.
 
-pub(crate) mod cache;
-pub(crate) mod pending_writes;
 pub(crate) mod requests;

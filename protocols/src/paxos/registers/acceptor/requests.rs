@@ -4,12 +4,12 @@ use bytes::Bytes;
 
 use crate::paxos::acceptor::Acceptor;
 use crate::paxos::ballot::Ballot;
-use crate::paxos::registers::acceptor::cache::CachedAcceptor;
 use crate::paxos::registers::cell::Cell;
 use crate::paxos::registers::members::epoch_of;
 use crate::paxos::registers::message::{Message, Request};
 use crate::paxos::registers::record::{MEMBERS, Record, mark_of};
 use crate::paxos::registers::state::Registers;
+use crate::paxos::registers::tracker::cache::CachedAcceptor;
 use crate::protocol::Outbox;
 use crate::types::{NodeId, RequestId, Timestamp};
 

@@ -6,12 +6,14 @@ use bytes::Bytes;
 
 use crate::paxos::registers::cell::{Change, Condition};
 use crate::paxos::registers::known_members::Standing;
-use crate::paxos::registers::maintenance::state::{MaintenanceTask, Presence, Purpose, ScanKind, Transition};
 use crate::paxos::registers::members::Members;
 use crate::paxos::registers::message::{Message, Refusal, Reply};
-use crate::paxos::registers::proposer::pending_operations::KeyOperation;
 use crate::paxos::registers::record::MEMBERS;
 use crate::paxos::registers::state::Registers;
+use crate::paxos::registers::tracker::maintenance::{
+    MaintenanceTask, Presence, Purpose, ScanKind, Transition,
+};
+use crate::paxos::registers::tracker::pending_operations::KeyOperation;
 use crate::protocol::Outbox;
 use crate::quorum::Tally;
 use crate::types::{NodeId, Outcome, StoreId, Timestamp, Token};

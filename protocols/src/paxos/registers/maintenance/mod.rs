@@ -4,5 +4,4 @@ pub(crate) mod epoch_change;
 pub(crate) mod epoch_discovery;
 pub(crate) mod forced_recovery;
 pub(crate) mod scans;
-pub(crate) mod state;
 pub(crate) mod voting_right;

@@ -9,16 +9,16 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::paxos::acceptor::{Acceptor, Proposal};
-use crate::paxos::registers::acceptor::cache::CachedAcceptor;
 use crate::paxos::registers::cell::Cell;
 use crate::paxos::registers::known_members::Standing;
-use crate::paxos::registers::maintenance::state::{
-    KeyScan, MaintenanceTask, Purpose, ScanKind, TombstoneCollection,
-};
 use crate::paxos::registers::message::{Event, Message, Request};
-use crate::paxos::registers::proposer::pending_operations::KeyOperation;
 use crate::paxos::registers::record::{MARK, MEMBERS, REGISTERS, Record, mark_of};
 use crate::paxos::registers::state::Registers;
+use crate::paxos::registers::tracker::cache::CachedAcceptor;
+use crate::paxos::registers::tracker::maintenance::{
+    KeyScan, MaintenanceTask, Purpose, ScanKind, TombstoneCollection,
+};
+use crate::paxos::registers::tracker::pending_operations::KeyOperation;
 use crate::protocol::Outbox;
 use crate::types::{NodeId, RequestId, Timestamp};
 

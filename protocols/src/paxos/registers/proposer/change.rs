@@ -9,10 +9,10 @@ use crate::paxos::ballot::Ballot;
 use crate::paxos::proposer::Proposer;
 use crate::paxos::registers::cell::{Cell, ChangeStatus};
 use crate::paxos::registers::message::{Refusal, Reply, Request};
-use crate::paxos::registers::proposer::pending_operations::{
+use crate::paxos::registers::state::Registers;
+use crate::paxos::registers::tracker::pending_operations::{
     Attempt, ChangePhase, Lead, PendingOperations, Task,
 };
-use crate::paxos::registers::state::Registers;
 use crate::protocol::Outbox;
 use crate::quorum::Tally;
 use crate::types::{NodeId, Timestamp};

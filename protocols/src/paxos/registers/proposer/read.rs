@@ -6,10 +6,10 @@ use crate::paxos::acceptor::Proposal;
 use crate::paxos::learner::Learner;
 use crate::paxos::registers::cell::Cell;
 use crate::paxos::registers::message::Request;
-use crate::paxos::registers::proposer::pending_operations::{
+use crate::paxos::registers::state::Registers;
+use crate::paxos::registers::tracker::pending_operations::{
     KeyOperation, PendingOperations, QuorumRead, Task,
 };
-use crate::paxos::registers::state::Registers;
 use crate::protocol::Outbox;
 use crate::types::{NodeId, Timestamp};
 

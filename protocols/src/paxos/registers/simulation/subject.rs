@@ -2,7 +2,7 @@
 
 use crate::log::SnapshotMeta;
 use crate::paxos::registers::cell::Cell;
-use crate::paxos::registers::maintenance::state::MaintenanceTask;
+use crate::paxos::registers::tracker::maintenance::MaintenanceTask;
 use crate::paxos::registers::{Config, Message, Record, Registers, Request, Standing};
 use crate::quorum::Tally;
 use crate::sim::{Holder, Subject};

@@ -94,12 +94,12 @@ fn bytes(invocation: &Invocation) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::redis::commands::table;
+    use crate::redis::command_table;
 
     fn planned(text: &str) -> String {
         let invocation = |line: &str| {
             let mut words = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes()));
-            let command = table::find(&words.next().unwrap()).unwrap();
+            let command = command_table::find(&words.next().unwrap()).unwrap();
             Invocation { command, arguments: words.collect() }
         };
         let work: Vec<_> = text.split(", ").map(invocation).collect();

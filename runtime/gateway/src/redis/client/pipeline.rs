@@ -5,12 +5,12 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 
-use crate::redis::broker::Broker;
 use crate::redis::client::socket::Socket;
 use crate::redis::client::{batch, cache_fast_path};
 use crate::redis::commands::command::{Invocation, Keys};
 use crate::redis::keyspace::scope::Scope;
 use crate::redis::protocol::reply::{Reply, Version};
+use crate::redis::pubsub::broker::Broker;
 use crate::redis::storage::cache_database::CacheDatabase;
 use crate::redis::storage::database::Database;
 use crate::redis::storage::job::Job;

@@ -14,7 +14,6 @@ use crate::redis::client::socket::Socket;
 use crate::redis::client::watched_keys::WatchedKeys;
 use crate::redis::commands::command::{Command, Dispatch, Invocation, SessionCommand};
 use crate::redis::commands::keyless;
-use crate::redis::commands::table;
 use crate::redis::keyspace::scope::Scope;
 use crate::redis::protocol::number::integer;
 use crate::redis::protocol::parser::Request;
@@ -22,10 +21,10 @@ use crate::redis::protocol::refusal::{CommandResult, Refusal};
 use crate::redis::protocol::reply::{REPLY_BYTES_MAX, Reply, Version};
 use crate::redis::pubsub::outbox::Outbox;
 use crate::redis::pubsub::subscriptions::Subscriptions;
-use crate::redis::storage::all_databases;
+use crate::redis::scan::Scan;
 use crate::redis::storage::cache_database::{CacheDatabase, is_of_whole_step};
 use crate::redis::storage::job::{Executed, Job};
-use crate::redis::storage::scan::Scan;
+use crate::redis::{all_databases, command_table};
 
 const NO_AUTH: Refusal = Refusal::of("NOAUTH Authentication required.");
 
@@ -119,7 +118,7 @@ impl Session {
             }
         };
         let (name, arguments) = (words.remove(0), words);
-        let Some(command) = table::find(&name) else { return Err(unknown(&name, &arguments)) };
+        let Some(command) = command_table::find(&name) else { return Err(unknown(&name, &arguments)) };
         if !command.takes(arguments.len() + 1) {
             return Err(Refusal::arity(command.name));
         }
@@ -213,7 +212,7 @@ impl Session {
                 Ok(Reply::Word("RESET"))
             }
             SessionCommand::Select => self.select(words).await,
-            SessionCommand::Catalogue => keyless::command(words, table::all()),
+            SessionCommand::Catalogue => keyless::command(words, command_table::all()),
             SessionCommand::Config => {
                 // Tools select every number below it.
                 let databases =

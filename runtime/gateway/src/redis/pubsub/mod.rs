@@ -1,5 +1,6 @@
-//! Publish and subscribe on one node. The `broker` carries messages between nodes.
+//! Publish and subscribe. The `broker` carries messages between nodes.
 
+pub(crate) mod broker;
 pub(crate) mod outbox;
 pub(crate) mod subscribers;
 pub(crate) mod subscriptions;

@@ -7,12 +7,12 @@ use bytes::Bytes;
 
 use crate::auth::authenticator::Caller;
 use crate::auth::clients::Need;
-use crate::redis::broker::Broker;
 use crate::redis::commands::command::SessionCommand;
 use crate::redis::commands::keyless::channel;
 use crate::redis::protocol::glob::Pattern;
 use crate::redis::protocol::refusal::Refusal;
 use crate::redis::protocol::reply::Reply;
+use crate::redis::pubsub::broker::Broker;
 use crate::redis::pubsub::outbox::Outbox;
 use crate::redis::pubsub::subscribers::Interest;
 

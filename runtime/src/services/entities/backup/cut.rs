@@ -21,14 +21,15 @@ use tokio::time::sleep;
 use crate::actor::{ActorRef, ActorSystem};
 use crate::error::Cause;
 use crate::node::{BackupError, BackupPart, Node, Service};
-use crate::services::backup::{RemoteExports, pending_parts};
+use crate::services::backup_parts::pending::pending_parts;
+use crate::services::backup_parts::remote_export::RemoteExports;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::messages::backup::{CutStep, TakeCutStep};
 use crate::services::entities::messages::interfaces::ShardApi;
 use crate::services::entities::pool::{PLACEMENT_KEY, PoolName};
 use crate::services::entities::routing::locator::{RegionRef, status_on};
 use crate::services::kv::{Consistency, Kv};
-use crate::services::rows::list;
+use crate::services::row_requests::list;
 use crate::wire::decode;
 
 /// The name under which nodes list all pools.

@@ -8,11 +8,11 @@ use synod_protocols::{NodeId, Protocol};
 
 use crate::address::MachineId;
 use crate::node::{BackupError, Node};
-use crate::services::backup::PendingPart;
+use crate::services::backup_parts::pending::PendingPart;
 use crate::services::entities::backup::export::read_head;
 use crate::services::entities::pool::PoolName;
-use crate::services::offline::{is_unused, put_running, restoration_of};
 use crate::services::replicated::write_no_sessions;
+use crate::services::stopped_replica::restore::{is_unused, put_running, restoration_of};
 
 /// Puts the shard's state on the disk, unless its replica has begun before. After an error the replica must not found the shard.
 pub(crate) async fn restore_shard(

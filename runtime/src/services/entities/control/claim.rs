@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use crate::cluster::Capability;
 use crate::node::{Node, Problem, Service};
 use crate::retry::Backoff;
-use crate::services::backup::read_pending_row;
+use crate::services::backup_parts::pending::read_pending_row;
 use crate::services::entities::control::kind_survey::stored_kind;
 use crate::services::entities::error::PlacementError;
 use crate::services::entities::placement_key::changed_placement;

@@ -11,7 +11,7 @@ use synod_protocols::shard::{MoveReason, Placement, REPLICAS, ShardHost};
 use tokio::time::{Instant, sleep};
 
 use crate::address::node_id;
-use crate::services::backup::pending_part;
+use crate::services::backup_parts::pending::pending_part;
 use crate::services::entities::admin::status_and_calls::CONCURRENT_MAX;
 use crate::services::entities::control::local_replicas::{DamagedReplica, LocalReplicas};
 use crate::services::entities::control::replica_health::{has_whole_copy, is_impaired};

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::actor::ActorSystem;
 use crate::node::{Node, Problem, Service, Serving};
-use crate::services::backup::read_pending_row;
+use crate::services::backup_parts::pending::read_pending_row;
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::locator::status_on;
 use crate::services::entities::routing::placement_store::PlacementStore;

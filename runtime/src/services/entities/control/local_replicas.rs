@@ -14,7 +14,7 @@ use crate::actor::ActorRef;
 use crate::address::MachineId;
 use crate::driver::CreateError;
 use crate::node::{Group, Node};
-use crate::services::backup::PendingPart;
+use crate::services::backup_parts::pending::PendingPart;
 use crate::services::entities::backup::restore::restore_shard;
 use crate::services::entities::hosting::backlog::ROUND_HEAD_BYTES;
 use crate::services::entities::hosting::region::{HostContext, RegionSettings};

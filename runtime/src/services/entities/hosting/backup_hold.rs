@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use crate::node::{BackupPart, Node};
 use crate::services::StateMachine;
-use crate::services::backup::Exports;
+use crate::services::backup_parts::exports::Exports;
 use crate::services::entities::backup::export::export;
 use crate::services::entities::hosting::region::{Region, RegionHandler};
 use crate::services::entities::messages::backup::{CutStep, TakeCutStep};

@@ -11,8 +11,8 @@ use crate::services::entities::messages::placement::AskStoredKinds;
 use crate::services::entities::messages::recovery::{AskReplica, ReplicaReport, VerifySnapshot};
 use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::journal::Journal;
-use crate::services::offline::term_at;
 use crate::services::replicated::{Audience, LeaderRequest, Proof};
+use crate::services::stopped_replica::at_rest::term_at;
 use crate::storage::SnapshotCheck;
 
 impl RegionHandler<AskReplica> for Region {

@@ -26,7 +26,7 @@ use crate::services::entities::routing::placement_store::PlacementStore;
 use crate::services::kv::{Consistency, Read};
 use crate::services::members::Cluster;
 use crate::services::replicated::DEADLINE;
-use crate::services::rows::compare_and_set;
+use crate::services::row_requests::compare_and_set;
 use crate::wire::{decode, encode_body};
 
 /// The row that says by how many strides a shard's index may be ahead of the first map's. Unlike the placement, it outlives a restore.

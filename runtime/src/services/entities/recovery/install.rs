@@ -15,8 +15,10 @@ use crate::node::Node;
 use crate::services::StateMachine;
 use crate::services::entities::persistence::journal::Journal;
 use crate::services::entities::recovery_epoch::recovered_replica;
-use crate::services::offline::{AtRest, OfflineFault, amended_at_rest, put_running};
+use crate::services::offline::{AtRest, OfflineFault};
 use crate::services::replicated::write_no_sessions;
+use crate::services::stopped_replica::at_rest::amended_at_rest;
+use crate::services::stopped_replica::restore::put_running;
 
 /// Whether the shard is to go on from this node, and the disk does not say so yet.
 pub(crate) fn is_due(node: &Node, service: &str, place: &ShardPlace) -> bool {

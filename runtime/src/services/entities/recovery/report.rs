@@ -6,7 +6,7 @@ use crate::node::Node;
 use crate::services::entities::messages::recovery::{AskStoredReplica, ReplicaReport};
 use crate::services::entities::pool::PoolName;
 use crate::services::entities::routing::placement_server::PlacementServer;
-use crate::services::offline::end_at_rest;
+use crate::services::stopped_replica::at_rest::end_at_rest;
 
 impl Handler<AskStoredReplica> for PlacementServer {
     type Result = ResponseFuture<Result<Option<ReplicaReport>, String>>;

@@ -19,7 +19,7 @@ use crate::services::entities::messages::placement::{AskPools, PoolListing};
 use crate::services::entities::pool::PoolName;
 use crate::services::kv::{Consistency, Kv, KvError, Read};
 use crate::services::replicated::DEADLINE;
-use crate::services::rows::compare_and_set;
+use crate::services::row_requests::compare_and_set;
 use crate::wire::{decode, encode_body};
 
 const KEY: &str = "synod/entities/kinds";

@@ -17,7 +17,7 @@ use crate::services::entities::pool::PoolName;
 use crate::services::kv::{Consistency, Read};
 use crate::services::members::{Cluster, MemberState};
 use crate::services::replicated::DEADLINE;
-use crate::services::rows::compare_and_set;
+use crate::services::row_requests::compare_and_set;
 use crate::wire::{decode, encode_body};
 
 /// The pauses from the second conflict on. Hosts that start together all write the row, and each conflict costs a log entry of its size.

@@ -9,7 +9,7 @@ use synod_protocols::{LogIndex, NodeId};
 
 use crate::services::kv::{Consistency, Kv, KvError, Read, VALUE_LIMIT};
 use crate::services::replicated::DEADLINE;
-use crate::services::rows::compare_and_set;
+use crate::services::row_requests::compare_and_set;
 use crate::wire::{Form, decode, encode};
 
 const KEY: &str = "synod/names/cluster/repair";

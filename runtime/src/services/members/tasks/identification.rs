@@ -18,7 +18,7 @@ use crate::services::members::founding::new_identity;
 use crate::services::members::labels::{self, STOPPED};
 use crate::services::members::local_view::LocalView;
 use crate::services::replicated::DEADLINE;
-use crate::services::rows::compare_and_set;
+use crate::services::row_requests::compare_and_set;
 use crate::wire::decode;
 
 /// The key of the identity in the first map.

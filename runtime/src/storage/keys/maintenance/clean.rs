@@ -7,12 +7,12 @@ use std::io;
 
 use parking_lot::Mutex;
 
-use super::moved::Moved;
 use super::progress::Progress;
 use crate::address::MachineId;
 use crate::storage::keys::appender::{AppendKind, Appender};
 use crate::storage::keys::memory::index::RecordSummary;
 use crate::storage::keys::memory::view::KeysView;
+use crate::storage::keys::moved::Moved;
 use crate::storage::keys::record::{KeyRecord, MARK_BYTES, RecordAction, RecordPlace, SegmentSeal};
 use crate::storage::keys::segment::{catalog_path, directory, segment_path};
 use crate::storage::keys::walk::SegmentWalk;

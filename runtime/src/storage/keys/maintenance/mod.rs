@@ -2,6 +2,5 @@
 
 pub(crate) mod catalog;
 pub(crate) mod clean;
-pub(crate) mod moved;
 pub(crate) mod progress;
 pub(crate) mod scheduler;

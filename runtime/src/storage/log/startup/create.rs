@@ -13,9 +13,9 @@ use crate::storage::log::counters::LogCounters;
 use crate::storage::log::engine::{CleaningProgress, Engine, LogHead, begin_segment, reserve};
 use crate::storage::log::fault::OpenError;
 use crate::storage::log::index::Index;
-use crate::storage::log::options::LogOptions;
 use crate::storage::log::record::{SEGMENT_HEADER, SegmentHeader};
 use crate::storage::log::segment::directory;
+use crate::storage::log_options::LogOptions;
 
 /// Makes a log, with a name drawn from `seed`.
 pub(crate) fn create(

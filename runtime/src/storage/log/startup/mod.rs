@@ -2,7 +2,6 @@
 
 pub(crate) mod create;
 pub(crate) mod open;
-pub(crate) mod opener;
 pub(crate) mod origin;
 pub(crate) mod redirected_disk;
 pub(crate) mod repair;

@@ -19,11 +19,11 @@ use crate::storage::log::counters::LogCounters;
 use crate::storage::log::engine::{CleaningProgress, Engine};
 use crate::storage::log::fault::OpenError;
 use crate::storage::log::index::Index;
-use crate::storage::log::options::{LogOptions, OpenReport, RecoveredLog};
 use crate::storage::log::segment::{
     SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN, SegmentFile, capacity_for, directory, segment_path,
 };
 use crate::storage::log::slot::RecordSlot;
+use crate::storage::log_options::{LogOptions, OpenReport, RecoveredLog};
 
 /// A log that was opened, and what it held.
 pub(crate) struct OpenedLog {

@@ -51,9 +51,9 @@ use crate::storage::log::counters::LogCounters;
 use crate::storage::log::engine::Engine;
 use crate::storage::log::fault::OpenError;
 use crate::storage::log::index::MachineIndex;
-use crate::storage::log::options::{LogOptions, SetAside, Write};
 use crate::storage::log::read::load;
 use crate::storage::log::segment::directory;
+use crate::storage::log_options::{LogOptions, SetAside, Write};
 
 /// How much is appended at once.
 const BATCH_BYTES: u64 = 1 << 20;

@@ -14,7 +14,6 @@ use crate::storage::disk::Disk;
 use crate::storage::log::engine::LogHead;
 use crate::storage::log::fault::OpenError;
 use crate::storage::log::index::{Index, MachineIndex};
-use crate::storage::log::options::OpenReport;
 use crate::storage::log::record::{
     HeaderFault, LogRecord, LogRecordKind, SEGMENT_HEADER, Seal, SegmentHeader, VERSION, used, whole_records,
 };
@@ -22,6 +21,7 @@ use crate::storage::log::segment::{
     END, SEGMENT_BYTES_MIN, SegmentFile, directory, is_spare, segment_number, segment_path, spare_path,
 };
 use crate::storage::log::slot::RecordSlot;
+use crate::storage::log_options::OpenReport;
 
 /// No log counts further: what follows a number has one as well.
 const COUNT_MAX: u64 = u64::MAX / 2;

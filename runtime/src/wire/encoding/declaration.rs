@@ -1,6 +1,6 @@
 //! The names that the structs and enums of a type accept, as serde passes them to the deserializer.
 
-use super::tokens::Tokens;
+use crate::wire::encoding::tokens::Tokens;
 
 /// One struct or enum in a value that was read.
 #[derive(Clone, Copy)]
@@ -17,14 +17,14 @@ pub(crate) struct DeclarationSink<'a>(pub(crate) Option<&'a mut Vec<Declaration>
 
 impl DeclarationSink<'_> {
     #[inline]
-    pub(super) fn add_struct(&mut self, at: &Tokens<'_>, fields: &'static [&'static str]) {
+    pub(crate) fn add_struct(&mut self, at: &Tokens<'_>, fields: &'static [&'static str]) {
         if let Some(all) = &mut self.0 {
             add(all, at, fields);
         }
     }
 
     #[inline]
-    pub(super) fn add_enum(&mut self, at: &Tokens<'_>, variants: &'static [&'static str]) {
+    pub(crate) fn add_enum(&mut self, at: &Tokens<'_>, variants: &'static [&'static str]) {
         if let Some(all) = &mut self.0 {
             add(all, at, variants).is_enum = true;
         }

@@ -10,8 +10,7 @@ use synod_transport::PeerName;
 use tokio::time::timeout;
 
 use crate::address::node_id;
-use crate::services::members::handle::Cluster;
-use crate::services::members::local_view::LocalView;
+use crate::services::members::{Cluster, LocalView};
 use crate::services::registers::Registers;
 
 /// How often the voters are compared with the members of the store.

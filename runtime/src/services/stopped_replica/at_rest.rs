@@ -15,9 +15,9 @@ use tokio::sync::oneshot;
 
 use crate::address::MachineId;
 use crate::driver::{Frozen, Host};
-use crate::services::offline::error::OfflineFault;
 use crate::services::replicated::{ReplicaHost, SharedReplica};
 use crate::services::state_machine::StateMachine;
+use crate::services::stopped_replica::error::OfflineFault;
 use crate::storage::{RecoveredMachine, Store};
 use crate::wire::decode;
 
@@ -106,17 +106,17 @@ pub(crate) async fn query_at_rest<S: StateMachine>(
 }
 
 /// A service after everything that the disk has of it has taken effect.
-pub(super) struct Replayed<S: StateMachine> {
-    pub(super) shared: Arc<SharedReplica<S>>,
-    pub(super) host: ReplicaHost<S>,
+pub(crate) struct Replayed<S: StateMachine> {
+    pub(crate) shared: Arc<SharedReplica<S>>,
+    pub(crate) host: ReplicaHost<S>,
     /// What a snapshot of it says of itself.
-    pub(super) meta: SnapshotMeta,
+    pub(crate) meta: SnapshotMeta,
     /// The latest term that the disk knows.
-    pub(super) term: Term,
+    pub(crate) term: Term,
 }
 
 /// Lets everything that the disk has of a service take effect.
-pub(super) async fn replay<S: StateMachine>(
+pub(crate) async fn replay<S: StateMachine>(
     store: &Store,
     service: &str,
     initial: S,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::exact_growth::GrowExact;
 use crate::raft::config::Config;
-use crate::raft::membership::configuration::{Member, Voice};
+use crate::raft::configuration::{Member, Voice};
 use crate::raft::message::Epoch;
 use crate::types::{LogIndex, NodeId, StoreId, Timestamp};
 

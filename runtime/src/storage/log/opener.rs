@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use super::open::{claim, open};
-use super::repair::{Beside, replace};
 use crate::storage::disk::Disk;
 use crate::storage::log::counters::LogCounters;
 use crate::storage::log::fault::OpenError;
 use crate::storage::log::handle::Log;
-use crate::storage::log::options::{LogOptions, OpenReport, SetAside};
+use crate::storage::log::startup::open::{claim, open};
+use crate::storage::log::startup::repair::{Beside, replace};
+use crate::storage::log_options::{LogOptions, OpenReport, SetAside};
 use crate::storage::worker::Worker;
 use crate::telemetry::Metrics;
 

@@ -12,28 +12,28 @@ use crate::node::{CopySet, CopyState, Problem, ProblemKind};
 #[serde(default)]
 pub struct ClusterFacts {
     /// Ordered by name.
-    pub(super) nodes: Vec<SurveyedNode>,
+    pub(crate) nodes: Vec<SurveyedNode>,
     /// What the view and the placements list, so that data is missed when all its nodes are silent.
-    pub(super) listed: Vec<CopySet>,
-    pub(super) lacks_placements: bool,
+    pub(crate) listed: Vec<CopySet>,
+    pub(crate) lacks_placements: bool,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-pub(super) struct SurveyedNode {
-    pub(super) name: String,
+pub(crate) struct SurveyedNode {
+    pub(crate) name: String,
     /// It has a link, and the view does not list it.
-    pub(super) is_outsider: bool,
-    pub(super) version: String,
-    pub(super) contact: Contact,
-    pub(super) facts: NodeFacts,
+    pub(crate) is_outsider: bool,
+    pub(crate) version: String,
+    pub(crate) contact: Contact,
+    pub(crate) facts: NodeFacts,
     /// The least and the most by which its clock can be ahead of the asking node's.
-    pub(super) clock_ms: Option<(i64, i64)>,
+    pub(crate) clock_ms: Option<(i64, i64)>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Contact {
+pub(crate) enum Contact {
     #[default]
     Answered,
     /// It runs an earlier release, or has not entered the cluster yet.
@@ -47,23 +47,23 @@ pub(super) enum Contact {
 /// The answer of one node. It travels as JSON, so that later versions can add fields.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub(super) struct NodeFacts {
-    pub(super) sets: Vec<CopySet>,
+pub(crate) struct NodeFacts {
+    pub(crate) sets: Vec<CopySet>,
     /// The names of data that is not replicated, and that only this node's disk has.
-    pub(super) unreplicated: Vec<String>,
-    pub(super) problems: Vec<Problem>,
-    pub(super) unreachable: BTreeSet<String>,
+    pub(crate) unreplicated: Vec<String>,
+    pub(crate) problems: Vec<Problem>,
+    pub(crate) unreachable: BTreeSet<String>,
     /// Its clock when it received the question, and when it answered.
-    pub(super) wall_ms: (i64, i64),
+    pub(crate) wall_ms: (i64, i64),
 }
 
 impl ClusterFacts {
-    pub(super) fn members(&self) -> impl Iterator<Item = &SurveyedNode> {
+    pub(crate) fn members(&self) -> impl Iterator<Item = &SurveyedNode> {
         self.nodes.iter().filter(|node| !node.is_outsider)
     }
 
     /// Each member's offset from the median clock, and the most by which that can be wrong.
-    pub(super) fn clock_offsets_ms(&self) -> Vec<(&str, i64, i64)> {
+    pub(crate) fn clock_offsets_ms(&self) -> Vec<(&str, i64, i64)> {
         let mut clocks = Vec::new();
         for node in self.members() {
             if let Some((least, most)) = node.clock_ms {
@@ -80,16 +80,16 @@ impl ClusterFacts {
 }
 
 impl SurveyedNode {
-    pub(super) fn reports(&self, kind: ProblemKind) -> bool {
+    pub(crate) fn reports(&self, kind: ProblemKind) -> bool {
         self.facts.problems.iter().any(|problem| problem.kind == kind)
     }
 
-    pub(super) fn has_full_copy(&self) -> bool {
+    pub(crate) fn has_full_copy(&self) -> bool {
         self.facts.sets.iter().any(|set| set.own == Some(CopyState::Full))
     }
 
     /// Whether it runs, and some or all of its facts are missing.
-    pub(super) fn lacks_facts(&self) -> bool {
+    pub(crate) fn lacks_facts(&self) -> bool {
         self.contact == Contact::Unsupported || self.reports(ProblemKind::NoFacts)
     }
 }

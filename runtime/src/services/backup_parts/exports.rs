@@ -18,12 +18,12 @@ use tokio::time::Instant;
 
 use crate::actor::{ActorSystem, SpawnError};
 use crate::node::{BackupError, BackupPart, Node, Service};
-use crate::services::backup::messages::{
+use crate::services::backup_parts::messages::{
     ExportApi, ExportPiece, LeaseExports, ListParts, OpenExport, ReadExport, server_on,
 };
 
 /// How long exports are kept without a word from their reader.
-pub(super) const LEASE: Duration = Duration::from_secs(30);
+pub(crate) const LEASE: Duration = Duration::from_secs(30);
 /// Maximum size of a piece.
 const PIECE_BYTES_MAX: usize = 256 << 10;
 
@@ -72,7 +72,7 @@ impl Exports {
     }
 
     /// A number that no other process draws.
-    pub(super) fn new_id(node: &Node) -> u64 {
+    pub(crate) fn new_id(node: &Node) -> u64 {
         let count = node.service::<Self>().map_or(0, |exports| exports.drawn.fetch_add(1, Ordering::Relaxed));
         Prng::fork(node.env().seed ^ node.id().0, count).next_u64()
     }

@@ -4,8 +4,8 @@
 
 use serde::de::{Error, Visitor};
 
-use super::encoding::scan::{DEPTH_LIMIT, HOLLOW};
 use crate::scope::DecodeRefusals;
+use crate::wire::encoding::scan::{DEPTH_LIMIT, HOLLOW};
 
 pub(crate) const NIL: u8 = 0xC0;
 pub(crate) const EMPTY_ARRAY: u8 = 0x90;

@@ -12,7 +12,7 @@ use crate::services::kv::{
 };
 
 /// Maximum number of rows in one read.
-pub(super) const PAGE: usize = 1000;
+pub(crate) const PAGE: usize = 1000;
 
 /// All rows whose keys begin with `prefix`, in order. Each page is a linearizable read.
 pub(crate) async fn list(map: &Kv, prefix: &str) -> Result<Vec<KeyValue>, KvError> {
@@ -41,7 +41,7 @@ pub(crate) async fn compare_and_set(
 }
 
 /// Like [`compare_and_set`], but returns the log index of the write.
-pub(super) async fn write_if_unchanged(
+pub(crate) async fn write_if_unchanged(
     map: &Kv,
     key: &str,
     before: Option<LogIndex>,

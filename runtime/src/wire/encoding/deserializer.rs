@@ -13,9 +13,9 @@ use serde::de::{
     Visitor,
 };
 
-use super::declaration::DeclarationSink;
-use super::encoding::codec_error::{over_budget, wrong_length, wrong_marker};
-use super::tokens::{EMPTY_ARRAY, NIL, SHORT_BYTES, Scalar, Token, Tokens};
+use crate::wire::encoding::codec_error::{over_budget, wrong_length, wrong_marker};
+use crate::wire::encoding::declaration::DeclarationSink;
+use crate::wire::encoding::tokens::{EMPTY_ARRAY, NIL, SHORT_BYTES, Scalar, Token, Tokens};
 
 /// Reads one value that [`crate::wire::encoding::scan`] has checked.
 pub(crate) struct ValueReader<'de> {

@@ -7,8 +7,8 @@ use std::task::{Context, Poll};
 
 use synod_protocols::Timestamp;
 
-use super::pending::NewRequest;
-use super::reply::ReplyResult;
+use crate::cluster::requests::pending::NewRequest;
+use crate::cluster::requests::reply::ReplyResult;
 use crate::cluster::session::Session;
 
 /// The request; dropped, it is withdrawn.

@@ -13,7 +13,7 @@ use crate::redis::backend::Backend;
 use crate::redis::commands::keyless::{REDIS_VERSION, check_flush};
 use crate::redis::protocol::refusal::{CommandResult, Refusal};
 use crate::redis::protocol::reply::Reply;
-use crate::redis::storage::scan::Scan;
+use crate::redis::scan::Scan;
 
 /// How long `INFO` waits for the size of a database. Libraries send it when they connect.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use crate::address::MachineId;
 use crate::driver::encode_records;
-use crate::services::offline::error::OfflineFault;
+use crate::services::stopped_replica::error::OfflineFault;
 use crate::storage::{BackupHeader, BackupReader, ReadBack, RecoveredLog, RestoredPart, Store, Write};
 
 /// Puts the state on an empty disk, as that of `service`, whatever its name was. All members of the group get the same, and none starts before all have it.
@@ -49,7 +49,7 @@ pub(crate) async fn restore_state(
 }
 
 /// Reads the header of a part that holds a replicated state. Blocks.
-pub(super) fn open_state(part: RestoredPart) -> Result<BackupReader<RestoredPart>, OfflineFault> {
+pub(crate) fn open_state(part: RestoredPart) -> Result<BackupReader<RestoredPart>, OfflineFault> {
     BackupReader::open(part, Path::new("the backup")).map_err(|fault| OfflineFault::Record(fault.to_string()))
 }
 
@@ -91,7 +91,7 @@ pub(crate) async fn put_running(
 }
 
 /// Puts the state that `copy` writes in place of what the disk has of a machine. If it is interrupted, the disk has the one or the other.
-pub(super) async fn put(
+pub(crate) async fn put(
     store: &Store,
     machine: MachineId,
     Restoration { meta, cells }: Restoration,

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use crate::raft::membership::configuration::Membership;
+use crate::raft::configuration::Membership;
 use crate::types::LogIndex;
 
 /// Configurations by the index from which they are in force; never empty.

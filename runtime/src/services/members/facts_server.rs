@@ -11,11 +11,11 @@ use tokio::time::timeout;
 
 use crate::actor::SpawnError;
 use crate::node::{Node, Problem};
+use crate::services::cluster_facts::NodeFacts;
 use crate::services::members::LocalView;
-use crate::services::verdict::cluster_facts::NodeFacts;
 
 /// The name of the actor on each member.
-pub(super) const ACTOR: &str = "synod/facts";
+pub(crate) const ACTOR: &str = "synod/facts";
 /// Maximum number of problems of a node, and of bytes in the text of each.
 const PROBLEMS_MAX: usize = 64;
 const TEXT_BYTES_MAX: usize = 1_000;
@@ -26,12 +26,12 @@ const SETS_MAX: usize = 100_000;
 #[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
 #[rtype(result = "Option<String>")]
 #[wire(id = "synod.facts.Ask")]
-pub(super) struct AskFacts {
+pub(crate) struct AskFacts {
     /// How long the services may take.
-    pub(super) limit_ms: u16,
+    pub(crate) limit_ms: u16,
 }
 
-interface!(pub(super) FactsApi = "synod.facts" { AskFacts });
+interface!(pub(crate) FactsApi = "synod.facts" { AskFacts });
 
 #[derive(Remote)]
 #[remote(FactsApi)]
@@ -41,7 +41,7 @@ pub(crate) async fn serve_facts(node: &Node, local: Arc<LocalView>) -> Result<()
     node.spawn(ACTOR, move || FactServer(local.clone())).await.map(drop)
 }
 
-pub(super) fn wall_ms(node: &Node) -> i64 {
+pub(crate) fn wall_ms(node: &Node) -> i64 {
     node.env().clock.wall().as_millis() as i64
 }
 

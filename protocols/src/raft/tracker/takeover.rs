@@ -2,7 +2,7 @@
 //!
 //! Not what it does about them, which is in `election/priority.rs`.
 
-use crate::raft::election::votes::Votes;
+use crate::raft::tracker::votes::Votes;
 use crate::types::{NodeId, Term};
 
 /// How often the patience of a node doubles at most.

@@ -1,8 +1,7 @@
 //! All commands, and what Redis clients ask about them.
 
 use crate::redis::commands::command::{Command, Dispatch, Keys, SessionCommand};
-use crate::redis::commands::strings;
-use crate::redis::commands::{hashes, keyless, keys};
+use crate::redis::commands::{hashes, keyless, keys, strings};
 use crate::redis::script;
 
 const OTHERS: &[Command] = &[

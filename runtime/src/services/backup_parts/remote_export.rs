@@ -14,8 +14,8 @@ use tokio::time::{Instant, timeout};
 
 use crate::actor::{ActorSystem, NamedRef};
 use crate::node::Node;
-use crate::services::backup::exports::{Exports, LEASE};
-use crate::services::backup::messages::{ExportApi, ExportPiece, LeaseExports, ReadExport, server_on};
+use crate::services::backup_parts::exports::{Exports, LEASE};
+use crate::services::backup_parts::messages::{ExportApi, ExportPiece, LeaseExports, ReadExport, server_on};
 
 /// How long a node may take for one piece.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
@@ -56,7 +56,7 @@ impl RemoteExports {
     }
 
     /// The pieces of one export, without the last.
-    pub(super) fn pieces(
+    pub(crate) fn pieces(
         &self,
         node: &str,
         slot: u64,
@@ -82,6 +82,6 @@ impl RemoteExports {
     }
 }
 
-pub(super) fn server(system: &ActorSystem, node: &str) -> NamedRef<ExportApi> {
+pub(crate) fn server(system: &ActorSystem, node: &str) -> NamedRef<ExportApi> {
     system.named_on(node, &server_on(node))
 }

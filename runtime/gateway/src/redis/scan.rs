@@ -13,13 +13,13 @@ use tokio::time::Instant;
 
 use crate::auth::clients::Need;
 use crate::redis::backend::Selected;
-use crate::redis::broker::Broker;
 use crate::redis::commands::keys::kind_of;
 use crate::redis::keyspace::scope::Scope;
 use crate::redis::protocol::glob::Pattern;
 use crate::redis::protocol::number::integer;
 use crate::redis::protocol::refusal::{CommandResult, Refusal};
 use crate::redis::protocol::reply::Reply;
+use crate::redis::pubsub::broker::Broker;
 use crate::redis::storage::cache_database::AT_ONCE;
 use crate::redis::storage::database::{DEADLINE, Database, PAGE_KEYS};
 

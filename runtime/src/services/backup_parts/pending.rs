@@ -10,7 +10,7 @@ use synod_protocols::raft::Restoration;
 use tokio::time::sleep;
 
 use crate::services::kv::{Call, Consistency, Expect, Kv, KvCause, KvError, Operation, Read};
-use crate::services::rows::list;
+use crate::services::row_requests::list;
 use crate::storage::{ArchiveHeader, ArchivePart};
 use crate::wire::{decode, encode_body};
 
@@ -28,7 +28,7 @@ pub(crate) struct PendingPart {
 
 impl PendingPart {
     /// Whether a directory with this header was restored like the first map.
-    pub(super) const fn is_of(&self, header: &ArchiveHeader) -> bool {
+    pub(crate) const fn is_of(&self, header: &ArchiveHeader) -> bool {
         self.backup == header.id && self.floor == header.floor
     }
 }
@@ -74,6 +74,6 @@ pub(crate) async fn pending_parts(map: &Kv) -> Result<BTreeMap<String, PendingPa
 }
 
 /// Deletes the row of a part whose service has its data.
-pub(super) async fn finish(map: &Kv, name: &str) -> Result<(), KvError> {
+pub(crate) async fn finish(map: &Kv, name: &str) -> Result<(), KvError> {
     map.delete(&format!("{PREFIX}{name}"), Expect::Any, Call::default()).await.map(drop)
 }
