@@ -42,6 +42,10 @@ impl OwnerRows {
             return;
         }
         let mut staged = self.staged.lock();
+        debug_assert!(
+            staged.front().is_none_or(|(newest, _)| *newest <= round),
+            "rounds are staged in order"
+        );
         if staged.front().is_none_or(|(newest, _)| *newest != round) {
             staged.push_front((round, RowLayer::default()));
         }

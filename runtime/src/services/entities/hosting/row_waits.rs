@@ -88,6 +88,7 @@ impl RowWaits {
             let own = self.waits.iter_mut().filter(|it| it.turn.1 == Some(work) && *it.turn.0 == *entity);
             return own.for_each(|wait| (wait.has_run, wait.idle_ticks) = (true, 0));
         };
+        debug_assert!(missed.is_some(), "a turn that needs the disk has noted its scan");
         let Some(unread) = missed else { return };
         let at = self.want(entity, Some(work), unread);
         if self.waits[at].scans.len() > TURN_MAX.0 || self.waits[at].bytes > TURN_MAX.1 {

@@ -182,6 +182,7 @@ impl Transactions {
                 vote
             }
             Err(LinkObstacle::Wait) => {
+                assert!(link.turns.is_empty(), "a link that waits runs again, so its turns are undone");
                 context.turn.wait(context.message, link.claim);
                 return Ok(CallOutcome::Waiting);
             }
@@ -212,6 +213,12 @@ impl Transactions {
     ) -> CallOutcome {
         let LinkContext { turn, message: SideMessage { origin, entity, .. }, .. } = context;
         let ChainLink { mut chain, claim, key, turns, .. } = link;
+        assert!(claim.takes_locks, "a link that stores an intent has waited for its rivals");
+        assert!(chain.refusal.is_none() || turns.is_empty(), "a refusal travels without changes");
+        assert!(
+            chain.holders.len() < MESSAGES_MAX,
+            "a longer chain was refused, so its links fit into a byte"
+        );
         let id = (chain.id, chain.holders.len() as u8);
         chain.holders.push((entity.to_owned(), caller.is_some() || key.is_some()));
         let (next, later) = chain.calls.split_first().expect("the last link decides");
@@ -267,6 +274,7 @@ impl Transactions {
             turn.answer_after(message.origin.id, encode_body(&false), turn.last_round());
             return Ok(CallOutcome::ACKNOWLEDGED);
         };
+        debug_assert!(stored.entities.iter().all(|it| turn.is_locked(it)), "an intent keeps its locks");
         self.bytes -= bytes;
         if !decision.is_commit {
             turn.discard(std::mem::take(&mut turns));
@@ -294,10 +302,14 @@ impl LinkContext<'_> {
     /// Ends the chain.
     fn decide(self, link: ChainLink, step: LinkStep, caller: Option<TransactionCaller>) -> CallOutcome {
         let (Self { turn, keys, message }, ChainLink { chain, claim, key, turns, .. }) = (self, link);
+        let is_commit = step == LinkStep::Commit;
+        assert_eq!(is_commit, chain.refusal.is_none(), "the caller and the links get the same decision");
+        assert!(!is_commit || chain.calls.is_empty(), "only the last link commits");
+        assert!(is_commit || turns.is_empty(), "an abort stages no turn");
         let reply = chain.refusal.unwrap_or_else(|| TransactionReply::done(chain.answers));
         let (answer, mut changes) = reply_to(caller.as_ref(), message.entity, &reply);
         for (link, (to, needs_reply)) in (0..).zip(chain.holders) {
-            let (is_commit, reply) = (step == LinkStep::Commit, needs_reply.then(|| reply.clone()));
+            let reply = needs_reply.then(|| reply.clone());
             let body = encode_body(&IntentDecision { id: chain.id, link, is_commit, reply });
             changes.push(send(message.entity, OutboxMessage { to, message: DECIDE, body }));
         }

@@ -126,6 +126,7 @@ impl ChainLink {
     fn run_calls(&mut self, turn: &mut dyn LinkTurn) -> Result<(), LinkObstacle> {
         let round_bytes = turn.shard().round_bytes_max;
         for call in &self.calls {
+            debug_assert!(!turn.is_locked(&call.entity), "no handler sees the changes of an intent");
             let refused = |reply| LinkObstacle::Vote(LinkVote::Refused, reply);
             let answer =
                 turn.run_call(call, &mut self.turns).map_err(|it| obstacle(LinkVote::Refused, call, it))?;

@@ -1,8 +1,21 @@
 //! Compares a function's observations with its history, and finds the changes of a program that are unsafe for this workflow.
 //!
-//! A function is *behind* until it has repeated all of its history, and a step that it begins meanwhile is *inserted*. An added step looks
-//! like the first step of another branch. So a new error or a newly decided race is a *doubt*, after which a function that is behind
-//! may only replay.
+//! A replay runs the function from its start. It is *behind* until it has repeated all of its history.
+//!
+//! 1. [`Replay::of`] lists what the function has to repeat: the steps to reach, in their order, and the losers of races to drop.
+//! 2. The function runs until it waits. [`Replay::observe`] strikes off the results that it took and the losers that it dropped.
+//!    Anything that the history lacks becomes a note.
+//! 3. [`Replay::enter`] strikes off the steps that were under way, and that the function now awaits again.
+//! 4. The task offers the oldest recorded result, and goes back to step 2.
+//! 5. When no such result is left, [`Replay::leave`] checks that going on skips nothing. Otherwise the workflow pauses.
+//! 6. The execution stores the notes ([`Replay::next_note`]). Only then does it begin a step or end the workflow.
+//!
+//! A changed program can still be behind at step 5:
+//!
+//! - A step that it begins then is *inserted*. Later results wait for it ([`Replay::is_early`]), because an older one may lie behind it.
+//! - An inserted step looks like the first step of another branch. So a new error or a newly decided race in step 2 is a *doubt*.
+//!   After a doubt, step 5 fails if a step is still unreached.
+//! - If it waits where the earlier program did, it has removed the unreached steps. They are *passed*, until it enters one of them.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -48,6 +61,32 @@ struct Doubt {
     is_new: bool,
     /// Whether it has.
     is_certain: bool,
+}
+
+/// What a function did between two waits, compared with its history.
+#[derive(Default)]
+struct RaceEvidence {
+    /// The last step whose result it took.
+    winner: Option<String>,
+    /// It took a new error or an early result, or dropped a loser before reaching its recorded winner.
+    is_doubtful: bool,
+    /// It dropped a step that the history has as a loser.
+    has_old_loser: bool,
+    /// It dropped another step.
+    has_new_loser: bool,
+    /// An earlier function took that step's result, or the winner had no rival then.
+    is_overturned: bool,
+}
+
+impl RaceEvidence {
+    fn into_doubt(self, history: &WorkflowHistory) -> Option<Doubt> {
+        let step = self.winner.filter(|_| self.is_doubtful || self.has_new_loser)?;
+        let trail = history.trail_of(&step);
+        let is_new = trail.taken.is_none();
+        let wins_old_race =
+            is_new && self.has_old_loser && self.has_new_loser && trail.arrived > history.skippable;
+        Some(Doubt { step, is_new, is_certain: wins_old_race || self.is_overturned })
+    }
 }
 
 impl Replay {
@@ -107,45 +146,42 @@ impl Replay {
 
     /// Takes what the function did between two waits.
     pub(super) fn observe(&mut self, observed: impl Iterator<Item = Observation>, history: &WorkflowHistory) {
-        let (mut winner, mut is_doubtful) = (None, std::mem::take(&mut self.is_offer_early));
-        let (mut has_old_loser, mut has_new_loser, mut is_overturned) = (false, false, false);
+        let mut seen =
+            RaceEvidence { is_doubtful: std::mem::take(&mut self.is_offer_early), ..RaceEvidence::default() };
         for observation in observed {
             match observation {
                 Observation::Taken(_) if !history.run.is_observed => {}
                 Observation::Taken(name) => {
                     let step = history.record_of(&name);
-                    is_doubtful |= step.trail.taken.is_none() && step.has_failed();
+                    seen.is_doubtful |= step.trail.taken.is_none() && step.has_failed();
                     self.take(name.clone(), ReplayNote::Taken, history);
-                    winner = Some(name);
+                    seen.winner = Some(name);
                 }
                 Observation::Patched(name) => self.take(name, ReplayNote::Patched, history),
                 Observation::Dropped(name, is_sibling) => match self.losers.remove(&name) {
                     None => {
-                        has_new_loser = true;
-                        is_overturned |= history
+                        seen.has_new_loser = true;
+                        seen.is_overturned |= history
                             .trail_of(&name)
                             .taken
                             .is_some_and(|rank| rank.position > history.skippable);
-                        is_overturned |= !is_sibling
-                            && winner.as_ref().is_some_and(|it: &String| had_no_rival(history, it));
-                        self.unrecorded.push_back((name, ReplayNote::Dropped(winner.clone())));
+                        seen.is_overturned |=
+                            !is_sibling && seen.winner.as_ref().is_some_and(|it| had_no_rival(history, it));
+                        self.unrecorded.push_back((name, ReplayNote::Dropped(seen.winner.clone())));
                     }
                     Some(left) => {
-                        has_old_loser = true;
-                        is_doubtful |=
+                        debug_assert!(left > 0, "a step is a loser only until its last drop");
+                        seen.has_old_loser = true;
+                        seen.is_doubtful |=
                             left == 1 && self.unreached.contains_key(&history.trail_of(&name).lost_to);
                         self.losers.extend((left > 1).then_some((name, left - 1)));
                     }
                 },
             }
         }
-        if let Some(step) = winner.filter(|_| is_doubtful || has_new_loser) {
-            let trail = history.trail_of(&step);
-            let is_new = trail.taken.is_none();
-            let is_certain = is_new && has_old_loser && has_new_loser && trail.arrived > history.skippable;
-            let is_certain = is_certain || is_overturned;
-            self.doubt.take_if(|_| is_certain);
-            self.doubt.get_or_insert(Doubt { step, is_new, is_certain });
+        // The first doubt stays, unless a later one is certain.
+        if let Some(doubt) = seen.into_doubt(history).filter(|it| it.is_certain || self.doubt.is_none()) {
+            self.doubt = Some(doubt);
         }
     }
 
@@ -186,6 +222,12 @@ impl Replay {
             self.passed.append(&mut self.unreached);
         }
         Ok(())
+    }
+
+    /// The oldest note that the history lacks. Call it after [`Replay::leave`] has succeeded.
+    pub(super) fn next_note(&mut self) -> Option<(String, ReplayNote)> {
+        debug_assert!(self.has_checked_errors && self.doubt.is_none(), "nothing doubtful enters the history");
+        self.unrecorded.pop_front()
     }
 
     /// A step that may have had an effect of which the function does not know.

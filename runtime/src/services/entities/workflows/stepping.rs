@@ -140,7 +140,7 @@ impl Execution {
         } else if !task.replay.unrecorded.is_empty() {
             // A result and the drops that it causes go into one round, unless they are many.
             while self.changes.len() < 8
-                && let Some((step, note)) = self.task.as_mut()?.replay.unrecorded.pop_front()
+                && let Some((step, note)) = self.task.as_mut()?.replay.next_note()
             {
                 self.add_note(step, note, env);
             }

@@ -336,6 +336,7 @@ impl WorkflowTask {
         else {
             return;
         };
+        debug_assert!(!self.replay.is_loser(&name), "the loser of a race gets no result");
         step.phase = StepPhase::Offered(result.clone());
         steps.position = steps.position.max(*position);
         let is_recorded = history.rank_taken(record).is_some_and(|rank| rank.position <= self.spawned_at);

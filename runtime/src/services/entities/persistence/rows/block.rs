@@ -74,6 +74,7 @@ impl RowBlock {
 
 /// Appends ascending rows as blocks, each behind its length as a `u32`.
 pub(crate) fn write_blocks(rows: &[SortedRow], out: &mut Vec<u8>) -> io::Result<()> {
+    debug_assert!(rows.is_sorted_by(|one, next| one.0 < next.0), "only ascending rows read back");
     let (mut rows, mut block) = (rows.iter().peekable(), Vec::new());
     while rows.peek().is_some() {
         let (mut count, mut bytes, mut last) = (0, 0, &[][..]);

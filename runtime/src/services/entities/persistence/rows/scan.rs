@@ -90,6 +90,10 @@ impl RowScan {
         let (mut one, mut other) = (one.rows.into_iter().peekable(), other.rows.into_iter().peekable());
         let (mut run, is_ascending) = (ScanRun::default(), self.order == RowOrder::Ascending);
         while !run.found.is_full {
+            debug_assert!(
+                one.peek().zip(other.peek()).is_none_or(|(own, theirs)| own.0 != theirs.0),
+                "a newer row hides an older one"
+            );
             let first =
                 one.next_if(|own| other.peek().is_none_or(|theirs| (own.0 < theirs.0) == is_ascending));
             let Some(row) = first.or_else(|| other.next()) else { break };
@@ -161,6 +165,7 @@ impl ScanRun {
     }
 
     fn push(&mut self, scan: &RowScan, row: SortedRow) {
+        debug_assert!(!self.found.is_full, "a scan ends with the row that reaches a limit");
         self.bytes += row.0.len() + row.1.len();
         self.found.rows.push(row);
         self.found.is_full = self.found.rows.len() >= scan.rows_max || self.bytes >= scan.bytes_max;

@@ -154,6 +154,11 @@ impl RowTable {
 
     /// Drops the blocks that were used longest ago, until the rest takes `most` bytes or is pinned.
     pub(crate) fn shrink_cache(&mut self, most: usize) {
+        debug_assert_eq!(
+            self.cached_bytes,
+            self.cache.values().map(|(block, _)| block.memory_bytes).sum::<usize>(),
+            "each cached block is counted once"
+        );
         let unpinned = self.cache.iter().filter(|(_, (block, _))| Arc::strong_count(block) == 1);
         let mut oldest = Vec::from_iter(unpinned.map(|(number, (_, used))| (*used, *number)));
         oldest.sort_unstable();
