@@ -9,11 +9,11 @@ use tokio::time::sleep;
 
 use crate::node::{BackupPart, Node};
 use crate::services::StateMachine;
-use crate::services::backup::Exports;
+use crate::services::backup_parts::exports::Exports;
 use crate::services::entities::backup::export::export;
 use crate::services::entities::hosting::region::{Region, RegionHandler};
+use crate::services::entities::messages::backup::{CutStep, TakeCutStep};
 use crate::services::entities::persistence::change::ShardCommand;
-use crate::services::entities::routing::messages::{CutStep, TakeCutStep};
 use crate::services::replicated::{Audience, Execute, LeaderRequest, Proof, pack};
 
 impl RegionHandler<TakeCutStep> for Region {
@@ -24,10 +24,10 @@ impl RegionHandler<TakeCutStep> for Region {
             (CutStep::Prepare, Some(tenure)) => return self.prepare(tenure),
             (CutStep::Hold { lease_ms }, Some(_)) => {
                 self.spawn(sleep(Duration::from_millis(lease_ms)), move |region, ()| region.release(id));
-                self.holds.insert(id)
+                self.outbox.holds.insert(id)
             }
-            (CutStep::Freeze { slot }, Some(_)) => self.holds.contains(&id) && self.freeze(id, slot),
-            (CutStep::Release, tenure) => match tenure.filter(|_| self.holds.contains(&id)) {
+            (CutStep::Freeze { slot }, Some(_)) => self.outbox.holds.contains(&id) && self.freeze(id, slot),
+            (CutStep::Release, tenure) => match tenure.filter(|_| self.outbox.holds.contains(&id)) {
                 Some(tenure) => {
                     self.release(id);
                     return self.confirm(tenure, LeaderRequest::ReadIndex(Proof::Round));
@@ -67,7 +67,7 @@ impl Region {
     }
 
     fn release(&mut self, id: u64) {
-        if self.holds.remove(&id) {
+        if self.outbox.holds.remove(&id) {
             self.go_on(Vec::new());
         }
     }

@@ -7,10 +7,10 @@ use actix::ResponseFuture;
 
 use crate::services::entities::hosting::delivery::CallSource;
 use crate::services::entities::hosting::region::Region;
-use crate::services::entities::indexes::error::IndexError;
-use crate::services::entities::indexes::messages::{AskIndex, IndexReply};
 use crate::services::entities::indexes::owned::OwnedIndexes;
 use crate::services::entities::indexes::reading::{IndexRead, QueriedShard};
+use crate::services::entities::messages::index_error::IndexError;
+use crate::services::entities::messages::indexes::{AskIndex, IndexReply};
 use crate::services::entities::shard_turn::{ShardTurn, TurnAccess};
 
 impl Region {
@@ -36,7 +36,7 @@ impl Region {
         self.open_indexes();
         self.keep_awake();
         let proof = (!self.has_lease()).then(|| self.is_current());
-        Some(QueriedShard { number: self.shard, tenure, journal: self.journal.clone(), proof })
+        Some(QueriedShard { number: self.settings.shard, tenure, journal: self.journal.clone(), proof })
     }
 
     /// Only an owner refuses a query, because other nodes may run another program.

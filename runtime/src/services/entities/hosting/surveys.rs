@@ -5,15 +5,14 @@ use std::future::ready;
 use actix::ResponseFuture;
 
 use crate::node::Node;
-use crate::services::entities::entity::kind_of;
 use crate::services::entities::hosting::region::{Region, RegionHandler};
+use crate::services::entities::messages::gateway::{AskGatewayAccess, GatewayAccess};
+use crate::services::entities::messages::placement::AskStoredKinds;
+use crate::services::entities::messages::recovery::{AskReplica, ReplicaReport, VerifySnapshot};
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::journal::Journal;
-use crate::services::entities::routing::gateway_messages::{AskGatewayAccess, GatewayAccess};
-use crate::services::entities::routing::messages::{
-    AskReplica, AskStoredKinds, ReplicaReport, VerifySnapshot,
-};
-use crate::services::offline::term_at;
 use crate::services::replicated::{Audience, LeaderRequest, Proof};
+use crate::services::stopped_replica::at_rest::term_at;
 use crate::storage::SnapshotCheck;
 
 impl RegionHandler<AskReplica> for Region {
@@ -21,7 +20,7 @@ impl RegionHandler<AskReplica> for Region {
 
     fn handle(&mut self, _: AskReplica) -> Self::Result {
         let (journal, node) = (self.journal.clone(), Node::around(&self.host.system));
-        let service = self.host.placements.pool.group(self.shard);
+        let service = self.host.placements.pool.group(self.settings.shard);
         let is_impaired =
             Some(self.host.budget.is_blocked() || journal.inspect(|it| it.records().is_damaged()));
         // A group that sleeps does not notice what it has lost.

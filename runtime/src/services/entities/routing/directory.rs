@@ -14,11 +14,12 @@ use tokio::time::timeout;
 use crate::actor::ActorSystem;
 use crate::error::Cause;
 use crate::services::entities::error::PlacementError;
+use crate::services::entities::messages::interfaces::{PLACEMENT_SERVER, PlacementApi};
+use crate::services::entities::messages::placement::{AskPools, PoolListing};
 use crate::services::entities::pool::PoolName;
-use crate::services::entities::routing::messages::{AskPools, PLACEMENT_SERVER, PlacementApi, PoolListing};
 use crate::services::kv::{Consistency, Kv, KvError, Read};
 use crate::services::replicated::DEADLINE;
-use crate::services::rows::compare_and_set;
+use crate::services::row_requests::compare_and_set;
 use crate::wire::{decode, encode_body};
 
 const KEY: &str = "synod/entities/kinds";

@@ -11,26 +11,28 @@ use synod_protocols::Outcome;
 use crate::actor::{ActorRef, RemoteMessage, number_of};
 use crate::error::AskError;
 use crate::services::entities::admin::workflow_export::ExportedWorkflow;
-use crate::services::entities::entity::{encoded, kind_of, millis};
-use crate::services::entities::kinds::EntityWork;
+use crate::services::entities::entity::{encoded, millis};
+use crate::services::entities::kinds::registry::EntityWork;
+use crate::services::entities::kinds::workflow_definition::KindWorkflows;
+use crate::services::entities::messages::transactions::TRANSACT_STEP;
+use crate::services::entities::messages::workflows::{StepAsk, WorkflowOperation};
+use crate::services::entities::name::kind_of;
 use crate::services::entities::persistence::change::{EntityAction, ShardChange};
 use crate::services::entities::persistence::outbox::OutboxMessage;
 use crate::services::entities::persistence::record::EntityRecord;
 use crate::services::entities::persistence::side_records::SideRecord;
-use crate::services::entities::routing::transaction_messages::TRANSACT_STEP;
 use crate::services::entities::testing::sent_message::SentMessage;
 use crate::services::entities::testing::test_entity::TestEntity;
+use crate::services::entities::turn_failure::TurnRefusal;
 use crate::services::entities::typed::HostedEntity;
-use crate::services::entities::workflows::definition::KindWorkflows;
-use crate::services::entities::workflows::error::{CallError, WorkflowError};
+use crate::services::entities::workflow_steps::error::{CallError, WorkflowError};
+use crate::services::entities::workflow_steps::history::{WorkflowEnd, WorkflowHistory};
+use crate::services::entities::workflow_steps::name::WorkflowName;
+use crate::services::entities::workflow_steps::pending::StepPhase;
+use crate::services::entities::workflow_steps::resources::KindResources;
+use crate::services::entities::workflow_steps::step_record::StepState;
 use crate::services::entities::workflows::execution::{Execution, ExecutionEnv, VALUE_BYTES_MAX};
 use crate::services::entities::workflows::handle::WorkflowStatus;
-use crate::services::entities::workflows::history::{WorkflowEnd, WorkflowHistory};
-use crate::services::entities::workflows::messages::{StepAsk, UNDECIDED, WorkflowOperation};
-use crate::services::entities::workflows::name::WorkflowName;
-use crate::services::entities::workflows::pending::StepPhase;
-use crate::services::entities::workflows::resources::KindResources;
-use crate::services::entities::workflows::step_record::StepState;
 use crate::services::entities::workflows::stepping::ExecutionNeed;
 use crate::services::entities::workflows::typed::WorkflowCall;
 use crate::telemetry::Counter;
@@ -251,8 +253,8 @@ impl<E: HostedEntity, M: RemoteMessage> TestWorkflow<E, M> {
     fn request(&mut self, operation: WorkflowOperation) -> Result<(), WorkflowError> {
         match self.act(|execution, env| execution.apply(operation, env)) {
             Ok(reply) => reply.into_result(),
-            Err(UNDECIDED) => Err(WorkflowError::TooLate),
-            Err(cause) => Err(AskError::not_executed(cause).into()),
+            Err(TurnRefusal::Undecided) => Err(WorkflowError::TooLate),
+            Err(refusal) => Err(AskError::not_executed(refusal.cause()).into()),
         }
     }
 

@@ -4,16 +4,18 @@ use synod_protocols::shard::MessageId;
 use synod_protocols::shard::transaction::{LinkPlace, LinkVote, LockClaim, is_expired, link_length};
 
 use crate::error::Cause;
-use crate::services::entities::entity::{kind_of, millis};
+use crate::services::entities::entity::millis;
 use crate::services::entities::idempotency::handling::IdempotencyKeys;
-use crate::services::entities::persistence::change::size_of_all;
-use crate::services::entities::placement_key::shard_of;
-use crate::services::entities::routing::transaction_messages::{
+use crate::services::entities::messages::transactions::{
     ANSWERS_BYTES_MAX, TransactionCall, TransactionChain, TransactionKey, TransactionReply,
 };
-use crate::services::entities::shard_turn::{ShardTurn, Unhandled};
+use crate::services::entities::name::kind_of;
+use crate::services::entities::persistence::change::size_of_all;
+use crate::services::entities::placement_key::shard_of;
+use crate::services::entities::shard_turn::ShardTurn;
 use crate::services::entities::transactions::checks::check_known;
 use crate::services::entities::transactions::link_turn::{LinkTurn, TentativeTurn};
+use crate::services::entities::turn_failure::Unhandled;
 
 /// Maximum size of the intents of a shard, beside the last one.
 const INTENTS_BYTES_MAX: usize = 32 << 20;
@@ -124,6 +126,7 @@ impl ChainLink {
     fn run_calls(&mut self, turn: &mut dyn LinkTurn) -> Result<(), LinkObstacle> {
         let round_bytes = turn.shard().round_bytes_max;
         for call in &self.calls {
+            debug_assert!(!turn.is_locked(&call.entity), "no handler sees the changes of an intent");
             let refused = |reply| LinkObstacle::Vote(LinkVote::Refused, reply);
             let answer =
                 turn.run_call(call, &mut self.turns).map_err(|it| obstacle(LinkVote::Refused, call, it))?;
@@ -138,7 +141,7 @@ impl ChainLink {
             }
             if let Some(last) = self.turns.last() {
                 let admitted = turn.admit_sends(self.claim.message.sender, &last.changed.actions);
-                admitted.map_err(|cause| refused(call.failure(cause)))?;
+                admitted.map_err(|it| obstacle(LinkVote::Refused, call, it))?;
             }
         }
         Ok(())
@@ -152,6 +155,6 @@ pub(super) fn now_ms(turn: &dyn ShardTurn) -> u64 {
 fn obstacle(vote: LinkVote, call: &TransactionCall, unhandled: Unhandled) -> LinkObstacle {
     match unhandled {
         Unhandled::Paged => LinkObstacle::Wait,
-        Unhandled::Refused(cause) => LinkObstacle::Vote(vote, call.failure(cause)),
+        Unhandled::Refused(refusal) => LinkObstacle::Vote(vote, call.failure(refusal.cause())),
     }
 }

@@ -6,9 +6,9 @@ use std::io;
 
 use bytes::Bytes;
 
+use crate::services::entities::persistence::framing::{invalid, write_part};
 use crate::services::entities::persistence::packed_changes::{put, take_bytes, take_number};
 use crate::services::entities::persistence::rows::keys::RowSpan;
-use crate::services::entities::persistence::table::format::{invalid, write_part};
 
 /// Maximum size of the keys and values in a block with several rows, and their number.
 const BLOCK_BYTES: usize = 16 << 10;
@@ -74,6 +74,7 @@ impl RowBlock {
 
 /// Appends ascending rows as blocks, each behind its length as a `u32`.
 pub(crate) fn write_blocks(rows: &[SortedRow], out: &mut Vec<u8>) -> io::Result<()> {
+    debug_assert!(rows.is_sorted_by(|one, next| one.0 < next.0), "only ascending rows read back");
     let (mut rows, mut block) = (rows.iter().peekable(), Vec::new());
     while rows.peek().is_some() {
         let (mut count, mut bytes, mut last) = (0, 0, &[][..]);

@@ -1,0 +1,93 @@
+//! The workflows that a program has for a kind, without their types.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::LocalBoxFuture;
+use synod_protocols::vec_map::VecMap;
+
+use crate::actor::RemoteMessage;
+use crate::services::entities::entity::{Entity, stored};
+use crate::services::entities::kinds::kind_types::CallTypes;
+use crate::services::entities::repetition::equivalence::is_repetition;
+use crate::services::entities::workflow_steps::context::{Workflow, decode_foreign};
+use crate::services::entities::workflow_steps::error::StepError;
+use crate::services::entities::workflow_steps::history::WorkflowHistory;
+use crate::services::entities::workflow_steps::options::WorkflowOptions;
+use crate::services::entities::workflow_steps::pending::SharedScope;
+use crate::services::entities::workflow_steps::step_record::StepResult;
+use crate::wire::{DecodeError, Rewriter, Schema};
+
+/// A function that runs. It gives its result, or the reason why that cannot be stored.
+pub(crate) type WorkflowFuture = LocalBoxFuture<'static, Result<StepResult, String>>;
+
+type BeginFn = dyn Fn(SharedScope, &Bytes) -> Result<WorkflowFuture, DecodeError> + Send + Sync;
+
+/// One workflow of a kind. `#[entity]` makes it from an `async fn`.
+#[derive(Clone)]
+pub struct WorkflowDefinition {
+    pub(crate) id: &'static str,
+    pub(crate) takes_caller: bool,
+    rewriter: Rewriter,
+    pub(crate) types: CallTypes,
+    /// Reads the arguments, and runs none of the function's code yet.
+    pub(crate) begin: Arc<BeginFn>,
+}
+
+impl WorkflowDefinition {
+    /// The workflow that the message `M` starts.
+    pub fn of<E, M, F>(function: fn(Workflow<E>, M) -> F) -> Self
+    where
+        E: Entity,
+        M: RemoteMessage,
+        F: Future<Output = Result<M::Result, StepError>> + 'static,
+    {
+        let begin = move |scope: SharedScope, input: &Bytes| -> Result<WorkflowFuture, DecodeError> {
+            let message: M = decode_foreign(scope.node.clone(), input)?;
+            let running = async move {
+                match function(Workflow::new(scope), message).await.map(|value| stored(&value)) {
+                    Ok(Ok((bytes, _))) => Ok(Ok(bytes)),
+                    Ok(Err(cause)) => Err(format!("its result cannot be stored: {cause}")),
+                    Err(error) => Ok(Err(error)),
+                }
+            };
+            Ok(running.boxed_local())
+        };
+        Self {
+            id: M::ID,
+            takes_caller: Schema::has_caller(M::describe),
+            types: CallTypes::of::<M>(),
+            rewriter: Rewriter::of::<M>(),
+            begin: Arc::new(begin),
+        }
+    }
+}
+
+/// The workflows of one kind, and their limits.
+#[derive(Clone, Default)]
+pub(crate) struct KindWorkflows {
+    /// By the id of the message that starts them.
+    pub(crate) definitions: VecMap<&'static str, WorkflowDefinition>,
+    pub(crate) options: WorkflowOptions,
+}
+
+impl KindWorkflows {
+    /// Those of a kind that has none.
+    pub(crate) const NONE: &'static Self =
+        &Self { definitions: VecMap::new(), options: WorkflowOptions::DEFAULT };
+
+    /// Whether a start repeats the one that began `history`.
+    pub(crate) fn is_same_start(&self, history: &WorkflowHistory, workflow: &str, input: &[u8]) -> bool {
+        let rewriter = self.definitions.lookup(workflow).map(|definition| definition.rewriter);
+        workflow == history.workflow && is_repetition(input, (history.fingerprint, &history.input), rewriter)
+    }
+
+    pub(crate) fn takes_caller(&self, workflow: &str) -> bool {
+        self.definitions.lookup(workflow).is_some_and(|definition| definition.takes_caller)
+    }
+
+    pub(crate) fn add(&mut self, definitions: Vec<WorkflowDefinition>) {
+        self.definitions.extend(definitions.into_iter().map(|definition| (definition.id, definition)));
+    }
+}

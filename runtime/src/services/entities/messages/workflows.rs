@@ -1,0 +1,152 @@
+//! The messages about workflows. Requests travel like messages to their entity, and only the wait for a result goes straight to the region.
+
+use actix::Message;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use synod_macros::Wire;
+
+use crate::actor::number_of;
+use crate::services::entities::persistence::outbox::OutboxMessage;
+use crate::services::entities::workflow_steps::error::WorkflowError;
+use crate::services::entities::workflow_steps::history::{ParentStep, WorkflowEnd};
+use crate::wire::{WireId, encode_body};
+
+/// Changes a workflow of the receiving entity. Outboxes store it by position, so add variants and fields only at the end.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "WorkflowReply")]
+#[wire(id = "synod.workflows.Request")]
+pub(crate) struct WorkflowRequest {
+    pub(crate) id: String,
+    pub(crate) operation: WorkflowOperation,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+pub(crate) enum WorkflowOperation {
+    Start {
+        workflow: String,
+        input: Bytes,
+    },
+    Signal {
+        step: String,
+        value: Bytes,
+    },
+    Cancel,
+    Resume,
+    Kill,
+    Timer {
+        nonce: u64,
+        step: String,
+    },
+    Reply {
+        nonce: u64,
+        step: String,
+        answer: Result<Bytes, String>,
+    },
+    StartChild {
+        workflow: String,
+        input: Bytes,
+        parent: Box<ParentStep>,
+    },
+    CancelChild {
+        parent: Box<ParentStep>,
+    },
+    ChildEnded {
+        nonce: u64,
+        step: String,
+        end: WorkflowEnd,
+    },
+    /// Stands for a start or signal of a handler that was refused. It fails until this date, so it is listed among the failed sends.
+    Refused {
+        until_ms: u64,
+        reason: String,
+    },
+}
+
+impl WorkflowOperation {
+    /// Whether a client of an open kind may ask for it.
+    pub(crate) const fn is_for_clients(&self) -> bool {
+        match self {
+            Self::Start { .. } | Self::Signal { .. } | Self::Cancel => true,
+            Self::Resume
+            | Self::Kill
+            | Self::Timer { .. }
+            | Self::Reply { .. }
+            | Self::StartChild { .. }
+            | Self::CancelChild { .. }
+            | Self::ChildEnded { .. }
+            | Self::Refused { .. } => false,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub(crate) enum WorkflowReply {
+    /// It took effect, now or before.
+    Accepted,
+    NotFound,
+    Conflict,
+    TooLate,
+    TooManySignals,
+    SignalPending,
+}
+
+impl WorkflowReply {
+    pub(crate) const fn into_result(self) -> Result<(), WorkflowError> {
+        match self {
+            Self::Accepted => Ok(()),
+            Self::NotFound => Err(WorkflowError::NotFound),
+            Self::Conflict => Err(WorkflowError::Conflict),
+            Self::SignalPending => Err(WorkflowError::SignalPending),
+            Self::TooLate => Err(WorkflowError::TooLate),
+            Self::TooManySignals => Err(WorkflowError::TooManySignals),
+        }
+    }
+}
+
+/// A workflow's message to an entity. The receiver's outbox carries the answer back, because the answer to a delivery is not durable.
+#[derive(Clone, Debug, Serialize, Deserialize, Wire)]
+#[wire(id = "synod.workflows.Ask")]
+pub(crate) struct StepAsk {
+    pub(crate) message: u32,
+    pub(crate) body: Bytes,
+    /// The entity of the workflow, as `kind/id`.
+    pub(crate) entity: String,
+    pub(crate) id: String,
+    pub(crate) nonce: u64,
+    pub(crate) step: String,
+}
+
+/// Waits until a workflow has ended, for so long at most.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "AwaitReply")]
+#[wire(id = "synod.workflows.Await")]
+pub(crate) struct AwaitWorkflow {
+    pub(crate) entity: String,
+    pub(crate) id: String,
+    pub(crate) wait_ms: u64,
+}
+
+/// The same from outside the cluster, which reaches only the kinds that are open to it.
+#[derive(Clone, Debug, Message, Serialize, Deserialize, Wire)]
+#[rtype(result = "AwaitReply")]
+#[wire(id = "synod.workflows.AwaitForClient")]
+pub(crate) struct AwaitForClient(pub(crate) AwaitWorkflow);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, Wire)]
+pub(crate) enum AwaitReply {
+    /// The node does not own the shard. Names the one that does, if that is known.
+    Elsewhere(Option<String>),
+    Denied,
+    /// The host cannot read the result.
+    Unreadable,
+    NotFound,
+    Running,
+    Paused,
+    Ended(WorkflowEnd),
+}
+
+/// A request as an outbox stores it.
+pub(crate) fn request_to(entity: &str, id: &str, operation: WorkflowOperation) -> OutboxMessage {
+    let body = encode_body(&WorkflowRequest { id: id.to_owned(), operation });
+    OutboxMessage { to: entity.to_owned(), message: number_of(WorkflowRequest::ID), body }
+}
