@@ -3,6 +3,8 @@
 mod backup;
 mod bft;
 mod ca;
+#[cfg(test)]
+mod captured_output;
 mod client;
 mod command;
 mod config;
@@ -39,8 +41,12 @@ mod workflows;
 
 use std::process::ExitCode;
 
+#[cfg(test)]
+use captured_output as output;
 use mimalloc::MiMalloc;
-use synod_app::cli::{ends, exit, failure, output, processes, restore, table};
+#[cfg(not(test))]
+use synod_app::cli::output;
+use synod_app::cli::{ends, exit, failure, processes, restore, table};
 use synod_cli_core::{delimited, duration, text};
 
 /// A node's memory is taken on one thread and given back on another, which glibc's allocator pays for with a fifth of the puts.
