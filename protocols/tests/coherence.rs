@@ -16,6 +16,13 @@ fn seeds() -> Range<u64> {
 }
 
 #[test]
+fn the_first_seeds_pass() {
+    for seed in 0..10 {
+        World::new(seed).run();
+    }
+}
+
+#[test]
 fn no_seed_reads_a_value_that_it_must_not() {
     let mut reached = BTreeMap::<&str, u64>::new();
     for seed in seeds() {

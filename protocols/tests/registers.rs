@@ -20,6 +20,13 @@ fn run_seed(seed: u64, options: &Options) -> Outcome {
 }
 
 #[test]
+fn the_first_seeds_pass() {
+    for seed in 0..10 {
+        run_seed(seed, &Options::default());
+    }
+}
+
+#[test]
 fn no_seed_breaks_a_rule_and_every_fault_strikes() {
     let mut report = Report::default();
     for seed in seeds() {

@@ -71,6 +71,13 @@ fn add(report: &mut Report, outcome: &Outcome) {
 }
 
 #[test]
+fn the_first_seeds_pass() {
+    for seed in 0..4 {
+        run_seed(seed, &Options::default());
+    }
+}
+
+#[test]
 fn no_seed_breaks_an_invariant_and_every_fault_strikes() {
     let options = options();
     let mut report = Report::default();

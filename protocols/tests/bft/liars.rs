@@ -220,6 +220,13 @@ fn run(seed: u64) -> BTreeMap<&'static str, u64> {
 }
 
 #[test]
+fn the_first_seeds_pass() {
+    for seed in 0..2 {
+        run(seed);
+    }
+}
+
+#[test]
 fn no_seed_of_liars_breaks_safety_or_stalls_the_healed_group() {
     let (seeds, mut counters) = (seeds_or(0..20), BTreeMap::<_, u64>::new());
     let is_large = seeds.end - seeds.start >= 20;

@@ -18,6 +18,13 @@ fn run_seed(seed: u64, profile: Profile) -> (CausalOutcome, Resolution) {
 }
 
 #[test]
+fn the_first_seeds_pass() {
+    for seed in 0..2 {
+        run_seed(seed, Profile::Swarm);
+    }
+}
+
+#[test]
 fn no_seed_breaks_causal_order_and_some_have_stale_reads() {
     let (mut report, mut stale) = (Report::default(), 0);
     report.expect(RARE_PATHS);

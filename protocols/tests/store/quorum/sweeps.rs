@@ -45,6 +45,13 @@ fn sweep(level: QuorumLevel, paths: &[&str]) -> Option<usize> {
 }
 
 #[test]
+fn the_first_seeds_pass() {
+    for seed in 0..2 {
+        run_seed(seed, [QuorumLevel::Quorum, QuorumLevel::Eventual][seed as usize % 2], Profile::Swarm);
+    }
+}
+
+#[test]
 fn quorum_is_regular_in_every_seed() {
     sweep(QuorumLevel::Quorum, &[]);
 }
