@@ -8,23 +8,17 @@ from sandbox import Sandbox, request
 
 class Mesh:
     def __init__(self, box: Sandbox, synod: str, services: list[str], lifetime_ms: int) -> None:
-        self.box, self.synod, self.node = box, synod, f"{box.host('node')}:8080"
-        for line in ("ca init --dir . --cluster shop", "ca issue --dir . --name node", "mesh init --dir . --domain shop"):
-            box.run([synod, *line.split()])
+        self.box, self.synod, self.node = box, synod, box.http("node")
+        box.run([synod, *"mesh init --dir . --domain shop".split()])
         rights = {it: ["--service", it] for it in services} | {"admin": ["--read", "", "--write", "", "--administer"]}
         create = [synod, "token", "create", "--file", "tokens.toml", "--name"]
         self.tokens = {name: box.run([*create, name, *options]).strip() for name, options in rights.items()}
-        (box.folder / "node.toml").write_text(f"""
-            cluster = "shop"
-            node = "node"
-            directory = "data"
-            listen = {{ quic = "{box.host('node')}:7000", http = "{self.node}" }}
-            tls = {{ authority = "ca.pem", certificate = "node.pem", key = "node-key.pem" }}
+        box.configure(synod, ["node"], f"""
             http = {{ tokens = "tokens.toml" }}
             mesh = {{ authority = "mesh.pem", key = "mesh-key.pem", lifetime_ms = {lifetime_ms} }}
         """)
-        box.start("node", [synod, "node", "--config", "node.toml"])
-        box.until("the node", lambda: request(self.node, "GET /readyz")[0] == 200)
+        box.start_node("node", synod, "node")
+        box.await_ready("node")
 
     def apply(self, rules: str) -> None:
         (self.box.folder / "rules.toml").write_text(rules)

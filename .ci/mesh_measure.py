@@ -12,15 +12,13 @@ import argparse
 import json
 import shutil
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import proxy_servers as servers
 from mesh_cluster import Mesh
 from proxy_measure import compare
-from proxy_servers import HOST, Server
-from sandbox import Sandbox, sandbox
+from proxy_servers import Server
+from sandbox import HOST, Sandbox, free_ports, request, sandbox
 
 RULES = '[[allow]]\nname = "items"\nfrom = ["web"]\nto = "stock"\npaths = ["/api/items/{id}"]'
 
@@ -36,29 +34,29 @@ def main() -> None:
     for program in ("nginx", "wrk"):
         if not shutil.which(program):
             parser.error(f"{program} is not on PATH")
-    with sandbox() as box, servers.nginx("nginx", box.folder, 1, "", f"return 200 {'x' * 100};") as origin:
+    with sandbox() as box:
+        origin = servers.nginx(box, "nginx", 1, "", f"return 200 {'x' * 100};")
         sidecars = start_sidecars(box, options, origin.port)
         print_idle_memory("after one request", sidecars)
-        with nginx_pair(box.folder, options.threads, origin.port) as pair:
-            compare({"nginx": pair, "synod": sidecars}, options)
+        compare({"nginx": nginx_pair(box, options.threads, origin.port), "synod": sidecars}, options)
         print_idle_memory("after the load", sidecars)
 
 
 def start_sidecars(box: Sandbox, options: argparse.Namespace, origin: int) -> list[Server]:
-    mesh, (call, listen) = Mesh(box, options.synod, ["web", "stock"], 86_400_000), servers.free_ports(2)
+    mesh, (call, listen) = Mesh(box, options.synod, ["web", "stock"], 86_400_000), free_ports(2)
     mesh.apply(RULES)
     mesh.sidecar("stock", f"--listen {HOST}:{listen} --app {origin} --workers {options.threads}")
     mesh.sidecar("web", f"--call stock={call} --workers {options.threads}")
-    box.until("the sidecars", lambda: servers.answers(call, "/api/items/7"))
+    box.until("the sidecars", lambda: request(f"{HOST}:{call}", "GET /api/items/7")[0] == 200)
     return [Server(call, box.processes["web"]), Server(listen, box.processes["stock"])]
 
 
-@contextmanager
-def nginx_pair(work: Path, threads: int, origin: int) -> Iterator[list[Server]]:
+def nginx_pair(box: Sandbox, threads: int, origin: int) -> list[Server]:
+    work = box.folder
     for name in ("web", "stock"):
         own = json.loads((work / name / "sidecar.json").read_text())["own"]
         (work / f"{name}.pem").write_text(own["certificate"] + own["key"])
-    [port] = servers.free_ports(1)
+    [port] = free_ports(1)
     upstream = "upstream next { server %s:%d max_fails=0; keepalive 256; keepalive_requests 100000000; }"
     common = 'proxy_http_version 1.1; proxy_request_buffering off; proxy_set_header Host $http_host; proxy_set_header Connection "";'
     receiving = f"""
@@ -74,11 +72,8 @@ def nginx_pair(work: Path, threads: int, origin: int) -> Iterator[list[Server]]:
         proxy_ssl_protocols TLSv1.3; proxy_ssl_certificate {work}/web.pem; proxy_ssl_certificate_key {work}/web.pem;
         proxy_ssl_verify on; proxy_ssl_trusted_certificate {work}/mesh.pem; proxy_ssl_name stock.mesh.internal;
     }}"""
-    with (
-        servers.nginx("nginx", work, threads, upstream % (HOST, origin), receiving) as second,
-        servers.nginx("nginx", work, threads, upstream % (HOST, port), calling) as first,
-    ):
-        yield [first, second]
+    second = servers.nginx(box, "nginx", threads, upstream % (HOST, origin), receiving)
+    return [servers.nginx(box, "nginx", threads, upstream % (HOST, port), calling), second]
 
 
 def print_idle_memory(when: str, sidecars: list[Server]) -> None:

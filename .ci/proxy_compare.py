@@ -10,7 +10,6 @@ import re
 import socket
 import socketserver
 import sys
-import tempfile
 import threading
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -18,7 +17,7 @@ from io import BufferedIOBase
 from pathlib import Path
 
 import proxy_servers as servers
-from proxy_servers import HOST, TIMEOUT_SECONDS
+from sandbox import HOST, TIMEOUT_SECONDS, sandbox, serve
 
 MANUAL = Path(__file__).parent.parent / "docs/reference/proxy-behaviour.md"
 OK = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok"
@@ -161,15 +160,9 @@ class Origin(socketserver.StreamRequestHandler):
 
 def main() -> None:
     synod, nginx = (str(Path(it).resolve()) for it in sys.argv[1:])
-    origin = socketserver.ThreadingTCPServer((HOST, 0), Origin)
-    origin.daemon_threads = True
-    threading.Thread(target=origin.serve_forever, daemon=True).start()
-    port, manual = origin.server_address[1], MANUAL.read_text()
-    with (
-        tempfile.TemporaryDirectory(prefix="synod-proxy.") as folder,
-        servers.nginx_proxy(nginx, Path(folder), port, 1) as theirs,
-        servers.synod(synod, Path(folder), port, 1) as ours,
-    ):
+    port, manual = serve(Origin), MANUAL.read_text()
+    with sandbox() as box:
+        theirs, ours = servers.nginx_proxy(box, nginx, port, 1), servers.synod(box, synod, port, 1)
         failures = 0
         for case in CASES:
             found = differences(send(case, theirs.port), send(case, ours.port))

@@ -13,17 +13,15 @@ import os
 import re
 import shutil
 import socketserver
-import tempfile
-import threading
+import subprocess
 import time
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from statistics import median
 
 import proxy_servers as servers
-from proxy_servers import HOST, TIMEOUT_SECONDS, Server
+from proxy_servers import Server
+from sandbox import HOST, TIMEOUT_SECONDS, Sandbox, sandbox, serve
 
 BLOCK = bytes(1_000_000)
 MILLISECONDS = {"us": 0.001, "ms": 1.0, "s": 1000.0}
@@ -66,23 +64,15 @@ def main() -> None:
         measure_large_body(options)
 
 
-@contextmanager
-def proxies(options: argparse.Namespace, origin: int) -> Iterator[dict[str, Server]]:
-    with tempfile.TemporaryDirectory(prefix="synod-proxy.") as folder, ExitStack() as stack:
-        starts = {"nginx": (servers.nginx_proxy, "nginx"), "haproxy": (servers.haproxy, "haproxy"), "synod": (servers.synod, options.synod)}
-        yield {
-            name: stack.enter_context(start(program, Path(folder), origin, options.threads))
-            for name, (start, program) in starts.items()
-        }
+def proxies(box: Sandbox, options: argparse.Namespace, origin: int) -> dict[str, Server]:
+    starts = {"nginx": (servers.nginx_proxy, "nginx"), "haproxy": (servers.haproxy, "haproxy"), "synod": (servers.synod, options.synod)}
+    return {name: start(box, program, origin, options.threads) for name, (start, program) in starts.items()}
 
 
 def measure_rates(options: argparse.Namespace) -> None:
-    with (
-        tempfile.TemporaryDirectory(prefix="synod-origin.") as folder,
-        servers.nginx("nginx", Path(folder), 1, "", f"return 200 {'x' * 100};") as origin,
-        proxies(options, origin.port) as started,
-    ):
-        compare({name: [server] for name, server in started.items()}, options)
+    with sandbox() as box:
+        origin = servers.nginx(box, "nginx", 1, "", f"return 200 {'x' * 100};")
+        compare({name: [server] for name, server in proxies(box, options, origin.port).items()}, options)
 
 
 def compare(started: dict[str, list[Server]], options: argparse.Namespace) -> None:
@@ -108,7 +98,8 @@ def compare(started: dict[str, list[Server]], options: argparse.Namespace) -> No
 
 def run_wrk(chain: list[Server], connections: int, seconds: int) -> Run:
     before = processor_seconds(*chain)
-    text = servers.output("wrk", "-t1", f"-c{connections}", f"-d{seconds}s", "--latency", f"http://{HOST}:{chain[0].port}/api/items/7")
+    command = ["wrk", "-t1", f"-c{connections}", f"-d{seconds}s", "--latency", f"http://{HOST}:{chain[0].port}/api/items/7"]
+    text = subprocess.check_output(command, text=True)
     user, system = (after - earlier for after, earlier in zip(processor_seconds(*chain), before))
     found = re.search(r"99%\s+([\d.]+)(\w+)\s+(\d+) requests in.*Requests/sec:\s+([\d.]+)", text, re.DOTALL)
     if not found or "Non-2xx" in text or "Socket errors" in text:
@@ -118,12 +109,9 @@ def run_wrk(chain: list[Server], connections: int, seconds: int) -> Run:
 
 
 def measure_large_body(options: argparse.Namespace) -> None:
-    origin = socketserver.ThreadingTCPServer((HOST, 0), LargeOrigin)
-    origin.daemon_threads = True
-    threading.Thread(target=origin.serve_forever, daemon=True).start()
     print(f"\n{options.megabytes} MB up, then down\n{'':8} {'seconds':>8} {'processor, s':>13} {'growth of peak memory, MB':>26}")
-    with proxies(options, origin.server_address[1]) as started:
-        for name, server in started.items():
+    with sandbox() as box:
+        for name, server in proxies(box, options, serve(LargeOrigin)).items():
             pass_body(server, 0)
             for process in processes(server):
                 # Sets the peak to the present size.

@@ -2,19 +2,24 @@
 
 import contextlib
 import http.client
+import http.server
 import os
 import random
 import signal
+import socket
+import socketserver
 import ssl
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import TypeVar
 
 T = TypeVar("T")
+HOST = "127.0.0.1"
 # Bounds a run that fails.
 TIMEOUT_SECONDS = 180
 
@@ -24,6 +29,7 @@ class Sandbox:
         self.folder = folder
         self.env = {"PATH": os.environ["PATH"], "HOME": str(folder), "NO_COLOR": "1", "GOGC": "400"}
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.parents: set[str] = set()
         self.network = f"127.{random.randint(100, 250)}.{random.randint(0, 250)}"
         self.hosts: dict[str, str] = {}
 
@@ -32,14 +38,31 @@ class Sandbox:
         return self.hosts.setdefault(name, f"{self.network}.{len(self.hosts) + 1}")
 
     def start(self, name: str, command: list[str], **env: str) -> None:
+        stdin = subprocess.PIPE if "--exit-with-stdin" in command else subprocess.DEVNULL
         with (self.folder / f"{name}.log").open("a") as log:
-            self.processes[name] = subprocess.Popen(
-                command, cwd=self.folder, env=self.env | env, stdin=subprocess.DEVNULL, stdout=log, stderr=log
-            )
+            self.processes[name] = subprocess.Popen(command, cwd=self.folder, env=self.env | env, stdin=stdin, stdout=log, stderr=log)
+
+    def start_parent(self, name: str, command: list[str], **env: str) -> None:
+        """Starts a process that has to end its children, so that it gets SIGTERM before SIGKILL."""
+        self.parents.add(name)
+        self.start(name, command, **env)
+
+    def log(self, name: str) -> str:
+        return (self.folder / f"{name}.log").read_text()
+
+    def stop(self, name: str) -> None:
+        self.processes[name].terminate()
+        code = self.processes[name].wait(TIMEOUT_SECONDS)
+        assert code == 0, f"{name} ended with {code}"
+        del self.processes[name]
 
     def kill(self, *names: str) -> None:
         for name in names:
             process = self.processes.pop(name)
+            if name in self.parents:
+                process.terminate()
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    process.wait(TIMEOUT_SECONDS)
             process.kill()
             process.wait()
 
@@ -87,6 +110,35 @@ class Sandbox:
         )
         return self.folder / f"{name}.pem"
 
+    def issue(self, synod: str, names: list[str]) -> None:
+        """Creates the authority of the cluster `shop` and the certificates of its nodes, in the folder `ca`."""
+        for line in "init --cluster shop", *(f"issue --name {name}" for name in names):
+            self.run([synod, "ca", *line.split(), "--dir", "ca"])
+
+    def configure(self, synod: str, names: list[str], settings: str) -> None:
+        """Writes NAME.toml for each node of a new cluster, in a form that every release reads."""
+        self.issue(synod, names)
+        for name in names:
+            peers = ", ".join(f'{peer} = "{self.host(peer)}:7000"' for peer in names if peer != name)
+            (self.folder / f"{name}.toml").write_text(f"""
+                cluster = "shop"
+                node = "{name}"
+                directory = "{name}"
+                listen = {{ quic = "{self.host(name)}:7000", http = "{self.http(name)}" }}
+                tls = {{ authority = "ca/ca.pem", certificate = "ca/{name}.pem", key = "ca/{name}-key.pem" }}
+                peers = {{ {peers} }}
+                {settings}
+            """)
+
+    def http(self, name: str) -> str:
+        return f"{self.host(name)}:8080"
+
+    def start_node(self, name: str, *command: str, **env: str) -> None:
+        self.start(name, [*command, "--exit-with-stdin", "--config", str(self.folder / f"{name}.toml")], **env)
+
+    def await_ready(self, name: str) -> None:
+        self.until(f"{name} to be ready", lambda: request(self.http(name), "GET /readyz")[0] == 200)
+
 
 @contextlib.contextmanager
 def sandbox() -> Iterator[Sandbox]:
@@ -97,7 +149,7 @@ def sandbox() -> Iterator[Sandbox]:
             yield box
         except BaseException:
             for name in box.processes.copy():
-                print(f"---- the end of {name}.log", *(box.folder / f"{name}.log").read_text().splitlines()[-6:], sep="\n")
+                print(f"---- the end of {name}.log", *box.log(name).splitlines()[-15:], sep="\n")
             raise
         finally:
             box.kill(*box.processes)
@@ -115,3 +167,38 @@ def request(
         answer = connection.getresponse()
         return answer.status, answer.read(), {name.lower(): value for name, value in answer.getheaders()}
     return 0, b"", {}
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    """The base of a mock that prints nothing."""
+
+    def reply(self, body: bytes, status: int = 200) -> None:
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, format: str, *args: object) -> None:
+        pass
+
+
+def serve(handler: type[socketserver.BaseRequestHandler], port: int = 0) -> int:
+    """Runs a mock until the script ends, and returns its port."""
+    server = http.server.ThreadingHTTPServer((HOST, port), handler)
+    threading.Thread(target=server.serve_forever, daemon=True).start()
+    return server.server_port
+
+
+def free_ports(count: int) -> list[int]:
+    """Ports that are free for both TCP and UDP."""
+    ports: list[int] = []
+    with contextlib.ExitStack() as stack:
+        while len(ports) < count:
+            tcp, udp = (stack.enter_context(socket.socket(type=it)) for it in (socket.SOCK_STREAM, socket.SOCK_DGRAM))
+            tcp.bind((HOST, 0))
+            try:
+                udp.bind(tcp.getsockname())
+            except OSError:
+                continue
+            ports.append(tcp.getsockname()[1])
+    return ports

@@ -7,7 +7,7 @@ import socket
 import time
 from dataclasses import dataclass, field
 
-from proxy_servers import HOST
+from sandbox import HOST
 
 
 @dataclass

@@ -12,8 +12,8 @@ from http.client import HTTPConnection
 from pathlib import Path
 
 from proxy_measure import processor_seconds
-from proxy_servers import HOST, Server, free_ports
-from sandbox import Sandbox, request, sandbox
+from proxy_servers import Server
+from sandbox import HOST, Sandbox, free_ports, request, sandbox
 from shop_clients import Clients
 
 # The credit of each user, and the stock of each item. An order has two items, which cost 1 each.
@@ -98,7 +98,7 @@ class Shop:
 
     def nodes(self) -> dict[int, str]:
         """The operator's address of each node, by the id of its latest process."""
-        lines = (self.box.folder / "shop.log").read_text().splitlines()
+        lines = self.box.log("shop").splitlines()
         starts = [json.loads(line) for line in lines if '"started"' in line]
         return dict({it["node"]: (it["pid"], it["http"]) for it in starts}.values())
 
@@ -135,16 +135,12 @@ class Shop:
 @contextmanager
 def running_shop(program: str, port: int, items: int, users: int, **env: str) -> Iterator[Shop]:
     with sandbox() as box:
-        box.start("shop", [program, "--json", "--port", str(port), "--dir", "cluster"], **env)
-        try:
-            shop = Shop(box, port, items, users)
-            shop.await_nodes()
-            shop.post(f"/stock/batch_init/{items}/{PLENTY}/1")
-            shop.post(f"/payment/batch_init/{users}/{PLENTY}")
-            yield shop
-        finally:
-            box.processes["shop"].terminate()
-            box.processes["shop"].wait(60)
+        box.start_parent("shop", [program, "--json", "--port", str(port), "--dir", "cluster"], **env)
+        shop = Shop(box, port, items, users)
+        shop.await_nodes()
+        shop.post(f"/stock/batch_init/{items}/{PLENTY}/1")
+        shop.post(f"/payment/batch_init/{users}/{PLENTY}")
+        yield shop
 
 
 def process_figure(pid: int, file: str, name: str) -> int:
