@@ -39,6 +39,9 @@ fn stock(app: App) -> App {
     app.entity::<Stock>()
         .post("/stock/item/create/{price}", create_item)
         .get("/stock/find/{item}", find_item)
+        .get("/stock/watch/{item}", async |node: Data<Node>, id: Path<String>| {
+            HttpResult::Ok(synod_app::LiveEvents::of(node.entities_of::<Stock>()?.get(&*id).find().live()))
+        })
         .post("/stock/add/{item}/{n}", async |node: Data<Node>, path: Path<(String, u64)>| {
             done(node.entities_of::<Stock>()?.get(&path.0).add(path.1).await?)
         })
