@@ -209,7 +209,7 @@ pub(crate) const CRATES: &[CrateRules] = &[
     CrateRules {
         package: "synod-compatible",
         layer: 10,
-        internal: &["synod"],
+        internal: &["synod", "synod-app"],
         external: External::Except(OF_LOWER_LAYERS),
     },
     CrateRules { package: "synod-tests", layer: 10, internal: &[], external: External::Only(&[]) },
