@@ -1,5 +1,7 @@
 //! `output` for unit tests. The test harness captures only what `print!` and `eprint!` write.
 
+#![expect(clippy::disallowed_macros, reason = "a test may panic when its output fails")]
+
 use std::fmt::Display;
 
 use serde::Serialize;
